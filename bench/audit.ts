@@ -77,12 +77,12 @@ if (values.rounds === '0') process.exit(0);
 const preload = `--import=${join(import.meta.dirname, 'audit-switch.ts')}`;
 const cluster = await Cluster.start(3, { NODE_OPTIONS: preload });
 try {
-  const asked = cluster.node(1);
-  const key = await createKey(asked, 'ed25519', 2, 3);
+  const target = cluster.node(1);
+  const key = await createKey(target, 'ed25519', 2, 3);
   const inFlight = Number(values['in-flight']);
   const run = async (total: number): Promise<Round> => {
     const before = allMs(cluster.nodes);
-    const { signed, ms } = await signMany(asked, key, total, inFlight);
+    const { signed, ms } = await signMany(target, key, total, inFlight);
     return { cpu: (allMs(cluster.nodes) - before) / signed, ms: ms / signed };
   };
   await run(1_000);

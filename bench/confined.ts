@@ -49,12 +49,12 @@ try {
     prefix: confine(i),
     listen: `/ip4/127.0.0.1/tcp/${4_760 + i}`,
   }));
-  const asked = cluster.node(0);
+  const target = cluster.node(0);
   let key = '';
   const keyMs = await timed(async () => {
-    key = await createKey(asked, 'ed25519', 2, HOSTS);
+    key = await createKey(target, 'ed25519', 2, HOSTS);
   });
-  const { latencies, signed, ms } = await signMany(asked, key, 1_000, 8);
+  const { latencies, signed, ms } = await signMany(target, key, 1_000, 8);
   report('confined', {
     keyMs: Math.round(keyMs),
     signed,

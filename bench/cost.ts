@@ -42,15 +42,15 @@ try {
   const idleStarted = performance.now();
   await sleep(Number(values.idle) * 1_000);
   const idlePerMs = (sum(cluster.nodes.map(cpuMs)) - idleFrom) / (performance.now() - idleStarted);
-  const asked = cluster.node(1);
-  const key = await createKey(asked, values.suite, t, n);
-  await signMany(asked, key, Number(values.warm), 8);
+  const target = cluster.node(1);
+  const key = await createKey(target, values.suite, t, n);
+  await signMany(target, key, Number(values.warm), 8);
   const noble = await nobleSign(values.suite, t, n);
   for (const inFlight of values['in-flight'].split(',').map(Number)) {
     const before = cluster.nodes.map(cpuMs);
     const own = process.cpuUsage();
     const { signed, errors, latencies, attempts, ms } = await signMany(
-      asked,
+      target,
       key,
       Number(values.total),
       inFlight,

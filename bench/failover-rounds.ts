@@ -105,14 +105,14 @@ function injectFault(
  */
 async function firstDemoted(survivors: readonly TestNode[], victim: TestNode): Promise<number> {
   const path = '/v1/roster/demote';
-  const asked = survivors.map(async (node) => {
+  const requests = survivors.map(async (node) => {
     const response = await call(node, 'POST', path, { peer: victim.peerId });
     if (response.status >= 300) throw new Error(`${node.name}: ${JSON.stringify(response.body)}`);
     return response.at;
   });
-  const at = await Promise.any(asked);
+  const at = await Promise.any(requests);
   // Wait for the other response, so that it does not spill into the next round.
-  await Promise.allSettled(asked);
+  await Promise.allSettled(requests);
   return at;
 }
 

@@ -21,18 +21,18 @@ const PARTIES = 10;
 
 const cluster = await startSigners(PARTIES);
 try {
-  const asked = cluster.node(1);
+  const target = cluster.node(1);
   // The first key generation waits until all participants have been discovered.
-  await createKey(asked, suite, 2, PARTIES);
+  await createKey(target, suite, 2, PARTIES);
   for (let n = 3; n <= PARTIES; n++) {
-    const ms = await timed(async () => void (await createKey(asked, suite, 2, n)));
+    const ms = await timed(async () => void (await createKey(target, suite, 2, n)));
     const noble = await nobleKeygenMs(suite, 2, n, 5);
     report('growth-keygen', { suite, n, ms: round(ms), noble_ms: noble, ratio: round(ms / noble) });
   }
   for (let t = 2; t <= PARTIES; t++) {
-    const key = await createKey(asked, suite, t, PARTIES);
-    await signMany(asked, key, 10, 1, boundMs);
-    const { latencies, errors } = await signMany(asked, key, 30, 1, boundMs);
+    const key = await createKey(target, suite, t, PARTIES);
+    await signMany(target, key, 10, 1, boundMs);
+    const { latencies, errors } = await signMany(target, key, 30, 1, boundMs);
     const ms = quantiles(latencies);
     const noble = await nobleSign(suite, t, PARTIES, 5);
     const ratio = round(ms.p50 / noble.ms);

@@ -33,10 +33,10 @@ async function addKeys(
 const holders = await Promise.all(['a', 'b', 'c'].map((name) => testSigner(`holder ${name}`)));
 const random = testRandom('many keys');
 const cluster = await startSigners(3);
-const asked = cluster.node(1);
+const target = cluster.node(1);
 try {
-  const { clusterId } = await asked.get<{ clusterId: ClusterId }>('/v1/status');
-  const key = await createKey(asked, 'ed25519', 2, 3);
+  const { clusterId } = await target.get<{ clusterId: ClusterId }>('/v1/status');
+  const key = await createKey(target, 'ed25519', 2, 3);
   let known = 1;
   let before: Readonly<Record<string, number>> | undefined;
   for (const count of counts) {
@@ -49,12 +49,12 @@ try {
     const call = async (path: string): Promise<number> => {
       const times: number[] = [];
       for (let i = 0; i < CALLS; i++)
-        times.push(await timed(async () => void (await asked.get(path))));
+        times.push(await timed(async () => void (await target.get(path))));
       return quantiles(times).p50;
     };
-    await signMany(asked, key, 60, 1);
+    await signMany(target, key, 60, 1);
     const noble = await nobleSign('ed25519', 2, 3, 30);
-    const { latencies, errors } = await signMany(asked, key, 200, 1);
+    const { latencies, errors } = await signMany(target, key, 200, 1);
     const ms: Record<string, number> = {
       sign: quantiles(latencies).p50,
       lookup: await call(`/v1/keys/${key}`),
@@ -62,8 +62,8 @@ try {
     };
     const restarts: number[] = [];
     for (let i = 0; i < RESTARTS; i++) {
-      await asked.kill();
-      restarts.push(await timed(() => asked.start()));
+      await target.kill();
+      restarts.push(await timed(() => target.start()));
     }
     ms.restart = quantiles(restarts).p50;
     const fewer = before;

@@ -74,9 +74,11 @@ try {
     const grownMib = watched().map((most, at) => round(most - (before[at] ?? 0)));
     const input = ['-rawin', '-inkey', pem, '-in', file, '-out', join(dir, 'sig')];
     const openssl = await costOf('openssl', ['pkeyutl', '-sign', ...input]);
-    const figure = `${mib} MiB signed, 2-of-3`;
+    const label = `${mib} MiB signed, 2-of-3`;
     const [requesterMib, ...holdersMib] = grownMib;
-    console.log(JSON.stringify({ figure, ms: round(ms), requesterMib, holdersMib, openssl }));
+    console.log(
+      JSON.stringify({ figure: label, ms: round(ms), requesterMib, holdersMib, openssl }),
+    );
   }
   const [large, secret] = [join(dir, 'large'), join(dir, 'secret')];
   await costOf('minisign', ['-G', '-W', '-p', join(dir, 'public'), '-s', secret]);
@@ -89,8 +91,8 @@ try {
     const command = await costOf(program, args, env);
     const daemonsMib = watched().map((most, at) => round(most - (before[at] ?? 0)));
     const minisign = await costOf('minisign', ['-S', '-s', secret, '-m', large]);
-    const figure = `${minisignMib} MiB signed for minisign, 2-of-3`;
-    console.log(JSON.stringify({ figure, command, daemonsMib, minisign }));
+    const label = `${minisignMib} MiB signed for minisign, 2-of-3`;
+    console.log(JSON.stringify({ figure: label, command, daemonsMib, minisign }));
   }
 } finally {
   await cluster.stop();

@@ -99,8 +99,8 @@ async function killInTurn({ nodes }: Cluster, over: AbortSignal): Promise<number
 
 async function readElsewhere(lan: Lan, task: Task): Promise<readonly Outcome[]> {
   const program = [process.execPath, resolve(import.meta.dirname, 'reads-client.ts')];
-  const place = ['netns', 'exec', lan.namespace(HOSTS)];
-  const ran = await run('ip', [...place, ...program], { input: JSON.stringify(task) });
+  const namespaceArgs = ['netns', 'exec', lan.namespace(HOSTS)];
+  const ran = await run('ip', [...namespaceArgs, ...program], { input: JSON.stringify(task) });
   if (ran.code !== 0) throw new Error(`the program ended with ${ran.code}: ${ran.stderr}`);
   return JSON.parse(ran.stdout);
 }

@@ -16,7 +16,7 @@ const HOST = join(import.meta.dirname, 'records-host.ts');
 class Process {
   readonly #child: ChildProcess;
   readonly #open = new Map<number, (reply: Reply) => void>();
-  #asked = 0;
+  #requestCount = 0;
 
   constructor() {
     this.#child = fork(HOST, { serialization: 'advanced' });
@@ -28,7 +28,7 @@ class Process {
 
   /** @throws the child's error message. */
   async ask(request: Request): Promise<readonly Host[] | number | null> {
-    const id = this.#asked++;
+    const id = this.#requestCount++;
     const answered = new Promise<Reply>((resolve) => this.#open.set(id, resolve));
     this.#child.send({ id, ...request });
     const reply = await answered;

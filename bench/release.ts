@@ -79,28 +79,28 @@ async function measureIdle(): Promise<void> {
 
 async function requests(): Promise<void> {
   const pair = await both((program) => Cluster.start(3, {}, undefined, program));
-  const asked = (version: Version): TestNode => pair[version].node(1);
+  const target = (version: Version): TestNode => pair[version].node(1);
   const keys = {
-    now: await createKey(asked('now'), 'ed25519', 2, 3),
-    release: await createKey(asked('release'), 'ed25519', 2, 3),
+    now: await createKey(target('now'), 'ed25519', 2, 3),
+    release: await createKey(target('release'), 'ed25519', 2, 3),
   };
-  for (const version of VERSIONS) await signMany(asked(version), keys[version], 200, 8);
+  for (const version of VERSIONS) await signMany(target(version), keys[version], 200, 8);
   await compare('signature, ms', 2 * rounds, async (version) => {
-    return (await signMany(asked(version), keys[version], 25, 1)).latencies;
+    return (await signMany(target(version), keys[version], 25, 1)).latencies;
   });
   await compare('signatures a second, 8 in flight', rounds, async (version) => {
-    const { signed, ms } = await signMany(asked(version), keys[version], 150, 8);
+    const { signed, ms } = await signMany(target(version), keys[version], 150, 8);
     return [(signed * 1_000) / ms];
   });
   await compare('new key, ms', rounds, async (version) => [
-    await timed(async () => void (await createKey(asked(version), 'ed25519', 2, 3))),
+    await timed(async () => void (await createKey(target(version), 'ed25519', 2, 3))),
   ]);
   const addresses: Record<Version, string[]> = { now: [], release: [] };
   await compare('record written, ms', 10 * rounds, async (version) => {
     const address = `ucxl://self:notes@lab:bench/${addresses[version].length}`;
     const bytes = Buffer.from(`${version} ${address}`).toString('hex');
     const started = performance.now();
-    const answer = await call(asked(version), 'POST', '/v1/records/put', { address, bytes });
+    const answer = await call(target(version), 'POST', '/v1/records/put', { address, bytes });
     const took = answer.at - started;
     if (answer.status !== 201) throw new Error(JSON.stringify(answer.body));
     const { response } = answer.body as { response: { data: { address: string } } };
@@ -118,7 +118,7 @@ async function requests(): Promise<void> {
     pair[version].nodes.map(residentMb),
   );
   await compare('bzzz status, ms', 2 * rounds, async (version) => {
-    const { program, env } = asked(version);
+    const { program, env } = target(version);
     return [await timed(async () => void (await run(program, ['status', '--json'], { env })))];
   });
   await stop(pair);

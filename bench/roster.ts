@@ -94,8 +94,8 @@ function cpuMs(): number {
  */
 async function checking(chain: Chain): Promise<Measurements> {
   // Flush the cache of verified signatures in envelope.ts by filling it with other signatures.
-  const stranger = createSigner(await generateKeyPair('Ed25519'));
-  for (let i = 0; i < 5_000; i++) stranger.seal('bench', Uint8Array.of(i >> 8, i));
+  const nonMember = createSigner(await generateKeyPair('Ed25519'));
+  for (let i = 0; i < 5_000; i++) nonMember.seal('bench', Uint8Array.of(i >> 8, i));
   const entries = chain.links.map((link) => link.entry);
   const began = cpuMs();
   let grown = createChain(chain.genesis);
@@ -121,7 +121,7 @@ async function start(node: TestNode): Promise<Started> {
   return { ms, cpuMs: 1_000 * cpuSeconds(node.pid) };
 }
 
-const told = (what: string, starts: readonly Started[]): Measurements => ({
+const summarize = (what: string, starts: readonly Started[]): Measurements => ({
   [`${what}_ms`]: quantiles(starts.map(({ ms }) => ms)).p50,
   [`${what}_cpu_ms`]: quantiles(starts.map(({ cpuMs }) => cpuMs)).p50,
 });
@@ -138,7 +138,7 @@ async function measure(size: number): Promise<Measurements> {
       restarts.push(await start(founder));
       if (i + 1 < STARTS) await founder.kill('SIGTERM');
     }
-    Object.assign(measurements, told('restart', restarts));
+    Object.assign(measurements, summarize('restart', restarts));
     measurements.status_ms = await median(
       CALLS,
       async () => void (await founder.get('/v1/status')),
@@ -153,7 +153,7 @@ async function measure(size: number): Promise<Measurements> {
       joins.push(await start(node));
       await node.kill('SIGTERM');
     }
-    return { ...measurements, ...told('join', joins) };
+    return { ...measurements, ...summarize('join', joins) };
   } finally {
     await cluster.stop();
   }

@@ -48,7 +48,7 @@ export async function seedResults(
   for (let at = from; at < to; at += GROUP) {
     const rows: KeyValueOp[] = [];
     const journal: KeyValueOp[] = [];
-    const answers: KeyValueOp[] = [];
+    const signatureOps: KeyValueOp[] = [];
     for (let i = at; i < Math.min(to, at + GROUP); i++) {
       const { place: location, key } = seededKey(options, i);
       const body = new Uint8Array(sample);
@@ -64,12 +64,12 @@ export async function seedResults(
         journal.push({ type: 'put', key: `${location.namespace}/${location.suffix}`, value });
       }
       const response = { v: 1, signature: body.slice(-64), sid: idOf(i), signers: authors };
-      answers.push({ type: 'put', key: idOf(i), value: encode(response) });
+      signatureOps.push({ type: 'put', key: idOf(i), value: encode(response) });
     }
     await Promise.all([
       db.batch(rows.map((op) => ({ ...op }) as KeyValueOp & { type: 'put' })),
       root.sub('records').batch(journal),
-      root.sub('answers').batch(answers),
+      root.sub('answers').batch(signatureOps),
     ]);
   }
 }

@@ -61,7 +61,7 @@ function numberOf(name: 'minutes' | 'rate' | 'seed' | 'trouble' | 'at-once', mos
 const minutes = numberOf('minutes', 100_000);
 const rate = numberOf('rate', 1_000);
 const seed = numberOf('seed', 2 ** 31);
-const troubleSeconds = numberOf('trouble', 86_400);
+const faultSeconds = numberOf('trouble', 86_400);
 const atOnce = numberOf('at-once', 2);
 
 const GOAL = 0.999;
@@ -88,10 +88,10 @@ async function askUntil(end: number, cluster: Cluster, key: SoakKey, tally: Tall
   while (performance.now() < end && !over.signal.aborted) {
     await pause(rng.exponential(1_000 / rate));
     if (pending.size >= MAX_IN_FLIGHT) await Promise.race(pending);
-    const asked = sendWithFailover(requests.next(), rng.shuffled(cluster.nodes), tally).finally(
-      () => pending.delete(asked),
+    const requested = sendWithFailover(requests.next(), rng.shuffled(cluster.nodes), tally).finally(
+      () => pending.delete(requested),
     );
-    pending.add(asked);
+    pending.add(requested);
   }
   await Promise.all(pending);
 }
@@ -103,11 +103,11 @@ async function soak(cluster: Cluster) {
   const key = { name: 'main', publicKey };
   const tally = new Tally();
   const gauges = new Gauges();
-  const troubles = new Chaos({
+  const chaos = new Chaos({
     nodes: cluster.nodes,
     spared,
     atOnce,
-    everyMs: troubleSeconds * 1_000,
+    everyMs: faultSeconds * 1_000,
     rng: createRng(seed),
     log: (text) => void (values.verbose && print(text)),
   });
@@ -119,14 +119,14 @@ async function soak(cluster: Cluster) {
   const asking = askUntil(end, cluster, key, tally);
   const heapEvery = Math.max(1, Math.round(minutes / 12));
   const look = async (isHeapTime: boolean): Promise<void> => {
-    const isThere = (node: TestNode): boolean => node.running && !troubles.isHeld(node);
+    const isThere = (node: TestNode): boolean => node.running && !chaos.isHeld(node);
     await gauges.look(cluster.nodes, isThere, isHeapTime);
     const minute = Math.round((performance.now() - began) / MINUTE);
-    const { asked, ratio, failures } = tally;
+    const { asked: requested, ratio, failures } = tally;
     const failed = failures.length === 0 ? '' : `, last failure: ${failures.at(-1)?.cause}`;
-    const troubled = Object.values(troubles.counts).reduce((sum, count) => sum + count, 0);
+    const troubled = Object.values(chaos.counts).reduce((sum, count) => sum + count, 0);
     print(
-      `minute ${minute}: ${asked} requests, ${round(100 * ratio, 3)} % answered, ` +
+      `minute ${minute}: ${requested} requests, ${round(100 * ratio, 3)} % answered, ` +
         `${troubled} troubles, MiB: ${gauges.latest().join(', ')}, ` +
         `machine overloaded ${latest() ?? '?'} %${failed}`,
     );
@@ -138,7 +138,7 @@ async function soak(cluster: Cluster) {
     await pause(next - performance.now());
   }
   await asking;
-  await troubles.stop();
+  await chaos.stop();
   const ended = performance.now();
   await look(true);
   return {
@@ -152,8 +152,8 @@ async function soak(cluster: Cluster) {
     answered: tally.answeredCount,
     ratio: round(tally.ratio, 6),
     kinds: tally.report(),
-    troubles: troubles.counts,
-    complaints: troubles.complaints,
+    troubles: chaos.counts,
+    complaints: chaos.complaints,
     spared: spared.name,
     processes: gauges.report(),
     failures: tally.failures,

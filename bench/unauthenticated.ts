@@ -88,14 +88,14 @@ if (!isMainThread) {
     };
     const alone: number[] = [];
     const beside: number[] = [];
-    const answers = new Map<number, number>();
+    const statusCounts = new Map<number, number>();
     const count = Number(values.strangers) / Number(values.rounds);
     for (let i = 0; i < Number(values.rounds); i++) {
       alone.push(...(await reads(() => true)));
       let isOver = false;
       const flood = new Worker(new URL(import.meta.url), { workerData: { port, count } });
       flood.once('message', (codes: number[]) => {
-        for (const code of codes) answers.set(code, (answers.get(code) ?? 0) + 1);
+        for (const code of codes) statusCounts.set(code, (statusCounts.get(code) ?? 0) + 1);
         isOver = true;
       });
       beside.push(...(await reads(() => isOver)));
@@ -105,7 +105,7 @@ if (!isMainThread) {
       alone_ms: a,
       beside_ms: b,
       p95_ratio: round(b.p95 / a.p95),
-      answers: Object.fromEntries(answers),
+      answers: Object.fromEntries(statusCounts),
     });
   } finally {
     await cluster.stop();

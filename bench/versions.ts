@@ -77,8 +77,8 @@ async function measure(folder: string, count: number): Promise<void> {
   for (const way of ['feed', 'sums']) {
     for (const differences of DIFFERENCES) {
       await one.host.store.add([...written(one.host, differences, `${way}-${differences}`)]);
-      const { incarnation: life, end } = one.host.store;
-      if (way === 'sums') await other.host.store.saveCursor(peerId, { life, n: end });
+      const { incarnation, end } = one.host.store;
+      if (way === 'sums') await other.host.store.saveCursor(peerId, { life: incarnation, n: end });
       await follow(other.host, way, differences);
     }
   }

@@ -263,8 +263,8 @@ export class Dispatcher {
     // rejection.
     left.catch(() => undefined);
     try {
-      const reading = this.#send(call, host, abort);
-      const value = await Promise.race([reading, left]);
+      const pendingRead = this.#send(call, host, abort);
+      const value = await Promise.race([pendingRead, left]);
       this.#errors[index] = undefined;
       return { value };
     } catch (thrown) {

@@ -400,10 +400,10 @@ export class ElectionService {
 
   #context(roster: RosterFacts, crypto: ElectionContext['crypto']): ElectionContext {
     const { clock, random, timing, ranking, roundTripMs } = this.#deps;
-    const chance = () => random.bytes(4).reduce((sum, byte) => (sum + byte) / 256, 0);
+    const randomFraction = () => random.bytes(4).reduce((sum, byte) => (sum + byte) / 256, 0);
     const now = clock.now();
     const seen = { ranking: ranking(), roundTripMs: roundTripMs() };
-    return { self: this.#self, now, random: chance, timing, roster, crypto, ...seen };
+    return { self: this.#self, now, random: randomFraction, timing, roster, crypto, ...seen };
   }
 
   #perform(effect: ElectionEffect): undefined | Promise<ElectionInput | undefined> {

@@ -92,8 +92,8 @@ export class AnnouncementLookup {
     const cached = this.#cached(peer);
     if (level === 'local' || peer === this.#deps.self) return cached;
     if (level === 'fresh' && cached?.isExpired === false) return cached;
-    const asked = this.#peersToAsk(peer, level);
-    const responses = await Promise.all(asked.map((holder) => this.#request(holder, peer)));
+    const queried = this.#peersToAsk(peer, level);
+    const responses = await Promise.all(queried.map((holder) => this.#request(holder, peer)));
     const received = responses.filter((one) => one !== undefined);
     const needed = majority(this.#deps.roster().members.size) - 1;
     if (

@@ -277,7 +277,7 @@ export class Network implements Service {
       log,
       resolve: deps.resolveSrv,
       isNeeded: () => this.peering.isIncomplete(),
-      onPeers: (entrances) => this.peering.setDiscoveredBootstrapPeers(entrances),
+      onPeers: (peers) => this.peering.setDiscoveredBootstrapPeers(peers),
     });
     this.announcer = new Announcer(
       {

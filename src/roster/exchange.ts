@@ -117,8 +117,8 @@ function onMessage(
       return onEntries(state, message.entries);
     case 'done': {
       if (state.peerHead === undefined || state.decision !== undefined) throw unexpected('done');
-      const { standing, removal } = message;
-      const decision = removal === undefined ? { standing } : { standing, removal };
+      const { standing: status, removal } = message;
+      const decision = removal === undefined ? { standing: status } : { standing: status, removal };
       return endIfBothDone({ ...state, decision }, []);
     }
     case 'refuse':
@@ -205,9 +205,9 @@ function fetchOrFinish(state: ExchangeState, context: ExchangeContext): Exchange
   const { peerHead, next } = state;
   if (peerHead === undefined) throw unexpected('step before hello');
   if (isAt(chain, peerHead.epoch, peerHead.head)) {
-    const standing = chain.view.statusOf(remote);
+    const status = chain.view.statusOf(remote);
     const removal = removalOf(chain, remote)?.bytes;
-    const done = { type: 'done', standing } as const;
+    const done = { type: 'done', standing: status } as const;
     const frame = encodeMessage(removal === undefined ? done : { ...done, removal });
     return endIfBothDone({ ...state, phase: 'finishing' }, [send(frame)]);
   }

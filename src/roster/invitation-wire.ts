@@ -23,7 +23,7 @@ export const encodeQuery = (id: Uint8Array): Uint8Array => encode({ v: 1, id });
 export const decodeQuery = (bytes: Uint8Array): Uint8Array =>
   decode('question about an invitation', querySchema, bytes, MESSAGE_BYTES).id;
 
-export const encodeReply = (standing: TokenStatus): Uint8Array => encode({ v: 1, standing });
+export const encodeReply = (status: TokenStatus): Uint8Array => encode({ v: 1, standing: status });
 
 /** @throws BAD_MESSAGE. */
 export const decodeReply = (bytes: Uint8Array): TokenStatus =>

@@ -27,7 +27,7 @@ export function healthOf(node: Node): readonly HealthStatus[] {
   const of = (component: string, finding: Finding, errors: number): HealthStatus =>
     toHealthStatus({ component, backend: 'real', ...finding, wallMs, errors });
   const { direct } = node.network;
-  const duties = node.leadership.taskHealth();
+  const tasks = node.leadership.taskHealth();
   return [
     of('network', network(node), direct.counters.faults + direct.counters.overloads),
     discovery(node, wallMs),
@@ -36,7 +36,7 @@ export function healthOf(node: Node): readonly HealthStatus[] {
     of(
       'election',
       electionHealth(node),
-      duties.reduce((sum, duty) => sum + duty.errors, 0),
+      tasks.reduce((sum, task) => sum + task.errors, 0),
     ),
     node.records.backends.health,
     ...node.records.switched.map(({ health }) => health),
@@ -115,9 +115,9 @@ interface AnnounceView {
 }
 
 function roster(node: Node): Finding {
-  const { status: standing } = node.roster;
-  if (standing === 'member') return HEALTHY;
-  const failed = standing === 'removed' || node.joinRefusal !== undefined;
+  const { status } = node.roster;
+  if (status === 'member') return HEALTHY;
+  const failed = status === 'removed' || node.joinRefusal !== undefined;
   return { status: failed ? 'failed' : 'degraded', reason: node.unready().join('; ') };
 }
 
@@ -136,7 +136,7 @@ export function electionHealth({
   }
   const { status, reason = '' } = leadership.election.health();
   if (status !== 'healthy') return { status, reason };
-  const reasons = leadership.taskHealth().flatMap((duty) => duty.reason ?? []);
+  const reasons = leadership.taskHealth().flatMap((task) => task.reason ?? []);
   return reasons.length === 0 ? HEALTHY : degraded(reasons.join('; '));
 }
 

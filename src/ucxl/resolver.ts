@@ -382,8 +382,8 @@ export class Resolver {
       const { code, details } = toBzzzError(thrown);
       // If every member was asked and none has the content, it must have been pruned.
       const isNowhere = code === 'NOT_FOUND' && details.certain !== false;
-      const askedAll = options.localOnly !== true && versions.unreachable.length === 0;
-      throw code === 'GONE' || (isNowhere && askedAll) ? contentGone(target, version) : thrown;
+      const queriedAll = options.localOnly !== true && versions.unreachable.length === 0;
+      throw code === 'GONE' || (isNowhere && queriedAll) ? contentGone(target, version) : thrown;
     });
     const meta: ResolvedMeta = {
       ...found.meta,

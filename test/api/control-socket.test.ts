@@ -222,11 +222,11 @@ describe('misbehaving clients do not affect others', () => {
       'POST /v1/keys/k/verify HTTP/1.1\r\nHost: x\r\nContent-Type: application/octet-stream\r\n' +
         'Transfer-Encoding: chunked\r\n\r\n',
     );
-    const piece = `10000\r\n${'x'.repeat(65_536)}\r\n`;
+    const chunk = `10000\r\n${'x'.repeat(65_536)}\r\n`;
     const pump = async (): Promise<void> => {
       while (!socket.destroyed && sent < 500 * 65_536) {
         sent += 65_536;
-        if (!socket.write(piece)) {
+        if (!socket.write(chunk)) {
           await Promise.race([new Promise((done) => socket.once('drain', done)), closed]);
         }
       }
@@ -273,9 +273,9 @@ describe('misbehaving clients do not affect others', () => {
     const inside = [await h.raw(), await h.raw()];
     expect((await h.get('/livez')).json.error.code).toBe('BUSY');
     const request = 'GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n';
-    const answers = inside.map(untilClosed);
+    const responses = inside.map(untilClosed);
     for (const socket of inside) socket.write(request);
-    for (const text of await Promise.all(answers)) expect(text).toMatch(/^HTTP\/1\.1 200/);
+    for (const text of await Promise.all(responses)) expect(text).toMatch(/^HTTP\/1\.1 200/);
     expect(h.logged.some(({ message }) => /too many are connected/.test(message))).toBe(true);
   });
 

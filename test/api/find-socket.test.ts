@@ -36,21 +36,21 @@ describe('the candidate sockets', () => {
       ['/x/control.sock', '/g'],
     ],
   ])('%s', async (_, env, isOwnNode, paths) => {
-    const places = candidateSockets(await settings(env), isOwnNode);
-    expect(places.map(({ path }) => path)).toEqual(paths);
+    const candidates = candidateSockets(await settings(env), isOwnNode);
+    expect(candidates.map(({ path }) => path)).toEqual(paths);
   });
 
   it('for the system data directory are those of the installed service', async () => {
-    const places = candidateSockets(await settings({}, [['dataDir', '/var/lib/bzzz']]), true);
-    expect(new Set(places.map(({ path }) => path))).toEqual(new Set([SYSTEM, GROUP]));
+    const candidates = candidateSockets(await settings({}, [['dataDir', '/var/lib/bzzz']]), true);
+    expect(new Set(candidates.map(({ path }) => path))).toEqual(new Set([SYSTEM, GROUP]));
   });
 
   it('with --socket are only that socket', async () => {
-    const places = candidateSockets(
+    const candidates = candidateSockets(
       await settings({ BZZZ_GROUP_SOCKET: '/g' }, [['controlSocket', '/s']]),
       false,
     );
-    expect(places).toEqual([{ path: '/s', access: 'owner' }]);
+    expect(candidates).toEqual([{ path: '/s', access: 'owner' }]);
   });
 });
 

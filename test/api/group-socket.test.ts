@@ -11,19 +11,19 @@ import type { BzzzError } from '../../src/base/errors.ts';
 import type { ControlOptions } from '../../src/frontends/http/server.ts';
 import { Harness } from './harness.ts';
 
-let place: string;
+let directory: string;
 let path: string;
 const open: Harness[] = [];
 
 beforeEach(async () => {
-  place = await mkdtemp(join(tmpdir(), 'bzzz-grp-'));
+  directory = await mkdtemp(join(tmpdir(), 'bzzz-grp-'));
   // Let other users reach the socket's directory.
-  await chmod(place, 0o711);
-  path = join(place, 'run', 'bzzz', 'control.sock');
+  await chmod(directory, 0o711);
+  path = join(directory, 'run', 'bzzz', 'control.sock');
 });
 afterEach(async () => {
   await Promise.all(open.splice(0).map((h) => h.stop()));
-  await rm(place, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 async function start(
@@ -74,7 +74,7 @@ it.each([0o000, 0o022, 0o077, 0o777])(
 
 it("admits members of the group, unlike the owner's socket", async ({ skip }) => {
   const h = await start();
-  await chmod(join(place, 'run'), 0o755);
+  await chmod(join(directory, 'run'), 0o755);
   const gid = process.getgid?.() ?? 0;
   const probe = await askAs(65_534, gid, '/nowhere').catch((thrown: Error) => thrown.message);
   if (probe !== 'ENOENT') {
@@ -119,13 +119,13 @@ it('is replaced if stale, but not if a daemon listens on it', async () => {
 it('is refused at a symbolic link, and at a path over 107 bytes', async () => {
   await mkdir(dirname(path), { recursive: true });
   await chmod(dirname(path), 0o750);
-  await symlink(join(place, 'target'), path);
+  await symlink(join(directory, 'target'), path);
   expect(await refusal()).toMatchObject({
     code: 'CONFLICT',
     message: expect.stringContaining('symbolic link'),
   });
   expect((await lstat(path)).isSymbolicLink()).toBe(true);
-  const long = join(place, 'x'.repeat(107 - place.length));
+  const long = join(directory, 'x'.repeat(107 - directory.length));
   expect(await refusal(long)).toMatchObject({
     code: 'PATH_TOO_LONG',
     hint: expect.stringContaining('BZZZ_GROUP_SOCKET'),

@@ -53,7 +53,7 @@ export class Harness {
     return createControlServer(
       { socketPath: this.path, version: '0.1.0', graceMs: 200, ...this.#options, ...options },
       {
-        api: fakeApi(this.node, (act) => void this.auditEvents.push(act)),
+        api: fakeApi(this.node, (event) => void this.auditEvents.push(event)),
         clock: systemClock,
         log: this.#log,
       },

@@ -40,18 +40,18 @@ describe('an idempotency key', () => {
 
 describe('the routes that write records', () => {
   let h: Harness;
-  const asked: (string | undefined)[] = [];
+  const requested: (string | undefined)[] = [];
   beforeAll(async () => {
     h = await Harness.start();
     for (const name of ['put', 'removeVersion'] as const) {
       const original = h.node[name] as (...args: unknown[]) => Promise<never>;
       h.node.set(name, async (...args: unknown[]) => {
-        asked.push((args.at(-1) as WriteRequest).request);
+        requested.push((args.at(-1) as WriteRequest).request);
         return original(...args);
       });
     }
   });
-  beforeEach(() => void asked.splice(0));
+  beforeEach(() => void requested.splice(0));
   afterAll(() => h.stop());
 
   const AT = '?address=ucxl%3A%2F%2Fself%3Ab%40c%3Ad%2Fx';
@@ -68,14 +68,14 @@ describe('the routes that write records', () => {
     for (const [method, path, body] of calls) {
       expect((await h.call(method, path, body, headers)).status).toBeLessThan(300);
     }
-    expect(asked).toEqual(calls.map(() => requestIdOf(UUID, '')));
+    expect(requested).toEqual(calls.map(() => requestIdOf(UUID, '')));
     const both = await h.call('POST', '/v1/records/put', { ...json, request: HEX }, headers);
     expect(both.json.error).toMatchObject({ code: 'UCXL-400-BAD_REQUEST' });
     const long = await h.call('DELETE', `/v1/records${AT}`, undefined, {
       'Idempotency-Key': 'k'.repeat(256),
     });
     expect(long.status).toBe(400);
-    expect(asked).toHaveLength(calls.length);
+    expect(requested).toHaveLength(calls.length);
   });
 
   it('document the header in /openapi.json', async () => {

@@ -115,8 +115,8 @@ describe('a read', () => {
     const get = () => h.call(['GET', pathOf('GET /v1/records/get')], reader);
     const { get: original } = h.node;
     const [version, pin] = [3, 'bafkreib'];
-    h.node.set('get', async (...asked) => {
-      const { meta, bytes } = await original(...asked);
+    h.node.set('get', async (...args) => {
+      const { meta, bytes } = await original(...args);
       return { meta: { ...meta, version, pin }, bytes };
     });
     await get();

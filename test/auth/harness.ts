@@ -61,7 +61,7 @@ export class NetworkHarness {
       {
         api: fakeApi(
           this.node,
-          (act) => void this.auditEvents.push(act),
+          (event) => void this.auditEvents.push(event),
           () => this.auditsReads,
         ),
         clock: systemClock,

@@ -24,8 +24,8 @@ afterAll(() => h.stop());
 
 /** Sends a raw request, and returns the raw response. */
 function send(lines: readonly string[], tls = false): Promise<string> {
-  const place = { host: '127.0.0.1', port: h.port };
-  const socket = tls ? connectTls({ ...place, rejectUnauthorized: false }) : connect(place);
+  const endpoint = { host: '127.0.0.1', port: h.port };
+  const socket = tls ? connectTls({ ...endpoint, rejectUnauthorized: false }) : connect(endpoint);
   socket.write([...lines, `Host: 127.0.0.1:${h.port}`, 'Connection: close', '', ''].join('\r\n'));
   return untilClosed(socket);
 }

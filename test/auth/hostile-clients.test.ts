@@ -39,9 +39,9 @@ interface Talk {
 
 function talk(...lines: readonly string[]): Talk {
   const socket = connectTls({ host: '127.0.0.1', port: h.port, rejectUnauthorized: false });
-  const heard = readUntilClosed(socket.on('error', () => undefined));
+  const received = readUntilClosed(socket.on('error', () => undefined));
   socket.write(lines.join(''));
-  return { socket, heard };
+  return { socket, heard: received };
 }
 
 const head = (line: string, bearer: string, ...more: readonly string[]): string =>
@@ -86,9 +86,9 @@ describe('a client without a token', () => {
     const strange = await NetworkHarness.start();
     const { port } = strange;
     const socket = connect(port, '127.0.0.1');
-    const heard = readUntilClosed(socket);
+    const received = readUntilClosed(socket);
     socket.write('GET /livez HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n'.repeat(17));
-    expect((await heard).match(/HTTP\/1.1 200/g)).toHaveLength(16);
+    expect((await received).match(/HTTP\/1.1 200/g)).toHaveLength(16);
     await strange.stop();
   });
 
@@ -112,14 +112,14 @@ describe('a token that is revoked during an upload', () => {
     const name = `late-${call}`;
     const bearer = await h.token(name, [{ scope: 'operate' }, { scope: 'write', address: null }]);
     const sent = [`Content-Type: ${type}`, `Content-Length: ${body.length}`, 'Connection: close'];
-    const { socket, heard } = talk(head(line, bearer, ...sent), body.slice(0, 4));
+    const { socket, heard: received } = talk(head(line, bearer, ...sent), body.slice(0, 4));
     await expect
       .poll(() => h.tokens.list().find((one) => one.name === name)?.usedMs)
       .not.toBeNull();
     await sleep(200);
     await h.tokens.revoke(name);
     socket.write(body.slice(4));
-    expect(await heard).toMatch(/^HTTP\/1.1 401 .*NO_TOKEN/s);
+    expect(await received).toMatch(/^HTTP\/1.1 401 .*NO_TOKEN/s);
     expect(h.node.calls.map(([made]) => made)).not.toContain(call);
   });
 });
@@ -135,11 +135,11 @@ it('a download is cut off when its token is revoked', async () => {
       yield Buffer.from('second part');
     })(),
   );
-  const { socket, heard } = talk(
+  const { socket, heard: received } = talk(
     head('GET /v1/records/content?address=ucxl://a:b@c:d/e', bearer, 'Connection: close'),
   );
   socket.once('data', () => revoked.resolve(h.tokens.revoke('downloader')));
-  expect((await heard).match(/\w+ part/g)).toEqual(['first part']);
+  expect((await received).match(/\w+ part/g)).toEqual(['first part']);
   h.node.set('read', read);
 });
 
@@ -169,8 +169,8 @@ it('a request that is running at shutdown still gets its response', async () => 
       return status();
     });
   });
-  const answer = other.call(['GET', '/v1/status'], bearer);
+  const response = other.call(['GET', '/v1/status'], bearer);
   await began;
   await other.stop();
-  expect((await answer).status).toBe(200);
+  expect((await response).status).toBe(200);
 });

@@ -37,9 +37,9 @@ afterAll(() => h.stop());
 type Way = 'TCP' | 'TLS' | 'the control socket';
 
 function open(way: Way, to = h): Socket {
-  const place = { host: '127.0.0.1', port: to.port, allowHalfOpen: true };
-  if (way === 'TCP') return connect(place);
-  if (way === 'TLS') return connectTls({ ...place, rejectUnauthorized: false });
+  const endpoint = { host: '127.0.0.1', port: to.port, allowHalfOpen: true };
+  if (way === 'TCP') return connect(endpoint);
+  if (way === 'TLS') return connectTls({ ...endpoint, rejectUnauthorized: false });
   return connect({ path: join(to.dir, 'control.sock'), allowHalfOpen: true });
 }
 

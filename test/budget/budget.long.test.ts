@@ -126,7 +126,7 @@ async function flood(
     const rows = BOUNDS.auditRows + sent * auditRows;
     for (const [kind, auditEvents] of Map.groupBy(
       target.auditEvents,
-      (act) => `${act.action} ${act.outcome}`,
+      (event) => `${event.action} ${event.outcome}`,
     )) {
       expect(auditEvents.length, `audit rows ${kind} ${after}`).toBeLessThanOrEqual(rows);
     }
@@ -283,7 +283,7 @@ describe('a member', () => {
 });
 
 it('the floods made the honest hosts read hostile responses', () => {
-  const asked = [
+  const requests = [
     'mpc/propose',
     'mpc/fetch',
     'mpc/certs',
@@ -291,5 +291,5 @@ it('the floods made the honest hosts read hostile responses', () => {
     'audit/seals',
     'dial/back',
   ];
-  expect([...responses.keys()]).toEqual(expect.arrayContaining(asked));
+  expect([...responses.keys()]).toEqual(expect.arrayContaining(requests));
 });

@@ -106,10 +106,10 @@ function unknownChange(n: number): Uint8Array {
 function fork(n: number, world: World): Uint8Array {
   const content = hash(n);
   const body = { at: page(n), seq: 1, parents: [], pin: contentPin(content), size: 32, type: '' };
-  const sealed = [1, 2].map(
+  const envelopes = [1, 2].map(
     (timeMs) => signVersion(world.mallory.signer, clusterOf(world), { ...body, timeMs }).envelope,
   );
-  return versions.encodePush({ versions: sealed, contents: [content] });
+  return versions.encodePush({ versions: envelopes, contents: [content] });
 }
 
 const termed = (world: World) => ({ v: 1, term: termOf(world) }) as const;

@@ -98,9 +98,9 @@ async function startHost(dir: string, name: string, clock: TestClock): Promise<H
   const attach = recorder.attach.bind(recorder);
   let reattach = (): void => {};
   recorder.attach = (target) => {
-    const append = (act: AuditEvent, wallMs?: number): void => {
-      auditEvents.push(act);
-      target?.log.append(act, wallMs);
+    const append = (event: AuditEvent, wallMs?: number): void => {
+      auditEvents.push(event);
+      target?.log.append(event, wallMs);
     };
     reattach = () => attach(target && { ...target, log: { append } });
     reattach();

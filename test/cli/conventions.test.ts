@@ -68,7 +68,7 @@ describe('a command that cannot be undone', () => {
   describe('that another host proposed', () => {
     const { threshold, parties, requesters, policy } = KEY;
     const before = { threshold, parties, requesters, policy };
-    const asked = (after: typeof before | null, needs = 1): SessionResponse => ({
+    const changeSession = (after: typeof before | null, needs = 1): SessionResponse => ({
       ...SESSION,
       kind: 'reshare',
       state: 'proposed',
@@ -109,9 +109,13 @@ describe('a command that cannot be undone', () => {
     const APPROVE = ['session', 'approve', SESSION.sessionId];
 
     it.each([
-      ['the end of a key', asked(null), /With your yes, key release ends on all hosts/],
-      ['one of two yeses to it', asked(null, 2), /Once 2 operators, you among them, agree/],
-      ['the loss of the share here', asked(withoutUs), /This host loses its share of key release/],
+      ['the end of a key', changeSession(null), /With your yes, key release ends on all hosts/],
+      ['one of two yeses to it', changeSession(null, 2), /Once 2 operators, you among them, agree/],
+      [
+        'the loss of the share here',
+        changeSession(withoutUs),
+        /This host loses its share of key release/,
+      ],
     ])('requires confirmation for %s', async (_what, session, loss) => {
       serve(session);
       const no = await run(APPROVE, { terminal: true, input: 'no\n' });
@@ -123,7 +127,7 @@ describe('a command that cannot be undone', () => {
     });
 
     it('reports that the key is retired', async () => {
-      serve(asked(null));
+      serve(changeSession(null));
       const ran = await run(APPROVE, { terminal: true, input: 'release\n' });
       expect(ran.stderr).toContain('key release is over: nobody signs with it any more');
       expect(ran.stdout).toMatch(/^state +retired$/m);

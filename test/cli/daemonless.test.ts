@@ -303,9 +303,9 @@ describe('usage', () => {
   it.each([['--version'], ['-v'], ['-V'], ['--json', '-V']])(
     '%s %s is the same as `version`',
     async (...args) => {
-      const asked = args.filter((word) => word !== undefined);
-      const { stdout } = await run(['version', ...asked.slice(0, -1)]);
-      expect(await run(asked)).toMatchObject({ code: 0, stdout });
+      const words = args.filter((word) => word !== undefined);
+      const { stdout } = await run(['version', ...words.slice(0, -1)]);
+      expect(await run(words)).toMatchObject({ code: 0, stdout });
     },
   );
 

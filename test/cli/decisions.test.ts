@@ -40,14 +40,14 @@ it('put reports an invalid field of a decision, not an option with the same name
 it('put sends the content type, and identifies a retried write by --request', async () => {
   const file = join(h.dir, 'a.json');
   await writeFile(file, '{}');
-  const asked: unknown[] = [];
+  const requests: unknown[] = [];
   const { put, removeVersion } = h.node;
   h.node.set('put', async (address, source, how) => {
-    asked.push([how.type, how.request]);
+    requests.push([how.type, how.request]);
     return put(address, source, how);
   });
   h.node.set('removeVersion', async (address, how) => {
-    asked.push(how.request);
+    requests.push(how.request);
     return removeVersion(address, how);
   });
   const request = requestIdOf('monday', '');
@@ -56,7 +56,7 @@ it('put sends the content type, and identifies a retried write by --request', as
     expect(ran.code, ran.stderr).toBe(0);
   }
   expect((await run('rm', A, '--request', 'monday')).code).toBe(0);
-  expect(asked).toEqual([[DECISION_TYPE, request], ['text/plain', request], request]);
+  expect(requests).toEqual([[DECISION_TYPE, request], ['text/plain', request], request]);
   const wrong = await run('put', A, '--file', file, '--type', 'text');
   expect([wrong.code, wrong.stderr]).toEqual([2, expect.stringContaining('such as text/plain')]);
   const long = await run('rm', A, '--request', 'x'.repeat(256));
@@ -64,9 +64,9 @@ it('put sends the content type, and identifies a retried write by --request', as
 });
 
 it('links prints every page as text, and warns if results may be incomplete', async () => {
-  const asked: unknown[] = [];
+  const requests: unknown[] = [];
   h.node.set('query', async (address, query) => {
-    asked.push([address, query]);
+    requests.push([address, query]);
     const isFirst = query.after === undefined;
     const link = { depth: isFirst ? 1 : 2, type: 'depends-on', from: A, to: `${A}/b` } as const;
     const words = isFirst
@@ -85,7 +85,7 @@ it('links prints every page as text, and warns if results may be incomplete', as
   ]);
   expect(ran.stderr).toMatch(/^warning: some links may be missing/);
   const query = { back: true, depth: 9, type: 'depends-on' };
-  expect(asked).toEqual([
+  expect(requests).toEqual([
     [A, query],
     [A, { ...query, after: `${A}/b` }],
   ]);

@@ -20,10 +20,10 @@ const PATTERN = 'ucxl://any:notes@lab:any/**';
 
 it('discover prints every page, and warns if results may be incomplete', async () => {
   const time = '2026-01-01T00:00:00.000Z';
-  const asked: unknown[] = [];
+  const requests: unknown[] = [];
   const original = h.node.discover;
   h.node.set('discover', async (pattern, page) => {
-    asked.push([pattern, page]);
+    requests.push([pattern, page]);
     const isFirst = page.after === undefined;
     const address = isFirst ? 'ucxl://a:notes@lab:t/1' : 'ucxl://a:notes@lab:t/2\u001b[2J';
     const found = { address, version: 3, pin: isFirst ? 'bafkreia' : null, time, writer: PEER_A };
@@ -39,7 +39,7 @@ it('discover prints every page, and warns if results may be incomplete', async (
     '',
   ]);
   expect(ran.stderr).toMatch(/^warning: some may be missing/);
-  expect(asked).toEqual([
+  expect(requests).toEqual([
     [PATTERN, { removed: true }],
     [PATTERN, { removed: true, after: 'ucxl://a:notes@lab:t/1' }],
   ]);

@@ -59,8 +59,14 @@ it('a session shows the message, requester and key, even after it has ended', ()
 it("the requester's note is marked as unverified, and cannot leave its quotes or its line", () => {
   const meta = 'ok" \u2028state completed';
   const shown = 'requester\'s note, unverified: "ok\\" \\u2028state completed"\n';
-  const asked = { key: 'release', purpose: '', requester: PEER_A, messageHash: '', messageSize: 1 };
-  const approval = { ...asked, state: 'waiting', meta } as const;
+  const request = {
+    key: 'release',
+    purpose: '',
+    requester: PEER_A,
+    messageHash: '',
+    messageSize: 1,
+  };
+  const approval = { ...request, state: 'waiting', meta } as const;
   const session = { ...signing('01', 0, 'ready'), meta, approval };
   expect(sessionText(context, session, called)).toContain(shown);
   expect(sessionsText(context, [session], called, START)).toContain(shown);

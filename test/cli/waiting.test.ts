@@ -78,7 +78,7 @@ describe('a request that waits for hours', () => {
   });
 
   it('fails immediately if no daemon was running', async () => {
-    const asked = retryAcrossRestarts(context, 3_600_000, () => Promise.reject(gone('ENOENT')));
-    await expect(asked).rejects.toMatchObject({ code: 'DAEMON_UNREACHABLE' });
+    const retrying = retryAcrossRestarts(context, 3_600_000, () => Promise.reject(gone('ENOENT')));
+    await expect(retrying).rejects.toMatchObject({ code: 'DAEMON_UNREACHABLE' });
   });
 });

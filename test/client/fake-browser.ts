@@ -6,19 +6,19 @@ import type { BrowserGlobals, DatabaseStore } from '../../src/client/browser/glo
 
 type Globals = Pick<BrowserGlobals, 'indexedDB' | 'navigator'>;
 
-const asked = <T>(result: T) => ({ result, error: null, onsuccess: null, onerror: null });
+const idbRequest = <T>(result: T) => ({ result, error: null, onsuccess: null, onerror: null });
 
 function storeOf(rows: Map<string, unknown>): DatabaseStore {
   return {
-    get: (key) => asked(rows.get(key)),
-    getAll: () => asked([...rows].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, row]) => row)),
+    get: (key) => idbRequest(rows.get(key)),
+    getAll: () => idbRequest([...rows].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, row]) => row)),
     put: (value, key) => {
       rows.set(key, structuredClone(value));
-      return asked(key);
+      return idbRequest(key);
     },
     delete: (key) => {
       rows.delete(key);
-      return asked(undefined);
+      return idbRequest(undefined);
     },
   };
 }
@@ -44,7 +44,7 @@ export function fakeBrowser(): Globals {
     indexedDB: {
       open: () => {
         const opening = {
-          ...asked(database),
+          ...idbRequest(database),
           onsuccess: null as (() => void) | null,
           onupgradeneeded: null as (() => void) | null,
         };

@@ -101,7 +101,7 @@ describe('a daemon is reached', () => {
 describe('an impostor', () => {
   let server: Server;
   let port: number;
-  const heard: Buffer[] = [];
+  const received: Buffer[] = [];
   let connections = 0;
 
   beforeAll(async () => {
@@ -115,7 +115,7 @@ describe('an impostor', () => {
     expect(new X509Certificate(cert).publicKey.asymmetricKeyType).toBe('ec');
     const key = privateKey.export({ type: 'pkcs8', format: 'pem' });
     server = createTlsServer({ key, cert }, (socket: Socket) => {
-      socket.on('error', () => undefined).on('data', (part: Buffer) => heard.push(part));
+      socket.on('error', () => undefined).on('data', (part: Buffer) => received.push(part));
     });
     server.on('connection', () => connections++);
     port = await freePort();
@@ -140,13 +140,13 @@ describe('an impostor', () => {
     expect(connections).toBe(ways.length);
     // Let any data in flight arrive.
     await new Promise((done) => setTimeout(done, 100));
-    expect(Buffer.concat(heard).toString()).toBe('');
+    expect(Buffer.concat(received).toString()).toBe('');
   });
 
   it('at one address does not prevent reaching the real host at another', async () => {
     const token = await tokenFor('beside', port, daemon.port);
     expect(await connectWith({ tokens: [token] }).sign('release', 'hello')).toEqual(SIGNED);
-    expect(Buffer.concat(heard).toString()).toBe('');
+    expect(Buffer.concat(received).toString()).toBe('');
   });
 });
 
@@ -185,9 +185,9 @@ it.each(['', 'host:8750', 'ftp://a', 'http://user@host', 'http://host/v1'])(
 
 it('signing calls that wait for approval do not block short calls', async () => {
   const waiting = new Set<string>();
-  const server = createHttpServer((asked, answer) => {
-    if (asked.url?.startsWith('/v1/sign') === true) return void waiting.add(asked.url);
-    answer.setHeader('content-type', 'application/json').end('{}');
+  const server = createHttpServer((incoming, response) => {
+    if (incoming.url?.startsWith('/v1/sign') === true) return void waiting.add(incoming.url);
+    response.setHeader('content-type', 'application/json').end('{}');
   });
   const port = await freePort();
   await new Promise<void>((done) => server.listen(port, '127.0.0.1', done));

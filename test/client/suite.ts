@@ -96,13 +96,15 @@ export function clientSuite(name: string, begin: () => Promise<Subject>): void {
 
     it('delivers optimistic writes in order, and notifies watchers of each once', async () => {
       const { bzzz } = subject;
-      const following = received(bzzz, at('log/**'), 20);
+      const subscription = received(bzzz, at('log/**'), 20);
       for (let i = 1; i <= 20; i++) {
         await bzzz.put(at('log/a'), `line ${i}`, { optimistic: true });
       }
       expect((await bzzz.get(at('log/a'))).text()).toBe('line 20');
       expect(await bzzz.settled()).toBe(true);
-      const versions = (await following).flatMap((one) => ('version' in one ? [one.version] : []));
+      const versions = (await subscription).flatMap((one) =>
+        'version' in one ? [one.version] : [],
+      );
       expect(versions).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
       expect((await bzzz.get(at('log/a'))).text()).toBe('line 20');
     });

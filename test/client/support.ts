@@ -48,11 +48,11 @@ export class TestHost implements Host {
       this.requests.push(`${request.method} ${request.path.replace(/\?.*/, '')}`);
     }
     const error = this.injectError(request);
-    if (error !== undefined) return answerOf(error);
+    if (error !== undefined) return responseOf(error);
     this.running++;
-    const answer = await this.#daemon.send(request).finally(() => this.running--);
+    const response = await this.#daemon.send(request).finally(() => this.running--);
     if (this.mode === 'lossy') throw this.#lost(true);
-    return { ...answer, chunks: this.#parts(answer) };
+    return { ...response, chunks: this.#parts(response) };
   }
 
   close(): void {}
@@ -69,7 +69,7 @@ export class TestHost implements Host {
   }
 }
 
-const answerOf = (error: BzzzError): HostResponse => ({
+const responseOf = (error: BzzzError): HostResponse => ({
   status: error.http,
   type: 'application/json',
   chunks: (async function* () {

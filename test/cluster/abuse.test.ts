@@ -37,8 +37,8 @@ const target = (): TestNode => cluster.node(0);
 const spared = (): TestNode => cluster.node(2);
 
 beforeAll(async () => {
-  const place = await patchedLaunchOptions();
-  cluster = await Cluster.start(4, GAUGED, (i) => (i === 4 ? place : undefined));
+  const launch = await patchedLaunchOptions();
+  cluster = await Cluster.start(4, GAUGED, (i) => (i === 4 ? launch : undefined));
   const genesis = decodeGenesis(readFileSync(join(target().dataDir, 'genesis.cbor')));
   prefix = `bzzz/${genesis.tag}`;
   const holders = [0, 1, 2].map((i) => cluster.node(i).peerId).join(',');
@@ -234,8 +234,8 @@ describe('a faulty observer', () => {
     await cluster.meshed();
     const { term } = await status();
     const claim = { type: 'beat-reply', term: Number.MAX_SAFE_INTEGER as Term, round: 1 } as const;
-    const standing = { rosterTerm: 0 as Term, epoch: 1 as Epoch };
-    begin('note', ELECTION_TOPIC, encodeMessage({ ...claim, ...standing }), 1);
+    const rosterPosition = { rosterTerm: 0 as Term, epoch: 1 as Epoch };
+    begin('note', ELECTION_TOPIC, encodeMessage({ ...claim, ...rosterPosition }), 1);
     await sleep(2_000);
     await until(
       'a leader steps down',

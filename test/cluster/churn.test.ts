@@ -19,12 +19,12 @@ const FAILOVER_CODES: ReadonlySet<string> = new Set(['DAEMON_UNREACHABLE', 'NOT_
 
 /** Sends requests with failover: if a daemon is killed, the request is retried on another host. */
 class Requests {
-  #asked = 0;
+  #requestCount = 0;
   #repeated = 0;
   readonly failures: string[] = [];
 
   get counts(): { asked: number; repeated: number; failed: number } {
-    return { asked: this.#asked, repeated: this.#repeated, failed: this.failures.length };
+    return { asked: this.#requestCount, repeated: this.#repeated, failed: this.failures.length };
   }
 
   /** Sends a request to a running host. Tries the next host only after a failover error. */
@@ -33,10 +33,10 @@ class Requests {
     nodes: () => readonly TestNode[],
     request: (node: TestNode) => Promise<T>,
   ): Promise<T | undefined> {
-    this.#asked++;
+    this.#requestCount++;
     for (let tries = 0; ; tries++) {
       const candidates = nodes().filter((node) => node.running);
-      const node = candidates[(this.#asked + tries) % candidates.length];
+      const node = candidates[(this.#requestCount + tries) % candidates.length];
       if (node === undefined) throw new Error(`nobody to ask for ${what}`);
       try {
         return await request(node);

@@ -101,8 +101,8 @@ it('rm deletes content everywhere after every host that stored it has unpinned i
 });
 
 it('a host that exceeds its quota on other hosts gets an error and can free space', async () => {
-  const place = await patchedLaunchOptions();
-  const two = await Cluster.start(1, {}, (i) => (i === 1 ? place : undefined));
+  const launch = await patchedLaunchOptions();
+  const two = await Cluster.start(1, {}, (i) => (i === 1 ? launch : undefined));
   try {
     await addPatchedDaemon(two, 'small-block-quota.ts');
     const put = async (name: string) => {

@@ -65,11 +65,11 @@ describe('a growing cluster', () => {
     cluster = await Cluster.start(3);
     const roster = await haveVoters(cluster.nodes, 3);
     const { node, term } = await agreedLeader(cluster.nodes);
-    for (const asked of cluster.nodes) {
-      const { leader, warnings } = await statusOf(asked);
+    for (const target of cluster.nodes) {
+      const { leader, warnings } = await statusOf(target);
       expect(leader).toEqual({ peerId: node.peerId, term });
       expect(warnings).toEqual([]);
-      const view = await asked.json<{ peerId: string; term: number; votes: string[] }>(['leader']);
+      const view = await target.json<{ peerId: string; term: number; votes: string[] }>(['leader']);
       expect(view).toMatchObject({ peerId: node.peerId, term });
       expect(view.votes.length).toBeGreaterThan(0);
       expect(votersIn(roster)).toEqual(expect.arrayContaining(view.votes));

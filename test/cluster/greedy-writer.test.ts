@@ -16,8 +16,8 @@ const addressesOn = async (node: TestNode): Promise<string> => {
 };
 
 it('a greedy writer is throttled, and other members are still served', async () => {
-  const place = await patchedLaunchOptions();
-  const cluster = await Cluster.start(2, {}, (i) => (i === 2 ? place : undefined));
+  const launch = await patchedLaunchOptions();
+  const cluster = await Cluster.start(2, {}, (i) => (i === 2 ? launch : undefined));
   try {
     const greedy = await addPatchedDaemon(cluster, 'small-burst.ts');
     const [a, b] = [cluster.node(0), cluster.node(1)];

@@ -33,8 +33,8 @@ beforeAll(async () => {
   const { NODE_OPTIONS, ...more } = tapped(frames);
   const spy = `--import ${join(projectRoot, 'test/support/nonces/spy.mjs')}`;
   const env = { ...more, NODE_OPTIONS: `${NODE_OPTIONS} ${spy}`, SPY_DIR: spied };
-  const place = await patchedLaunchOptions();
-  cluster = await Cluster.start(2, env, (i) => (i === 2 ? place : undefined));
+  const launch = await patchedLaunchOptions();
+  cluster = await Cluster.start(2, env, (i) => (i === 2 ? launch : undefined));
   cheat = await addPatchedDaemon(cluster, 'faulty/coordinator.ts');
   const { founder } = cluster;
   ({ clusterId } = await founder.get<{ clusterId: ClusterId }>('/v1/status'));

@@ -178,11 +178,13 @@ describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
 
   it('neither shows the message to a read-only token nor lets it approve', async () => {
     const page = await open('read');
-    const asked = cluster.node(2).json(['sign', 'release', '--message', 'no', '--timeout', '20s']);
-    asked.catch(() => undefined);
+    const signing = cluster
+      .node(2)
+      .json(['sign', 'release', '--message', 'no', '--timeout', '20s']);
+    signing.catch(() => undefined);
     await page.getByText(/Cannot show the message: .*does not allow/).waitFor();
     expect(await page.getByRole('button', { name: 'Yes, sign' }).isDisabled()).toBe(true);
-    await expect(asked).rejects.toThrow();
+    await expect(signing).rejects.toThrow();
   });
 
   it('shows a host that crashes and returns, and a new leader', async () => {

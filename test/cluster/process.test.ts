@@ -60,13 +60,13 @@ class KeepAliveConnection {
     const headers = { 'content-type': 'application/json' };
     const options = { agent: this.#agent, socketPath: node.socketPath, method, path, headers };
     return new Promise((done, fail) => {
-      const asked = request(options, (response) => {
+      const outgoing = request(options, (response) => {
         let text = '';
         response.on('data', (chunk) => (text += chunk));
         response.once('end', () => done({ status: response.statusCode, body: JSON.parse(text) }));
       });
-      asked.once('error', fail);
-      asked.end(method === 'GET' ? undefined : JSON.stringify(json));
+      outgoing.once('error', fail);
+      outgoing.end(method === 'GET' ? undefined : JSON.stringify(json));
     });
   }
 
@@ -88,8 +88,8 @@ interface Probed {
 const PROBE = join(projectRoot, 'test/support/loop-probe.mjs');
 
 /** Returns the longest event loop delay of a process since the last call, in ms. */
-async function maxLoopDelayMs({ pid, home: place }: Probed): Promise<number> {
-  const file = join(place, 'loop');
+async function maxLoopDelayMs({ pid, home: directory }: Probed): Promise<number> {
+  const file = join(directory, 'loop');
   rmSync(file, { force: true });
   process.kill(pid, 'SIGUSR2');
   return Number(await until('the probe answers', () => readFileSync(file, 'utf8')));
@@ -118,15 +118,15 @@ async function burst(
 
 /** Starts a plain libp2p host, as a baseline for the cost of the same streams on this machine. */
 async function startBare(protocol: string): Promise<Probed & { readonly child: ChildProcess }> {
-  const place = join(home, 'bare');
-  mkdirSync(place);
+  const directory = join(home, 'bare');
+  mkdirSync(directory);
   const port = await freePort();
   const file = join(projectRoot, 'test/support/bare-listener.ts');
   const child = spawn(process.execPath, ['--import', PROBE, file, `${port}`, protocol], {
-    env: { ...process.env, BZZZ_DATA_DIR: join(place, 'data') },
+    env: { ...process.env, BZZZ_DATA_DIR: join(directory, 'data') },
     stdio: 'inherit',
   });
-  return { child, pid: child.pid ?? 0, port, home: place };
+  return { child, pid: child.pid ?? 0, port, home: directory };
 }
 
 it('1,000 concurrent streams from a non-member do not block other clients', async () => {

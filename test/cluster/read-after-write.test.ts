@@ -16,8 +16,8 @@ afterAll(() => cluster?.stop());
 it('a signature resolves on every host as soon as the client has received it', async () => {
   await mapConcurrently(Array.from({ length: 40 }), 4, async (_none, i) => {
     const message = Buffer.from(`at once ${i}`).toString('hex');
-    const asked = cluster.node(i % 3);
-    const { address } = await asked.post<{ address: string }>('/v1/sign', { key: 'all', message });
+    const target = cluster.node(i % 3);
+    const { address } = await target.post<{ address: string }>('/v1/sign', { key: 'all', message });
     const query = new URLSearchParams({ address });
     for (const node of cluster.nodes) {
       const { pin } = await node.get<{ pin: string }>(`/v1/records/get?${query}`);

@@ -63,12 +63,12 @@ describe('a delegate', () => {
     await delegate.kill('SIGTERM');
     const secret = fromHex(JSON.parse(readFileSync(file(), 'utf8')).signing_share);
     if (secret === undefined) throw new Error('no share in the file');
-    const places = [...allFiles(delegate.dataDir), delegate.logFile];
-    expect(places.length).toBeGreaterThan(5);
-    for (const place of places) {
-      const bytes = readFileSync(place);
-      expect(bytes.includes(Buffer.from(secret)), place).toBe(false);
-      expect(bytes.includes(Buffer.from(secret).toString('hex')), place).toBe(false);
+    const paths = [...allFiles(delegate.dataDir), delegate.logFile];
+    expect(paths.length).toBeGreaterThan(5);
+    for (const filePath of paths) {
+      const bytes = readFileSync(filePath);
+      expect(bytes.includes(Buffer.from(secret)), filePath).toBe(false);
+      expect(bytes.includes(Buffer.from(secret).toString('hex')), filePath).toBe(false);
     }
   });
 });

@@ -63,9 +63,9 @@ describe('with most hosts offline', () => {
     });
 
     // It has had no announcement from that host since it started, but another member has one.
-    const place = series(registryAddress('lab', a.peerId as PeerId));
+    const registrySeries = series(registryAddress('lab', a.peerId as PeerId));
     const last = await until('it is known to be silent', async () => {
-      const found = await away.json<ResolveResponse>(['resolve', place]);
+      const found = await away.json<ResolveResponse>(['resolve', registrySeries]);
       return found.stale && found;
     });
     expect(last.writer).toBe(a.peerId);
@@ -106,8 +106,10 @@ describe.skipIf(missing !== undefined)('with hosts of the first release', () => 
       expect([c.peerId, d.peerId]).toEqual(expect.arrayContaining([...found.holders]));
     }
     // Old hosts appear in the registry through their announcements, like any other host.
-    const place = series(registryAddress('lab', b.peerId as PeerId));
-    expect(await d.json<ResolveResponse>(['resolve', place])).toMatchObject({ stale: false });
+    const registrySeries = series(registryAddress('lab', b.peerId as PeerId));
+    expect(await d.json<ResolveResponse>(['resolve', registrySeries])).toMatchObject({
+      stale: false,
+    });
     await b.json(['sign', 'both', '--message', 'still']);
     for (const node of [a, b]) expect(await node.log()).not.toMatch(/"level":"?(?:error|50)/);
   });

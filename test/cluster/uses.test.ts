@@ -126,8 +126,8 @@ describe('configuration that hosts watch', () => {
       until(`${file} has ${text}`, () => readFileSync(join(home, file), 'utf8').includes(text));
 
     const [, OWNER = ''] = /ucxl:\/\/n-(\w+):/.exec(await publish('first\n')) ?? [];
-    const places = { '/etc/nginx/conf.d': home, '/usr/local/bin/': bin };
-    await type(n2, steps('uses:program', 'docs/uses.md', places));
+    const pathMapping = { '/etc/nginx/conf.d': home, '/usr/local/bin/': bin };
+    await type(n2, steps('uses:program', 'docs/uses.md', pathMapping));
     const unit = { 'n-OWNER': `n-${OWNER}`, '/usr/local/bin/take-config': `${bin}/take-config` };
     const installed = steps('uses:service', 'docs/uses.md', {
       ...unit,

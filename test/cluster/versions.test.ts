@@ -41,8 +41,8 @@ describe.skipIf(missing !== undefined)('old and new hosts side by side', () => {
   });
 
   const sign = async (node: TestNode, key: string, message: string): Promise<string> => {
-    const asked = { key, message, encoding: 'utf8' };
-    return (await node.post<{ signature: string }>('/v1/sign', asked)).signature;
+    const request = { key, message, encoding: 'utf8' };
+    return (await node.post<{ signature: string }>('/v1/sign', request)).signature;
   };
   const haveAll = (node: TestNode) =>
     until(`${node.name} has every key`, async () => {
@@ -116,8 +116,8 @@ describe.skipIf(notHere !== undefined)('old and new hosts without known addresse
 
   beforeAll(async () => {
     lan = new Lan(3);
-    const place = (i: number) => ({ ...lan.place(i), listen: '/ip4/0.0.0.0/tcp/4750' });
-    cluster = await Cluster.start(2, { BZZZ_MDNS_ENABLED: 'true' }, place, old.program);
+    const launch = (i: number) => ({ ...lan.place(i), listen: '/ip4/0.0.0.0/tcp/4750' });
+    cluster = await Cluster.start(2, { BZZZ_MDNS_ENABLED: 'true' }, launch, old.program);
   });
   afterAll(async () => {
     await cluster?.stop();

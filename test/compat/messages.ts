@@ -3,8 +3,8 @@ import type { ClusterId, Epoch, KeyId, SessionId, Term } from '../../src/base/br
 import { encode } from '../../src/base/codec.ts';
 import { signVote } from '../../src/election/machine/vote.ts';
 import { encodeMessage as electionMessage } from '../../src/election/wire.ts';
-import { signMessage as sealKeygen } from '../../src/mpc/protocols/dkg/machine/messages.ts';
-import { signMessage as sealSigning } from '../../src/mpc/protocols/sign/machine/messages.ts';
+import { signMessage as signKeygenMessage } from '../../src/mpc/protocols/dkg/machine/messages.ts';
+import { signMessage as signSigningMessage } from '../../src/mpc/protocols/sign/machine/messages.ts';
 import { encodeNonceRequest, signBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { wire } from '../../src/mpc/runtime/wire.ts';
 import { EVENT_KINDS } from '../../src/mpc/sessions/events.ts';
@@ -64,7 +64,7 @@ async function announced(): Promise<Uint8Array> {
 
 /** Returns the encoded messages by name. */
 export async function messages(): Promise<Readonly<Record<string, Uint8Array>>> {
-  const standing = { rosterTerm: 1 as Term, epoch: 2 as Epoch };
+  const rosterPosition = { rosterTerm: 1 as Term, epoch: 2 as Epoch };
   const pairs = [{ hiding: bytes(32), binding: bytes(32) }];
   const deps = { clusterId, signer: ada };
   const hello = { kind: 'hello', v: 1, boot: 3, instance: bytes(16), got: null } as const;
@@ -83,7 +83,7 @@ export async function messages(): Promise<Readonly<Record<string, Uint8Array>>> 
     'roster hello': helloOf(chain),
     leave: encodeLeave(clusterId, ada, { since: 1 as Epoch, have: 2 as Epoch }),
     vote: signVote(clusterId, ada, { term: 2 as Term, epoch: 2 as Epoch, candidate: ben.peerId }),
-    beat: electionMessage({ type: 'beat', term: 2 as Term, round: 1, ...standing }),
+    beat: electionMessage({ type: 'beat', term: 2 as Term, round: 1, ...rosterPosition }),
     proposal: wire.propose({ proposal: bytes(9), token: bytes(8), message: bytes(7) }),
     refusal: wire.proposeResponse(refusal),
     'session message': wire.message(sid, bytes(9)),
@@ -94,18 +94,18 @@ export async function messages(): Promise<Readonly<Record<string, Uint8Array>>> 
       more: false,
     }),
     news: wire.gossip({ proposals: [bytes(5)], events: [bytes(4)] }),
-    'keygen round 1': sealKeygen(clusterId, ada, 'round1', {
+    'keygen round 1': signKeygenMessage(clusterId, ada, 'round1', {
       v: 1,
       sid,
       commitments: [bytes(32)],
       proof: bytes(64),
     }),
-    'signing share': sealSigning(
+    'signing share': signSigningMessage(
       sid,
       { kind: 'share', attempt: bytes(32), share: bytes(32) },
       deps,
     ),
-    'signing refusal': sealSigning(
+    'signing refusal': signSigningMessage(
       sid,
       { kind: 'refuse', code: 'DRAINING', reason: 'stops' },
       deps,

@@ -38,8 +38,11 @@ it.each([
   const effective = await load(await env());
   expect(effective.config).toMatchObject({ ...EVERYWHERE, resolverBackend });
   const { bootstrapNodes: nodes } = effective.config;
-  const { peers: entrances } = await loadPeers({ nodes, file: undefined }, { log: quietLogger });
-  expect(entrances.map(({ addr }) => addr)).toEqual([
+  const { peers: bootstrapPeers } = await loadPeers(
+    { nodes, file: undefined },
+    { log: quietLogger },
+  );
+  expect(bootstrapPeers.map(({ addr }) => addr)).toEqual([
     '/ip4/192.168.1.100/tcp/8080',
     '/ip4/192.168.1.101/tcp/8080',
   ]);

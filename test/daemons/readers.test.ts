@@ -151,10 +151,10 @@ describe('unencrypted content', () => {
     const { pin } = await put('copied', 'inside', '--for', 'n2');
     const stored = join(on(writer).home, 'stored');
     await type(on(writer), `bzzz get '${at('copied')}' --sealed > stored\n`);
-    const sealed = readFileSync(stored);
+    const encrypted = readFileSync(stored);
     for (const [path, bytes] of [
       ['like', Buffer.from('bzzz/sealed/1\nand something else')],
-      ['copy', sealed],
+      ['copy', encrypted],
     ] as const) {
       const plain = await put(path, bytes);
       for (const node of [reader, outsider]) {
@@ -191,7 +191,7 @@ describe('put refuses', () => {
     await expect(ask('&readers=some', Buffer.from('plain'))).rejects.toThrow(/is not encrypted/);
     await put('elsewhere', 'x', '--for', 'n2');
     await type(on(writer), `bzzz get '${at('elsewhere')}' --sealed > stored\n`);
-    const sealed = readFileSync(join(on(writer).home, 'stored'));
-    await expect(ask('&readers=some', sealed)).rejects.toThrow(/readers\/elsewhere/);
+    const encrypted = readFileSync(join(on(writer).home, 'stored'));
+    await expect(ask('&readers=some', encrypted)).rejects.toThrow(/readers\/elsewhere/);
   });
 });

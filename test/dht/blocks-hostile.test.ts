@@ -94,14 +94,14 @@ async function reads({ reader, list, bytes }: Fixture): Promise<void> {
 describe('a block provider', () => {
   it('that sends corrupt data is not used again for that content', async () => {
     const at = await setup();
-    let asked = 0;
+    let requestCount = 0;
     const lying = changing(at.bad, flipped);
     at.bad.serve = (peer, stream) => {
-      asked++;
+      requestCount++;
       return lying(peer, stream);
     };
     await reads(at);
-    expect(asked).toBe(1);
+    expect(requestCount).toBe(1);
     expect(at.reader.blocks.counters.get('wrong')).toBe(1);
     expect(at.good.blocks.counters.get('sentBytes')).toBeGreaterThanOrEqual(at.bytes.length);
   });
@@ -120,13 +120,13 @@ describe('a block provider', () => {
 
   it('that does not respond costs at most two timeouts', async () => {
     const at = await setup({ stepMs: 3_000 });
-    let asked = 0;
-    at.bad.serve = async () => void asked++;
+    let requestCount = 0;
+    at.bad.serve = async () => void requestCount++;
     const before = steadyClock.now();
     await reads(at);
-    expect(asked).toBeGreaterThan(0);
-    expect(asked).toBeLessThanOrEqual(2);
-    expect(at.reader.blocks.counters.get('silent')).toBeGreaterThanOrEqual(asked);
+    expect(requestCount).toBeGreaterThan(0);
+    expect(requestCount).toBeLessThanOrEqual(2);
+    expect(at.reader.blocks.counters.get('silent')).toBeGreaterThanOrEqual(requestCount);
     expect(steadyClock.now() - before).toBeLessThan(20_000);
   });
 
@@ -314,8 +314,8 @@ describe('a member that claims to hold content', () => {
     const [writer, liar, honest] = [nodes[0]!, nodes[1]!, nodes[2]!];
     liar.serve = async (_peer, stream) => {
       const request = decodeBlockRequest(await stream.read());
-      const answer: BlockResponse = request.t === 'hold' ? { t: 'held' } : { t: 'missing', i: 0 };
-      await stream.write(encodeBlockFrame(answer));
+      const response: BlockResponse = request.t === 'hold' ? { t: 'held' } : { t: 'missing', i: 0 };
+      await stream.write(encodeBlockFrame(response));
     };
     const { root } = await writer.blocks.add([randomContent('sampled', MIB)]);
     const outcome = await writer.blocks.ensure(root);

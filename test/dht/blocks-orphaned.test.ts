@@ -64,8 +64,8 @@ describe('orphaned content', () => {
     const [first, second] = [at(1), at(2)];
     expect(first.blocks.own.listOrphaned()).toMatchObject([{ root, storedBy: [at(0).id] }]);
     const none = { kept: [], old: [], away: [] };
-    const answer = await first.blocks.unpin(root);
-    expect(answer).toEqual({ ...none, gone: [first.id], held: [second.id] });
+    const response = await first.blocks.unpin(root);
+    expect(response).toEqual({ ...none, gone: [first.id], held: [second.id] });
     expect(first.blocks.status()).toMatchObject({ contents: 0, usedBytes: 0 });
     await first.restart();
     for (let i = 0; i < 2; i++) {

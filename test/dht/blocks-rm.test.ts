@@ -198,13 +198,13 @@ describe('content with a corrupt block and no other reachable holder', () => {
     await open(2, { republishSoonMs: 100, republishMs: 300 });
     const root = await put(0);
     await put(1);
-    let asked = 0;
+    let requestCount = 0;
     at(0).serve = (peer, stream) => {
-      asked++;
+      requestCount++;
       return away(peer, stream);
     };
     await at(1).restart(withoutOneBlock);
-    await until(() => asked > 12);
+    await until(() => requestCount > 12);
     expect(at(1).blocks.own.list()).toMatchObject([{ root }]);
   });
 

@@ -38,18 +38,18 @@ it("limits the statements of former and fake members to one member's quota", asy
   const list = encodeBlockList({ size: 1, chunks: [contentCid(Uint8Array.of(1)).toString()] });
   await store.pin(list, member);
   const root = rootOf(list);
-  const saidBy = async (name: string) =>
+  const statementBy = async (name: string) =>
     signStatement(CLUSTER_ID, await testSigner(name), { root, keep: false, at: 1 });
-  const first = await saidBy('made up');
+  const first = await statementBy('made up');
   for (let i = 1; i < LIMITS.removalStatements; i++) {
     await statements.addForeign({ ...first, by: `made up ${i}` as PeerId });
   }
   await keeping.addStatements(root, [first.bytes]);
   for (let i = 0; i < 10; i++)
-    await keeping.addStatements(root, [(await saidBy(`another ${i}`)).bytes]);
+    await keeping.addStatements(root, [(await statementBy(`another ${i}`)).bytes]);
   const words = [...kept.keys()].filter((key) => key.startsWith('w/'));
   expect(words).toHaveLength(LIMITS.removalStatements);
-  await keeping.addStatements(root, [(await saidBy('member')).bytes]);
+  await keeping.addStatements(root, [(await statementBy('member')).bytes]);
   expect(statements.about(root).map(({ by }) => by)).toContain(member);
   // A member's statements about content that this node never had take no space either.
   const bytes = Uint8Array.of(2);

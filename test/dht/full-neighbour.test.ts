@@ -19,11 +19,11 @@ it('a replica inherits the age of its source', async () => {
     );
   await store('oldest', 3);
   for (let i = 0; i < 17; i++) await store(`${i}`, 2);
-  const bring = async (name: string, hours: number): Promise<Uint8Array | undefined> => {
+  const deliver = async (name: string, hours: number): Promise<Uint8Array | undefined> => {
     await plant(other, keyOf(name), value, new Date(Date.now() - hours * HOUR_MS));
     await other.store.put('a', name, value, { shared: true });
     return onDisk(full, keyOf(name));
   };
-  expect(await bring('older', 5)).toBeUndefined();
-  expect(await bring('younger', 1)).toEqual(value);
+  expect(await deliver('older', 5)).toBeUndefined();
+  expect(await deliver('younger', 1)).toEqual(value);
 });

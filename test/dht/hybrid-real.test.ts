@@ -57,8 +57,8 @@ it('falls back and recovers repeatedly, and eventually replicates every record',
     }
   }
   const fallbacks = events.flatMap((event) => (event.type === 'fallback' ? [event.ms] : []));
-  const shown = (ms: readonly number[]) => ms.map((one) => Math.round(one)).join(', ');
-  console.log(`fallback ${shown(fallbacks)} ms; recovery ${shown(recoveries)} ms`);
+  const formatMs = (ms: readonly number[]) => ms.map((one) => Math.round(one)).join(', ');
+  console.log(`fallback ${formatMs(fallbacks)} ms; recovery ${formatMs(recoveries)} ms`);
   expect(fallbacks).toHaveLength(ROUNDS);
   expect(store.counts()).toMatchObject({ fallbacks: ROUNDS, recoveries: ROUNDS });
   expect(events.filter(({ type }) => type === 'dead_letter')).toEqual([]);

@@ -210,7 +210,7 @@ describe('fanOut', () => {
           else clock.after(reply, () => resolve('late'));
         });
       },
-      counts: (answer) => answer === 'yes',
+      counts: (response) => response === 'yes',
       decide: () => 'more',
       onError: (who) => failed.push(who),
       ...given,

@@ -20,7 +20,7 @@ let behind: number;
 let chain: Chain;
 let turns: (() => void)[];
 let writes: { resolve: () => void; reject: (error: Error) => void }[];
-let said: string[];
+let recorded: string[];
 let crashes: unknown[];
 let actor: ElectionActor;
 
@@ -47,7 +47,7 @@ function make(): ElectionActor {
       roundTripMs: 0,
     }),
     perform: (effect) => {
-      said.push(word(effect));
+      recorded.push(word(effect));
       if (effect.type !== 'persist') return undefined;
       return new Promise<undefined>((resolve, reject) => {
         writes.push({ resolve: () => resolve(undefined), reject });
@@ -64,7 +64,7 @@ beforeEach(() => {
   chain = chainWith(three);
   turns = [];
   writes = [];
-  said = [];
+  recorded = [];
   crashes = [];
   actor = make();
 });
@@ -96,19 +96,19 @@ async function led(): Promise<void> {
   actor.start();
   actor.feed(beat(1, 1));
   await written();
-  said = [];
+  recorded = [];
 }
 
-const preVotes = (): number => said.filter((word) => word.startsWith('pre-vote')).length;
+const preVotes = (): number => recorded.filter((word) => word.startsWith('pre-vote')).length;
 
 describe('the election actor', () => {
   it('sends nothing before the state it depends on is on disk (E2)', async () => {
     actor.start();
     actor.feed(beat(1, 1));
     await settle();
-    expect(said).toEqual(['persist']);
+    expect(recorded).toEqual(['persist']);
     await written();
-    expect(said).toEqual(['persist', 'leader', `beat-reply to ${ada.peerId.slice(-4)}`]);
+    expect(recorded).toEqual(['persist', 'leader', `beat-reply to ${ada.peerId.slice(-4)}`]);
   });
 
   it('handles no other input during a write', async () => {
@@ -116,22 +116,22 @@ describe('the election actor', () => {
     actor.feed(beat(1, 1));
     actor.feed(beat(2, 2));
     await settle();
-    expect(said).toEqual(['persist']);
+    expect(recorded).toEqual(['persist']);
     expect(actor.waiting).toBe(1);
     await written();
-    expect(said.filter((word) => word === 'persist')).toHaveLength(2);
-    expect(said.at(-1)).toBe('persist');
+    expect(recorded.filter((word) => word === 'persist')).toHaveLength(2);
+    expect(recorded.at(-1)).toBe('persist');
     await written();
-    expect(said.at(-1)).toMatch(/^beat-reply/);
+    expect(recorded.at(-1)).toMatch(/^beat-reply/);
   });
 
   it('does nothing before it is started', async () => {
     actor.feed(beat(1, 1));
     clock.advance(5_000);
     await turn();
-    expect(said).toEqual([]);
+    expect(recorded).toEqual([]);
     actor.start();
-    expect(said).toEqual(['persist']);
+    expect(recorded).toEqual(['persist']);
   });
 
   it('campaigns after the election timeout and one event loop iteration', async () => {
@@ -174,7 +174,7 @@ describe('the election actor', () => {
     expect(preVotes()).toBe(0);
     await written();
     expect(preVotes()).toBe(0);
-    expect(said.filter((word) => word.startsWith('beat-reply'))).toHaveLength(2);
+    expect(recorded.filter((word) => word.startsWith('beat-reply'))).toHaveLength(2);
   });
 
   it('handles a roster change before all other inputs', async () => {
@@ -182,12 +182,12 @@ describe('the election actor', () => {
     const message = from(cyd.peerId, { type: 'stand', term: 1 as Term });
     chain = chainWith([admit(ben)]);
     actor.feed(message);
-    expect(said).toEqual(['ignored']);
+    expect(recorded).toEqual(['ignored']);
     chain = chainWith(three);
     actor.checkRoster();
     actor.feed(beat(1, 1));
     await written();
-    expect(said.at(-1)).toMatch(/^beat-reply/);
+    expect(recorded.at(-1)).toMatch(/^beat-reply/);
   });
 
   it('bounds queued messages, but still accepts local requests (P3)', async () => {
@@ -208,11 +208,11 @@ describe('the election actor', () => {
     for (const { reject } of writes.splice(0)) reject(new Error('EIO'));
     await settle();
     expect(crashes).toEqual([new Error('EIO')]);
-    expect(said).toEqual(['persist']);
+    expect(recorded).toEqual(['persist']);
     expect(actor.feed(beat(1, 3))).toBe(false);
     clock.advance(60_000);
     await turn();
-    expect(said).toEqual(['persist']);
+    expect(recorded).toEqual(['persist']);
   });
 
   it('waits for the pending write when it closes, and stops its timer', async () => {
@@ -228,7 +228,7 @@ describe('the election actor', () => {
     await closing;
     clock.advance(60_000);
     await turn();
-    expect(said).toEqual(['persist']);
+    expect(recorded).toEqual(['persist']);
     expect(crashes).toEqual([]);
   });
 

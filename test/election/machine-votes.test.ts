@@ -225,9 +225,9 @@ describe('two simultaneous candidates', () => {
   });
 
   it('that yield to each other do not retry at the same time', () => {
-    const waits = [0, 0.9].map((chance) => {
+    const waits = [0, 0.9].map((jitter) => {
       const cluster = leaderless();
-      cluster.jitter = chance;
+      cluster.jitter = jitter;
       cluster.tick('B');
       cluster.inject('A', 'B', preVote(1));
       return wakeAt(cluster.state('B')) - cluster.now;
@@ -461,8 +461,8 @@ describe('an entry that voters accepted from an earlier leader', () => {
     const electors = [...'BC'];
     for (const [i, report] of reports.entries()) {
       const name = electors[i] ?? '';
-      const sealedVote = signed(cluster, name, { term: term(9) });
-      cluster.inject(name, 'A', voteReply(9, sealedVote, { accepted: report, epoch: epoch(8) }));
+      const signedVote = signed(cluster, name, { term: term(9) });
+      cluster.inject(name, 'A', voteReply(9, signedVote, { accepted: report, epoch: epoch(8) }));
     }
     expect(cluster.role('A')).toBe('leader');
     return cluster;

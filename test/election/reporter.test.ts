@@ -26,7 +26,7 @@ let disk: Map<string, Uint8Array>;
 let reporter: ElectionReporter;
 let events: { kind: string; data: Readonly<Record<string, unknown>> }[];
 let witnessed: (readonly Uint8Array[])[];
-let asked: PeerId[];
+let requested: PeerId[];
 let logged: Readonly<Record<string, unknown>>[];
 const logger = { ...quietLogger, info: (fields: object) => void logged.push({ ...fields }) };
 /** The leader's response to a certificate request. */
@@ -64,7 +64,7 @@ beforeEach(async () => {
   disk = new Map();
   events = [];
   witnessed = [];
-  asked = [];
+  requested = [];
   logged = [];
   certificate = null;
   trigger = undefined;
@@ -86,7 +86,7 @@ beforeEach(async () => {
     watch,
     direct: {
       request: async (to) => {
-        asked.push(to);
+        requested.push(to);
         return leaderWire.certificate.encode({
           certificate,
           ...(trigger === undefined ? {} : { trigger }),
@@ -125,7 +125,7 @@ describe('a follower', () => {
     certificate = certificateOf(ada, 4, [ada, cyd]);
     follows(ada, 4);
     await settle();
-    expect(asked).toEqual([ada.peerId]);
+    expect(requested).toEqual([ada.peerId]);
     expect(reporter.proofOf(term(4))?.voters).toEqual([ada.peerId, cyd.peerId].sort());
     expect(witnessed).toHaveLength(1);
     expect(reporter.proofOf(term(3))).toBeUndefined();
@@ -146,7 +146,7 @@ describe('a follower', () => {
     certificate = certificateOf(ada, 4, [ada, cyd]);
     clock.advance(500);
     await settle();
-    expect(asked).toHaveLength(2);
+    expect(requested).toHaveLength(2);
     expect(reporter.proofOf(term(4))).toBeDefined();
   });
 
@@ -156,16 +156,16 @@ describe('a follower', () => {
       await settle();
       clock.advance(500);
     }
-    expect(asked).toHaveLength(10);
+    expect(requested).toHaveLength(10);
     follows(cyd, 5);
     await settle();
     follows(ada, 6);
     await settle();
-    expect(asked.slice(10)).toEqual([cyd.peerId, ada.peerId]);
+    expect(requested.slice(10)).toEqual([cyd.peerId, ada.peerId]);
     reporter.stop();
     clock.advance(5_000);
     await settle();
-    expect(asked).toHaveLength(12);
+    expect(requested).toHaveLength(12);
   });
 });
 
@@ -223,7 +223,7 @@ describe('a leader', () => {
   it('creates its certificate itself', () => {
     elected(4);
     expect(reporter.proofOf(term(4))?.voters).toEqual([ben.peerId, cyd.peerId].sort());
-    expect(asked).toEqual([]);
+    expect(requested).toEqual([]);
     expect(events.map(({ kind }) => kind)).toEqual(['leader.elected', 'leader.changed']);
     expect(events[0]?.data).toMatchObject({ leader: ben.peerId, term: 4, trigger: 'closed' });
   });

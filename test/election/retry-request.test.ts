@@ -15,7 +15,7 @@ const epoch = (n: number): Epoch => n as Epoch;
 
 let clock: TestClock;
 let watch: LeaderWatch;
-let asked: string[];
+let requested: string[];
 /** The outcome of each attempt, in order. The last one repeats. */
 let ends: (ErrorCode | Epoch | 'never')[];
 let so: Epoch | undefined;
@@ -26,7 +26,7 @@ beforeEach(() => {
   watch = new LeaderWatch(clock, (error) => {
     throw error;
   });
-  asked = [];
+  requested = [];
   ends = [];
   so = undefined;
   looked = 0;
@@ -41,7 +41,7 @@ const run = (withinMs = 1_000): Promise<Epoch> =>
     {
       timeoutMs: withinMs,
       attempt: async ({ leader, term }) => {
-        asked.push(`${leader} ${term}`);
+        requested.push(`${leader} ${term}`);
         const end = ends.length > 1 ? ends.shift() : ends[0];
         if (end === 'never' || end === undefined) return new Promise(() => undefined);
         if (typeof end === 'number') return end;
@@ -78,7 +78,7 @@ describe('a request to the leader', () => {
     watch.set(lead('ada', 1));
     ends = [epoch(7)];
     expect(await outcome(run())).toBe(7);
-    expect(asked).toEqual(['ada 1']);
+    expect(requested).toEqual(['ada 1']);
     expect(looked).toBe(0);
   });
 
@@ -86,10 +86,10 @@ describe('a request to the leader', () => {
     ends = [epoch(7)];
     const work = run();
     await settle();
-    expect(asked).toEqual([]);
+    expect(requested).toEqual([]);
     watch.set(lead('ben', 3));
     expect(await outcome(work)).toBe(7);
-    expect(asked).toEqual(['ben 3']);
+    expect(requested).toEqual(['ben 3']);
   });
 
   it.each<ErrorCode>(['NOT_LEADER', 'BUSY', 'DRAINING', 'LEADERSHIP_LOST', 'TIMEOUT'])(
@@ -98,7 +98,7 @@ describe('a request to the leader', () => {
       watch.set(lead('ada', 1));
       ends = [code, epoch(8)];
       expect(await outcome(run())).toBe(8);
-      expect(asked).toEqual(['ada 1', 'ada 1']);
+      expect(requested).toEqual(['ada 1', 'ada 1']);
     },
   );
 
@@ -109,10 +109,10 @@ describe('a request to the leader', () => {
     await settle();
     watch.set(undefined);
     await settle();
-    expect(asked).toEqual(['ada 1']);
+    expect(requested).toEqual(['ada 1']);
     watch.set(lead('ben', 2));
     expect(await outcome(work)).toBe(9);
-    expect(asked).toEqual(['ada 1', 'ben 2']);
+    expect(requested).toEqual(['ada 1', 'ben 2']);
   });
 
   it.each<ErrorCode>(['CONFLICT', 'NOT_FOUND', 'INVITATION_USED'])(

@@ -301,11 +301,11 @@ describe('a roster change', () => {
     const old = await lab.leader();
     const others = nodes.filter((node) => node !== old);
     for (const other of others) lab.net.cut(old.peerId, other.peerId);
-    const asked = old.election.propose(admit(fay));
+    const proposing = old.election.propose(admit(fay));
     const next = await lab.leader(others, old.election.term);
     await next.election.propose(admit(gus));
     for (const other of others) lab.net.cut(old.peerId, other.peerId, false);
-    await asked;
+    await proposing;
     await lab.agreed();
     const counts = admissions(old);
     expect([counts.get(fay.peerId), counts.get(gus.peerId)]).toEqual([1, 1]);
@@ -408,8 +408,8 @@ describe('leadership', () => {
     const leader = await lab.leader();
     const others = lab.living.filter((node) => node !== leader);
     for (const other of others) lab.net.cut(leader.peerId, other.peerId);
-    const asked = leader.election.propose(admit(fay));
-    const outcome = expect(asked).rejects.toMatchObject({ code: 'DRAINING' });
+    const proposing = leader.election.propose(admit(fay));
+    const outcome = expect(proposing).rejects.toMatchObject({ code: 'DRAINING' });
     await leader.election.stop();
     await outcome;
     expect(leader.hookCalls.at(-1)).toMatch(/^stop/);

@@ -23,11 +23,11 @@ describe.skipIf(missing !== undefined)('a listen address that does not exist yet
     ip('netns', 'add', NAMESPACE);
     ip('-n', NAMESPACE, 'link', 'set', 'lo', 'up');
     home = mkdtempSync(join(tmpdir(), 'bzzz-late-'));
-    const place = {
+    const launch = {
       prefix: ['ip', 'netns', 'exec', NAMESPACE],
       listen: `/ip4/${ADDRESS}/tcp/4750`,
     };
-    node = new TestNode('late', home, 4750, {}, place);
+    node = new TestNode('late', home, 4750, {}, launch);
     await node.json(['init', '--cluster', 'lab']);
   });
   afterAll(async () => {

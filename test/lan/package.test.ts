@@ -15,21 +15,21 @@ if (missing !== undefined) console.warn(`skipped: the package on three hosts: ${
 const HERE = process.arch === 'arm64' ? 'arm64' : 'amd64';
 
 describe.skipIf(missing !== undefined)('the package steps of the README', () => {
-  let place: string;
+  let directory: string;
   let lan: Lan;
   let hosts: readonly ServiceHost[];
 
   beforeAll(async () => {
-    place = mkdtempSync(join(tmpdir(), 'bzzz-package-'));
-    buildPackages(join(place, 'build'), HERE);
+    directory = mkdtempSync(join(tmpdir(), 'bzzz-package-'));
+    buildPackages(join(directory, 'build'), HERE);
     lan = new Lan(3);
-    const opened = [0, 1, 2].map((i) => ServiceHost.open(place, '', lan.place(i).prefix));
+    const opened = [0, 1, 2].map((i) => ServiceHost.open(directory, '', lan.place(i).prefix));
     hosts = await Promise.all(opened);
   });
   afterAll(async () => {
     await Promise.all((hosts ?? []).map((host) => host.close()));
     lan?.remove();
-    rmSync(place, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   it('produce a signature', async () => {

@@ -44,10 +44,10 @@ describe('signing', () => {
         net.timing = () => withLatency(withRoundTrip(SIGNING_TIMING, ms), attemptTimes, ms);
         net.wire = ({ envelope }) => [{ envelope, delayMs: ms / 2 }];
         const message = utf8Bytes('far away');
-        const sealed = net.proposal(peer(1), message);
-        net.beginAll(sealed, message, ms / 2);
+        const signed = net.proposal(peer(1), message);
+        net.beginAll(signed, message, ms / 2);
         net.run();
-        expect(net.completion(peer(1), sealed.sid).attempts).toBe(1);
+        expect(net.completion(peer(1), signed.sid).attempts).toBe(1);
         const kinds = net.sent.map(({ sid, envelope }) => net.decode(sid, envelope).kind);
         // Expect one commitment request per other holder and one package per other signer.
         expect(kinds.filter((kind) => kind === 'commitRequest')).toHaveLength(4);

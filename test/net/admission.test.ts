@@ -64,9 +64,9 @@ describe('a non-member', () => {
     const ada = await lab.start('ada', chain);
     const host = await nonMember();
     const names = protocolNames(ada.roster.view.tag);
-    let asked = 0;
+    let requestCount = 0;
     await host.handle(`/${names.prefix}/kad/1.0.0`, (stream) => {
-      asked++;
+      requestCount++;
       stream.abort(new Error('counted'));
     });
     await rawStream(host, ada, names.roster);
@@ -80,7 +80,7 @@ describe('a non-member', () => {
       events.push(event.name);
     }
     expect(events.at(-1)).toBe('QUERY_ERROR');
-    expect(asked).toBe(0);
+    expect(requestCount).toBe(0);
   });
 
   it('is disconnected after its time limit, and not before', async () => {

@@ -180,8 +180,8 @@ describe('a member that abuses notes', () => {
     const { burst, everyMs } = TOPIC_BUDGETS[NOTE].rate;
     expect(handled).toBeGreaterThanOrEqual(burst);
     expect(handled).toBeLessThan(burst + 4_000 / everyMs);
-    const answer = await ada.network.direct.request(cyd.peerId, ECHO, text('y'));
-    expect(answer).toEqual(text('y'));
+    const response = await ada.network.direct.request(cyd.peerId, ECHO, text('y'));
+    expect(response).toEqual(text('y'));
   });
 
   it('has its stream reset for an oversized or malformed note', async () => {

@@ -104,8 +104,8 @@ describe('direct messages', () => {
     const [ada, ben] = await pair();
     ben.network.direct.handle(ECHO, async (_from, body) => body);
     const large = new Uint8Array(LIMITS.signMessageBytes).fill(5);
-    const answer = await ada.network.direct.request(ben.peerId, ECHO, large);
-    expect(Buffer.compare(answer, large)).toBe(0);
+    const response = await ada.network.direct.request(ben.peerId, ECHO, large);
+    expect(Buffer.compare(response, large)).toBe(0);
     const larger = new Uint8Array(LIMITS.directFrameBytes);
     await expect(ada.network.direct.send(ben.peerId, ECHO, larger)).rejects.toMatchObject({
       code: 'TOO_LARGE',
@@ -312,8 +312,8 @@ describe('a member that violates the protocol', () => {
       frame({ kind: 'msg', seq: i + 1, topic: DATA, body: new Uint8Array(10) }),
     );
     stream.send(new Uint8Array(Buffer.concat(all)));
-    const asked = ada.network.direct.request(cyd.peerId, ECHO, text('x'));
-    expect(await asked).toEqual(text('x'));
+    const pending = ada.network.direct.request(cyd.peerId, ECHO, text('x'));
+    expect(await pending).toEqual(text('x'));
     expect(await ended(stream)).toBe('reset');
     expect(ada.network.direct.counters.overloads).toBe(1);
   });

@@ -25,7 +25,7 @@ const at = (n: number): string => `/ip4/10.0.0.${n}/tcp/4750`;
 function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
   const clock: TestClock = testClock();
   const found: [PeerId, boolean][] = [];
-  const asked: string[] = [];
+  const requested: string[] = [];
   const members = new Map([ada, ben, cyd].map((peerId) => [peerId, { peerId }]));
   const view = {
     clusterId: 'ab'.repeat(32),
@@ -36,7 +36,7 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
   const finder: Finder = {
     size: () => inDht.size,
     async findPeer(peer) {
-      asked.push(peer.toString());
+      requested.push(peer.toString());
       const addr = inDht.get(peer.toString() as PeerId);
       if (addr === undefined) throw new Error('not found');
       return { id: peer, multiaddrs: [multiaddr(addr)] };
@@ -63,7 +63,7 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
       onPeerFound: (peer, fresh) => void found.push([peer, fresh]),
       changed: (change) => void changes.push(change),
     });
-  return { clock, found, asked, store, connected, changes, make };
+  return { clock, found, asked: requested, store, connected, changes, make };
 }
 
 describe('discovery', () => {

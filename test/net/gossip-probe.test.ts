@@ -22,15 +22,15 @@ const peer = (name: string) => name as PeerId;
 
 it('probes the members in rotation and measures the round-trip time', () => {
   const { probe, pass } = world(['b', 'a']);
-  const asked: unknown[] = [];
+  const requested: unknown[] = [];
   for (let seq = 1; seq <= 3; seq++) {
     const named = probe.begin(seq);
-    asked.push(named);
+    requested.push(named);
     pass(seq);
     probe.acknowledge(named ?? peer('nobody'), seq);
     pass(10_000);
   }
-  expect(asked).toEqual(['a', 'b', 'a']);
+  expect(requested).toEqual(['a', 'b', 'a']);
   expect(probe.state).toMatchObject({ roundTripMs: 3, answeredAt: 1_020_006, silent: [] });
 });
 

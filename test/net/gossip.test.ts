@@ -27,26 +27,26 @@ const text = (s: string): Uint8Array => new TextEncoder().encode(s);
 
 afterEach(() => lab.close());
 
-interface Heard {
+interface Received {
   readonly from: string;
   readonly body: string;
 }
 
 /** Starts a node that subscribes to the test topic and rejects messages that start with `bad`. */
-async function listener(name: string, to: Node | undefined): Promise<[Node, Heard[]]> {
+async function listener(name: string, to: Node | undefined): Promise<[Node, Received[]]> {
   const node = await lab.make(
     name,
     chain,
     to === undefined ? {} : { bootstrapPeers: [bootstrapPeerOf(to)] },
   );
-  const heard: Heard[] = [];
+  const received: Received[] = [];
   node.network.gossip.subscribe(
     GOSSIP,
     (_from, body) => !Buffer.from(body).toString().startsWith('bad'),
-    (from, body) => void heard.push({ from, body: Buffer.from(body).toString() }),
+    (from, body) => void received.push({ from, body: Buffer.from(body).toString() }),
   );
   await node.network.start();
-  return [node, heard];
+  return [node, received];
 }
 
 const subscribersOf = (node: Node, topic: string): number =>
@@ -71,7 +71,7 @@ describe('gossip', () => {
   });
 
   it('is rejected by the sender and by every receiver if it is too large', async () => {
-    const [ada, heard] = await listener('ada', undefined);
+    const [ada, received] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, GOSSIP) === 1);
     const large = new Uint8Array(LIMITS.gossipBytes + 1).fill(0x61);
@@ -81,11 +81,11 @@ describe('gossip', () => {
     const { pubsub } = ben.network.host.services;
     await pubsub.publish(protocolNames(ben.roster.view.tag).topic(GOSSIP), large);
     await until('rejected', () => ada.network.gossip.counters.rejected > 0);
-    expect(heard).toEqual([]);
+    expect(received).toEqual([]);
   });
 
   it('from a flooding peer is dropped unverified and the peer is disconnected, while others get through', async () => {
-    const [ada, heard] = await listener('ada', undefined);
+    const [ada, received] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     const [cyd] = await listener('cyd', ada);
     await until('mesh', () => meshed([ada, ben, cyd]) && subscribersOf(ben, GOSSIP) === 2);
@@ -107,12 +107,12 @@ describe('gossip', () => {
     });
     await until('flooded', () => ada.network.gossip.counters.flooded > 100);
     await cyd.network.gossip.publish(GOSSIP, text('still here'));
-    await until('heard', () => heard.some((h) => h.body === 'still here'));
+    await until('heard', () => received.some((h) => h.body === 'still here'));
     await until('disconnected', () => cuts > 0).finally(() => clearInterval(flood));
   });
 
   it('authored by a non-member is ignored, even if a member forwards it', async () => {
-    const [ada, heard] = await listener('ada', undefined);
+    const [ada, received] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, GOSSIP) === 1);
     const key = await testKey('mallory');
@@ -125,7 +125,7 @@ describe('gossip', () => {
     });
     await pubsub.publish(protocolNames(ben.roster.view.tag).topic(GOSSIP), text('from outside'));
     await until('ignored', () => ada.network.gossip.counters.ignored > 0);
-    expect(heard).toEqual([]);
+    expect(received).toEqual([]);
   });
 
   it("uses only the cluster's own protocol id, and never floodsub", async () => {

@@ -42,17 +42,17 @@ describe('a joining host', () => {
     const { invitation, back } = await offlineFounder();
     const dov = await lab.start('dov', [], { invitation });
     const { join } = protocolNames(dov.roster.view.tag);
-    let asked = 0;
+    let requestCount = 0;
     for (let i = 0; i < 10; i++) {
       const silent = await bareHost(`silent${i}`);
       cleanups.push(async () => silent.stop());
-      await silent.handle(join, () => void asked++);
+      await silent.handle(join, () => void requestCount++);
       await silent.dial(multiaddr(dov.network.addresses()[0] ?? ''));
     }
-    await until('the unresponsive peers are asked', () => asked > 0);
+    await until('the unresponsive peers are asked', () => requestCount > 0);
     const ada = await back();
     await until('dov is in', () => meshed([ada, dov]));
-    expect(asked).toBeLessThan(10);
+    expect(requestCount).toBeLessThan(10);
   });
 
   it('still tries to join if its clock is three hours ahead', async () => {

@@ -27,8 +27,8 @@ beforeAll(async () => {
 const read = (bytes: Uint8Array | undefined) => readPacket(SERVICE, Buffer.from(bytes ?? []));
 const responseOf = (addrs: readonly string[]) => responsePacket(SERVICE, { peer: ada, addrs });
 function hostsIn(bytes: Uint8Array | undefined) {
-  const heard = read(bytes);
-  return heard?.type === 'response' ? heard.hosts : [];
+  const parsed = read(bytes);
+  return parsed?.type === 'response' ? parsed.hosts : [];
 }
 const peers = (count: number) =>
   Array.from({ length: count }, (_, i) => `${ada.slice(0, -3)}${String(i + 111)}` as PeerId);
@@ -38,13 +38,13 @@ describe('a query', () => {
     for (const count of [0, 1, 10, 11, 255]) {
       const known = peers(count);
       const packets = queryPackets(SERVICE, known);
-      const heard = packets.map(read);
-      expect(heard.flatMap((h) => (h?.type === 'query' ? h.known : []))).toEqual(
+      const parsed = packets.map(read);
+      expect(parsed.flatMap((h) => (h?.type === 'query' ? h.known : []))).toEqual(
         known.map(instanceOf),
       );
-      expect(heard).toEqual(
-        heard.map((_, i) =>
-          expect.objectContaining({ asksForService: i === 0, truncated: i < heard.length - 1 }),
+      expect(parsed).toEqual(
+        parsed.map((_, i) =>
+          expect.objectContaining({ asksForService: i === 0, truncated: i < parsed.length - 1 }),
         ),
       );
       for (const packet of packets) expect(packet.length).toBeLessThanOrEqual(PACKET_BYTES);

@@ -104,16 +104,16 @@ describe('mDNS services on one link', () => {
   it('do not respond to their own queries', async () => {
     const [link] = linksOf({ lo: networkInterfaces().lo });
     if (link === undefined) throw new Error('no loopback interface');
-    const heard: string[] = [];
+    const received: string[] = [];
     const listener = new LinkSocket(link, PORT, {
-      onPacket: (bytes) => void heard.push(readPacket(SERVICE, bytes)?.type ?? 'other'),
-      onError: (error) => void heard.push(error.message),
+      onPacket: (bytes) => void received.push(readPacket(SERVICE, bytes)?.type ?? 'other'),
+      onError: (error) => void received.push(error.message),
     });
     await start('ada', () => ({ missing: ['ben'], connected: [] }));
-    await until('the third query', () => heard.filter((t) => t === 'query').length === 3);
+    await until('the third query', () => received.filter((t) => t === 'query').length === 3);
     await sleep(300);
     listener.close();
-    expect(heard.filter((type) => type === 'response')).toHaveLength(2);
+    expect(received.filter((type) => type === 'response')).toHaveLength(2);
   });
 
   it('ignore responses from a non-mDNS port', async () => {

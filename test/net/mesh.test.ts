@@ -56,9 +56,9 @@ describe('members', () => {
 
   it('start while DNS is down, and connect through it once it responds', async () => {
     const ada = await lab.start('ada', chain);
-    let answer = (): void => {};
+    let respond = (): void => {};
     const isUp = new Promise<void>((resolve) => {
-      answer = resolve;
+      respond = resolve;
     });
     const port = Number(bootstrapPeerOf(ada).addr.split('/').at(-1));
     const ben = await lab.start('ben', chain, {
@@ -69,7 +69,7 @@ describe('members', () => {
       },
     });
     expect(meshed([ada, ben])).toBe(false);
-    answer();
+    respond();
     await until('they are connected', () => meshed([ada, ben]));
   });
 

@@ -76,10 +76,10 @@ describe('two members that cannot be dialled', () => {
       expect(from).toBe(ben.peerId);
       return bytes;
     });
-    const answers = Array.from({ length: 8 }, () =>
+    const responses = Array.from({ length: 8 }, () =>
       ben.network.direct.request(cyd.peerId, ECHO, body),
     );
-    for (const answer of await Promise.all(answers)) expect(answer).toHaveLength(body.length);
+    for (const response of await Promise.all(responses)) expect(response).toHaveLength(body.length);
 
     await ada.network.stop();
     await until('the loss is seen', () => ben.network.direct.connected().length < 3);

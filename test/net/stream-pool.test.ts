@@ -51,15 +51,15 @@ describe('a pooled stream', () => {
   });
 
   it("is reused without the previous borrower's listeners", async () => {
-    const heard: string[] = [];
+    const received: string[] = [];
     for (const name of ['first', 'second']) {
       const stream = await open();
-      stream.addEventListener('message', () => heard.push(name));
+      stream.addEventListener('message', () => received.push(name));
       opened[0]?.dispatchEvent(new Event('message'));
       await stream.close();
     }
     expect(opened).toHaveLength(1);
-    expect(heard).toEqual(['first', 'second']);
+    expect(received).toEqual(['first', 'second']);
   });
 
   it('is lent to one request at a time', async () => {

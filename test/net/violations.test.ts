@@ -97,9 +97,9 @@ it('a host with elections disabled does not count election and job messages as v
   });
   for (const topic of ['election', 'jobs/assign', 'records/repair'] as const) {
     const ask = () => ben.network.direct.request(ada.peerId, topic, text('x'));
-    const answers = await Promise.allSettled(Array.from({ length: 10 }, ask));
+    const responses = await Promise.allSettled(Array.from({ length: 10 }, ask));
     const refused = { status: 'rejected', reason: { code: 'NOT_SUPPORTED' } };
-    expect(answers, topic).toMatchObject(answers.map(() => refused));
+    expect(responses, topic).toMatchObject(responses.map(() => refused));
     expect(lost, topic).toBe(0);
   }
 });

@@ -8,7 +8,7 @@ import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
 
 /** Repairs records soon, and contents only when told to. */
-const PACE = { repairAfterMs: 400, repairRankMs: 600_000, republishSoonMs: 600_000 };
+const TIMING = { repairAfterMs: 400, repairRankMs: 600_000, republishSoonMs: 600_000 };
 const QUIET = { republishMs: 3_600_000, retryMs: 3_600_000, graceMs: 20_000 };
 
 async function contentOf(node: Node, members: readonly Node[]): Promise<Content> {
@@ -38,7 +38,7 @@ async function contentOf(node: Node, members: readonly Node[]): Promise<Content>
 }
 
 it('is brought to others when holders die, without a leader', async () => {
-  const nodes = await cluster(7, PACE);
+  const nodes = await cluster(7, TIMING);
   const contents = new Map<Node, Content>();
   for (const node of nodes) contents.set(node, await contentOf(node, nodes));
   const blocksOf = (node: Node) => contents.get(node)!.blocks;

@@ -248,10 +248,10 @@ describe('conflicting rosters', () => {
     const refuse = await finder.hear();
     expect(refuse).toMatchObject({ type: 'refuse', evidence: bytesOf(left)[20] });
 
-    const told = against(await nodeAt(cyd, right), ada);
-    await told.stream.write(helloOf(right));
-    await told.stream.write(encodeCbor(refuse));
-    const error = await refusalOf(told.result);
+    const connection = against(await nodeAt(cyd, right), ada);
+    await connection.stream.write(helloOf(right));
+    await connection.stream.write(encodeCbor(refuse));
+    const error = await refusalOf(connection.result);
     expect([error.code, error.details.epoch]).toEqual(['ROSTER_FORK', 21]);
   });
 
@@ -389,15 +389,16 @@ describe('a peer that breaks the exchange protocol', () => {
     const drain = (async () => {
       for (;;) if ((await peer.hear()).type === 'refuse') return;
     })();
-    let asked = 0;
+    let requestCount = 0;
     const flood = (async () => {
-      for (; asked < LIMITS.rosterRounds + 50; asked++) await peer.say({ type: 'want', from: 1 });
+      for (; requestCount < LIMITS.rosterRounds + 50; requestCount++)
+        await peer.say({ type: 'want', from: 1 });
     })();
     expect((await refusalOf(peer.result)).code).toBe('BAD_MESSAGE');
     await drain;
     peer.stream.close();
     await flood.catch(() => {});
-    expect(asked).toBeLessThan(LIMITS.rosterRounds + 50);
+    expect(requestCount).toBeLessThan(LIMITS.rosterRounds + 50);
   });
 
   test('by not reading responses gets only a bounded number of them', async () => {

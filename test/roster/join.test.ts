@@ -102,12 +102,12 @@ describe('joining the cluster', () => {
     const { founder, member } = await pair();
     const invitation = await invite(founder);
     const request = buildRequest(invitation, cyd);
-    const answers = await Promise.all([
+    const responses = await Promise.all([
       founder.membership.serveJoin(request, cyd.peerId),
       member.membership.serveJoin(request, cyd.peerId),
       founder.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId),
     ]);
-    expect(answers.map(outcomeOf)).toEqual(['ok', 'ok', 'ok']);
+    expect(responses.map(outcomeOf)).toEqual(['ok', 'ok', 'ok']);
     expect(founder.roster.view.epoch).toBe(2);
     // This holds even long after expiry, because the response may have been lost.
     founder.clock.advance(48 * HOUR);
@@ -118,11 +118,11 @@ describe('joining the cluster', () => {
     for (let round = 0; round < 5; round++) {
       const { founder, member } = await pair();
       const invitation = await invite(founder);
-      const answers = await Promise.all([
+      const responses = await Promise.all([
         member.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId),
         founder.membership.serveJoin(buildRequest(invitation, dov), dov.peerId),
       ]);
-      expect(answers.map(outcomeOf).sort()).toEqual(['INVITATION_USED', 'ok']);
+      expect(responses.map(outcomeOf).sort()).toEqual(['INVITATION_USED', 'ok']);
       const { members } = founder.roster.view;
       expect([cyd, dov].filter((s) => members.has(s.peerId))).toHaveLength(1);
     }
@@ -277,11 +277,11 @@ describe('an invitation or join request is refused, with the reason in both logs
       `bzzz/${clusterId}/join/1`,
       encodeCbor({ v: 1, id: invitation.token.id, peer: cyd.peerId }),
     );
-    const sealed = dov.seal(
+    const envelope = dov.seal(
       `bzzz/${clusterId}/petition/1`,
       encodeCbor({ kind: 'join', token: invitation.signedToken, proof, have: 0 }),
     );
-    const request = encodeCbor({ v: 1, clusterId, sealed });
+    const request = encodeCbor({ v: 1, clusterId, sealed: envelope });
     await refused(founder, request, dov.peerId, 'INVALID_INVITATION');
   });
 
@@ -295,11 +295,11 @@ describe('an invitation or join request is refused, with the reason in both logs
       `bzzz/${clusterId}/join/1`,
       encodeCbor({ v: 1, id: invitation.token.id, peer: cyd.peerId }),
     );
-    const sealed = cyd.seal(
+    const envelope = cyd.seal(
       `bzzz/${clusterId}/petition/1`,
       encodeCbor({ kind: 'join', token: signToken(ada, token), proof, have: 0 }),
     );
-    const request = encodeCbor({ v: 1, clusterId, sealed });
+    const request = encodeCbor({ v: 1, clusterId, sealed: envelope });
     const error = await refused(founder, request, cyd.peerId, 'INVALID_INVITATION');
     expect(error.why).toContain('another invitation');
   });
@@ -387,8 +387,8 @@ describe('the secret of an invitation', () => {
     await member.membership.serveJoin(request, cyd.peerId);
     await member.membership.serveJoin(buildRequest(invitation, dov), dov.peerId);
     const secret = Buffer.from(invitation.secret);
-    const places = [request, ...founder.disk.values(), ...member.disk.values()];
-    for (const bytes of places) expect(Buffer.from(bytes).includes(secret)).toBe(false);
+    const storedBytes = [request, ...founder.disk.values(), ...member.disk.values()];
+    for (const bytes of storedBytes) expect(Buffer.from(bytes).includes(secret)).toBe(false);
     const text = [...founder.lines, ...member.lines].join('\n');
     expect(text).not.toContain(secret.toString('hex'));
     expect(text).not.toContain(secret.toString('base64'));

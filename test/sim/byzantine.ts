@@ -28,31 +28,31 @@ export function lie(world: World, liar: SimNode, node: SimNode): void {
 function forgeMessage({ rng }: World, liar: SimNode, node: SimNode): Message {
   const { facts, bytes } = node.head;
   const term = Math.min(node.hard.term + rng.pick(JUMPS), LARGEST) as Term;
-  const standing = { rosterTerm: facts.term, epoch: facts.epoch };
+  const rosterPosition = { rosterTerm: facts.term, epoch: facts.epoch };
   const round = node.state?.role === 'leader' ? node.state.round : 1;
   const refusal = rng.pick(['behind', 'led', 'term', 'ineligible', null] as const);
   const type = rng.pick(TYPES);
   switch (type) {
     case 'pre-vote':
-      return { type, term, ...standing };
+      return { type, term, ...rosterPosition };
     case 'pre-vote-reply':
-      return { type, term, refusal, ...standing };
+      return { type, term, refusal, ...rosterPosition };
     case 'vote':
-      return { type, term, transfer: rng.chance(0.5), ...standing };
+      return { type, term, transfer: rng.chance(0.5), ...rosterPosition };
     case 'vote-reply': {
       // A validly signed vote, but for another term and for itself.
       const unrelated = { term: 1 as Term, epoch: facts.epoch, candidate: liar.id };
       const vote = refusal === null ? liar.crypto.signVote(unrelated) : null;
-      return { type, term, refusal, vote, accepted: null, ...standing };
+      return { type, term, refusal, vote, accepted: null, ...rosterPosition };
     }
     case 'propose-reply':
-      return { type, term, hash: facts.head, signature: null, standing };
+      return { type, term, hash: facts.head, signature: null, standing: rosterPosition };
     case 'entry':
       return bytes === null ? { type: 'stand', term } : { type, term, entry: bytes };
     case 'stand':
       return { type, term };
     default:
-      return { type, term, round, ...standing };
+      return { type, term, round, ...rosterPosition };
   }
 }
 

@@ -17,10 +17,10 @@ const key = (
   name: string,
   threshold = 2,
   holders = NAMES,
-  standing: KeySummary['status'] = 'active',
+  status: KeySummary['status'] = 'active',
 ): KeySummary => ({
   key: { name, keyId: name, threshold, parties: holders.map((peerId) => ({ peerId })) },
-  status: standing,
+  status,
 });
 
 function risks({ hosts: changes = {}, notReady = [], keys = [], ...rest }: Situation) {

@@ -30,7 +30,7 @@ export async function withApprovals<T>(
   request: Promise<T>,
 ): Promise<T> {
   let over = false;
-  const answer = async (node: TestNode): Promise<void> => {
+  const decide = async (node: TestNode): Promise<void> => {
     while (!over) {
       // A node that is down or does not know the key yet has nothing to approve.
       const changes = node.running ? await changesOf(node, key).catch(() => []) : [];
@@ -42,7 +42,7 @@ export async function withApprovals<T>(
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   };
-  for (const node of nodes) void answer(node);
+  for (const node of nodes) void decide(node);
   // A frozen node never responds, so the request completes without it.
   return request.finally(() => {
     over = true;

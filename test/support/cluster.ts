@@ -100,7 +100,7 @@ export class TestNode {
   options: readonly string[] = [];
   peerId = '';
   #env: NodeJS.ProcessEnv;
-  readonly #place: LaunchOptions;
+  readonly #launch: LaunchOptions;
   #child: ChildProcess | undefined;
   /** Whether the daemon was sent a terminating signal. */
   #ending = false;
@@ -110,9 +110,9 @@ export class TestNode {
     home: string,
     port: number,
     env: NodeJS.ProcessEnv,
-    place: LaunchOptions = { prefix: [], listen: `/ip4/127.0.0.1/tcp/${port}` },
+    launch: LaunchOptions = { prefix: [], listen: `/ip4/127.0.0.1/tcp/${port}` },
   ) {
-    this.#place = place;
+    this.#launch = launch;
     this.name = name;
     this.home = home;
     this.port = port;
@@ -125,7 +125,7 @@ export class TestNode {
     return {
       HOME: this.home,
       BZZZ_DATA_DIR: this.dataDir,
-      BZZZ_LISTEN: this.#place.listen,
+      BZZZ_LISTEN: this.#launch.listen,
       BZZZ_MDNS_ENABLED: 'false',
       BZZZ_NODE_NAME: this.name,
       ...this.#env,
@@ -194,7 +194,7 @@ export class TestNode {
   spawn(env: NodeJS.ProcessEnv = {}): void {
     const log = createWriteStream(this.logFile, { flags: 'a' });
     const [command = '', ...args] = [
-      ...this.#place.prefix,
+      ...this.#launch.prefix,
       this.program,
       'daemon',
       ...this.options,
@@ -290,19 +290,19 @@ export class Cluster {
   readonly nodes: TestNode[] = [];
   readonly home: string;
   readonly #env: NodeJS.ProcessEnv;
-  readonly #places: (index: number) => LaunchOptions | undefined;
+  readonly #launchOptionsFor: (index: number) => LaunchOptions | undefined;
   readonly #program: string;
 
   private constructor(
     home: string,
     env: NodeJS.ProcessEnv,
-    places: (index: number) => LaunchOptions | undefined,
+    launchOptionsFor: (index: number) => LaunchOptions | undefined,
     program: string,
   ) {
     this.#program = program;
     this.home = home;
     this.#env = env;
-    this.#places = places;
+    this.#launchOptionsFor = launchOptionsFor;
   }
 
   /**
@@ -313,11 +313,11 @@ export class Cluster {
   static async start(
     n: number,
     env: NodeJS.ProcessEnv = {},
-    places: (index: number) => LaunchOptions | undefined = () => undefined,
+    launchOptionsFor: (index: number) => LaunchOptions | undefined = () => undefined,
     program = bzzzPath,
   ): Promise<Cluster> {
     const home = mkdtempSync(join(tmpdir(), 'bzzz-test-'));
-    const cluster = new Cluster(home, env, places, program);
+    const cluster = new Cluster(home, env, launchOptionsFor, program);
     try {
       const founder = await cluster.create();
       const { peerId } = await founder.json<{ peerId: string }>(['init', '--cluster', 'lab']);
@@ -339,7 +339,13 @@ export class Cluster {
     const name = `n${this.nodes.length + 1}`;
     const home = join(this.home, name);
     mkdirSync(home, { mode: 0o700 });
-    const node = new TestNode(name, home, port, this.#env, this.#places(this.nodes.length));
+    const node = new TestNode(
+      name,
+      home,
+      port,
+      this.#env,
+      this.#launchOptionsFor(this.nodes.length),
+    );
     node.program = this.#program;
     this.nodes.push(node);
     return node;

@@ -20,7 +20,7 @@ export class Host {
   readonly #namespace: string;
   readonly #shell: ChildProcess;
   #out = '';
-  #asked = 0;
+  #requestCount = 0;
 
   constructor(root: string, namespace: string, name: string) {
     this.home = join(root, name);
@@ -45,7 +45,7 @@ export class Host {
 
   /** Runs lines in the shell and returns their output. */
   async type(lines: string, variables: Record<string, string> = {}): Promise<string> {
-    const mark = `--done-${++this.#asked}--`;
+    const mark = `--done-${++this.#requestCount}--`;
     const from = this.#out.length;
     for (const [name, value] of Object.entries(variables)) {
       this.#shell.stdin?.write(`${name}='${value}'\n`);

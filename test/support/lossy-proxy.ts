@@ -4,8 +4,8 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 /** A Unix socket path or a TCP address. */
 export type SocketAddress = string | { readonly host: string; readonly port: number };
 
-const toNetOptions = (place: SocketAddress) =>
-  typeof place === 'string' ? { path: place } : place;
+const toNetOptions = (address: SocketAddress) =>
+  typeof address === 'string' ? { path: address } : address;
 
 /**
  * Refuses one in ten connections. It cuts another three in ten between or during responses, so that
@@ -20,8 +20,8 @@ export class LossyProxy {
   /** The number of connections that were dropped. */
   cut = 0;
 
-  constructor(place: SocketAddress, target: SocketAddress, seed = 1) {
-    this.place = place;
+  constructor(address: SocketAddress, target: SocketAddress, seed = 1) {
+    this.place = address;
     this.#target = target;
     this.#seed = seed;
     this.#server = createServer((socket) => this.#take(socket));

@@ -81,8 +81,8 @@ export function* manyCertificates(
       first,
     );
     const keyId = keyIdOf(sid, outcome.groupKey);
-    const said = { v: 1 as const, sid, keyId, transcript: new Uint8Array(32), ...outcome };
-    const words = holders.map((holder) => signMessage(clusterId, holder, 'statement', said));
+    const statement = { v: 1 as const, sid, keyId, transcript: new Uint8Array(32), ...outcome };
+    const words = holders.map((holder) => signMessage(clusterId, holder, 'statement', statement));
     yield { keyId, certificate: encodeCertificate(envelope, words) };
   }
 }

@@ -109,8 +109,8 @@ export class MemoryNet {
   }
 
   #reach(from: PeerId, to: PeerId, self: Endpoint): Endpoint | undefined {
-    const lives = this.#nodes.get(from) === self || this.#duplicates.get(from) === self;
-    if (!lives || this.#cut.has(`${from} ${to}`)) return undefined;
+    const isAlive = this.#nodes.get(from) === self || this.#duplicates.get(from) === self;
+    if (!isAlive || this.#cut.has(`${from} ${to}`)) return undefined;
     return this.#nodes.get(to);
   }
 
@@ -138,9 +138,9 @@ export class MemoryNet {
         throw new BzzzError('PEER_UNREACHABLE', `${to} cannot be reached`);
       }
       quietly(this.#duplicates.get(to), frame);
-      const answer = await other.handleRequest(frame);
+      const response = await other.handleRequest(frame);
       if (this.#latencyMs(self, to) > 0) await new Promise<void>((ok) => this.#later(to, self, ok));
-      return answer;
+      return response;
     };
     const note: Carrier['note'] = (to, topic, body) => {
       if (this.#reach(self, to, node) === undefined) return false;

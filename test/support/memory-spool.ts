@@ -42,17 +42,17 @@ export class MemorySpools {
         open,
         async *fetch({ chunks }, from, signal) {
           for (const [index, cid] of chunks.entries()) {
-            let piece: Uint8Array | undefined;
+            let chunk: Uint8Array | undefined;
             for (const peer of from) {
               signal.throwIfAborted();
-              piece = await load(peer, cid, index);
-              if (piece === undefined) continue;
+              chunk = await load(peer, cid, index);
+              if (chunk === undefined) continue;
               fetched.push({ to: self, from: peer });
               break;
             }
             signal.throwIfAborted();
-            if (piece === undefined) throw new BzzzError('NOT_FOUND', `nobody has piece ${index}`);
-            yield piece;
+            if (chunk === undefined) throw new BzzzError('NOT_FOUND', `nobody has piece ${index}`);
+            yield chunk;
           }
         },
       },

@@ -151,13 +151,13 @@ ${SYSTEMCTL}END
     return new Promise((done, fail) => {
       const socketPath = `/proc/${this.pid}/root/var/lib/bzzz/control.sock`;
       const headers = { 'content-type': 'application/json' };
-      const asked = request({ socketPath, path, method, headers }, (answer) => {
+      const outgoing = request({ socketPath, path, method, headers }, (response) => {
         let text = '';
-        answer.on('data', (chunk) => (text += chunk));
-        answer.once('end', () => done({ code: answer.statusCode ?? 0, text }));
+        response.on('data', (chunk) => (text += chunk));
+        response.once('end', () => done({ code: response.statusCode ?? 0, text }));
       });
-      asked.once('error', fail);
-      asked.end(json === undefined ? undefined : JSON.stringify(json));
+      outgoing.once('error', fail);
+      outgoing.end(json === undefined ? undefined : JSON.stringify(json));
     });
   }
 

@@ -73,10 +73,10 @@ export class ShareCollector {
     } else if (topic === TOPICS.propose) {
       const read = attempt(() => wire.readPropose(body));
       if (read === undefined) return;
-      const sealed = attempt(() => openProposal(read.proposal, this.#clusterId));
-      if (sealed !== undefined && isSigning(sealed)) {
-        this.#proposals.set(sealed.sid, sealed.proposal);
-        if (read.message !== null) this.#messages.set(sealed.sid, read.message);
+      const signed = attempt(() => openProposal(read.proposal, this.#clusterId));
+      if (signed !== undefined && isSigning(signed)) {
+        this.#proposals.set(signed.sid, signed.proposal);
+        if (read.message !== null) this.#messages.set(signed.sid, read.message);
       }
       if (read.first !== null) this.#envelope(read.first);
     }

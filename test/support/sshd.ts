@@ -117,10 +117,10 @@ export class Sshd {
 
   /** Resolves when the server accepts connections, after a start or a reload. */
   async listening(): Promise<void> {
-    await until('sshd listens', () => this.#answers());
+    await until('sshd listens', () => this.#isListening());
   }
 
-  #answers(): Promise<boolean> {
+  #isListening(): Promise<boolean> {
     return new Promise((done) => {
       const socket = connect(this.#port, '127.0.0.1');
       socket.once('error', () => done(false));

@@ -77,13 +77,17 @@ function challengeOf(r: Uint8Array, groupKey: Uint8Array, message: Message): big
   return mod(BigInt(`0x${toHex(digest)}`));
 }
 
-interface Terms {
+interface SigningFactors {
   readonly r: bigint;
   readonly challenge: bigint;
   readonly rho: (index: number) => bigint;
 }
 
-function terms(groupKey: Uint8Array, list: readonly NonceCommitment[], message: Message): Terms {
+function signingFactors(
+  groupKey: Uint8Array,
+  list: readonly NonceCommitment[],
+  message: Message,
+): SigningFactors {
   const { r, rho } = nonces(groupKey, list, boundOf(message));
   return { r, rho, challenge: challengeOf(scalarBytes(r), groupKey, message) };
 }
@@ -145,7 +149,7 @@ export function toySuite(): ToySuite {
   };
   const verifyShare: Suite['verifyShare'] = (key, commitments, message, index, share) => {
     try {
-      const { challenge, rho } = terms(key.groupKey, commitments, message);
+      const { challenge, rho } = signingFactors(key.groupKey, commitments, message);
       const one = commitments.find((c) => c.index === index);
       const verifyingShare = key.verifyingShares[index - 1];
       if (one === undefined || verifyingShare === undefined) return false;
@@ -199,7 +203,7 @@ export function toySuite(): ToySuite {
       const pair = known.get(nonces);
       if (pair === undefined) throw new BzzzError('INTERNAL', 'unknown nonces');
       live.delete(nonces);
-      const { challenge, rho } = terms(key.groupKey, commitments, message);
+      const { challenge, rho } = signingFactors(key.groupKey, commitments, message);
       const l = lambda(
         share.index,
         commitments.map((c) => c.index),
@@ -214,7 +218,7 @@ export function toySuite(): ToySuite {
     },
     verifyShare,
     aggregate(key, commitments, message, shares) {
-      const { r } = terms(key.groupKey, commitments, message);
+      const { r } = signingFactors(key.groupKey, commitments, message);
       const readable = (bytes: Uint8Array): bigint => {
         try {
           return scalarOf(bytes);

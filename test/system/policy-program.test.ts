@@ -43,9 +43,9 @@ const ask = async (body: string) => policyProgram(await program(body), deps)(que
 
 describe('an external policy program', () => {
   it('reads the request as JSON, and approves with exit code 0', async () => {
-    const heard = join(dir, 'heard');
-    expect(await ask(`cat > ${heard}`)).toEqual({ ok: true });
-    expect(JSON.parse(await readFile(heard, 'utf8'))).toEqual(question);
+    const recordFile = join(dir, 'heard');
+    expect(await ask(`cat > ${recordFile}`)).toEqual({ ok: true });
+    expect(JSON.parse(await readFile(recordFile, 'utf8'))).toEqual(question);
   });
 
   it('can open /dev/stdin and /dev/stderr', async () => {
@@ -65,19 +65,19 @@ describe('an external policy program', () => {
   });
 
   it('has its reason truncated to 200 bytes and stripped of control characters', async () => {
-    const verdict = await ask(
+    const decision = await ask(
       'printf "\\033[2Jna\\303\\257ve" >&2; yes é | head -c 100000 | tr -d "\\n" >&2; exit 1',
     );
-    if (verdict.ok) throw new Error('it said no');
-    expect(verdict.reason.startsWith('[2Jnaïveé')).toBe(true);
-    expect(Buffer.byteLength(verdict.reason)).toBeLessThanOrEqual(200);
+    if (decision.ok) throw new Error('it said no');
+    expect(decision.reason.startsWith('[2Jnaïveé')).toBe(true);
+    expect(Buffer.byteLength(decision.reason)).toBeLessThanOrEqual(200);
   });
 
   it('runs with an empty environment', async () => {
     process.env.BZZZ_SECRET_CANARY = 'canary';
-    const heard = join(dir, 'environment');
-    expect(await ask(`env > ${heard}; pwd >> ${heard}`)).toEqual({ ok: true });
-    const seen = await readFile(heard, 'utf8');
+    const recordFile = join(dir, 'environment');
+    expect(await ask(`env > ${recordFile}; pwd >> ${recordFile}`)).toEqual({ ok: true });
+    const seen = await readFile(recordFile, 'utf8');
     delete process.env.BZZZ_SECRET_CANARY;
     expect(seen).not.toContain('canary');
     expect(seen.trim().split('\n').at(-1)).toBe('/');
@@ -120,10 +120,10 @@ describe('an external policy program', () => {
       throw Object.assign(new Error('kill EPERM'), { code: 'EPERM' });
     });
     try {
-      const slow = policyProgram(await program('exec sleep 60'), { ...deps, log: log });
-      const verdicts = await Promise.all([slow(question), slow(question)]);
+      const slow = policyProgram(await program('exec sleep 60'), { ...deps, log });
+      const decisions = await Promise.all([slow(question), slow(question)]);
       const late = { ok: false, reason: 'no answer within 2000 ms' };
-      expect(verdicts).toEqual([late, late]);
+      expect(decisions).toEqual([late, late]);
       expect(lines).toHaveLength(1);
       expect(await ask('sleep 60 & exit 0')).toEqual({ ok: true });
       // Its child holds the pipe open.
@@ -199,15 +199,15 @@ describe('an external policy program', () => {
       ['that a user group can write to is refused', 0o775, 1_000, false],
       ['that a system group can write to is accepted', 0o2775, 50, true],
     ])('%s', async (_name, mode, group, accepted) => {
-      for (const place of [folder, join(folder, 'bin')]) {
+      for (const location of [folder, join(folder, 'bin')]) {
         if (group !== undefined) {
           if (process.getuid?.() !== 0) return;
-          await chown(place, 0, group);
+          await chown(location, 0, group);
         }
-        await chmod(place, mode);
+        await chmod(location, mode);
         if (accepted) await expect(checkPolicyProgram(path)).resolves.toBeUndefined();
         else await expect(checkPolicyProgram(path)).rejects.toMatchObject(refused);
-        await chmod(place, 0o755);
+        await chmod(location, 0o755);
       }
     });
 

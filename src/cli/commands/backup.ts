@@ -111,7 +111,7 @@ async function confirmStored(client: ControlClient, { createdAt }: BackupSummary
 }
 
 const wipe = (passphrases: readonly Uint8Array[]): void => {
-  for (const form of passphrases) form.fill(0);
+  for (const variant of passphrases) variant.fill(0);
 };
 
 /** Decrypts a backup. Throws the errors of `readPassphrase` and `decryptBackup`. */

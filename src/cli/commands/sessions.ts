@@ -104,10 +104,10 @@ async function approve(context: Context, id: string, yes?: string | true): Promi
   const session = await client.invoke('POST /v1/sessions/:id/approve', {
     params: { id: confirmed },
   });
-  const { change: asked } = session;
-  const isAgreed = asked?.state === 'agreed' || asked?.state === 'done';
-  if (isAgreed && asked.after === null) {
-    context.inform(`key ${asked.key} is over: nobody signs with it any more`);
+  const { change } = session;
+  const isAgreed = change?.state === 'agreed' || change?.state === 'done';
+  if (isAgreed && change.after === null) {
+    context.inform(`key ${change.key} is over: nobody signs with it any more`);
   }
   await show(context, client, session);
 }

@@ -61,7 +61,7 @@ export async function serveUi(
   const server = createServer((incoming, outgoing) => {
     if (isLingering(incoming.socket)) return;
     lingerIfUnread(incoming, outgoing);
-    answer(incoming, outgoing).catch((thrown: unknown) => {
+    response(incoming, outgoing).catch((thrown: unknown) => {
       const failure = toBzzzError(thrown);
       const { http, message, code: error } = failure;
       if (outgoing.headersSent) return outgoing.destroy();
@@ -75,7 +75,7 @@ export async function serveUi(
     });
   });
 
-  async function answer(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+  async function response(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     checkHostAndOrigin(incoming, NAMES);
     const { authorization } = incoming.headers;
     const { pathname } = new URL(incoming.url ?? '/', 'http://localhost');
@@ -156,15 +156,15 @@ async function forward(
     ...(given['last-event-id'] && { 'last-event-id': given['last-event-id'] }),
   };
   await new Promise<void>((done, fail) => {
-    const forwarded = request({ socketPath, method, path, headers, agent: false }, (answer) => {
+    const forwarded = request({ socketPath, method, path, headers, agent: false }, (response) => {
       for (const name of RESPONSE_HEADERS) {
-        const value = answer.headers[name];
+        const value = response.headers[name];
         if (value !== undefined) outgoing.setHeader(name, value);
       }
-      outgoing.writeHead(answer.statusCode ?? 502);
-      answer.pipe(outgoing);
-      answer.once('error', () => outgoing.destroy());
-      answer.once('end', done);
+      outgoing.writeHead(response.statusCode ?? 502);
+      response.pipe(outgoing);
+      response.once('error', () => outgoing.destroy());
+      response.once('end', done);
     });
     forwarded.on('error', (cause) => {
       if (outgoing.destroyed) return done();

@@ -78,12 +78,12 @@ interface Holder {
  */
 export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover> {
   const damaged = new Map<PeerId, number>();
-  const asked = deps.reachable;
-  requireMajority(deps.voters, new Set(asked));
+  const queried = deps.reachable;
+  requireMajority(deps.voters, new Set(queried));
   const responses = await Promise.all(
-    asked.map((peer) => fetchManifest(deps, peer, term, damaged)),
+    queried.map((peer) => fetchManifest(deps, peer, term, damaged)),
   );
-  const responded = new Set(asked.filter((_, i) => responses[i] !== undefined));
+  const responded = new Set(queried.filter((_, i) => responses[i] !== undefined));
   const holders = responses.flatMap((response) =>
     response === undefined || response.signed === null
       ? []

@@ -113,8 +113,8 @@ export function onPreVoteReply(
     retrySoon(step, state.attempts);
     return;
   }
-  const asked = nextTerm(state.hard, step.context.roster);
-  if (reply.term !== asked || !isVoter(step, from)) return;
+  const proposedTerm = nextTerm(state.hard, step.context.roster);
+  if (reply.term !== proposedTerm || !isVoter(step, from)) return;
   const granted = new Set(state.granted).add(from);
   step.state = { ...state, granted };
   if (isMajority(step, granted.size)) startElection(step, state.trigger, state.attempts, false);

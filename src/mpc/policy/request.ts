@@ -46,7 +46,7 @@ export interface SigningRequest extends Content {
 /** @throws TOO_LARGE if an in-memory message or its preimage is larger than 1 MiB. */
 export function hashRequest(
   key: KeyInfo,
-  { message, shown }: Content,
+  { message, shown: preimage }: Content,
   clusterId: ClusterId,
 ): SigningRequest {
   const inMemory = message instanceof Uint8Array;
@@ -57,7 +57,7 @@ export function hashRequest(
       details: { size: message.length, limit: LIMITS.signMessageBytes },
     });
   }
-  checkPreimageSize(message, shown);
+  checkPreimageSize(message, preimage);
   const messageHash = inMemory ? sha256(message) : message.sha256;
   const { keyId, purpose, groupKey } = key;
   const requestId = requestIdOf({ clusterId, keyId, purpose, messageHash });
@@ -66,31 +66,29 @@ export function hashRequest(
     const raw = inMemory ? rawMessage(message, messageHash) : { ...message, size: message.length };
     // Only Ed25519 keys can produce signatures that verifiers of the structured formats accept.
     if (key.suite !== 'ed25519') return describeRaw(raw, { resembles: [], undecided: [] });
-    return inMemory
-      ? parseMessage({ message, messageHash, preimage: shown, groupKey })
-      : describeRaw(raw);
+    return inMemory ? parseMessage({ message, messageHash, preimage, groupKey }) : describeRaw(raw);
   };
   const parsed = (): ParsedMessage => {
     cached ??= parse();
     return cached;
   };
-  return { key, message, shown, parsed, messageHash, requestId };
+  return { key, message, shown: preimage, parsed, messageHash, requestId };
 }
 
-function checkPreimageSize(message: Message, shown: Uint8Array | undefined): void {
-  if (shown === undefined) return;
+function checkPreimageSize(message: Message, preimage: Uint8Array | undefined): void {
+  if (preimage === undefined) return;
   const limit = LIMITS.signMessageBytes;
-  const isLong = shown.length > limit;
-  if (!isLong && message.length + shown.length <= limit + MESSAGE_HEADROOM_BYTES) return;
+  const isLong = preimage.length > limit;
+  if (!isLong && message.length + preimage.length <= limit + MESSAGE_HEADROOM_BYTES) return;
   throw new BzzzError(
     'TOO_LARGE',
     isLong
-      ? `${shown.length} bytes to show`
-      : `${message.length} bytes to sign and ${shown.length} to show`,
+      ? `${preimage.length} bytes to show`
+      : `${message.length} bytes to sign and ${preimage.length} to show`,
     {
       why: `at most ${limit} bytes are shown to the holders, beside a message that has their hash`,
       hint: 'leave out what is shown: holders and operators then see the hash alone',
-      details: { size: shown.length, limit },
+      details: { size: preimage.length, limit },
     },
   );
 }

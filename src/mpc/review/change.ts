@@ -7,7 +7,7 @@ import { counted } from '../../base/counted.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
 import type { KeyChangeView } from '../api/responses.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
-import type { FormatRule, KeyConfig as KeyTerms } from '../types.ts';
+import type { FormatRule, KeyConfig } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';
 
 type ConfigView = KeyChangeView['before'];
@@ -87,7 +87,7 @@ const amount =
   (count: number | undefined): string =>
     count === undefined ? 'no limit' : `${counted(count, unit)}${rest}`;
 
-type LimitName = keyof NonNullable<ConfigView['limits']> | keyof NonNullable<KeyTerms['limits']>;
+type LimitName = keyof NonNullable<ConfigView['limits']> | keyof NonNullable<KeyConfig['limits']>;
 
 /** The type requires a row for every limit, so that a new limit cannot be approved unseen. */
 const LIMIT_ROWS: Readonly<Record<LimitName, readonly [string, ReturnType<typeof amount>]>> = {
@@ -141,7 +141,7 @@ const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
 };
 
 /** The type requires every configuration field, so that a new field cannot be approved unseen. */
-const COMPARISONS: Readonly<Record<keyof ConfigView | keyof KeyTerms, Comparison>> = {
+const COMPARISONS: Readonly<Record<keyof ConfigView | keyof KeyConfig, Comparison>> = {
   threshold: holders,
   parties: holders,
   requesters,

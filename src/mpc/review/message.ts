@@ -24,10 +24,10 @@ const DECODERS: Readonly<Record<MessageFormat, Decoder>> = {
   jws: jwsDetails,
   openpgp: openPgpDetails,
   minisign: minisignDetails,
-  raw: ({ message }, parsed) => [...contentRows(message), ...resemblanceRows(parsed)],
+  raw: ({ message }, parsed) => [...contentRows(message), ...sniffedFormatRows(parsed)],
 };
 
-function resemblanceRows({ fields: { resembles } }: ParsedMessage): readonly Detail[] {
+function sniffedFormatRows({ fields: { resembles } }: ParsedMessage): readonly Detail[] {
   if (!Array.isArray(resembles) || resembles.length === 0) return [];
   const formats = resembles.join(' or ');
   return [row('warning', `not decoded, but other software may accept it as ${formats}`)];
@@ -50,6 +50,6 @@ export function requestDetails({
   return [
     row('size', counted(message.length, 'byte')),
     row('warning', 'too large to show; compare the SHA-256 with `sha256sum FILE`'),
-    ...resemblanceRows(parsed()),
+    ...sniffedFormatRows(parsed()),
   ];
 }

@@ -136,9 +136,9 @@ export class Joining {
     const peers = [...new Map(open.map((c) => [idOf(c.remotePeer), c])).entries()];
     const isChosen = ([peer, { direction }]: readonly [PeerId, Connection]): boolean =>
       isMember(peer) || direction === 'outbound';
-    const lastAsked = (peer: PeerId): number => this.#lastRequest.get(peer) ?? 0;
+    const lastRequestAt = (peer: PeerId): number => this.#lastRequest.get(peer) ?? 0;
     const others = peers.filter((entry) => !isChosen(entry));
-    others.sort(([a], [b]) => lastAsked(a) - lastAsked(b));
+    others.sort(([a], [b]) => lastRequestAt(a) - lastRequestAt(b));
     const free = Math.max(0, MAX_UNKNOWN_PEERS - this.#pending.size);
     return [...peers.filter(isChosen), ...others.slice(0, free)].map(
       ([, connection]) => connection,

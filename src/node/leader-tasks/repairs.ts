@@ -103,8 +103,8 @@ export class Repairs {
     const named = subject.slice(SUBJECT.length).split(',');
     const changed = check('repair subject', changedSchema, named);
 
-    const asked = direct.connected().map((peer) => this.#sendOrder(peer, changed));
-    const done = await Promise.allSettled<RepairReport>([repairer.ordered(changed), ...asked]);
+    const requests = direct.connected().map((peer) => this.#sendOrder(peer, changed));
+    const done = await Promise.allSettled<RepairReport>([repairer.ordered(changed), ...requests]);
     const reports = done.flatMap((d) => (d.status === 'fulfilled' ? [d.value] : []));
     const sum = (of: (report: RepairReport) => number): number =>
       reports.reduce((total, report) => total + of(report), 0);

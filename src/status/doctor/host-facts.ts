@@ -50,15 +50,18 @@ export async function hostFacts({
   log,
 }: HostOptions): Promise<HostFacts> {
   const { dataDir, mdnsEnabled } = config;
-  const [disk, interfaces, trouble, listen, entrances] = await Promise.all([
+  const [disk, interfaces, mdnsProblem, listen, bootstrapPeers] = await Promise.all([
     diskOf(dataDir),
     interfacesOf(),
     mdnsEnabled ? mdnsError() : undefined,
     isRunning ? [] : Promise.all(config.listen.map(listenFacts)),
     bootstrapPeerFacts(config, log),
   ]);
-  const mdns = { isEnabled: mdnsEnabled, ...(trouble === undefined ? {} : { trouble }) };
-  return { isService, dataDir, disk, interfaces, mdns, listen, entrances };
+  const mdns = {
+    isEnabled: mdnsEnabled,
+    ...(mdnsProblem === undefined ? {} : { trouble: mdnsProblem }),
+  };
+  return { isService, dataDir, disk, interfaces, mdns, listen, entrances: bootstrapPeers };
 }
 
 /**
@@ -136,7 +139,7 @@ async function bootstrapPeerFacts(
   { bootstrapNodes, bootstrapFile, dataDir }: Config,
   log: Logger,
 ): Promise<readonly BootstrapPeerFacts[]> {
-  const { peers: entrances } = await loadPeers(
+  const { peers: bootstrapPeers } = await loadPeers(
     { nodes: bootstrapNodes, file: bootstrapFile },
     { log },
   );
@@ -147,7 +150,7 @@ async function bootstrapPeerFacts(
     from: BootstrapPeerFacts['from'],
   ): Promise<BootstrapPeerFacts> => ({ ...(await dial(addr, DIAL_MS)), from });
   return Promise.all([
-    ...entrances.slice(0, MAX_DIALLED).map((peer) => dialled(peer, 'settings')),
+    ...bootstrapPeers.slice(0, MAX_DIALLED).map((peer) => dialled(peer, 'settings')),
     ...invited.slice(0, MAX_DIALLED).map((peer) => dialled(peer, 'invitation')),
   ]);
 }

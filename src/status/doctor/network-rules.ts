@@ -105,8 +105,8 @@ const dialFailed = (dialled: DialResult | null): dialled is DialResult =>
  * Returns the members that tried to dial this host back if all of them failed, and otherwise none.
  */
 function failedDialBacks({ members }: NodeFacts): readonly MemberFacts[] {
-  const asked = members.filter(({ back }) => back !== null);
-  return asked.every(({ back }) => dialFailed(back)) ? asked : [];
+  const probed = members.filter(({ back }) => back !== null);
+  return probed.every(({ back }) => dialFailed(back)) ? probed : [];
 }
 
 const nodeRule =
@@ -238,7 +238,7 @@ export const NETWORK_RULES: readonly Rule[] = [
     find(facts) {
       const { host, node } = facts;
       if (node?.standing !== 'stranger' || node.refusal !== undefined) return NONE;
-      const known = host.entrances.map((entrance) => reasonOf(entrance));
+      const known = host.entrances.map((bootstrapPeer) => reasonOf(bootstrapPeer));
       const text = `no member has admitted this host yet: ${listOf(known)}`;
       const remedy = 'start the host that gave the invitation, and run `bzzz doctor` there';
       return advise(known.length === 0 ? 'no member has admitted this host yet' : text, remedy);

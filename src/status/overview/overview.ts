@@ -160,14 +160,14 @@ function pendingApprovalOf(
     const { key, purpose, requester, messageHash: hash, messageSize: size, what } = approval;
     const message = { hash, size, text: what?.text, form: what?.form };
     const { meta } = approval;
-    const asked = {
+    const request = {
       key,
       purpose,
       asker: requester,
       message,
       ...(meta === undefined ? {} : { meta }),
     };
-    return { sessionId, ...asked, ...times, command: null, needs };
+    return { sessionId, ...request, ...times, command: null, needs };
   }
   if (change?.state !== 'open' || change.answer !== 'waiting') return undefined;
   const purpose =

@@ -22,7 +22,7 @@ export class RecentAuditEvents {
   #rows: readonly AuditRow[] = [];
   /** The sequence number of the last row read, or undefined before the first search. */
   #last: number | undefined;
-  #reading: Promise<void> | undefined;
+  #pendingRead: Promise<void> | undefined;
 
   constructor(
     page: (query: AuditQuery) => Promise<AuditPage>,
@@ -40,10 +40,10 @@ export class RecentAuditEvents {
    */
   async newest(): Promise<readonly AuditRow[]> {
     // Concurrent callers share one read.
-    this.#reading ??= this.#read().finally(() => {
-      this.#reading = undefined;
+    this.#pendingRead ??= this.#read().finally(() => {
+      this.#pendingRead = undefined;
     });
-    await this.#reading;
+    await this.#pendingRead;
     return this.#rows;
   }
 

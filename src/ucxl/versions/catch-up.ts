@@ -260,7 +260,7 @@ export class CatchUp {
     isEnough: (finished: number) => boolean | Promise<boolean>,
   ): Promise<void> {
     const { clock, log } = this.#deps;
-    const asked = new Map<PeerId, AbortController>();
+    const requests = new Map<PeerId, AbortController>();
     let wake = (): void => {};
     let timedOut = false;
     const cancelTimeout = clock.after(ms, () => {
@@ -283,9 +283,9 @@ export class CatchUp {
         wake = next.resolve;
         if (timedOut || (await isEnough(finished))) return;
         for (const peer of peers()) {
-          if (asked.has(peer)) continue;
+          if (requests.has(peer)) continue;
           const controller = new AbortController();
-          asked.set(peer, controller);
+          requests.set(peer, controller);
           void askOne(peer, controller);
         }
         const cancelPoll = clock.after(POLL_MS, wake);
@@ -294,7 +294,7 @@ export class CatchUp {
       }
     } finally {
       cancelTimeout();
-      for (const controller of asked.values()) controller.abort(syncDisabled());
+      for (const controller of requests.values()) controller.abort(syncDisabled());
     }
   }
 

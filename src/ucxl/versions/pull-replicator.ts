@@ -142,9 +142,9 @@ export class PullReplicator {
   /** Yields the versions that the peer has, in the order of `ids`. */
   async *#get(client: SyncClient, ids: readonly VersionId[]): AsyncGenerator<Batch> {
     for (let at = 0; at < ids.length; ) {
-      const asked = ids.slice(at, at + MAX_WANTS);
-      const { done, versions } = await client.get({ ids: asked, pins: [] });
-      const covered = new Set(asked.slice(0, done));
+      const batch = ids.slice(at, at + MAX_WANTS);
+      const { done, versions } = await client.get({ ids: batch, pins: [] });
+      const covered = new Set(batch.slice(0, done));
       const verified = await this.#deps.verify(versions);
       yield { ids: [...covered], versions: verified.filter(({ id }) => covered.has(id)) };
       at += done;

@@ -107,18 +107,18 @@ export class ReservationClient {
   ): Promise<ReadonlyMap<PeerId, ReserveResponse>> {
     const responses = new Map<PeerId, ReserveResponse>();
     const { promise, resolve } = Promise.withResolvers<void>();
-    const asked = this.#reachable(voters, request.at);
+    const queried = this.#reachable(voters, request.at);
     const need = majority(voters.length);
-    const pending = new Set(asked);
+    const pending = new Set(queried);
     const check = (): void => {
       const yes = countYes(responses);
       const [next] = pending;
-      const isFirstKnown = next !== asked[0] || [...responses.values()].some(isOther);
+      const isFirstKnown = next !== queried[0] || [...responses.values()].some(isOther);
       const isRefused = responses.size > yes && yes + pending.size < need && isFirstKnown;
       if (yes >= need || isRefused || pending.size === 0) resolve();
     };
     check();
-    for (const voter of asked) {
+    for (const voter of queried) {
       void this.#ask(voter, request).then((response) => {
         pending.delete(voter);
         if (response !== undefined) responses.set(voter, response);

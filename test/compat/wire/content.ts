@@ -39,7 +39,7 @@ import {
 const at = 'ucxl://shared:notes@lab:handbook/page.md';
 const id = '12'.repeat(32) as VersionId;
 const parent = '34'.repeat(32) as VersionId;
-const life = '56'.repeat(16);
+const incarnation = '56'.repeat(16);
 const cid = contentCid(bytes(9));
 const pin = cid.toString();
 const versions = [bytes(9)];
@@ -56,12 +56,12 @@ export const topics: Record<string, Samples> = {
   },
   'versions/follow': {
     request: sample(
-      { life, from: 3, hash: bytes(32) },
+      { life: incarnation, from: 3, hash: bytes(32) },
       wire.encodeFeedRequest,
       wire.decodeFeedRequest,
     ),
     response: sample(
-      { life, from: 3, end: 4, hash: bytes(32), ids: [id] },
+      { life: incarnation, from: 3, end: 4, hash: bytes(32), ids: [id] },
       wire.encodeFeedPage,
       wire.decodeFeedPage,
     ),
@@ -152,7 +152,16 @@ export const protocols: Record<string, Samples> = {
 export const payloads: Record<string, Samples> = {
   content: {
     version: sample(
-      { at, seq: 2, parents: [parent], timeMs, pin, size: 9, type: 'text/plain', request: life },
+      {
+        at,
+        seq: 2,
+        parents: [parent],
+        timeMs,
+        pin,
+        size: 9,
+        type: 'text/plain',
+        request: incarnation,
+      },
       (body) => signVersion(ada, clusterId, body).envelope,
       (envelope) => openVersion(clusterId, envelope),
     ),
@@ -160,7 +169,7 @@ export const payloads: Record<string, Samples> = {
     'keep statement': sample(
       { root: pin, keep: true, at: timeMs },
       (statement) => signStatement(clusterId, ada, statement).bytes,
-      (sealed) => openStatement(clusterId, sealed),
+      (envelope) => openStatement(clusterId, envelope),
     ),
     'encryption header': sample(
       { at, readers: [{ peer, box: bytes(80) }], check: bytes(32) },

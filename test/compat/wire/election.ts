@@ -26,7 +26,7 @@ import {
   variants,
 } from './sample.ts';
 
-const standing = { rosterTerm: chain.view.term, epoch };
+const rosterPosition = { rosterTerm: chain.view.term, epoch };
 const change = { kind: 'promote', peer } as const;
 const body = bodyAfter(chain, change);
 
@@ -39,21 +39,21 @@ const time = new Date(timeMs).toISOString();
 
 export const topics: Record<string, Samples> = {
   election: variants('type', encodeMessage, decodeMessage, [
-    { type: 'beat', term, round: 1, ...standing },
-    { type: 'beat-reply', term, round: 1, ...standing },
-    { type: 'pre-vote', term, ...standing },
-    { type: 'pre-vote-reply', term, refusal: 'behind', ...standing },
-    { type: 'vote', term, transfer: true, ...standing },
+    { type: 'beat', term, round: 1, ...rosterPosition },
+    { type: 'beat-reply', term, round: 1, ...rosterPosition },
+    { type: 'pre-vote', term, ...rosterPosition },
+    { type: 'pre-vote-reply', term, refusal: 'behind', ...rosterPosition },
+    { type: 'vote', term, transfer: true, ...rosterPosition },
     {
       type: 'vote-reply',
       term,
       refusal: null,
       vote: bytes(9),
       accepted: { ballot: term, body },
-      ...standing,
+      ...rosterPosition,
     },
     { type: 'propose', term, body },
-    { type: 'propose-reply', term, hash: bytes(32), signature: bytes(9), standing },
+    { type: 'propose-reply', term, hash: bytes(32), signature: bytes(9), standing: rosterPosition },
     { type: 'entry', term, entry: bytes(9) },
     { type: 'stand', term },
   ]),
@@ -153,7 +153,7 @@ export const payloads: Record<string, Samples> = {
     vote: sample(
       vote,
       (value) => signVote(clusterId, ada, value),
-      (sealed) => openVote(clusterId, sealed),
+      (envelope) => openVote(clusterId, envelope),
     ),
     certificate: sample(
       election,
@@ -163,14 +163,14 @@ export const payloads: Record<string, Samples> = {
     record: sample(
       { certificate: certifyElection(chain, election), seq: 3, time: timeMs },
       (head) => signLeaderHead(clusterId, ada, head),
-      (sealed) => openLeaderHead(sealed, chain),
+      (envelope) => openLeaderHead(envelope, chain),
     ),
   },
   'job table': {
     manifest: sample(
       { term, stateVersion: 4 },
       () => snapshot.signed.bytes,
-      (sealed) => openManifest(sealed, clusterId).manifest,
+      (envelope) => openManifest(envelope, clusterId).manifest,
     ),
     chunk: sample(
       [job],

@@ -182,8 +182,8 @@ export const topics: Record<string, Samples> = {
       wire.readPropose,
     ),
     response: sample(undefined, wire.proposeResponse, wire.readProposeResponse),
-    'response, refused': sample(refusal, wire.proposeResponse, (answer) =>
-      wire.readProposeResponse(answer)?.toShape(),
+    'response, refused': sample(refusal, wire.proposeResponse, (response) =>
+      wire.readProposeResponse(response)?.toShape(),
     ),
   },
   'mpc/pieces': {
@@ -196,7 +196,7 @@ export const topics: Record<string, Samples> = {
     'response, refused': sample(
       refusal,
       (error) => wire.progress({ have: 0, isHere: false }, error),
-      (answer) => toBzzzError(thrownBy(() => wire.readProgress(answer))).toShape(),
+      (response) => toBzzzError(thrownBy(() => wire.readProgress(response))).toShape(),
     ),
   },
   'mpc/fetch': {
@@ -284,7 +284,7 @@ export const topics: Record<string, Samples> = {
         pairs: [{ hiding: bytes(32, 1), binding: bytes(32, 2) }],
       },
       (batch) => signBatch(batch, clusterId, ada),
-      (sealed) => openBatch(sealed, { clusterId, holder: self, coordinator: peer }),
+      (envelope) => openBatch(envelope, { clusterId, holder: self, coordinator: peer }),
     ),
   },
   'mpc/import': {
@@ -299,7 +299,7 @@ export const topics: Record<string, Samples> = {
     message: sample(
       { by: self, timeMs },
       () => signRetirement(retirable, timeMs, clusterId, ada),
-      (sealed) => openRetirement(sealed, retirable, clusterId),
+      (envelope) => openRetirement(envelope, retirable, clusterId),
     ),
   },
   'mpc/session': {
@@ -323,7 +323,7 @@ const proposal = (value: DkgProposal | SignProposal | RepairProposal) =>
   sample(
     value,
     () => signProposal(value, ada).envelope,
-    (sealed) => openProposal(sealed, clusterId).proposal,
+    (envelope) => openProposal(envelope, clusterId).proposal,
   );
 
 const keygenMessage = <K extends keygen.SignedKind>(kind: K, payload: keygen.Payloads[K]) =>
@@ -346,12 +346,13 @@ const repairMessage = <K extends repair.RepairKind>(kind: K, payload: repair.Pay
     },
   );
 
-const sealSigning = (message: signing.MessageBody) => signing.signMessage(sid, message, sealing);
-const openSigning = (sealed: Uint8Array) => signing.openMessage(sid, sealed, opening).message;
+const signSigningMessage = (message: signing.MessageBody) =>
+  signing.signMessage(sid, message, sealing);
+const openSigning = (envelope: Uint8Array) => signing.openMessage(sid, envelope, opening).message;
 const blame = (evidence: signing.MessageOf<'blame'>['evidence']) =>
-  sealSigning({ kind: 'blame', evidence });
-const evidenceIn = (sealed: Uint8Array) =>
-  signing.openKind('blame', sid, sealed, opening).message.evidence;
+  signSigningMessage({ kind: 'blame', evidence });
+const evidenceIn = (envelope: Uint8Array) =>
+  signing.openKind('blame', sid, envelope, opening).message.evidence;
 
 const keyIn = (certificate: Uint8Array) => verifyCertificate(certificate, clusterId).keyInfo;
 
@@ -394,14 +395,14 @@ export const payloads: Record<string, Samples> = {
     meta: sample(
       'ticket 7',
       (meta) => signMeta(meta, created, ada),
-      (sealed) => openMeta(sealed, created, quietLogger),
+      (envelope) => openMeta(envelope, created, quietLogger),
     ),
     'list of parties': sample(
       { sid, seats: [{ peerId: peer, index: 1 }], ttlMs: 60_000, jti: bytes(16) },
       ({ seats, ttlMs, jti }) =>
         signJoinToken(clusterId, sid, seats, ttlMs, { signer: ada, random: { bytes: () => jti } }),
-      (sealed) =>
-        openJoinToken(sealed, {
+      (envelope) =>
+        openJoinToken(envelope, {
           clusterId,
           sid,
           proposer: self,
@@ -436,7 +437,7 @@ export const payloads: Record<string, Samples> = {
         },
       },
       (content) => signEvent(clusterId, ada, sid, firstEvent, content).envelope,
-      (sealed) => openEvent(sealed, clusterId).event,
+      (envelope) => openEvent(envelope, clusterId).event,
     ),
     result: sample(
       {
@@ -476,7 +477,7 @@ export const payloads: Record<string, Samples> = {
       keygen.unpack,
     ),
   },
-  signing: variants('kind', sealSigning, openSigning, [
+  signing: variants('kind', signSigningMessage, openSigning, [
     { kind: 'commitRequest', ...attempt },
     { kind: 'commitment', ...attempt, ...nonces, driver: peer, holderBoot: 5 },
     { kind: 'package', ...attempt, commitments: [bytes(9)] },
@@ -510,12 +511,12 @@ export const payloads: Record<string, Samples> = {
     consent: sample(
       { by: self, change: changeId, timeMs },
       () => signConsent(changeId, timeMs, clusterId, ada).envelope,
-      (sealed) => openConsent(sealed, clusterId),
+      (envelope) => openConsent(envelope, clusterId),
     ),
     denial: sample(
       { change: changeId, timeMs, reason: 'not now' },
       (denial) => signDenial(denial, clusterId, ada).envelope,
-      (sealed) => openDenial(sealed, clusterId),
+      (envelope) => openDenial(envelope, clusterId),
     ),
   },
   'key certificate': {

@@ -85,7 +85,7 @@ function readClockNote(note: Uint8Array): number | undefined {
 function pinging() {
   const link = noteLink();
   const clock = testClock();
-  const pulse = new ConnectionMonitor(
+  const monitor = new ConnectionMonitor(
     { everyMs: 1_000, deadMs: 5_000, noStreamMs: 5_000, measureMs: 5_000 },
     {
       direct: link.direct,
@@ -96,8 +96,8 @@ function pinging() {
       disconnect: () => {},
     },
   );
-  pulse.tick();
-  return { ...link, clock, pulse };
+  monitor.tick();
+  return { ...link, clock, pulse: monitor };
 }
 
 const ping = () => pinging().sent[0]!;
@@ -109,10 +109,10 @@ function replyTo(note: Uint8Array): Uint8Array {
 }
 
 function roundTripMs(reply: Uint8Array): number | null {
-  const { receive, clock, pulse } = pinging();
+  const { receive, clock, pulse: monitor } = pinging();
   clock.advance(40);
   receive(reply);
-  return pulse.rtt(peer);
+  return monitor.rtt(peer);
 }
 
 const announcement: Announcement = {
@@ -138,11 +138,11 @@ const announcement: Announcement = {
   backupOutdated: true,
 };
 
-const announced = (said: Announcement) =>
+const announced = (announcement: Announcement) =>
   sample(
-    said,
+    announcement,
     (value) => signAnnouncement(clusterId, ada, value),
-    (sealed) => verifyAnnouncement(clusterId, sealed),
+    (envelope) => verifyAnnouncement(clusterId, envelope),
   );
 
 export const topics: Record<string, Samples> = {

@@ -58,19 +58,19 @@ const error = {
   why: 'revoked',
   try: 'ask again',
 } as const;
-const readPetition = (petition: Uint8Array) => decodeMembershipRequest(clusterId, petition);
+const readRequest = (request: Uint8Array) => decodeMembershipRequest(clusterId, request);
 
 /** A member forwards the messages of the `join` protocol unchanged on `roster/petition`. */
-const petitions: Samples = {
+const membershipRequests: Samples = {
   'request, join': sample(
     { name: 'host-b', have: epoch, token },
     (join) => encodeJoin(ticket, ben, join),
-    readPetition,
+    readRequest,
   ),
   'request, leave': sample(
     { since: epoch, have: epoch },
     (leave) => encodeLeave(clusterId, ben, leave),
-    readPetition,
+    readRequest,
   ),
   response: sample(
     { ok: true, epoch, entries: [bytes(9)] },
@@ -85,7 +85,7 @@ const petitions: Samples = {
 };
 
 export const topics: Record<string, Samples> = {
-  'roster/petition': petitions,
+  'roster/petition': membershipRequests,
   'roster/invitation': {
     request: sample(bytes(16), encodeQuery, decodeQuery),
     response: sample('revoked', encodeReply, decodeReply),
@@ -102,7 +102,7 @@ export const topics: Record<string, Samples> = {
 };
 
 export const protocols: Record<string, Samples> = {
-  join: petitions,
+  join: membershipRequests,
   roster: {
     hello: sample(
       { clusterId, epoch, head: chain.view.head, samples: [{ epoch: 1 }] },

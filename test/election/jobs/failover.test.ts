@@ -122,8 +122,8 @@ describe('jobs', () => {
     await withCluster(3, { work }, async (cluster) => {
       const [leader, other] = [cluster.node(0), cluster.node(1)];
       cluster.promote(leader, 1);
-      const places = (LIMITS.jobs - LIMITS.jobsOfLeader) / 2;
-      const jobs = ids(places + 5);
+      const slots = (LIMITS.jobs - LIMITS.jobsOfLeader) / 2;
+      const jobs = ids(slots + 5);
       const all = jobs.map((id) => other.service.submit('repair', `s ${id}`, id));
       const refused = (await Promise.allSettled(all)).filter(({ status }) => status === 'rejected');
       expect(refused).toHaveLength(5);
@@ -192,8 +192,8 @@ describe('jobs', () => {
 describe('50 open jobs each complete exactly once if the leader is', () => {
   const seeds = Array.from({ length: 6 }, (_, i) => i + 1);
   it.each(seeds)('killed at a random moment, seed %i', async (seed) => {
-    const chance = seededRandom(seed);
-    const work = async () => sleep(chance() * 25);
+    const random = seededRandom(seed);
+    const work = async () => sleep(random() * 25);
     await withCluster(5, { work, voters: seed % 2 === 0 ? 3 : 5 }, async (cluster) => {
       const [old, next] = [cluster.node(0), cluster.node(1)];
       cluster.promote(old, 1);
@@ -201,7 +201,7 @@ describe('50 open jobs each complete exactly once if the leader is', () => {
       const submitted = jobs.map((id, i) =>
         cluster.node(1 + (i % 4)).service.submit('repair', id, id),
       );
-      await sleep(chance() * 120);
+      await sleep(random() * 120);
       cluster.kill(old);
       cluster.promote(next, 2, cluster.nodes.slice(1));
       await Promise.all(submitted);
@@ -221,11 +221,11 @@ describe('50 open jobs each complete exactly once if the leader is', () => {
   });
 
   it.each([1, 2, 3])('killed between an execution and its report, seed %i', async (seed) => {
-    const chance = seededRandom(seed);
-    let left = 1 + Math.floor(chance() * 8);
+    const random = seededRandom(seed);
+    let left = 1 + Math.floor(random() * 8);
     let old: PeerId | undefined;
     const setup: ClusterOptions = {
-      work: async () => sleep(chance() * 10),
+      work: async () => sleep(random() * 10),
       executed: (node) => {
         if (node.peerId === old && --left === 0) cluster.kill(node);
       },
@@ -254,15 +254,15 @@ describe('50 open jobs each complete exactly once if the leader is', () => {
   });
 
   it.each([1, 2])('killed three times in a row, seed %i', async (seed) => {
-    const chance = seededRandom(seed + 100);
-    const work = async () => sleep(chance() * 20);
+    const random = seededRandom(seed + 100);
+    const work = async () => sleep(random() * 20);
     await withCluster(5, { work }, async (cluster) => {
       const jobs = ids(50);
       cluster.promote(cluster.node(0), 1);
       const submitted = jobs.map((id) => cluster.node(4).service.submit('repair', id, id));
       const dead: PeerId[] = [];
       for (const n of [0, 1]) {
-        await sleep(chance() * 60);
+        await sleep(random() * 60);
         cluster.kill(cluster.node(n));
         dead.push(cluster.node(n).peerId);
         cluster.promote(cluster.node(n + 1), n + 2, cluster.nodes.slice(n + 1));

@@ -168,9 +168,9 @@ describe('a snapshot', () => {
       [6, 11, true],
     ];
     for (const [t, v, expected] of matrix) {
-      const judge = () => isNewer(at(t, v), held);
-      if (typeof expected === 'string') expect(judge, `${t}/${v}`).toThrow(code(expected));
-      else expect(judge(), `${t}/${v}`).toBe(expected);
+      const compare = () => isNewer(at(t, v), held);
+      if (typeof expected === 'string') expect(compare, `${t}/${v}`).toThrow(code(expected));
+      else expect(compare(), `${t}/${v}`).toBe(expected);
     }
     expect(() => isNewer(at(5, 10, new Uint8Array(32).fill(1)), held)).toThrow(code('BAD_MESSAGE'));
   });

@@ -53,13 +53,13 @@ class Host {
           return host.work(id, signal);
         },
       },
-      direct: { request: async (_, topic, body) => host.#answer(topic, body) },
+      direct: { request: async (_, topic, body) => host.#respond(topic, body) },
     });
     host.worker.start();
     return host;
   }
 
-  #answer(topic: string, body: Uint8Array): Uint8Array {
+  #respond(topic: string, body: Uint8Array): Uint8Array {
     if (!this.reachable) throw new BzzzError('PEER_UNREACHABLE', 'gone');
     if (topic === jobRpc.begin.topic) {
       const jobs = jobRpc.begin.request.decode(body).jobs;

@@ -18,7 +18,7 @@ import { REQUESTS_PER_TURN } from '../../../src/system/limits/meter.ts';
 import { EventLog } from '../../../src/system/log/events.ts';
 import { nextTurn, systemClock } from '../../../src/system/system.ts';
 import { fakeApi } from '../../api/fake-api.ts';
-import { KEY as DOCUMENT, fakeNode, SIGNED } from '../../api/fake-node.ts';
+import { fakeNode, KEY as KEY_RESPONSE, SIGNED } from '../../api/fake-node.ts';
 import { bind, fileHash, KEY, LIST, login, plainLogin, signing } from './messages.ts';
 
 type Sign = (request: SignRequest, signal: AbortSignal) => Promise<SignResponse>;
@@ -37,7 +37,7 @@ let events: EventLog;
 let timers: Set<() => void>;
 
 function make(control = join(dir, 'control.sock')): Service {
-  const key = { ...DOCUMENT, purpose: 'ssh', publicKey: Buffer.from(KEY).toString('hex') };
+  const key = { ...KEY_RESPONSE, purpose: 'ssh', publicKey: Buffer.from(KEY).toString('hex') };
   const node = fakeNode();
   node.set('keys', () => [key]);
   node.set('sign', (...all) => sign(...(all as Parameters<Sign>)));
@@ -49,7 +49,7 @@ function make(control = join(dir, 'control.sock')): Service {
     return () => timers.delete(fire);
   };
   return createAgent([{ path: control, access: 'owner' }], {
-    api: fakeApi(node, (act) => void auditEvents.push(act)),
+    api: fakeApi(node, (event) => void auditEvents.push(event)),
     events,
     log,
     clock: { ...systemClock, after },
@@ -191,8 +191,8 @@ describe('the agent', () => {
     client.socket.write(
       Buffer.concat([LIST, Uint8Array.of(19), bind(true), LIST].map(encodeFrame)),
     );
-    const answers = [await client.next(), await client.next(), await client.next()];
-    expect(answers).toEqual([LISTED, FAILURE, SUCCESS]);
+    const responses = [await client.next(), await client.next(), await client.next()];
+    expect(responses).toEqual([LISTED, FAILURE, SUCCESS]);
     expect(await client.next()).toEqual(LISTED);
     client.socket.destroy();
   });

@@ -182,12 +182,12 @@ function sharesByPoint(net: Net, packages: ReadonlyMap<string, PackageMessage>) 
   const found = new Map<string, Set<string>>();
   for (const { from, sid, envelope } of net.sent) {
     const m = net.decode(sid, envelope);
-    const shown = m.kind === 'share' ? packages.get(toHex(m.attempt)) : undefined;
-    if (m.kind !== 'share' || shown === undefined) continue;
+    const signingPackage = m.kind === 'share' ? packages.get(toHex(m.attempt)) : undefined;
+    if (m.kind !== 'share' || signingPackage === undefined) continue;
     const own =
-      shown.kind === 'pooled'
-        ? shown.pairs.find(({ holder }) => holder === from)
-        : shown.commitments
+      signingPackage.kind === 'pooled'
+        ? signingPackage.pairs.find(({ holder }) => holder === from)
+        : signingPackage.commitments
             .map((inner) => net.open(sid, inner))
             .find(({ author }) => author === from)?.message;
     if (own === undefined || !('hiding' in own)) throw new Error('a share without commitment');
@@ -242,23 +242,23 @@ attack('ros', SIGNING, (protocol, size) => {
 });
 
 attack('swapped', SIGNING, (protocol, size) => {
-  const stranger = peer(9);
+  const outsider = peer(9);
   const one = scenario(protocol, size);
   const { net, signed, all } = one;
   const foreign = (m: PackageMessage): MessageBody => {
     if (m.kind === 'pooled') {
-      const pairs = m.pairs.map((pair, i) => (i > 0 ? { ...pair, holder: stranger } : pair));
+      const pairs = m.pairs.map((pair, i) => (i > 0 ? { ...pair, holder: outsider } : pair));
       return { ...bare(m), pairs };
     }
     const list = m.commitments.map((envelope, i) => {
       const inner = net.open(signed.sid, envelope).message as MessageOf<'commitment'>;
-      return i > 0 ? net.seal(stranger, signed.sid, bare(inner)) : envelope;
+      return i > 0 ? net.seal(outsider, signed.sid, bare(inner)) : envelope;
     });
     return { ...bare(m), commitments: list };
   };
   tryPackage(one, (m) => [foreign(m)]);
   for (const peerId of all.slice(1)) {
-    expect(net.completion(peerId, signed.sid).result.signers).not.toContain(stranger);
+    expect(net.completion(peerId, signed.sid).result.signers).not.toContain(outsider);
   }
   const other = scenario(protocol, size);
   other.net.begin(peer(2), other.signed, utf8Bytes('another message'));

@@ -28,7 +28,7 @@ const made = held.certified.keyInfo;
 const holders = made.parties.map(({ peerId }) => peerId);
 const signerOf = (peer: PeerId) =>
   toySigner(SIGNERS.find(({ peerId }) => peerId === peer) ?? SIGNERS[0]!);
-const stranger = SIGNERS.find(({ peerId }) => !holders.includes(peerId))!.peerId;
+const outsider = SIGNERS.find(({ peerId }) => !holders.includes(peerId))!.peerId;
 
 /** Builds a change with consents from the given hosts. */
 function agreed(
@@ -76,7 +76,7 @@ describe('rule changes in a certificate', () => {
   it.each([
     ['too few holders', holders.slice(0, 1)],
     ['one holder twice', [holders[0]!, holders[0]!]],
-    ['a host that is not a holder', [holders[0]!, stranger]],
+    ['a host that is not a holder', [holders[0]!, outsider]],
     ['nobody', []],
   ])('are rejected with consents from %s', (_what, by) => {
     expect(() => amend(held.certificate, agreed(made, 0, approve, by))).toThrow(

@@ -20,18 +20,18 @@ it('the delay after a failure grows up to one minute, and session timeouts grow 
   const rotation = new DealerRotation();
   let now = 0;
   const pauses: number[] = [];
-  const lives: number[] = [];
+  const lifetimes: number[] = [];
   for (let i = 0; i < 9; i++) {
     const from = now;
-    let life = rotation.take(id, a, [a], now);
-    for (; life === undefined; life = rotation.take(id, a, [a], now)) now += 500;
+    let lifetime = rotation.take(id, a, [a], now);
+    for (; lifetime === undefined; lifetime = rotation.take(id, a, [a], now)) now += 500;
     pauses.push(now - from);
-    lives.push(life);
+    lifetimes.push(lifetime);
     rotation.failed(id, lastError, now);
   }
   expect(pauses.slice(0, 4)).toEqual([0, 1_000, 2_000, 4_000]);
   expect(Math.max(...pauses)).toBe(60_000);
-  expect(lives.slice(0, 5)).toEqual([15_000, 30_000, 60_000, 120_000, 120_000]);
+  expect(lifetimes.slice(0, 5)).toEqual([15_000, 30_000, 60_000, 120_000, 120_000]);
   expect(rotation.lastError(id)).toBe(lastError);
 });
 

@@ -60,11 +60,11 @@ describe('an X.509 structure', () => {
 
   const issuer = encodeName([['CN', 'Lab CA']]);
   const time = encodeTime(0);
-  const answers = der(TAG.sequence, der(TAG.sequence, hash('certificate id'), der(0x80), time));
+  const responses = der(TAG.sequence, der(TAG.sequence, hash('certificate id'), der(0x80), time));
   const OBJECTS = {
     'a certificate': signed('server certificate').message,
     'a revocation list of version 1': der(TAG.sequence, ED25519, issuer, time),
-    'an OCSP response': der(TAG.sequence, der(0xa1, issuer), time, answers),
+    'an OCSP response': der(TAG.sequence, der(0xa1, issuer), time, responses),
   };
 
   it.each(Object.entries(OBJECTS))('is refused as raw in any encoding: %s', (_, value) => {

@@ -44,12 +44,12 @@ it.each(['new shares first', 'new rules first'])(
     };
     const ring = await open(slow);
     await ring.add(held.certificate);
-    const news = [
+    const updates = [
       () => ring.addEpoch(key.keyId, link),
       () => ring.addChange(key.keyId, { body, consents }),
     ];
-    if (order === 'new rules first') news.reverse();
-    await Promise.all(news.map((tell) => tell()));
+    if (order === 'new rules first') updates.reverse();
+    await Promise.all(updates.map((tell) => tell()));
     for (const one of [ring, await open(kv)]) {
       expect(one.get(key.keyId).key).toMatchObject({ epoch: 1, policy: 'approve' });
     }

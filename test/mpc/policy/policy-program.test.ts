@@ -49,28 +49,28 @@ describe("the policy program's queue", () => {
 
   it('runs four requests at once, and starts the next when one ends', async () => {
     const { runs, gate } = setup();
-    const asked = [0, 1, 2, 3, 4, 5].map((n) => gate(input(n)));
+    const decisions = [0, 1, 2, 3, 4, 5].map((n) => gate(input(n)));
     await settle();
     expect(runs.map(({ id }) => id)).toEqual(['0', '1', '2', '3']);
     runs[2]?.end({ ok: true });
-    expect(await asked[2]).toEqual({ ok: true });
+    expect(await decisions[2]).toEqual({ ok: true });
     await settle();
     expect(runs.map(({ id }) => id)).toEqual(['0', '1', '2', '3', '4']);
     for (const run of runs) run.end({ ok: true });
     await settle();
     runs[5]?.end({ ok: false, reason: 'no' });
-    expect(await asked[5]).toEqual({ ok: false, reason: 'no' });
+    expect(await decisions[5]).toEqual({ ok: false, reason: 'no' });
   });
 
   it('P3: denies a request if the queue is full or the request has waited too long', async () => {
     const { clock, runs, gate } = setup();
     const busy = { ok: false, reason: 'too many requests wait for the policy program' };
-    const asked = Array.from({ length: 68 }, (_, n) => gate(input(n)));
+    const decisions = Array.from({ length: 68 }, (_, n) => gate(input(n)));
     expect(await gate(input(99))).toEqual(busy);
     clock.advance(2_000);
-    expect(await asked[67]).toEqual(busy);
+    expect(await decisions[67]).toEqual(busy);
     for (const run of runs) run.end({ ok: true });
-    expect(await asked[0]).toEqual({ ok: true });
+    expect(await decisions[0]).toEqual({ ok: true });
     await settle();
     expect(runs).toHaveLength(4);
     // All slots are free again.
@@ -82,10 +82,10 @@ describe("the policy program's queue", () => {
   it('treats a failure as a denial, frees its slot, and logs every decision', async () => {
     const { runs, gate, lines } = setup();
     for (let n = 0; n < 5; n++) {
-      const asked = gate(input(n));
+      const decisions = gate(input(n));
       await settle();
       runs[n]?.fail(new Error('broken'));
-      expect(await asked).toEqual({ ok: false, reason: 'broken' });
+      expect(await decisions).toEqual({ ok: false, reason: 'broken' });
     }
     expect(lines).toHaveLength(5);
     expect(lines[0]).toMatchObject({ key: 'release', ok: false, reason: 'broken' });

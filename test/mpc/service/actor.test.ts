@@ -157,33 +157,33 @@ describe('early messages', () => {
 
   it('trigger one request for a missing proposal, and none if it arrives in time', () => {
     const clock = testClock();
-    const asked: SessionId[] = [];
-    const early = new EarlyMessages(clock, (id) => asked.push(id));
+    const requested: SessionId[] = [];
+    const early = new EarlyMessages(clock, (id) => requested.push(id));
     early.add(sid(1), message);
     early.add(sid(1), message);
     early.add(sid(2), message);
     expect(early.take(sid(2))).toEqual([message]);
     clock.advance(1_000);
-    expect(asked).toEqual([sid(1)]);
+    expect(requested).toEqual([sid(1)]);
     expect(early.take(sid(1))).toHaveLength(2);
     expect(early.take(sid(1))).toEqual([]);
   });
 
   it('trigger a request to every sender, because some may have died', () => {
     const clock = testClock();
-    const asked: PeerId[] = [];
-    const early = new EarlyMessages(clock, (_id, from) => asked.push(from));
+    const requested: PeerId[] = [];
+    const early = new EarlyMessages(clock, (_id, from) => requested.push(from));
     const other = { ...message, from: 'b' as PeerId };
     early.add(sid(1), message);
     clock.advance(1_000);
     early.add(sid(1), other);
     early.add(sid(1), other);
     clock.advance(1_000);
-    expect(asked).toEqual(['a', 'b']);
+    expect(requested).toEqual(['a', 'b']);
     early.forget(sid(1), message.from);
     early.add(sid(1), message);
     clock.advance(1_000);
-    expect(asked).toEqual(['a', 'b', 'a']);
+    expect(requested).toEqual(['a', 'b', 'a']);
     for (const { from } of [message, other]) early.forget(sid(1), from);
     expect(early.take(sid(1))).toEqual([]);
     expect(early.timers).toBe(0);

@@ -37,7 +37,7 @@ async function start(threshold: number, setup: ClusterOptions = {}): Promise<Nod
   return cluster.nodes as unknown as Nodes;
 }
 
-interface Answer {
+interface SignOutcome {
   readonly signature?: string;
   readonly code?: string;
 }
@@ -45,8 +45,8 @@ interface Answer {
 const ask = (node: TestNode, signal = forever(), timeoutMs = 3_000, fresh = false) =>
   node.party
     .sign({ key: 'pay', message: utf8Bytes('100 to Ann'), fresh, timeoutMs }, signal)
-    .then(({ signature }): Answer => ({ signature }))
-    .catch(({ code }: BzzzError): Answer => ({ code }));
+    .then(({ signature }): SignOutcome => ({ signature }))
+    .catch(({ code }: BzzzError): SignOutcome => ({ code }));
 
 /** Waits for a node's latest session to reach the given approval state. */
 async function inState(node: TestNode, state: string, ...not: readonly string[]): Promise<string> {
@@ -66,11 +66,11 @@ const quiet = () =>
 /** Starts a request, has `by` approve it, and then withdraws it on the client's side. */
 async function withdrawn(requester: TestNode, by: TestNode): Promise<string> {
   const client = new AbortController();
-  const answer = ask(requester, client.signal);
+  const signing = ask(requester, client.signal);
   const sid = await inState(by, 'waiting');
   await by.party.sessions.approve(sid);
   client.abort();
-  await answer;
+  await signing;
   await quiet();
   return sid;
 }
@@ -119,14 +119,14 @@ it("a denial by the first session's id applies to a repeated request", async () 
     code: 'CONFLICT',
     hint: expect.stringContaining('bzzz session deny'),
   });
-  const answer = ask(a);
+  const signing = ask(a);
   const second = await inState(b, 'approved', first);
   expect(await b.party.sessions.deny(first, 'a mistake')).toMatchObject({
     sessionId: second,
     approval: { state: 'denied', reason: 'a mistake' },
   });
   await c.party.sessions.approve(await inState(c, 'waiting')).catch(() => {});
-  expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
+  expect(await signing).toEqual({ code: 'REFUSED_BY_POLICY' });
 });
 
 it('a denial applies even if it arrives while the next session is opening', async () => {
@@ -139,26 +139,26 @@ it('a denial applies even if it arrives while the next session is opening', asyn
     opening.resolve();
     return gate.promise;
   };
-  const answer = ask(a);
+  const signing = ask(a);
   await opening.promise;
   await b.party.sessions.deny(first, 'a mistake');
   gate.resolve();
   await c.party.sessions.approve(await inState(c, 'waiting'));
   // This is a new client request, so the operator is asked again.
   await inState(b, 'waiting');
-  expect(await answer).toEqual({ code: 'SESSION_EXPIRED' });
+  expect(await signing).toEqual({ code: 'SESSION_EXPIRED' });
 });
 
 it("cancelling a session on a holder revokes that holder's approval", async () => {
   const [a, b, c] = await start(3);
-  const answer = ask(a);
+  const signing = ask(a);
   const sid = await inState(b, 'waiting');
   await b.party.sessions.approve(sid);
   expect(await b.party.sessions.cancel(sid)).toMatchObject({
     state: 'failed',
     approval: { state: 'denied', reason: 'cancelled by an operator' },
   });
-  expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
+  expect(await signing).toEqual({ code: 'REFUSED_BY_POLICY' });
   await quiet();
   const again = ask(a);
   await c.party.sessions.approve(await inState(c, 'waiting'));
@@ -180,14 +180,14 @@ it('a denial that cannot be stored is reported to the operator and can be repeat
   });
   const kv = (name: string, inner: KeyValue) => (name === 'node1' ? failing(inner) : inner);
   const [a, b, c] = await start(3, { kv });
-  const answer = ask(a);
+  const signing = ask(a);
   const sid = await inState(b, 'waiting');
   await b.party.sessions.approve(sid);
   isFull = true;
   const denied = b.party.sessions.deny(sid, 'a mistake');
   await expect(denied).rejects.toMatchObject({ code: 'DISK_FAILED' });
   // The holder has withdrawn from the session anyway.
-  expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
+  expect(await signing).toEqual({ code: 'REFUSED_BY_POLICY' });
   isFull = false;
   await b.party.sessions.deny(sid, 'a mistake');
   await cluster.kill(b);
@@ -203,10 +203,10 @@ it("a replay of a host's own old request does not count as its operator's approv
   const backup = new Map([...a.disk].map(([key, value]) => [key, value.slice()]));
   await cluster.kill(c);
   const client = new AbortController();
-  const answer = ask(a, client.signal, 8_000);
+  const signing = ask(a, client.signal, 8_000);
   await inState(b, 'waiting');
   client.abort();
-  await answer;
+  await signing;
   await until('it has ended', () => [a, b].every(({ party }) => party.runningSessions === 0));
   const sent = cluster.net.frames.findLast(
     ({ topic, from, to }) => topic === TOPICS.propose && from === a.peerId && to === b.peerId,
@@ -217,8 +217,8 @@ it("a replay of a host's own old request does not count as its operator's approv
   restoreDisk(a, backup);
   await cluster.boot(a);
   await cluster.boot(c);
-  const said = await b.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
-  expect(wire.readProposeResponse(said)).toMatchObject({
+  const response = await b.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
+  expect(wire.readProposeResponse(response)).toMatchObject({
     code: 'REFUSED_BY_POLICY',
     details: { rule: 'approval' },
   });
@@ -237,11 +237,11 @@ it('a requester that was removed from the key gets no signature', async () => {
     const knows = ({ party }: TestNode) => party.key('pay').requesters.length === peers.length;
     await until('the new rules', () => cluster.nodes.every(knows));
   };
-  const answer = ask(d, forever(), 8_000);
+  const signing = ask(d, forever(), 8_000);
   const sid = await inState(b, 'waiting');
   await b.party.sessions.approve(sid);
   await changeTo([a.peerId]);
-  expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
+  expect(await signing).toEqual({ code: 'REFUSED_BY_POLICY' });
   // A requester that is added back needs a new approval.
   await changeTo(requesters);
   const again = ask(d, forever(), 1_000);
@@ -251,7 +251,7 @@ it('a requester that was removed from the key gets no signature', async () => {
 
 it('a requester that was removed from the roster gets no signature', async () => {
   const [a, b, c] = await start(2);
-  const answer = ask(a);
+  const signing = ask(a);
   const sid = await inState(b, 'waiting');
   const roster = cluster.roster();
   const shareStatus = (peer: PeerId) => (peer === a.peerId ? 'removed' : roster.statusOf(peer));
@@ -260,7 +260,7 @@ it('a requester that was removed from the roster gets no signature', async () =>
   cluster.net.leave(a.peerId);
   await until('b withdraws', () => b.party.sessions.get(sid).state === 'failed');
   expect(c.party.pendingApprovals).toBe(0);
-  await answer;
+  await signing;
 });
 
 it('approving a --fresh request produces one signature', async () => {

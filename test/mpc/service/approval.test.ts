@@ -30,15 +30,15 @@ const waiting = (i: number) =>
     .node(i)
     .party.sessions.list()
     .filter(({ approval }) => approval?.state === 'waiting');
-const asked = async (i: number): Promise<string> => {
+const pendingApproval = async (i: number): Promise<string> => {
   await until(`node ${i} is asked`, () => waiting(i).length > 0);
   return waiting(i)[0]?.sessionId ?? '';
 };
 
 describe('a key with policy approve', () => {
   it('shows purpose, requester, hash and size, and needs one approval for 2 of 3', async () => {
-    const answer = ask('100 to Ann');
-    const sid = await asked(1);
+    const signing = ask('100 to Ann');
+    const sid = await pendingApproval(1);
     expect(cluster.node(1).party.sessions.get(sid.slice(0, 12)).approval).toEqual({
       state: 'waiting',
       key: 'pay',
@@ -55,7 +55,7 @@ describe('a key with policy approve', () => {
     expect(cluster.node(0).party.sessions.get(sid).state).not.toBe('completed');
     expect((await cluster.node(1).party.sessions.approve(sid)).approval?.state).toBe('approved');
     const [a, b] = [cluster.node(0).peerId, cluster.node(1).peerId];
-    expect(await answer).toMatchObject({ signed: { signers: [a, b].sort() } });
+    expect(await signing).toMatchObject({ signed: { signers: [a, b].sort() } });
     await until('nobody waits', () => waiting(2).length === 0);
     expect(cluster.node(2).party.sessions.get(sid)).toMatchObject({
       state: 'completed',
@@ -71,9 +71,9 @@ describe('a key with policy approve', () => {
   });
 
   it('reports a denial to the requester with its reason, and the denial is final', async () => {
-    const answer = ask('100 to Ben');
-    const sid = await asked(1);
-    await asked(2);
+    const signing = ask('100 to Ben');
+    const sid = await pendingApproval(1);
+    await pendingApproval(2);
     const [b, c] = [cluster.node(1).peerId, cluster.node(2).peerId];
     const known = (i: number) => cluster.node(i).party.sessions.get(sid);
     expect(known(0).needs).toBe(1);
@@ -97,7 +97,7 @@ describe('a key with policy approve', () => {
       code: 'REFUSED_BY_POLICY',
       rule: 'approval',
     }));
-    expect(await answer).toMatchObject({
+    expect(await signing).toMatchObject({
       error: {
         code: 'REFUSED_BY_POLICY',
         hint: expect.stringContaining('the operators who said no'),
@@ -111,11 +111,11 @@ describe('a key with policy approve', () => {
   });
 
   it('S1: expires on every holder at the deadline if no operator decides', async () => {
-    const answer = ask('100 to nobody', 600);
-    const sid = await asked(1);
+    const signing = ask('100 to nobody', 600);
+    const sid = await pendingApproval(1);
     const hint = expect.stringContaining(`bzzz session show ${sid.slice(0, 16)}`);
     const why = expect.stringContaining('no operator has answered on');
-    expect(await answer).toMatchObject({ error: { code: 'SESSION_EXPIRED', hint, why } });
+    expect(await signing).toMatchObject({ error: { code: 'SESSION_EXPIRED', hint, why } });
     await until('it ends', () => cluster.node(1).party.sessions.get(sid).state === 'expired');
     expect(cluster.node(1).party.sessions.get(sid).approval?.state).toBe('over');
     await expect(cluster.node(1).party.sessions.approve(sid)).rejects.toMatchObject({
@@ -124,13 +124,13 @@ describe('a key with policy approve', () => {
   });
 
   it('asks the operator again after a restart and accepts the decision', async () => {
-    const answer = ask('invoice 100');
-    const sid = await asked(1);
+    const signing = ask('invoice 100');
+    const sid = await pendingApproval(1);
     await cluster.kill(cluster.node(1));
     await cluster.boot(cluster.node(1));
     await until('asked again', () => waiting(1).length > 0);
     await cluster.node(1).party.sessions.approve(sid);
-    expect(await answer).toHaveProperty('signed');
+    expect(await signing).toHaveProperty('signed');
   });
 
   it('lists the undecided operators on the requesting host', async () => {
@@ -140,7 +140,7 @@ describe('a key with policy approve', () => {
     await until('everywhere', () => cluster.nodes.every((n) => n.party.keys().length === 2));
     const message = utf8Bytes('for all');
     const signed = a.party.sign({ key: 'all', message, fresh: false }, forever());
-    const sid = await asked(1);
+    const sid = await pendingApproval(1);
     await until('the third is asked', () => waiting(2).some(({ sessionId }) => sessionId === sid));
     const open = () => a.party.sessions.get(sid).waitingFor ?? [];
     expect([...open()].sort()).toEqual([b.peerId, c.peerId].sort());

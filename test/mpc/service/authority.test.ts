@@ -362,6 +362,8 @@ it('a host cannot exceed its quota of changes by denying its own', async () => {
   for (let n = 1; n <= 8; n++) codes.push(await ask(n));
   expect(codes.slice(4)).toEqual(['BUSY', 'BUSY', 'BUSY', 'BUSY']);
   await soon(100);
-  const opened = a.events.filter(({ kind, data }) => kind === 'key.change' && data.state === 'open');
+  const opened = a.events.filter(
+    ({ kind, data }) => kind === 'key.change' && data.state === 'open',
+  );
   expect(new Set(opened.map(({ data }) => data.sessionId)).size).toBe(4);
 });

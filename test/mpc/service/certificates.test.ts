@@ -27,9 +27,9 @@ it('a response is at most 512 KiB, and the rest is fetched in further requests',
   await addKeys(source, 300);
   const question = wire.certsRequest([]);
   const { direct } = requester.deps;
-  const answer = await direct.request(source.peerId, TOPICS.certificates, question);
-  const { certificates, more } = wire.readCertsResponse(answer);
-  expect(answer.length).toBeLessThan(512 * 1_024 + 16_384);
+  const response = await direct.request(source.peerId, TOPICS.certificates, question);
+  const { certificates, more } = wire.readCertsResponse(response);
+  expect(response.length).toBeLessThan(512 * 1_024 + 16_384);
   expect(certificates.length).toBeLessThan(300);
   expect(more).toBe(true);
   requester.party.peerConnected(source.peerId);

@@ -35,12 +35,12 @@ it("S6: a request gets the running session's result even if it was not delivered
 
 it("a request keeps its own deadline, however long the other host's session lasts", async () => {
   cluster = await TestCluster.start(3);
-  const [patient, hasty] = [cluster.node(0), cluster.node(1)];
+  const [stillWaiting, hasty] = [cluster.node(0), cluster.node(1)];
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
-  await patient.party.createKey({ ...key, policy: 'approve' }, forever());
+  await stillWaiting.party.createKey({ ...key, policy: 'approve' }, forever());
   await keyEverywhere(cluster);
   const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
-  const requester = patient.party.sign(request, forever());
+  const requester = stillWaiting.party.sign(request, forever());
   await until('the session runs there', () => hasty.party.runningSessions > 0);
   const late = hasty.party.sign({ ...request, timeoutMs: 200 }, forever());
   await expect(late).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
@@ -59,10 +59,10 @@ it('S3: a request outlives the session of a client with a shorter deadline', asy
   cluster.net.tamper = () => 'drop';
   const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
   const hasty = requester.party.sign({ ...request, timeoutMs: 200 }, forever());
-  const patient = requester.party.sign(request, forever());
+  const stillWaiting = requester.party.sign(request, forever());
   await expect(hasty).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
   cluster.net.tamper = () => 'pass';
-  expect((await patient).signers).toHaveLength(2);
+  expect((await stillWaiting).signers).toHaveLength(2);
 });
 
 it('S3: a request outlives a client that disconnected before the session started', async () => {

@@ -120,11 +120,11 @@ describe('a hostile takeover', () => {
     });
     const body = wire.propose({ proposal: signed.envelope, token, message: null });
     for (const victim of [a, b, c]) {
-      const answer = wire.readProposeResponse(
+      const response = wire.readProposeResponse(
         await x.deps.direct.request(victim.peerId, TOPICS.propose, body),
       );
-      expect(answer).toMatchObject({ code: 'REFUSED_BY_POLICY' });
-      expect(JSON.stringify(answer)).toMatch(/consent/);
+      expect(response).toMatchObject({ code: 'REFUSED_BY_POLICY' });
+      expect(JSON.stringify(response)).toMatch(/consent/);
     }
     expect(shareStatus(a)).toBe('active 0');
   });
@@ -198,8 +198,9 @@ describe('a change that the holders agree to', () => {
     await b.party.sessions.approve(id);
     await until('the shares are being made', () => held.length > 0);
     await b.party.sessions.deny(id, 'too late');
-    const said = () => a.party.sessions.get(id).parties.find(({ peerId }) => peerId === b.peerId);
-    await until('a knows', () => said()?.state === 'denied');
+    const partyStatus = () =>
+      a.party.sessions.get(id).parties.find(({ peerId }) => peerId === b.peerId);
+    await until('a knows', () => partyStatus()?.state === 'denied');
     cluster.net.tamper = () => 'pass';
     for (const frame of held) cluster.net.inject({ ...frame, to: frame.to ?? a.peerId });
     expect((await resharing).epoch).toBe(1);
@@ -222,8 +223,9 @@ describe('a change that the holders agree to', () => {
     await until('the change is pending', isPending);
     const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
     await a.party.sessions.deny(id, 'too few');
-    const said = () => b.party.sessions.get(id).parties.find(({ peerId }) => peerId === a.peerId);
-    await until('b knows', () => said()?.state === 'denied');
+    const partyStatus = () =>
+      b.party.sessions.get(id).parties.find(({ peerId }) => peerId === a.peerId);
+    await until('b knows', () => partyStatus()?.state === 'denied');
     await b.party.sessions.approve(id);
     await c.party.changeKey({ key: 'release' }, forever());
     await all(nodes, 'active 1');
@@ -237,7 +239,9 @@ describe('a change that the holders agree to', () => {
     );
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     const failing = failure(reshare(a, [a, b, d], 2, 20_000));
-    await until('the change is pending', () => [b, c].every(({ party }) => party.key('release').changes));
+    await until('the change is pending', () =>
+      [b, c].every(({ party }) => party.key('release').changes),
+    );
     const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
     await b.party.sessions.deny(id, 'd is in the office');
     await c.party.sessions.deny(id, '');
@@ -356,7 +360,10 @@ describe('key retirement', () => {
     await a.deps.direct.send(b.peerId, TOPICS.retire, statement);
     await sign(b, 'in use');
     // The statement prompts the operators as if a had requested the retirement.
-    await until('the change is pending', () => b.party.key('release').changes?.[0]?.retires === true);
+    await until(
+      'the change is pending',
+      () => b.party.key('release').changes?.[0]?.retires === true,
+    );
     const here = await a.party.retireKey({ key: 'release' });
     expect([here.status, [...(here.waitingFor ?? [])].sort()]).toEqual([
       'retired',

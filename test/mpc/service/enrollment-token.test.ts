@@ -94,7 +94,7 @@ describe('the enrollment state machine', () => {
     ]),
     new Map([[c, 'persistent']]),
   );
-  const said = (inputs: readonly EnrollmentInput[]): readonly string[] => {
+  const summarize = (inputs: readonly EnrollmentInput[]): readonly string[] => {
     let state = open;
     return inputs.flatMap((input) => {
       const step = stepEnrollment(state, input);
@@ -112,7 +112,7 @@ describe('the enrollment state machine', () => {
 
   it('admits each peer once, accepts spares and rejects other roles', () => {
     expect(
-      said([
+      summarize([
         { type: 'join', peer: a, role: 'persistent' },
         { type: 'join', peer: a, role: 'persistent' },
         { type: 'join', peer: b, role: 'persistent' },
@@ -139,7 +139,7 @@ describe('the enrollment state machine', () => {
   it('admits nobody after it has ended, and ends only once', () => {
     const end: EnrollmentInput = { type: 'end', reason: 'deadline' };
     expect(
-      said([end, end, near([a, b], [c]), { type: 'join', peer: a, role: 'persistent' }]),
+      summarize([end, end, near([a, b], [c]), { type: 'join', peer: a, role: 'persistent' }]),
     ).toEqual(['ended', 'SESSION_EXPIRED']);
   });
 

@@ -103,8 +103,8 @@ describe('an enrollment', () => {
   ])('fails at once, even with discovery down, if %s', async (_, change) => {
     const proposer = await startPartitioned(3, DISCOVERY_ERROR);
     const all = cluster.nodes.map(({ peerId }) => peerId);
-    const asked = 'participants' in change ? { ...change, participants: all } : change;
-    expect(await code(create(proposer, asked))).toMatch(/^INSUFFICIENT_/);
+    const overrides = 'participants' in change ? { ...change, participants: all } : change;
+    expect(await code(create(proposer, overrides))).toMatch(/^INSUFFICIENT_/);
     expect(proposer.events).toEqual([]);
   });
 

@@ -126,12 +126,12 @@ it('a holder cannot frame a proposer by replaying a request that it has forgotte
   const sign = (text: string) =>
     coordinator.party.sign({ key: 'one', message: Buffer.from(text), fresh: true }, forever());
   const sid = (await sign('pay once')).sessionId as SessionId;
-  const brought = cluster.net.frames.find(
+  const proposalFrame = cluster.net.frames.find(
     ({ topic, body }) =>
       topic === TOPICS.propose &&
       openProposal(wire.readPropose(body).proposal, clusterId).sid === sid,
   );
-  if (brought === undefined) throw new Error('no proposal was sent');
+  if (proposalFrame === undefined) throw new Error('no proposal was sent');
   // Run enough sessions to evict both this session's machine and its record.
   for (let i = 0; i < 70; i++) await sign(`later ${i}`);
   for (let i = 0; i < 12; i++) {
@@ -139,7 +139,7 @@ it('a holder cannot frame a proposer by replaying a request that it has forgotte
     await liar.deps.gossip.publish(TOPICS.session, wire.gossip({ proposals, events: [] }));
   }
   await until('it is forgotten', () => coordinator.deps.sessions.get(sid) === undefined);
-  const { topic, body } = brought;
+  const { topic, body } = proposalFrame;
   cluster.net.inject({ from: liar.peerId, to: coordinator.peerId, topic, body });
   const packagesHere = () => packagesOf(coordinator).filter(({ message }) => message.sid === sid);
   await until('it coordinates again', () => packagesHere().length > 1);

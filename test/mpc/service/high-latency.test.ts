@@ -18,7 +18,7 @@ const sign = (node: TestNode, text: string) =>
   node.party.sign({ key: 'release', message: utf8Bytes(text), fresh: false }, forever());
 
 /** Makes each message unique, because a repeated request would get the cached signature. */
-let asked = 0;
+let requestCount = 0;
 
 async function signInTurn(nodes: readonly TestNode[], rounds: number) {
   const signers: string[][] = [];
@@ -26,7 +26,7 @@ async function signInTurn(nodes: readonly TestNode[], rounds: number) {
   for (let i = 0; i < rounds; i++) {
     for (const node of nodes) {
       const began = performance.now();
-      signers.push([...(await sign(node, `request ${++asked}`)).signers]);
+      signers.push([...(await sign(node, `request ${++requestCount}`)).signers]);
       times.push(performance.now() - began);
     }
   }

@@ -105,7 +105,7 @@ describe('a malicious member', () => {
       { peerId: victim, index: 1, role: 'persistent' as const },
       { peerId: evil.peerId, index: 2, role: 'persistent' as const },
     ];
-    const answer = await propose(
+    const response = await propose(
       {
         v: 1,
         kind: 'keygen',
@@ -124,8 +124,8 @@ describe('a malicious member', () => {
       },
       { message: null },
     );
-    expect(answer).toMatchObject({ code: 'REFUSED_BY_POLICY' });
-    expect(answer?.message).toContain('observer');
+    expect(response).toMatchObject({ code: 'REFUSED_BY_POLICY' });
+    expect(response?.message).toContain('observer');
   });
 
   it("cannot relay another host's proposal or use a stolen or missing token", async () => {
@@ -134,10 +134,10 @@ describe('a malicious member', () => {
     const frame = (token: Uint8Array) => wire.propose({ proposal: real.envelope, token, message });
     const good = tokenFor(real, victim, proposer);
     // The sender is not a party, so even a genuine proposal from it is refused.
-    const brought = wire.readProposeResponse(
+    const nonPartyResponse = wire.readProposeResponse(
       await direct.request(victim, TOPICS.propose, frame(good)),
     );
-    expect(brought).toMatchObject({ code: 'UNAUTHORISED' });
+    expect(nonPartyResponse).toMatchObject({ code: 'UNAUTHORISED' });
     const inside = cluster.node(0).deps.direct;
     const next = () => signProposal(signing({ proposer: proposer.peerId }), proposer);
     const ask = async (token: (signed: SignedProposal) => Uint8Array) => {
@@ -164,8 +164,8 @@ describe('a malicious member', () => {
     const token = tokenFor(signed, victim, proposer);
     for (const swapped of [utf8Bytes('another'), null]) {
       const body = wire.propose({ proposal: signed.envelope, token, message: swapped });
-      const answer = await cluster.node(0).deps.direct.request(victim, TOPICS.propose, body);
-      expect(['BAD_MESSAGE', 'CONFLICT']).toContain(wire.readProposeResponse(answer)?.code);
+      const response = await cluster.node(0).deps.direct.request(victim, TOPICS.propose, body);
+      expect(['BAD_MESSAGE', 'CONFLICT']).toContain(wire.readProposeResponse(response)?.code);
     }
     expect(live()).toEqual([0, 0, 0]);
   });
@@ -182,19 +182,21 @@ describe('a malicious member', () => {
       wire.readProposeResponse(await direct.request(victim, TOPICS.propose, body))?.code;
     expect(await ask()).toBe('REFUSED_BY_POLICY');
     expect(await ask()).toBe('CONFLICT');
-    const shown = cluster.node(1).party.sessions.get(signed.sid);
-    expect(shown.parties.find(({ peerId }) => peerId === victim)?.state).toBe('refused');
+    const view = cluster.node(1).party.sessions.get(signed.sid);
+    expect(view.parties.find(({ peerId }) => peerId === victim)?.state).toBe('refused');
   });
 
   it('cannot disrupt other requests by sending garbage on every topic', async () => {
     for (const topic of [...Object.values(TOPICS), CHANGE_TOPIC] as const) {
       if (topic === TOPICS.session) continue;
       for (const bytes of [new Uint8Array(0), Uint8Array.of(0xff, 1, 2), new Uint8Array(4_000)]) {
-        const answer = await direct.request(victim, topic, bytes).catch((error: unknown) => error);
+        const response = await direct
+          .request(victim, topic, bytes)
+          .catch((error: unknown) => error);
         const code =
-          answer instanceof Uint8Array
-            ? wire.readProposeResponse(answer)?.code
-            : (answer as { code: string }).code;
+          response instanceof Uint8Array
+            ? wire.readProposeResponse(response)?.code
+            : (response as { code: string }).code;
         expect(code, topic).toBe('BAD_MESSAGE');
       }
     }
@@ -229,7 +231,7 @@ describe('a malicious member', () => {
   it("cannot cancel, fetch or read another host's session", async () => {
     const node = cluster.node(0);
     cluster.net.tamper = ({ topic }) => (topic === TOPICS.message ? 'drop' : 'pass');
-    const asked = node.party.sign(
+    const signing = node.party.sign(
       { key: 'release', message: utf8Bytes('private'), fresh: false },
       forever(),
     );
@@ -241,6 +243,6 @@ describe('a malicious member', () => {
     await direct.send(victim, TOPICS.cancel, wire.cancel(sid, 'stop'));
     expect(cluster.node(1).party.runningSessions).toBe(1);
     cluster.net.tamper = () => 'pass';
-    expect((await asked).signature).toHaveLength(128);
+    expect((await signing).signature).toHaveLength(128);
   });
 });

@@ -385,8 +385,8 @@ describe('an imported key', () => {
     const deps = { signer: evil.signer, random };
     const token = signJoinToken(clusterId, signed.sid, [victim], 10_000, deps);
     const body = wire.propose({ proposal: signed.envelope, token, message: null });
-    const answer = await evil.deps.direct.request(victim.peerId, TOPICS.propose, body);
-    expect(wire.readProposeResponse(answer)).toMatchObject({
+    const response = await evil.deps.direct.request(victim.peerId, TOPICS.propose, body);
+    expect(wire.readProposeResponse(response)).toMatchObject({
       code: 'REFUSED_BY_POLICY',
       details: { rule: 'import' },
     });

@@ -233,8 +233,8 @@ describe('a holder that withholds its statement', () => {
     const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
     const attached = encode({ keyId: entryAt(a).key.keyId });
     await a.deps.keystore.putPending(signed.sid, { share, epoch: 1, attached }, () => true);
-    const answer = await faulty.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
-    expect(wire.readProposeResponse(answer)).toMatchObject({ code: 'CONFLICT' });
+    const response = await faulty.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
+    expect(wire.readProposeResponse(response)).toMatchObject({ code: 'CONFLICT' });
     await faulty.deps.direct.request(a.peerId, TOPICS.cancel, wire.cancel(signed.sid, 'no'));
     expect(await pendingAt(a)).toEqual([signed.sid]);
   });

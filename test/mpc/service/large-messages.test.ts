@@ -110,9 +110,9 @@ describe('a message above 1 MiB', () => {
 
   it('is deleted everywhere if the requester dies before enough holders have it', async () => {
     await keyOf(3, 2, [0, 1, 2]);
-    let pieces = 0;
+    let chunks = 0;
     cluster.spools.piece = async () => {
-      if (++pieces === 5) await cluster.kill(cluster.node(0));
+      if (++chunks === 5) await cluster.kill(cluster.node(0));
     };
     ask(0).catch(() => {});
     await until('the requester is dead', () => !cluster.node(0).up);
@@ -239,7 +239,9 @@ describe('a message above 1 MiB is refused', () => {
       party.sign({ key, message: inParts(bytes), fresh: false }, forever());
     // A message too large to parse is still not allowed as `raw` if it looks like another format.
     const like = new Uint8Array(Buffer.concat([Buffer.from('SSHSIG'), message]));
-    await expect(requestSignature('raw', like)).rejects.toMatchObject({ details: { rule: 'form' } });
+    await expect(requestSignature('raw', like)).rejects.toMatchObject({
+      details: { rule: 'form' },
+    });
     expect((await requestSignature('raw')).cached).toBe(false);
     await party.createKey({ name: 'ssh', suite: 'ed25519', allow: ['ssh'], ...config }, forever());
     // biome-ignore lint/correctness/useYield: nobody may read from it.

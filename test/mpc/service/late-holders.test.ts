@@ -65,15 +65,15 @@ it('S3: a briefly full disk does not cost the request a signer', async () => {
 });
 
 it('S4: a coordinator learns of a refusal even if the response to its proposal was lost', async () => {
-  const judge = refuses('node1');
-  await start(2, 2, { judge });
+  const policyFor = refuses('node1');
+  await start(2, 2, { judge: policyFor });
   loseProposal();
   await expect(sign()).rejects.toMatchObject({ message: '1 of 2 holders can sign' });
 });
 
 it('S3: a holder whose share is repaired signs its own earlier request', async () => {
-  const judge = refuses('node2');
-  await start(2, 3, { judge });
+  const policyFor = refuses('node2');
+  await start(2, 3, { judge: policyFor });
   const [victim, helper] = [cluster.node(0), cluster.node(1)];
   await cluster.kill(victim);
   for (const row of [...victim.disk.keys()]) if (row.includes('shares!a/')) victim.disk.delete(row);

@@ -29,7 +29,7 @@ const signings = ({ party }: TestNode) => party.sessions.list().filter((s) => s.
 /** Counts the sessions in which a node's operator was prompted. */
 const prompts = ({ events }: TestNode) =>
   events.filter(({ kind, data }) => kind === 'session.approval' && data.state === 'waiting').length;
-const asked = async (node: TestNode): Promise<string> => {
+const pendingApproval = async (node: TestNode): Promise<string> => {
   const waiting = () => signings(node).find(({ approval }) => approval?.state === 'waiting');
   await until(`${node.name} is asked`, () => waiting() !== undefined);
   return waiting()?.sessionId ?? '';
@@ -39,8 +39,8 @@ const sessions = (node: TestNode, count: number) =>
 
 it('an approval applies to later sessions and survives a restart', async () => {
   const [a, b, c] = await start(3);
-  const answer = ask(a);
-  await b.party.sessions.approve(await asked(b));
+  const signing = ask(a);
+  await b.party.sessions.approve(await pendingApproval(b));
   await sessions(a, 2);
   await cluster.kill(b);
   await cluster.boot(b);
@@ -50,40 +50,40 @@ it('an approval applies to later sessions and survives a restart', async () => {
   expect(signings(a)[0]).toMatchObject({ waitingFor: [c.peerId] });
   // The first session's id still resolves to the pending approval.
   const first = signings(c).at(-1)?.sessionId ?? '';
-  await asked(c);
+  await pendingApproval(c);
   const review = c.party.sessions.review(first);
   expect(review.sessionId).not.toBe(first);
   expect(review.details).toContainEqual({ name: 'text', values: ['| 100 to Ann'] });
   await c.party.sessions.approve(first);
-  expect(await answer).toMatchObject({ signed: { cached: false } });
+  expect(await signing).toMatchObject({ signed: { cached: false } });
   const ids = new Set(signings(a).map(({ requestId }) => requestId));
   expect(ids.size).toBe(1);
 });
 
 it('a denial ends the request on that host only, and a new request prompts again', async () => {
   const [a, b, c] = await start(2);
-  const answer = ask(a);
-  await b.party.sessions.deny(await asked(b), 'not on a Friday');
+  const signing = ask(a);
+  await b.party.sessions.deny(await pendingApproval(b), 'not on a Friday');
   await sessions(a, 3);
   expect([prompts(b), prompts(c) > 1]).toEqual([1, true]);
-  await c.party.sessions.deny(await asked(c), '');
-  expect(await answer).toMatchObject({
+  await c.party.sessions.deny(await pendingApproval(c), '');
+  expect(await signing).toMatchObject({
     error: { code: 'REFUSED_BY_POLICY', details: { rule: 'approval' } },
   });
   const again = ask(a);
-  await b.party.sessions.approve(await asked(b));
+  await b.party.sessions.approve(await pendingApproval(b));
   expect(await again).toHaveProperty('signed');
 });
 
 it('an approval can be revoked until the signature exists', async () => {
   const [a, b] = await start(3);
   const client = new AbortController();
-  const answer = ask(a, client.signal);
-  const first = await asked(b);
+  const signing = ask(a, client.signal);
+  const first = await pendingApproval(b);
   await b.party.sessions.approve(first);
   await sessions(b, 2);
   await b.party.sessions.deny(first, 'a mistake');
-  expect(await answer).toMatchObject({ error: { code: 'REFUSED_BY_POLICY' } });
+  expect(await signing).toMatchObject({ error: { code: 'REFUSED_BY_POLICY' } });
   await ask(a, forever(), 300);
   expect(prompts(b)).toBe(2);
 });
@@ -91,11 +91,11 @@ it('an approval can be revoked until the signature exists', async () => {
 it('revoking the approval of a withdrawn request makes the next request prompt again', async () => {
   const [a, b] = await start(3);
   const client = new AbortController();
-  const answer = ask(a, client.signal);
-  const sid = await asked(b);
+  const signing = ask(a, client.signal);
+  const sid = await pendingApproval(b);
   await b.party.sessions.approve(sid);
   client.abort();
-  await answer;
+  await signing;
   await until('it has ended', () => b.party.runningSessions === 0);
   await b.party.sessions.deny(sid, 'a mistake');
   expect(b.events.at(-1)).toMatchObject({
@@ -103,18 +103,18 @@ it('revoking the approval of a withdrawn request makes the next request prompt a
     data: { state: 'denied', key: 'pay', requester: a.peerId, reason: 'a mistake' },
   });
   const again = ask(a, forever(), SESSION_MS);
-  await asked(b);
+  await pendingApproval(b);
   expect(await again).toHaveProperty('error');
 });
 
 it('operators are no longer prompted once the client disconnects', async () => {
   const [a, b] = await start(2);
   const client = new AbortController();
-  const answer = ask(a, client.signal);
+  const signing = ask(a, client.signal);
   await sessions(b, 2);
-  await asked(b);
+  await pendingApproval(b);
   client.abort();
-  expect(await answer).toMatchObject({ error: { code: 'INTERRUPTED' } });
+  expect(await signing).toMatchObject({ error: { code: 'INTERRUPTED' } });
   await until('the prompt is gone', () => b.party.pendingApprovals === 0);
   const count = signings(a).length;
   await new Promise((resolve) => setTimeout(resolve, 2 * SESSION_MS));
@@ -138,6 +138,6 @@ it('identical requests from two clients share sessions but keep their own deadli
       details: { unanswered: expect.arrayContaining(unanswered) },
     },
   });
-  await b.party.sessions.approve(await asked(b));
+  await b.party.sessions.approve(await pendingApproval(b));
   expect(await patient).toHaveProperty('signed');
 });

@@ -88,10 +88,10 @@ it('refuses an approval that comes after the key became overdue', async () => {
   const waiting = party(0).sign(request, gone.signal);
   await until('host 1 is asked', () => party(1).pendingApprovals === 1);
   days.fill(40);
-  const asked = party(1)
+  const signing = party(1)
     .sessions.list()
     .find(({ approval }) => approval?.state === 'waiting');
-  await expect(party(1).sessions.approve(asked?.sessionId ?? '')).rejects.toMatchObject(OVERDUE);
+  await expect(party(1).sessions.approve(signing?.sessionId ?? '')).rejects.toMatchObject(OVERDUE);
   gone.abort();
   await expect(waiting).rejects.toMatchObject({ code: 'INTERRUPTED' });
 });

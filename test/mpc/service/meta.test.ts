@@ -47,15 +47,15 @@ const without =
   });
 
 it('a note reaches every holder and its policy program, and survives a restart', async () => {
-  const asked: PolicyInput[] = [];
+  const policyInputs: PolicyInput[] = [];
   await start({
     judge: () => async (question) => {
-      asked.push(question);
+      policyInputs.push(question);
       return { ok: true };
     },
   });
   const { sessionId, requestId } = await sign('a', NOTE);
-  expect(asked.map(({ meta }) => meta)).toEqual([NOTE, NOTE, NOTE]);
+  expect(policyInputs.map(({ meta }) => meta)).toEqual([NOTE, NOTE, NOTE]);
   await cluster.kill(cluster.node(1));
   await cluster.boot(cluster.node(1));
   expect(cluster.nodes.map((node) => metaOn(node, sessionId))).toEqual([NOTE, NOTE, NOTE]);
@@ -65,7 +65,7 @@ it('a note reaches every holder and its policy program, and survives a restart',
   for (const none of [undefined, '']) {
     const plain = await sign(`without: ${none}`, none);
     expect(cluster.node(2).party.sessions.get(plain.sessionId)).not.toHaveProperty('meta');
-    expect(asked.at(-1)).not.toHaveProperty('meta');
+    expect(policyInputs.at(-1)).not.toHaveProperty('meta');
   }
 });
 

@@ -27,12 +27,12 @@ describe('the outbox', () => {
     const deps = { kv: memoryKeyValue(new Map()), log: quietLogger };
     const first = await Outbox.open(deps);
     for (const i of [1, 2]) first.hold(row(i));
-    const place = (i: number): string => seriesId(row(i).address);
-    expect(first.at(place(1))).toEqual(row(1));
+    const seriesOf = (i: number): string => seriesId(row(i).address);
+    expect(first.at(seriesOf(1))).toEqual(row(1));
     first.drop(row(1).address);
-    expect(first.at(place(1))).toBeUndefined();
+    expect(first.at(seriesOf(1))).toBeUndefined();
     for (const i of [1, 2]) await first.written(row(i).address);
-    expect((await Outbox.open(deps)).at(place(2))).toEqual(row(2));
+    expect((await Outbox.open(deps)).at(seriesOf(2))).toEqual(row(2));
   });
 
   it('drops a corrupt row and keeps the others', async () => {
@@ -92,16 +92,16 @@ describe('a signature that a client has received', () => {
     const keyRequest = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
     await node.party.createKey(keyRequest, forever());
     cluster.records.beforePublish = () => new Promise(() => {});
-    let [answer, fresh] = ['', ''];
+    let [signature, fresh] = ['', ''];
     // Either signature can win, so repeat until the older one does.
-    while (answer === fresh) {
+    while (signature === fresh) {
       await sign(node);
       fresh = (await sign(node, true)).signature;
-      answer = (await sign(node)).signature;
+      signature = (await sign(node)).signature;
     }
     await cluster.kill(node);
     await cluster.boot(node);
-    expect((await sign(node)).signature).toBe(answer);
+    expect((await sign(node)).signature).toBe(signature);
   });
 
   it('is not published again after a full store rejected it', async () => {
@@ -110,13 +110,13 @@ describe('a signature that a client has received', () => {
     const keyRequest = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
     await cluster.node(0).party.createKey(keyRequest, forever());
     await until('the key is known', () => nodes.every((n) => n.party.keys().length === 1));
-    const asked = new Set<string>();
+    const requested = new Set<string>();
     records.beforePublish = async (node) => {
-      asked.add(node);
+      requested.add(node);
       throw refused('quota', 'older than the results that this full store has kept');
     };
     await sign(cluster.node(0));
-    await until('all were refused', () => asked.size === nodes.length);
+    await until('all were refused', () => requested.size === nodes.length);
     await until('nothing is in flight', () =>
       nodes.every(({ disk }) => ![...disk.keys()].some(isResult)),
     );

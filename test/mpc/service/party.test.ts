@@ -111,7 +111,7 @@ describe('party service', () => {
     const { nodes } = await start(3);
     await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
-    const answers = await Promise.all([
+    const responses = await Promise.all([
       sign(cluster.node(0), 'race'),
       sign(cluster.node(0), 'race'),
       sign(cluster.node(1), 'race'),
@@ -120,7 +120,7 @@ describe('party service', () => {
     await until('sessions ended', () => nodes.every((n) => n.party.runningSessions === 0));
     const settled = await Promise.all(nodes.map((node) => sign(node, 'race')));
     expect(new Set(settled.map(({ signature }) => signature)).size).toBe(1);
-    expect(new Set(answers.slice(0, 2).map(({ sessionId }) => sessionId)).size).toBe(1);
+    expect(new Set(responses.slice(0, 2).map(({ sessionId }) => sessionId)).size).toBe(1);
   });
 
   it('S6: produces no second signature if another session opens as the first completes', async () => {
@@ -365,7 +365,10 @@ describe('party service', () => {
     const cancelled = await a.party.sessions.cancel(session!.sessionId);
     expect(cancelled.state).toBe('cancelled');
     expect(await making).toMatchObject({ code: 'CANCELLED' });
-    await until('b sees the cancellation', () => b.party.sessions.get(session!.sessionId).state === 'cancelled');
+    await until(
+      'b sees the cancellation',
+      () => b.party.sessions.get(session!.sessionId).state === 'cancelled',
+    );
     await expect(a.party.sessions.cancel(session!.sessionId)).rejects.toMatchObject({
       code: 'CONFLICT',
     });
@@ -381,10 +384,10 @@ describe('party service', () => {
     cluster.net.tamper = ({ topic }) => (topic === 'mpc/msg' ? 'drop' : 'pass');
     const client = new AbortController();
     const request = { key: 'release', message: utf8Bytes('gone'), fresh: false };
-    const asked = cluster.node(0).party.sign(request, client.signal);
+    const signing = cluster.node(0).party.sign(request, client.signal);
     await until('under way', () => cluster.node(0).party.runningSessions === 1);
     client.abort();
-    await expect(asked).rejects.toMatchObject({ code: 'INTERRUPTED', exit: 130 });
+    await expect(signing).rejects.toMatchObject({ code: 'INTERRUPTED', exit: 130 });
     expect(cluster.node(0).party.runningSessions).toBe(0);
     cluster.net.tamper = () => 'pass';
   });
@@ -426,14 +429,14 @@ describe('party service', () => {
     await keyEverywhere(cluster);
     const { sessionId } = await sign(cluster.node(1), 'a moment');
     for (const node of nodes) {
-      const shown = () => node.party.sessions.list().find((one) => one.sessionId === sessionId);
-      await until('ended here', () => shown()?.state === 'completed');
-      await until('events arrive', () => (shown()?.events.length ?? 0) > 0);
-      const own = shown()?.parties.find(({ peerId }) => peerId === node.peerId);
+      const view = () => node.party.sessions.list().find((one) => one.sessionId === sessionId);
+      await until('ended here', () => view()?.state === 'completed');
+      await until('events arrive', () => (view()?.events.length ?? 0) > 0);
+      const own = view()?.parties.find(({ peerId }) => peerId === node.peerId);
       expect(own?.state).toBe('completed');
       // A host that skipped its `joined` event because the session had ended must skip `completed`
       // too.
-      const events = shown()?.events ?? [];
+      const events = view()?.events ?? [];
       for (const { author } of events.filter(({ kind }) => kind === 'completed')) {
         const began = events.some((one) => one.author === author && one.kind === 'joined');
         expect(began || author === cluster.node(1).peerId).toBe(true);
@@ -471,16 +474,16 @@ describe('party service', () => {
     }
     expect(shares.every((share) => share.length === 64)).toBe(true);
     const base64 = shares.map((share) => Buffer.from(share, 'hex').toString('base64').slice(0, 40));
-    const places: string[] = [
+    const outputs: string[] = [
       ...nodes.flatMap(({ disk }) => [...disk.values()].map(toHex)),
       ...cluster.net.frames.map(({ body }) => toHex(body)),
       ...nodes.flatMap(({ events }) => events.map((event) => JSON.stringify(event))),
       ...nodes.flatMap(({ log }) => log),
       ...[...cluster.records.byAddress.values()].flatMap((all) => [...all.keys()]),
     ];
-    expect(places.length).toBeGreaterThan(100);
-    for (const place of places) {
-      for (const canary of [...shares, ...base64]) expect(place.includes(canary)).toBe(false);
+    expect(outputs.length).toBeGreaterThan(100);
+    for (const output of outputs) {
+      for (const canary of [...shares, ...base64]) expect(output.includes(canary)).toBe(false);
     }
   });
 

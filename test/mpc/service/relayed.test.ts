@@ -59,7 +59,7 @@ function request(change: Partial<SignProposal> = {}) {
 /** Returns the refusal's code, or `violation` if the dispatcher saw a BAD_MESSAGE error. */
 const send = (from: TestNode, body: Omit<ProposeBody, 'v'>) =>
   from.deps.direct.request(holder.peerId, TOPICS.propose, wire.propose(body)).then(
-    (answer) => wire.readProposeResponse(answer)?.code ?? 'accepted',
+    (response) => wire.readProposeResponse(response)?.code ?? 'accepted',
     (error: { code: string }) => (error.code === 'BAD_MESSAGE' ? 'violation' : error.code),
   );
 

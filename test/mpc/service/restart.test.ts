@@ -187,7 +187,9 @@ describe('crash recovery', () => {
     cluster.net.tamper = () => 'pass';
     cluster.net.frames.length = 0;
     await cluster.boot(c);
-    await until('the corrupt share is logged', () => c.log.some((line) => line.includes('SHARE_CORRUPT')));
+    await until('the corrupt share is logged', () =>
+      c.log.some((line) => line.includes('SHARE_CORRUPT')),
+    );
     expect([...c.disk.keys()].filter((key) => key.startsWith('sessions!r/'))).toEqual([]);
     expect(pendingOnDisk(c)).toBe(1);
     await a.party.sessions.cancel(a.party.sessions.list()[0]!.sessionId);

@@ -64,9 +64,9 @@ async function askAbove(lower: string, asking: TestNode, holder: TestNode) {
 }
 
 it('S3: the holders converge on one session after one of them was briefly offline', async () => {
-  const judge = (name: string) => async () =>
+  const policyFor = (name: string) => async () =>
     name === 'node1' ? { ok: false as const, reason: 'not today' } : { ok: true as const };
-  await start(4, 2, { judge });
+  await start(4, 2, { judge: policyFor });
   const [first, , away, second] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
   const { tamper } = cluster.net;
   cluster.net.tamper = (frame) => (frame.from === away.peerId ? 'drop' : tamper(frame));
@@ -86,11 +86,11 @@ it('S3: the holders converge on one session after one of them was briefly offlin
 
 it('S3: a holder that learns of a refusal late also switches to the other session', async () => {
   const refused = (): string => cluster.node(0).peerId;
-  const judge =
+  const policyFor =
     (name: string): ReturnType<NonNullable<ClusterOptions['judge']>> =>
     async ({ requester }) =>
       name === 'node1' && requester === refused() ? { ok: false, reason: 'no' } : { ok: true };
-  await start(5, 3, { judge });
+  await start(5, 3, { judge: policyFor });
   const [first, , , dead, second] = cluster.nodes as TestNode[];
   await cluster.kill(dead!);
   let signing: Promise<unknown> | undefined;

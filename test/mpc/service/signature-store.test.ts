@@ -79,8 +79,8 @@ it('keeps the most recent signatures across restarts', async () => {
   const signers = [(await testSigner('ada')).peerId, (await testSigner('ben')).peerId];
   const idOf = (i: number) => `${i}`.repeat(64) as RequestId;
   const recordOf = (i: number) => {
-    const answer = { signature: new Uint8Array(64).fill(i), sid: 'ab'.repeat(32) as SessionId };
-    return { ...answer, requestId: idOf(i), signers } as unknown as ResultRecord;
+    const result = { signature: new Uint8Array(64).fill(i), sid: 'ab'.repeat(32) as SessionId };
+    return { ...result, requestId: idOf(i), signers } as unknown as ResultRecord;
   };
   const kv = memoryKeyValue();
   const open = () => new SignatureStore({ kv, log: quietLogger, limit: 3 });
@@ -90,5 +90,5 @@ it('keeps the most recent signatures across restarts', async () => {
   const next = open();
   await next.add(recordOf(4));
   const found = await Promise.all([1, 2, 3, 4].map((i) => next.get(idOf(i))));
-  expect(found.map((answer) => answer?.signature[0])).toEqual([undefined, 2, 3, 4]);
+  expect(found.map((result) => result?.signature[0])).toEqual([undefined, 2, 3, 4]);
 });

@@ -83,8 +83,8 @@ describe('stored refusals', () => {
 
   it('are limited per proposer, even across a restart', async () => {
     const refusals = await open();
-    const asked = Array.from({ length: 300 }, () => refusals.put(newKey(ann), no));
-    const ends = await Promise.allSettled(asked);
+    const writes = Array.from({ length: 300 }, () => refusals.put(newKey(ann), no));
+    const ends = await Promise.allSettled(writes);
     expect(ends.filter(({ status }) => status === 'fulfilled')).toHaveLength(256);
     for (const { hasQuota, put } of [refusals, await open()].map((one) => ({
       hasQuota: one.hasQuota.bind(one),

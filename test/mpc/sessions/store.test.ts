@@ -233,8 +233,8 @@ describe('the session store', () => {
     const signed = proposal(1);
     await store.register(signed, peers, 2, participating);
     const said = { kind: 'joined' as const, timeMs: 1, data: {} };
-    const stranger = signEvent(clusterId, signers[3]!, signed.sid, undefined, said);
-    expect(await store.addEvent(stranger)).toBe(false);
+    const outsider = signEvent(clusterId, signers[3]!, signed.sid, undefined, said);
+    expect(await store.addEvent(outsider)).toBe(false);
     const unknown = signEvent(clusterId, signers[0]!, proposal(2).sid, undefined, said);
     expect(await store.addEvent(unknown)).toBe(false);
   });

@@ -94,8 +94,8 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
         suite.checkDeal(old.key, d, dealer, t, c);
       expect(() => check(right.commitments)).not.toThrow();
       const foreign = suite.deal(old.shares[1]!, [1, 2], 2, 3, systemRandom);
-      const stranger = makeKey(suite, 2, 3);
-      const other = suite.deal(stranger.shares[0]!, dealers, 2, 3, systemRandom);
+      const otherKey = makeKey(suite, 2, 3);
+      const other = suite.deal(otherKey.shares[0]!, dealers, 2, 3, systemRandom);
       for (const [what, run] of [
         ['another holder’s share', () => check(foreign.commitments)],
         ['a share of another key', () => check(other.commitments)],

@@ -106,12 +106,12 @@ describe('the backends of a node', () => {
 
   it('reject an unknown component and list the known ones', () => {
     const { backends } = setup();
-    for (const act of [
+    for (const action of [
       () => backends.set('dhd', all('mock')),
       () => backends.isolate('dhd'),
       () => backends.rollback('dhd'),
     ]) {
-      expect(act).toThrow(
+      expect(action).toThrow(
         expect.objectContaining({ code: 'NOT_FOUND', why: 'there are: dht, discovery' }),
       );
     }

@@ -21,7 +21,7 @@ export interface Sent extends Frame {
 interface InFlight {
   readonly source: Process;
   readonly frame: Sent;
-  readonly responded: (target: Process, answer: Uint8Array | undefined) => void;
+  readonly responded: (target: Process, response: Uint8Array | undefined) => void;
   readonly failed: (target: Process, error: BzzzError) => void;
   /** Called on timeout, or if the receiver died before it responded. */
   readonly lost: () => void;
@@ -128,9 +128,9 @@ export class Network extends LinkModel<Host> {
       }
       const frame = send(to, topic, body);
       this.#remember(frame);
-      const answer = this.#transmit(process, frame, ttlMs);
+      const response = this.#transmit(process, frame, ttlMs);
       if (process.dies('sent')) return process.lives().then(() => undefined);
-      return answer;
+      return response;
     };
     const note: Carrier['note'] = (to, topic, body) => {
       if (process.dies('send')) return false;
@@ -159,9 +159,9 @@ export class Network extends LinkModel<Host> {
     const { request } = endpoint.direct;
     endpoint.direct.request = async (...args) => {
       if (process.dies('request')) return process.lives().then(() => new Uint8Array());
-      const answer = await request(...args);
+      const response = await request(...args);
       if (process.dies('asked')) return process.lives().then(() => new Uint8Array());
-      return answer;
+      return response;
     };
     return endpoint;
   }
@@ -197,7 +197,7 @@ export class Network extends LinkModel<Host> {
         frame,
         receivedBy: new Set(),
         over: false,
-        responded: (target, answer) => this.#respond(message, target, () => resolve(answer)),
+        responded: (target, response) => this.#respond(message, target, () => resolve(response)),
         failed: (target, error) => this.#respond(message, target, () => reject(error)),
         lost: () => {
           if (message.over) return;
@@ -233,18 +233,18 @@ export class Network extends LinkModel<Host> {
 
   #receive(message: InFlight, target: Process): void {
     target.endpoint.handleRequest(message.frame).then(
-      (answer) => {
+      (response) => {
         if (target.dies('answer')) return;
-        this.#noteRefusal(message, answer);
-        message.responded(target, answer);
+        this.#noteRefusal(message, response);
+        message.responded(target, response);
       },
       (thrown: unknown) => message.failed(target, toBzzzError(thrown)),
     );
   }
 
-  #noteRefusal({ source, frame }: InFlight, answer: Uint8Array | undefined): void {
-    if (frame.topic !== TOPICS.propose || answer === undefined) return;
-    if (wire.readProposeResponse(answer) === undefined) return;
+  #noteRefusal({ source, frame }: InFlight, response: Uint8Array | undefined): void {
+    if (frame.topic !== TOPICS.propose || response === undefined) return;
+    if (wire.readProposeResponse(response) === undefined) return;
     const { sid } = openProposal(wire.readPropose(frame.body).proposal, this.#world.clusterId);
     source.refusals.add(`${sid} ${frame.to}`);
   }

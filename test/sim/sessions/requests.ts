@@ -154,10 +154,10 @@ function track(
   world.trace(call.host, `<- ${call.what}`);
   world.requests.push(call);
   work?.then(
-    (answer) => {
-      call.response = answer;
+    (response) => {
+      call.response = response;
       world.checker.stats.signatures += call.key === undefined ? 0 : 1;
-      world.trace(call.host, `-> ${call.what}: ${answer.slice(0, 16)}`);
+      world.trace(call.host, `-> ${call.what}: ${response.slice(0, 16)}`);
     },
     (thrown: unknown) => {
       const { code, message } = toBzzzError(thrown);

@@ -13,10 +13,10 @@ const key = (
   name: string,
   threshold: number,
   holders: readonly string[],
-  standing: KeySummary['status'] = 'active',
+  status: KeySummary['status'] = 'active',
 ): KeySummary => {
   const parties = holders.map((peerId) => ({ peerId }));
-  return { key: { name, keyId: name.padEnd(64, '0'), threshold, parties }, status: standing };
+  return { key: { name, keyId: name.padEnd(64, '0'), threshold, parties }, status };
 };
 const peer = (peerId: string, more: object = {}) =>
   ({
@@ -154,10 +154,13 @@ describe('the cluster overview', () => {
 
   it('shows the requesters of signatures and the addresses of hosts', () => {
     const row = { action: 'key.signed', time: 'a', key: 'release', outcome: 'ok' };
-    const acts = ['self', 'shed'].map((actor) => ({ ...row, actor })) as unknown as AuditRow[];
+    const auditEvents = ['self', 'shed'].map((actor) => ({
+      ...row,
+      actor,
+    })) as unknown as AuditRow[];
     const relayed = '/ip4/10.0.0.9/tcp/1/p2p/x/p2p-circuit';
     const peers = [peer('cellar', { addrs: [relayed, '/ip4/10.0.0.2/tcp/1'] }), peer('shed')];
-    const seen = look({ auditEvents: acts, peers });
+    const seen = look({ auditEvents, peers });
     expect(seen.signatures.map(({ asker }) => asker)).toEqual(['attic', 'shed']);
     expect(seen.hosts.map(({ address }) => address)).toEqual([null, '10.0.0.2', null]);
     expect(seen.startedAt).toBe('2025-12-31T23:59:00.000Z');
@@ -180,23 +183,23 @@ describe('the cluster overview', () => {
 describe('recent audit events', () => {
   it('are searched once, after which only new rows are read', async () => {
     const log: AuditRow[] = [];
-    const asked: AuditQuery[] = [];
+    const queries: AuditQuery[] = [];
     const add = (action: string) =>
       void log.push({ seq: log.length + 1, action, time: '', actor: '' } as AuditRow);
     const page = async (query: AuditQuery): Promise<AuditPage> => {
-      asked.push(query);
+      queries.push(query);
       const rows = log.filter(
         ({ seq, action }) => seq > (query.after ?? 0) && action === (query.action ?? action),
       );
       return { rows: rows.slice(-(query.limit ?? 50)), next: log.length };
     };
     for (let i = 0; i < 100; i++) add(i % 2 === 0 ? 'key.signed' : 'key.sign');
-    const acts = new RecentAuditEvents(page, () => 0, ['key.signed', 'backend.switched']);
-    expect((await acts.newest()).map(({ seq }) => seq)).toEqual(
+    const auditEvents = new RecentAuditEvents(page, () => 0, ['key.signed', 'backend.switched']);
+    expect((await auditEvents.newest()).map(({ seq }) => seq)).toEqual(
       Array.from({ length: 20 }, (_, i) => 99 - 2 * i),
     );
     add('backend.switched');
-    expect((await acts.newest()).at(-1)?.seq).toBe(101);
-    expect(asked.slice(2)).toEqual([{ after: 100, limit: 1_000 }]);
+    expect((await auditEvents.newest()).at(-1)?.seq).toBe(101);
+    expect(queries.slice(2)).toEqual([{ after: 100, limit: 1_000 }]);
   });
 });

@@ -45,8 +45,8 @@ export interface Trial {
 const THINK_MS = 250;
 
 export async function faultyMember(options: TrialOptions): Promise<Trial> {
-  const place = await patchedLaunchOptions();
-  const cluster = await Cluster.start(5, GAUGED, (i) => (i === 5 ? place : undefined));
+  const launch = await patchedLaunchOptions();
+  const cluster = await Cluster.start(5, GAUGED, (i) => (i === 5 ? launch : undefined));
   try {
     return await runTrial(cluster, options);
   } finally {

@@ -113,12 +113,12 @@ export async function changedOf(
 ): Promise<readonly string[]> {
   const changed: string[] = [];
   await mapConcurrently(answered, 4, async (one) => {
-    const asked = rng.pick(nodes.filter((node) => node !== one.by));
-    const { signature, cached } = await asked.post<{ signature: string; cached: boolean }>(
+    const target = rng.pick(nodes.filter((node) => node !== one.by));
+    const { signature, cached } = await target.post<{ signature: string; cached: boolean }>(
       '/v1/sign',
       { key, message: one.message },
     );
-    const stored = await read(asked, one);
+    const stored = await read(target, one);
     const known = signature === one.signature || signature === stored;
     if (!known || !cached) {
       changed.push(`${one.message} ${cached ? 'cached' : 'signed'}, ${known ? 'same' : 'other'}`);

@@ -76,9 +76,9 @@ function codePart(code: ErrorCode, thrown: readonly Thrown[]): string {
   const own = thrown.filter((one) => one.code === code && !isOpen(one.message));
   const rows = own.map(({ message, why, hint: ownHint }) => [message, why, ownHint]);
   const advice = hint === '' ? '' : ` Try: ${hint}.`;
-  const said = `Exit code ${exit}: ${means}.${advice}\n`;
+  const summary = `Exit code ${exit}: ${means}.${advice}\n`;
   const list = rows.length === 0 ? '' : `\n${table(['error', 'why', 'try'], rows)}\n`;
-  return `### ${code}\n\n${said}${list}`;
+  return `### ${code}\n\n${summary}${list}`;
 }
 
 /** Returns the expected content of the page. */

@@ -213,8 +213,8 @@ it('streams content of the maximum size in bounded memory', async () => {
       yield one;
     }
   };
-  const portions = new ChunkReader(counted(encrypt(encryptionKey, plain())));
-  await portions.take(encryptionKey.preamble.length);
+  const reader = new ChunkReader(counted(encrypt(encryptionKey, plain())));
+  await reader.take(encryptionKey.preamble.length);
   setFlagsFromString('--expose-gc');
   const collect: () => void = runInNewContext('gc');
   const live = async (): Promise<number> => {
@@ -228,7 +228,7 @@ it('streams content of the maximum size in bounded memory', async () => {
   const before = await live();
   let most = 0;
   let given = 0;
-  for await (const one of decrypt(encryptionKey.key, portions)) {
+  for await (const one of decrypt(encryptionKey.key, reader)) {
     expect(one[0]).toBe(part[given % PART]);
     given += one.length;
     if (given % (8 * 1_048_576) < one.length) most = Math.max(most, (await live()) - before);

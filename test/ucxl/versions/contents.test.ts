@@ -24,13 +24,13 @@ const KIB = 1_024;
 
 describe('a host that joins late', () => {
   const requests = (lan: TestLan, host: TestHost): string[][] => {
-    const asked: string[][] = [];
+    const requested: string[][] = [];
     lan.override(host, TOPICS.get, (honest) => (from, body) => {
       const { pins } = decodeGetRequest(body);
-      if (pins.length > 0) asked.push([...pins]);
+      if (pins.length > 0) requested.push([...pins]);
       return honest(from, body);
     });
-    return asked;
+    return requested;
   };
 
   it('fetches all contents, starting with those of the latest versions', async () => {
@@ -40,10 +40,10 @@ describe('a host that joins late', () => {
       await putText(first, `a${n}`, { at: 'ucxl://shared:notes@lab:handbook/a' });
       await putText(first, `b${n}`, { at: 'ucxl://shared:notes@lab:handbook/b' });
     }
-    const asked = requests(lan, first);
+    const requested = requests(lan, first);
     const late = await lan.add('late');
     await late.exchange.antiEntropy.sync(first.signer.peerId);
-    expect(asked).toEqual([['b3', 'a3', 'b2', 'a2', 'b1', 'a1'].map(pinOf)]);
+    expect(requested).toEqual([['b3', 'a3', 'b2', 'a2', 'b1', 'a1'].map(pinOf)]);
     for (const text of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3']) {
       expect(await late.contents.get(pinOf(text))).toEqual(utf8Bytes(text));
     }
@@ -59,12 +59,12 @@ describe('a host that joins late', () => {
     expect([late.store.end, await late.contents.has(pinOf('text 1'))]).toEqual([3, false]);
     const again = await lan.restart(late);
     lan.cut = () => false;
-    const asked = requests(lan, first);
+    const requested = requests(lan, first);
     again.exchange.start();
     lan.notifyPeer(again, first.signer.peerId);
     for (let s = 0; s < 70; s++) await lan.runUntilSettled(pause(lan.clock, 1_000));
     for (const n of [1, 2, 3]) expect(await again.contents.has(pinOf(`text ${n}`))).toBe(true);
-    expect(asked.flat().sort()).toEqual([1, 2, 3].map((n) => pinOf(`text ${n}`)).sort());
+    expect(requested.flat().sort()).toEqual([1, 2, 3].map((n) => pinOf(`text ${n}`)).sort());
     await lan.runUntilSettled(again.exchange.stop());
   });
 

@@ -61,8 +61,8 @@ async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
 }
 
 const sync = (host: TestHost, from: TestHost) => host.exchange.antiEntropy.sync(from.signer.peerId);
-const feedOf = (ids: readonly VersionId[], life = UNKNOWN_INCARNATION) =>
-  wire.encodeFeedPage({ life, from: 0, end: ids.length, hash: UNKNOWN_HASH, ids });
+const feedOf = (ids: readonly VersionId[], incarnation = UNKNOWN_INCARNATION) =>
+  wire.encodeFeedPage({ life: incarnation, from: 0, end: ids.length, hash: UNKNOWN_HASH, ids });
 const listOf = (ids: readonly VersionId[]) => wire.encodeListResponse({ sums: new Map(), ids });
 const getResponseOf = (versions: readonly Version[], done = versions.length) =>
   wire.encodeGetResponse({ done, versions: versions.map((one) => one.envelope), contents: [] });
@@ -241,8 +241,13 @@ describe("a claim that a voter's disk was rolled back", () => {
         ['a genuine earlier', await mallory.store.checkpointOf(ben.signer.peerId)],
       ]).get(kind);
       expect(checkpoint === undefined).toBe(kind === 'no');
-      for (const life of [UNKNOWN_INCARNATION, ben.store.incarnation]) {
-        const claim = { life, from: 50, hash: UNKNOWN_HASH, ...(checkpoint && { checkpoint }) };
+      for (const incarnation of [UNKNOWN_INCARNATION, ben.store.incarnation]) {
+        const claim = {
+          life: incarnation,
+          from: 50,
+          hash: UNKNOWN_HASH,
+          ...(checkpoint && { checkpoint }),
+        };
         await lan.ask(mallory.signer.peerId, ben, TOPICS.feed, wire.encodeFeedRequest(claim));
       }
       lan.cut = (from, to) => [from, to].includes(mallory.signer.peerId);

@@ -53,15 +53,15 @@ describe('the sync with a member whose feed never ends', () => {
     lan.override(liar, TOPICS.feed, await endless(host));
     const lost = follow(liar);
     await yields(1);
-    const asked = [follow(honest), follow(liar), follow(liar)];
-    expect(asked[2]).toBe(asked[1]);
+    const pulls = [follow(honest), follow(liar), follow(liar)];
+    expect(pulls[2]).toBe(pulls[1]);
     await yields();
     expect(host.store.end).toBe(1);
     lan.clock.advance(60_000);
     await expect(lost).rejects.toMatchObject({ code: 'TIMEOUT' });
-    await asked[0];
+    await pulls[0];
     expect(host.store.end).toBe(2);
-    const stopped = expect(asked[1]).rejects.toMatchObject({ code: 'DRAINING' });
+    const stopped = expect(pulls[1]).rejects.toMatchObject({ code: 'DRAINING' });
     await yields();
     await host.exchange.stop();
     await stopped;
@@ -93,8 +93,14 @@ describe('a sync is aborted if a response goes back', () => {
     const ids = await host.store.ids(0, 1);
     let incarnations = 0;
     lan.override(liar, TOPICS.feed, () => async () => {
-      const life = `${incarnations++}`.padStart(32, '0');
-      return encodeFeedPage({ life, from: 0, end: 1e9, hash: new Uint8Array(32), ids });
+      const incarnation = `${incarnations++}`.padStart(32, '0');
+      return encodeFeedPage({
+        life: incarnation,
+        from: 0,
+        end: 1e9,
+        hash: new Uint8Array(32),
+        ids,
+      });
     });
     await expect(follow(liar)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
   });

@@ -40,9 +40,9 @@ describe('a corrupt version', () => {
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     for (const at of [PAGE, PAGE, `${PAGE}/2`]) await putAlone(lan, a, at, at);
     await damage(a.kv, fromEnd);
-    const asked: VersionId[] = [];
+    const requested: VersionId[] = [];
     lan.override(a, TOPICS.get, (honest) => async (from, body) => {
-      asked.push(...decodeGetRequest(body).ids);
+      requested.push(...decodeGetRequest(body).ids);
       return honest(from, body);
     });
     await follow(b, a);
@@ -50,7 +50,7 @@ describe('a corrupt version', () => {
     await putAlone(lan, a, 'more', `${PAGE}/3`);
     for (let n = 0; n < 3; n++) await follow(b, a);
     expect(b.store.end).toBe(2);
-    expect(asked).toHaveLength(4);
+    expect(requested).toHaveLength(4);
     expect(b.refused).toEqual([]);
     expect(b.exchange.antiEntropy.syncedCount).toBe(1);
   });

@@ -35,9 +35,9 @@ export const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
 const nextTurn = (): Promise<void> => new Promise(setImmediate);
 
 /** Wraps a store so that all access fails once the process is killed. */
-function killable(kv: KeyValue, life: { readonly isOver: boolean }): KeyValue {
+function killable(kv: KeyValue, lifecycle: { readonly isOver: boolean }): KeyValue {
   const live = (): KeyValue => {
-    if (life.isOver) throw new Error('killed');
+    if (lifecycle.isOver) throw new Error('killed');
     return kv;
   };
   return {
@@ -51,7 +51,7 @@ function killable(kv: KeyValue, life: { readonly isOver: boolean }): KeyValue {
         yield row;
       }
     },
-    sub: (name) => killable(kv.sub(name), life),
+    sub: (name) => killable(kv.sub(name), lifecycle),
   };
 }
 
@@ -123,8 +123,8 @@ export class TestLan {
     const signer = await testSigner(name);
     const self = signer.peerId;
     this.#members.add(self);
-    const life = { isOver: false };
-    const disk = killable(kv, life);
+    const lifecycle = { isOver: false };
+    const disk = killable(kv, lifecycle);
     const store = await VersionStore.open({
       kv: disk,
       clusterId: CLUSTER,
@@ -176,11 +176,11 @@ export class TestLan {
           const handler = this.#handlers.get(`${to}/${topic}`);
           if (handler === undefined || this.cut(self, to, topic)) throw new Error('unreachable');
           await this.latency(to);
-          if (life.isOver) throw new Error('killed');
+          if (lifecycle.isOver) throw new Error('killed');
           const response = (await handler(self, body)) ?? new Uint8Array();
           await this.latency(to);
           const isLate = this.clock.now() > endMs;
-          if (life.isOver || isLate || this.cut(to, self, topic)) throw new Error('no answer');
+          if (lifecycle.isOver || isLate || this.cut(to, self, topic)) throw new Error('no answer');
           const bytes = (this.bytes.get(topic) ?? 0) + body.length + response.length;
           this.bytes.set(topic, bytes);
           return response;
@@ -198,7 +198,7 @@ export class TestLan {
       ...(rate === undefined ? {} : { rate }),
     });
     const kill = (): void => {
-      life.isOver = true;
+      lifecycle.isOver = true;
     };
     const parts = { store, contents, wantList, exchange, writer };
     const host = { name, kv, kill, signer, ...parts, refused, forks, rollbacks };
@@ -271,8 +271,8 @@ export function putText(
   const content = utf8Bytes(text);
   const pin = contentCid(content).toString();
   const version = { pin, size: content.length, type: 'text/plain', content };
-  const asked = request === undefined ? version : { ...version, request };
-  return writer.write(parseSeries(at), asked, options);
+  const withRequest = request === undefined ? version : { ...version, request };
+  return writer.write(parseSeries(at), withRequest, options);
 }
 
 /** Creates `Versions` for a host, wired as in a real node. */

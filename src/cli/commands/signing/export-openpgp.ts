@@ -31,8 +31,14 @@ export async function openPgpExport(
   }
   const { cluster } = (await client.invoke('GET /v1/status')) as StatusResponse;
   const publicKey = Buffer.from(key.publicKey, 'hex');
-  const { preimage: shown, text } = openPgpKey(publicKey, userIdOf(key.name, cluster));
-  const digest = createHash('sha512').update(shown).digest();
-  const { signature } = await requestSignature(context, client, { key: key.keyId }, digest, shown);
+  const { preimage, text } = openPgpKey(publicKey, userIdOf(key.name, cluster));
+  const digest = createHash('sha512').update(preimage).digest();
+  const { signature } = await requestSignature(
+    context,
+    client,
+    { key: key.keyId },
+    digest,
+    preimage,
+  );
   return text(Buffer.from(signature, 'hex'));
 }

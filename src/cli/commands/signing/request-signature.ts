@@ -59,19 +59,19 @@ export async function requestSignature(
   client: ControlClient,
   { key, share: file, fresh = false, meta }: SignRequest,
   octets: Uint8Array,
-  shown?: Uint8Array,
+  preimage?: Uint8Array,
 ): Promise<SignResponse> {
   const times = signTimeouts(context);
   const query = { key, fresh: fresh ? 1 : undefined, meta };
   const body =
-    file === undefined && shown === undefined
+    file === undefined && preimage === undefined
       ? undefined
       : {
           key,
           fresh,
           encoding: 'base64',
           message: toBase64(octets),
-          ...(shown === undefined ? {} : { shown: toBase64(shown) }),
+          ...(preimage === undefined ? {} : { shown: toBase64(preimage) }),
           ...(file === undefined ? {} : { share: await readShare(file) }),
         };
   const request = retryAcrossRestarts(context, times.server, (server) => {

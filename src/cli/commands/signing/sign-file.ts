@@ -60,7 +60,7 @@ interface SignFileJob extends Content {
    * Requests a threshold signature.
    * @param preimage the input of the hash in `message`.
    */
-  readonly sign: (message: Uint8Array, shown?: Uint8Array) => Promise<Uint8Array>;
+  readonly sign: (message: Uint8Array, preimage?: Uint8Array) => Promise<Uint8Array>;
 }
 
 /** Describes how to produce one format. */
@@ -99,8 +99,8 @@ const WRITERS: Readonly<Record<Format, FormatWriter>> = {
       const comment = options.comment ?? defaultComment(options.file);
       // The file or its digest lets holders link the comment to the first signature. A short file
       // is sent again, so that operators see it beside its comment.
-      const shown = bytes !== undefined && bytes.length <= SHORT_TEXT_BYTES ? bytes : digest;
-      const commentSignature = await sign(encodeMinisignComment(signature, comment), shown);
+      const preimage = bytes !== undefined && bytes.length <= SHORT_TEXT_BYTES ? bytes : digest;
+      const commentSignature = await sign(encodeMinisignComment(signature, comment), preimage);
       return minisignText(key.name, publicKey, signature, comment, commentSignature);
     },
   },
@@ -149,14 +149,14 @@ async function writeOpenPgp(job: SignFileJob): Promise<string | Uint8Array> {
   const hashed = isText ? createHash('sha512').update(content ?? '') : hash;
   const digest = hashed.update(trailer).digest();
   const maxContentBytes = LIMITS.signMessageBytes - trailer.length;
-  const shown =
+  const preimage =
     content === undefined || content.length > maxContentBytes
       ? undefined
       : Buffer.concat([content, trailer]);
-  if (shown === undefined && key.allow?.includes('openpgp')) {
+  if (preimage === undefined && key.allow?.includes('openpgp')) {
     throw tooLarge(`the holders of key ${key.name} have to read what it signs`, LIST);
   }
-  const signature = await sign(digest, shown);
+  const signature = await sign(digest, preimage);
   const text = openPgpText(publicKey, parts, digest, signature, options.comment);
   return isText ? inlineSigned(bytes ?? new Uint8Array(), text) : text;
 }
@@ -191,8 +191,8 @@ export async function signFile(
   const key = await client.invoke('GET /v1/keys/:name', { params: { name: signer.key } });
   mustBeEd25519(key, options.format);
   const responses: SignResponse[] = [];
-  const sign = async (message: Uint8Array, shown?: Uint8Array): Promise<Uint8Array> => {
-    const response = await requestSignature(context, client, signer, message, shown);
+  const sign = async (message: Uint8Array, preimage?: Uint8Array): Promise<Uint8Array> => {
+    const response = await requestSignature(context, client, signer, message, preimage);
     responses.push(response);
     return Buffer.from(response.signature, 'hex');
   };

@@ -106,25 +106,27 @@ async function verifyWith(
   const isAlone = [options.file, options.message, options.hex, dash].every(
     (source) => source === undefined,
   );
-  let verdict: VerifyResult | undefined;
+  let verification: VerifyResult | undefined;
   // A cleartext-signed file must be intact even if the text is also given separately. signify
   // ignores what follows the signature when it is given a file.
   if (text !== undefined && (isAlone || signature.form === 'openpgp')) {
     const check = checkFile(key, signature, expected);
     check.update(text);
-    verdict = check.finish();
+    verification = check.finish();
   }
-  if (verdict === undefined || (verdict.valid && !isAlone)) {
+  if (verification === undefined || (verification.valid && !isAlone)) {
     const check = checkFile(key, signature, expected);
-    await forEachChunk(options, dash, context.io.stdin, (piece) => check.update(piece));
-    verdict = check.finish();
+    await forEachChunk(options, dash, context.io.stdin, (chunk) => check.update(chunk));
+    verification = check.finish();
   }
-  context.result({ ...verdict, form: signature.form }, () => {
-    if (!verdict.valid) return `NOT valid: ${visible(verdict.why)}\n`;
+  context.result({ ...verification, form: signature.form }, () => {
+    if (!verification.valid) return `NOT valid: ${visible(verification.why)}\n`;
     const note =
-      verdict.told === undefined ? '' : ` (${visible(verdict.told.replaceAll('\t', ' '))})`;
-    const warning = verdict.warning === undefined ? '' : `warning: ${verdict.warning}\n`;
+      verification.told === undefined
+        ? ''
+        : ` (${visible(verification.told.replaceAll('\t', ' '))})`;
+    const warning = verification.warning === undefined ? '' : `warning: ${verification.warning}\n`;
     return `valid: ${keyLabel} signed this${note}\n${warning}`;
   });
-  return verdict.valid ? 0 : 1;
+  return verification.valid ? 0 : 1;
 }

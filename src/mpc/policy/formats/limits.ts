@@ -278,10 +278,10 @@ export const FORMAT_LIMITS: Readonly<Record<MessageFormat, ReadonlyMap<string, L
  * Returns the newest feature tag that a holder needs to enforce these rules. It implies older tags.
  */
 export function tagForRules(rules: readonly FormatRule[]): FormatsTag {
-  const tags = MESSAGE_FORMATS.flatMap((form) =>
+  const tags = MESSAGE_FORMATS.flatMap((format) =>
     rules
-      .filter((rule) => rule.form === form)
-      .flatMap((rule) => rule.limits.map(([name]) => FORMAT_LIMITS[form].get(name)?.tag)),
+      .filter((rule) => rule.form === format)
+      .flatMap((rule) => rule.limits.map(([name]) => FORMAT_LIMITS[format].get(name)?.tag)),
   );
   return TAGS.findLast((tag): tag is FormatsTag => tags.some((one) => one === tag)) ?? 'forms/1';
 }
@@ -294,4 +294,4 @@ const OPAQUE_FORMATS: readonly string[] = ['openpgp', 'minisign', 'raw'] satisfi
 
 /** Returns the {@link OPAQUE_FORMATS} that these rules allow. */
 export const opaqueFormats = (rules: readonly FormatRule[]): readonly string[] =>
-  OPAQUE_FORMATS.filter((form) => rules.some((rule) => rule.form === form));
+  OPAQUE_FORMATS.filter((format) => rules.some((rule) => rule.form === format));

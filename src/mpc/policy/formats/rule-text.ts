@@ -20,7 +20,7 @@ const ALIAS_HINTS: ReadonlyMap<string, string> = new Map([
 ]);
 
 const isFormat = (text: string): text is MessageFormat =>
-  MESSAGE_FORMATS.some((form) => form === text);
+  MESSAGE_FORMATS.some((format) => format === text);
 
 /** The syntax of format and limit names, including any that later versions may add. */
 const NAME = /^[a-z][a-z0-9-]*$/;
@@ -47,13 +47,13 @@ function invalidRule(message: string, why: string, hint = EXAMPLE): BzzzError {
   return new BzzzError('BAD_REQUEST', message, { why, hint });
 }
 
-function parseLimit(form: MessageFormat | 'ssh', text: string): readonly [string, string] {
+function parseLimit(format: MessageFormat | 'ssh', text: string): readonly [string, string] {
   const quotedText = quote(sanitizeText(text), 80);
   const equals = text.indexOf('=');
   const [name, value] = [text.slice(0, equals).trim(), text.slice(equals + 1).trim()];
   if (equals < 0)
     throw invalidRule(`${quotedText} is no limit`, 'a limit is a name, = and a value');
-  if (form === 'ssh') {
+  if (format === 'ssh') {
     const hint = 'write for instance ssh-login:user=deploy';
     throw invalidRule(
       `ssh takes no limits such as ${quotedText}`,
@@ -61,18 +61,18 @@ function parseLimit(form: MessageFormat | 'ssh', text: string): readonly [string
       hint,
     );
   }
-  const limit = FORMAT_LIMITS[form].get(name);
+  const limit = FORMAT_LIMITS[format].get(name);
   if (limit === undefined) {
-    const names = [...FORMAT_LIMITS[form].keys()].join(', ');
-    const why = names === '' ? `${form} has no limits` : `the limits of ${form} are ${names}`;
-    throw invalidRule(`${form} has no limit ${quote(sanitizeText(name), 80)}`, why);
+    const names = [...FORMAT_LIMITS[format].keys()].join(', ');
+    const why = names === '' ? `${format} has no limits` : `the limits of ${format} are ${names}`;
+    throw invalidRule(`${format} has no limit ${quote(sanitizeText(name), 80)}`, why);
   }
-  validateLimit(form, name, value);
+  validateLimit(format, name, value);
   return [name, value];
 }
 
-function validateLimit(form: string, name: string, value: string): void {
-  const limit = isFormat(form) ? FORMAT_LIMITS[form].get(name) : undefined;
+function validateLimit(format: string, name: string, value: string): void {
+  const limit = isFormat(format) ? FORMAT_LIMITS[format].get(name) : undefined;
   if (NAME.test(name) && isValue(value) && limit?.isValid(value) !== false) return;
   const why =
     limit === undefined
@@ -94,12 +94,12 @@ export function validateRules(
   current: readonly FormatRule[] = [],
 ): void {
   if (sameRules(rules, current)) return;
-  for (const { form, limits } of rules) {
-    if (!NAME.test(form)) {
+  for (const { form: format, limits } of rules) {
+    if (!NAME.test(format)) {
       const why = 'a format name has lowercase letters, digits and hyphens only';
-      throw invalidRule(`invalid format name ${quote(sanitizeText(form), 80)} in a rule`, why);
+      throw invalidRule(`invalid format name ${quote(sanitizeText(format), 80)} in a rule`, why);
     }
-    for (const [name, value] of limits) validateLimit(form, name, value);
+    for (const [name, value] of limits) validateLimit(format, name, value);
   }
   const opaque = opaqueFormats(rules);
   if (opaque.length > 1) {
@@ -113,7 +113,7 @@ export function validateRules(
 }
 
 const structureOf = (rules: readonly FormatRule[]): string =>
-  JSON.stringify(rules.map(({ form, limits }) => [form, limits]));
+  JSON.stringify(rules.map(({ form: format, limits }) => [format, limits]));
 
 const sameRules = (a: readonly FormatRule[], b: readonly FormatRule[]): boolean =>
   structureOf(a) === structureOf(b);
@@ -125,20 +125,20 @@ const sameRules = (a: readonly FormatRule[], b: readonly FormatRule[]): boolean 
  */
 export function parseRule(text: string): FormatRule {
   const colon = text.indexOf(':');
-  const form = (colon < 0 ? text : text.slice(0, colon)).trim();
-  if (form !== 'ssh' && !isFormat(form)) {
+  const format = (colon < 0 ? text : text.slice(0, colon)).trim();
+  if (format !== 'ssh' && !isFormat(format)) {
     const why = `the forms are ssh, ${MESSAGE_FORMATS.join(', ')}`;
-    const hint = form.includes(',')
+    const hint = format.includes(',')
       ? 'give each rule an --allow of its own'
-      : ALIAS_HINTS.get(form);
+      : ALIAS_HINTS.get(format);
     throw invalidRule(
-      `${quote(sanitizeText(form), 80)} is no form that a key can be limited to`,
+      `${quote(sanitizeText(format), 80)} is no form that a key can be limited to`,
       why,
       hint,
     );
   }
   const limits = colon < 0 ? [] : text.slice(colon + 1).split(',');
-  return { form, limits: limits.map((limit) => parseLimit(form, limit)) };
+  return { form: format, limits: limits.map((limit) => parseLimit(format, limit)) };
 }
 
 /**

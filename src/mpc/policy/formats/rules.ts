@@ -10,8 +10,8 @@ import type { FormatRule } from '../../types.ts';
 import { FORMAT_LIMITS, opaqueFormats, textsOf } from './limits.ts';
 
 /** `ssh` in a rule is shorthand for all three `ssh-*` formats. */
-const covers = (rule: FormatRule, form: MessageFormat): boolean =>
-  rule.form === form || (rule.form === 'ssh' && form.startsWith('ssh-'));
+const covers = (rule: FormatRule, format: MessageFormat): boolean =>
+  rule.form === format || (rule.form === 'ssh' && format.startsWith('ssh-'));
 
 /** Safe to suggest, because that output is never mistaken for a structured format. */
 const SIGN_CHECKSUM = 'sign the output of `sha256sum < FILE` instead';
@@ -20,7 +20,7 @@ const SIGN_CHECKSUM = 'sign the output of `sha256sum < FILE` instead';
  * Returns why a message is forbidden regardless of the rules' limits, or undefined if it is not.
  */
 function whyForbidden(
-  { form, fields }: ParsedMessage,
+  { form: format, fields }: ParsedMessage,
   rules: readonly FormatRule[],
   userId: string | undefined,
 ): string | undefined {
@@ -36,16 +36,16 @@ function whyForbidden(
   if (undecided !== undefined) {
     return `it is too large to rule out that it passes for ${undecided}; ${SIGN_CHECKSUM}`;
   }
-  if (form === 'ssh-cert' && Array.isArray(fields.principals) && fields.principals.length === 0) {
+  if (format === 'ssh-cert' && Array.isArray(fields.principals) && fields.principals.length === 0) {
     return 'it names no principal, which can mean anybody; name them with `ssh-keygen -n`';
   }
-  if (form === 'x509' && fields.authority === 'other') {
+  if (format === 'x509' && fields.authority === 'other') {
     return 'it would make another key an authority; the key certifies only itself as one';
   }
-  if (form === 'openpgp' && (fields.kind === 'user-id' || fields.kind === 'other')) {
+  if (format === 'openpgp' && (fields.kind === 'user-id' || fields.kind === 'other')) {
     return 'it is about another key; the key signs files, texts and its own user id only';
   }
-  if (form === 'openpgp' && fields.kind === 'own-user-id') {
+  if (format === 'openpgp' && fields.kind === 'own-user-id') {
     if (fields.plain !== true) {
       return 'it would change the terms of the OpenPGP key, such as its expiry or its usage; use `bzzz key export --format openpgp`';
     }
@@ -54,7 +54,7 @@ function whyForbidden(
     }
   }
   const opaque = opaqueFormats(rules);
-  return opaque.length > 1 && opaque.includes(form)
+  return opaque.length > 1 && opaque.includes(format)
     ? `the rules allow ${opaque.join(' and ')}, which cannot be told apart`
     : undefined;
 }
@@ -62,10 +62,10 @@ function whyForbidden(
 /** Returns why a rule for the message's format rejects it, or undefined if the rule accepts it. */
 function whyRuleRejects(
   rule: FormatRule,
-  { form, fields }: ParsedMessage,
+  { form: format, fields }: ParsedMessage,
   now: number,
 ): string | undefined {
-  const known = rule.form === form ? FORMAT_LIMITS[form] : new Map<string, never>();
+  const known = rule.form === format ? FORMAT_LIMITS[format] : new Map<string, never>();
   const defaults = [...known].flatMap(([name, { hasDefault }]) => (hasDefault ? [name] : []));
   for (const name of new Set([...rule.limits.map(([limit]) => limit), ...defaults])) {
     const limit = known.get(name);
@@ -91,7 +91,7 @@ export function whyNotAllowed(
 ): string | undefined {
   const covering = rules.filter((rule) => covers(rule, parsed.form));
   if (covering.length === 0) {
-    const formats = [...new Set(rules.map(({ form }) => form))].join(', ');
+    const formats = [...new Set(rules.map(({ form: format }) => format))].join(', ');
     return `its form is ${parsed.form}; the key signs ${formats} only`;
   }
   const forbidden = whyForbidden(parsed, rules, userId);
@@ -108,7 +108,7 @@ const STRUCTURED = ['ssh', 'ssh-login', 'ssh-cert', 'ssh-sig', 'x509', 'jws'];
  * @param formats the formats that the rules name.
  */
 export function mixedRawWarning(formats: readonly string[]): string | undefined {
-  const others = STRUCTURED.filter((form) => formats.includes(form));
+  const others = STRUCTURED.filter((format) => formats.includes(format));
   if (!formats.includes('raw') || others.length === 0) return undefined;
   return (
     `these rules combine raw with ${others.join(', ')}. Raw messages that could pass for another ` +

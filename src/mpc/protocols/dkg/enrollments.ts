@@ -89,13 +89,20 @@ export function enrollmentRequest(
   options: PartyOptions,
   deps: Pick<PartyDeps, 'pool' | 'roster' | 'suites'>,
 ): EnrollmentRequest | undefined {
-  const trouble = deps.pool.discoveryError();
-  if (trouble === undefined || request.participants !== undefined) return undefined;
+  const discoveryError = deps.pool.discoveryError();
+  if (discoveryError === undefined || request.participants !== undefined) return undefined;
   if (!isShortage(thrown) || !hasMembersFor(request, deps)) return undefined;
   const composition = checkComposition(request);
   const timeoutMs = timeoutOf(request.timeoutMs, options);
   const { name: suite } = suiteOf(request.suite, deps.suites);
-  return { name: request.name, suite, composition, timeoutMs, trouble, shortage: thrown };
+  return {
+    name: request.name,
+    suite,
+    composition,
+    timeoutMs,
+    trouble: discoveryError,
+    shortage: thrown,
+  };
 }
 
 type EnrollmentDeps = Pick<
@@ -287,7 +294,9 @@ export class Enrollments {
   /**
    * The error for the deadline: the current lack of participants, and why discovery was failing.
    */
-  #shortage({ request: { trouble, shortage, composition, suite } }: Waiting): BzzzError {
+  #shortage({
+    request: { trouble: discoveryError, shortage, composition, suite },
+  }: Waiting): BzzzError {
     let now = shortage;
     try {
       selectParties(composition, suite, this.#deps.pool, new Uint8Array(32));
@@ -295,9 +304,9 @@ export class Enrollments {
       now = toBzzzError(thrown);
     }
     return new BzzzError(now.code, now.message, {
-      why: [trouble, now.why ?? ''].filter((part) => part !== '').join('; '),
+      why: [discoveryError, now.why ?? ''].filter((part) => part !== '').join('; '),
       hint: 'give --timeout 10m, and meanwhile run `bzzz session join TOKEN` on other hosts',
-      details: { ...now.details, trouble },
+      details: { ...now.details, trouble: discoveryError },
     });
   }
 
@@ -324,13 +333,13 @@ export class Enrollments {
 
   #view(waiting: Waiting): EnrollmentView {
     const { request, token, state, expiresAt } = waiting;
-    const { name, suite, composition, trouble } = request;
+    const { name, suite, composition, trouble: discoveryError } = request;
     const { signer } = this.#deps;
     return {
       name,
       suite,
       threshold: composition.threshold,
-      reason: trouble,
+      reason: discoveryError,
       ...this.#counts(waiting),
       joined: [...state.enrolled.keys()].filter((peer) => peer !== signer.peerId),
       token,

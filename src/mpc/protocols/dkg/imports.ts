@@ -88,7 +88,7 @@ export class ImportManager {
     const { direct, signer, log } = this.#deps;
     const query = wire.importRequest(fromHex(importDigest(config)) ?? new Uint8Array());
     const others = config.parties.filter((peer) => peer !== signer.peerId);
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       others.map(async (peer) => {
         try {
           return wire.readImportResponse(await direct.request(peer, TOPICS.imports, query));
@@ -99,7 +99,7 @@ export class ImportManager {
         }
       }),
     );
-    return others.filter((_, i) => answers[i] === false);
+    return others.filter((_, i) => responses[i] === false);
   }
 
   /**

@@ -63,12 +63,12 @@ function compare(
       const { answer, output } = await askBzzz(dir, one);
       const original = { ...one, ...one.original };
       dir.writeCase(original);
-      const verdicts = reference(dir, original);
-      const isAccepted = Object.values(verdicts).every(Boolean);
+      const outcomes = reference(dir, original);
+      const isAccepted = Object.values(outcomes).every(Boolean);
       const agrees = answer === 'unsupported' || isAccepted === (answer === 'valid');
       const isExpected = answer === (one.expected ?? answer) && one.output?.test(output) !== false;
       if (!agrees || !isExpected) {
-        problems.push(`${one.name}: ${JSON.stringify(verdicts)}, bzzz ${answer}: ${output}`);
+        problems.push(`${one.name}: ${JSON.stringify(outcomes)}, bzzz ${answer}: ${output}`);
       }
       counts[answer]++;
     }

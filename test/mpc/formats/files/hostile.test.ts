@@ -29,7 +29,7 @@ const certificate = concat(ada.primary, ada.userId('ada', { hashed: [flags(3)] }
 describe('a comment never adds a key', () => {
   const [, bare = ''] = keyOf('signify').split('\n');
   const ssh = keyOf('ssh-keygen').trim();
-  const places: Readonly<Record<string, (comment: string) => string>> = {
+  const locations: Readonly<Record<string, (comment: string) => string>> = {
     'an untrusted comment': (comment) => keyOf('minisign').replace(/: .*/, `: ${comment}`),
     'the comment of an SSH key': (comment) => `${ssh} ${comment}\n`,
     'the comment of an allowed signer': (comment) => `ada namespaces="git" ${ssh} ${comment}\n`,
@@ -43,7 +43,7 @@ describe('a comment never adds a key', () => {
     'a minisign key after an armour line': `-----END X-----${bare}`,
     'an SSH key after an armour line': `-----END X-----${ssh}`,
   };
-  describe.each(Object.entries(places))('in %s', (_place, fileWith) => {
+  describe.each(Object.entries(locations))('in %s', (_place, fileWith) => {
     it.each(Object.entries(comments))('%s', (_name, comment) => {
       expect(keysIn(fileWith(comment))).toEqual(keysIn(fileWith('')));
     });

@@ -77,7 +77,7 @@ const add = (
 
 // -- SSH: an agent that records the messages that it signs
 
-let asked: Uint8Array = new Uint8Array(0);
+let requested: Uint8Array = new Uint8Array(0);
 
 function answer(frame: Uint8Array): Uint8Array {
   const reader = new SshReader(frame);
@@ -86,8 +86,8 @@ function answer(frame: Uint8Array): Uint8Array {
   if (type === 27) return Uint8Array.of(6);
   if (type !== 13) return Uint8Array.of(5);
   reader.string();
-  asked = Uint8Array.from(reader.string());
-  const signature = new SshWriter().string('ssh-ed25519').string(sign(null, asked, privateKey));
+  requested = Uint8Array.from(reader.string());
+  const signature = new SshWriter().string('ssh-ed25519').string(sign(null, requested, privateKey));
   return new SshWriter().u8(14).string(signature.bytes()).bytes();
 }
 
@@ -109,7 +109,7 @@ const ssh = { SSH_AUTH_SOCK: at('agent.sock') };
 async function signed(name: string, program: string, args: readonly string[], shown?: string) {
   await run(program, args, ssh);
   const bytes = shown === undefined ? undefined : Buffer.from(shown);
-  add(name, asked, sign(null, asked, privateKey), bytes);
+  add(name, requested, sign(null, requested, privateKey), bytes);
 }
 
 /** Returns ssh options for logging in to a private sshd over stdin and stdout. */
@@ -195,10 +195,10 @@ await git('config', 'gpg.format', 'ssh');
 await git('config', 'user.signingkey', at('key.pub'));
 await git('commit', '-q', '--allow-empty', '-S', '-m', 'Fix the lock', '-m', 'It stuck.');
 const commit = `${await git('cat-file', 'commit', 'HEAD')}`.replace(/^gpgsig .*\n(?: .*\n)*/m, '');
-add('git commit', asked, sign(null, asked, privateKey), Buffer.from(commit));
+add('git commit', requested, sign(null, requested, privateKey), Buffer.from(commit));
 await git('tag', '-s', '-m', 'First release', 'v1.0');
 const tag = `${await git('cat-file', 'tag', 'v1.0')}`.replace(/-----BEGIN SSH.*$/s, '');
-add('git tag', asked, sign(null, asked, privateKey), Buffer.from(tag));
+add('git tag', requested, sign(null, requested, privateKey), Buffer.from(tag));
 agent.close();
 
 // -- X.509: the signed part is the certificate's first element

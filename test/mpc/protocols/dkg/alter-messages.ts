@@ -36,8 +36,8 @@ export function alterMessages<K extends SignedKind>(
 ): void {
   liar.tamper = (to, packet) => {
     if (unpack(packet).kind !== kind) return [packet];
-    const place = net.nodes.findIndex(({ peerId }) => peerId === to) + 1;
-    const changed = change(openPacket(liar, kind, packet).payload, place);
+    const identifier = net.nodes.findIndex(({ peerId }) => peerId === to) + 1;
+    const changed = change(openPacket(liar, kind, packet).payload, identifier);
     return changed === undefined ? [] : [signPacket(liar, kind, changed)];
   };
 }

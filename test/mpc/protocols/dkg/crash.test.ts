@@ -204,10 +204,10 @@ describe('a party that restarts', () => {
     const { net, node } = waiting();
     const { peerId } = net.node(3);
     const { effects } = stepKeygen(node.state!, { type: 'connected', peer: peerId }, node.deps);
-    const asked = effects.map((effect) =>
+    const requested = effects.map((effect) =>
       effect.type === 'send' ? [unpack(effect.envelope).kind, effect.to] : effect,
     );
-    expect(asked).toEqual([
+    expect(requested).toEqual([
       ['statement', [peerId]],
       ['inquiry', [peerId]],
     ]);

@@ -169,8 +169,8 @@ describe('key generation that cannot complete', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     const mute = net.node(3);
     mute.tamper = (_to, packet) => {
-      const said = unpack(packet).kind;
-      return said === kind || said === 'refusal' ? [] : [packet];
+      const sentKind = unpack(packet).kind;
+      return sentKind === kind || sentKind === 'refusal' ? [] : [packet];
     };
     net.start().run(TTL_MS);
     for (const index of [1, 2]) {

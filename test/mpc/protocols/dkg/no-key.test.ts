@@ -45,9 +45,9 @@ it('a complaint about a statement blames nobody while the outcome is unknown', (
   });
   const evidence = [unpack(statement).body];
   const complaint = { v: 1 as const, sid, accused: 3, kind: 'statement' as const, evidence };
-  const judge = net.node(1);
-  expect(judge.state?.phase).toBe('round2');
-  net.send(accuser.peerId, judge.peerId, signPacket(accuser, 'complaint', complaint));
+  const observer = net.node(1);
+  expect(observer.state?.phase).toBe('round2');
+  net.send(accuser.peerId, observer.peerId, signPacket(accuser, 'complaint', complaint));
   net.settle();
-  expect([...(judge.state?.culprits ?? [])]).toEqual([]);
+  expect([...(observer.state?.culprits ?? [])]).toEqual([]);
 });

@@ -43,8 +43,10 @@ describe('holders that are waiting for approval', () => {
       const { state } = net.machine(one, sid);
       expect([state.counter, state.coordination]).toEqual([0, undefined]);
     }
-    const said = new Set(net.sent.filter(({ from }) => from !== peer(1)).map(({ from }) => from));
-    expect([...said]).toEqual([]);
+    const senders = new Set(
+      net.sent.filter(({ from }) => from !== peer(1)).map(({ from }) => from),
+    );
+    expect([...senders]).toEqual([]);
     expect(net.blamed()).toEqual([]);
   });
 

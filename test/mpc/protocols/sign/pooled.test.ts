@@ -200,8 +200,8 @@ describe('N1, N2: a nonce pair yields at most one share', () => {
     net.runUntil(() => net.node(peer(3)).sessions.has(sid));
     const body = packageOf(issued, [peer(2), peer(3), peer(4)]);
     net.inject(peer(2), peer(3), sid, net.seal(peer(2), sid, body));
-    const answers = net.sent.filter(({ from, to }) => from === peer(3) && to === peer(2));
-    expect(answers.map((s) => net.decode(sid, s.envelope).kind)).toEqual(['spent']);
+    const responses = net.sent.filter(({ from, to }) => from === peer(3) && to === peer(2));
+    expect(responses.map((s) => net.decode(sid, s.envelope).kind)).toEqual(['spent']);
     net.run();
     expectClean(net, pools);
   });
@@ -224,10 +224,10 @@ describe('N1, N2: a nonce pair yields at most one share', () => {
       net.machine(one, sid).events.filter(({ kind }) => kind === 'share').length;
     expect([2, 3].map((one) => shares(first, peer(one)))).toEqual([1, 1]);
     expect([2, 3].map((one) => shares(second, peer(one)))).toEqual([0, 0]);
-    const answers = net.sent
+    const responses = net.sent
       .filter(({ from, to, sid }) => from !== peer(1) && to === peer(1) && sid === second)
       .map(({ envelope }) => net.decode(second, envelope).kind);
-    expect(answers.filter((kind) => kind === 'spent')).toHaveLength(2);
+    expect(responses.filter((kind) => kind === 'spent')).toHaveLength(2);
     net.run();
     for (const one of PARTIES) expect(net.completion(one, second).culprits).toEqual([]);
     expectClean(net, pools);

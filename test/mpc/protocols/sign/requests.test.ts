@@ -112,10 +112,10 @@ describe('a superseded session', () => {
     net.run(20);
     const before = net.sent.length;
     net.run(5_000);
-    const asked = net.sent
+    const requested = net.sent
       .slice(before)
       .filter(({ sid, envelope }) => net.decode(sid, envelope).kind === 'commitRequest');
-    expect(new Set(asked.map(({ sid }) => sid))).toEqual(new Set([low.sid]));
+    expect(new Set(requested.map(({ sid }) => sid))).toEqual(new Set([low.sid]));
     const { proposer } = low.proposal;
     for (const one of ALL) {
       expect(net.outcomes(one, high.sid)).toEqual([]);

@@ -15,7 +15,7 @@ import { Net, peer } from './net.ts';
 import { Pools } from './pools.ts';
 
 const message = utf8Bytes('asked of three');
-const ASKED = [2, 3].map(peer);
+const REQUESTERS = [2, 3].map(peer);
 /** The timeouts of a cluster whose attempts take a few ms. */
 const ADAPTED_TIMING = withLatency(SIGNING_TIMING, [10]);
 
@@ -74,15 +74,17 @@ function run({ seed, victim, silentAt, askedAt }: Case) {
     sids = [2, 3].map(ask);
   });
   const done = (): boolean =>
-    sids.length > 0 && sids.every((sid, i) => net.outcomes(ASKED[i]!, sid).length > 0);
+    sids.length > 0 && sids.every((sid, i) => net.outcomes(REQUESTERS[i]!, sid).length > 0);
   net.runUntil(done);
-  const answers = sids.map((sid, i) => toHex(net.completion(ASKED[i]!, sid).result.signature));
+  const signatures = sids.map((sid, i) =>
+    toHex(net.completion(REQUESTERS[i]!, sid).result.signature),
+  );
   expect(net.toy.violations).toEqual([]);
   expect(net.blamed()).toEqual([]);
   // If the victim finished just before falling silent, a second signature is allowed. Readers agree
   // later.
   const received = victim === 1 && net.outcomes(silent, first).length > 0;
-  const diverged = new Set(answers).size > 1 && !received;
+  const diverged = new Set(signatures).size > 1 && !received;
   return { tookMs: net.now - askedAt, torn: diverged };
 }
 

@@ -14,7 +14,7 @@ import { Net, peer } from './net.ts';
 import { Pools } from './pools.ts';
 
 const message = utf8Bytes('asked of three');
-const ASKED = [2, 3].map(peer);
+const REQUESTERS = [2, 3].map(peer);
 
 /** The intervals in which a host is paused, like a process that is starved of CPU. */
 class Pauses {
@@ -93,9 +93,9 @@ function signaturesFor(seed: number, { n, threshold, pooled, longestMs }: Case):
   let sids: readonly SessionId[] = [];
   net.at(rng.between(0, 60), () => {
     // A host that already has a session for the request waits for it instead of starting another.
-    sids = ASKED.map((one) => (net.node(one).sessions.has(first) ? first : ask(one)));
+    sids = REQUESTERS.map((one) => (net.node(one).sessions.has(first) ? first : ask(one)));
   });
-  const ends = () => sids.map((sid, i) => net.outcomes(ASKED[i] as PeerId, sid)[0]);
+  const ends = () => sids.map((sid, i) => net.outcomes(REQUESTERS[i] as PeerId, sid)[0]);
   net.runUntil(() => sids.length > 0 && !ends().includes(undefined));
   // There is no guarantee if the dead host finished a signature and delivered it to only one of
   // them.
@@ -115,11 +115,11 @@ it.each<Case>([
 ])(
   'S6: two hosts return the same signature: $threshold of $n, pooled: $pooled, pauses of $longestMs ms',
   (each) => {
-    const answers = SEEDS.map((seed) => signaturesFor(seed, each));
-    const diverged = SEEDS.filter((seed) => new Set(answers[seed]).size > 1);
+    const signatures = SEEDS.map((seed) => signaturesFor(seed, each));
+    const diverged = SEEDS.filter((seed) => new Set(signatures[seed]).size > 1);
     expect(diverged, 'seeds with two signatures').toEqual([]);
     expect(
-      answers.flat().filter((answer) => /^[0-9a-f]{64,}$/.test(answer)).length,
+      signatures.flat().filter((signature) => /^[0-9a-f]{64,}$/.test(signature)).length,
     ).toBeGreaterThan(20);
   },
 );

@@ -81,8 +81,9 @@ export const openPgpTools: Reference = (dir, { key, file }) => {
   const { status, stdout } = dir.run(['gpgv', '--status-fd', '1', '--keyring', ring, ...paths]);
   // gpgv exits with 2 if it lacks the key for any signature. Like apt, accept the file if another
   // signature is good.
-  const said = stdout.toString();
-  const lacksOnlyKeys = /NO_PUBKEY/.test(said) && /VALIDSIG/.test(said) && !/BADSIG/.test(said);
+  const output = stdout.toString();
+  const lacksOnlyKeys =
+    /NO_PUBKEY/.test(output) && /VALIDSIG/.test(output) && !/BADSIG/.test(output);
   const gpgv = status === 0 || lacksOnlyKeys;
   // sqv 1.1 reads only detached signatures.
   if (file === null) return { gpgv };

@@ -23,8 +23,8 @@ function cases(dir: ToolDir): readonly Case[] {
     );
   };
   const create = (name: string, how = 'ed25519 sign never'): string => {
-    const said = gpg(1, `--status-fd 1 --quick-generate-key ${name}@lab ${how}`).toString();
-    return /KEY_CREATED . (\w+)/.exec(said)?.[1] ?? '';
+    const output = gpg(1, `--status-fd 1 --quick-generate-key ${name}@lab ${how}`).toString();
+    return /KEY_CREATED . (\w+)/.exec(output)?.[1] ?? '';
   };
   const exported = (id: string): string => gpg(12, `--armor --export ${id}`).toString();
   const sign = (month: number, id: string, how = '--armor', message = MESSAGE): Buffer =>
