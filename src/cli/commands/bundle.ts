@@ -12,12 +12,13 @@ import { fields } from '../terminal/text.ts';
 
 async function bundle(context: Context, out: string): Promise<void> {
   const { collect } = await import('../doctor/collect.ts');
-  const { tarOf } = await import('../doctor/tar.ts');
+  const { createTar } = await import('nanotar');
   const { writePrivateFile } = await import('../../storage/datadir.ts');
   const { files, missing } = await collect(context);
   const file = resolve(out);
-  await writePrivateFile(file, new Uint8Array(gzipSync(tarOf(files, Date.now()))), 'create');
-  const parts = files.map(({ name, bytes }) => ({ name, bytes: bytes.length }));
+  const archive = createTar([...files], { attrs: { mode: '600', uid: 0, gid: 0 } });
+  await writePrivateFile(file, gzipSync(archive), 'create');
+  const parts = files.map(({ name, data }) => ({ name, bytes: data.length }));
   context.result({ file, parts, missing }, () =>
     fields([
       ...parts.map(({ name, bytes }) => [name, `${bytes} bytes`] as const),

@@ -15,7 +15,6 @@ import { programVersion } from '../../system/version.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { examine } from './examine.ts';
-import type { TarFile } from './tar.ts';
 
 const LOG_LINES = 5_000;
 const LOG_MS = 5_000;
@@ -28,8 +27,13 @@ interface Missing {
   readonly why: string;
 }
 
+interface BundleFile {
+  readonly name: string;
+  readonly data: Uint8Array;
+}
+
 interface Collected {
-  readonly files: readonly TarFile[];
+  readonly files: readonly BundleFile[];
   readonly missing: readonly Missing[];
 }
 
@@ -137,9 +141,9 @@ export async function collect(context: Context): Promise<Collected> {
   };
   const missing: Missing[] = [];
   const found = await Promise.all(
-    Object.entries(parts).map(async ([name, read]): Promise<readonly TarFile[]> => {
+    Object.entries(parts).map(async ([name, read]): Promise<readonly BundleFile[]> => {
       try {
-        return [{ name: `bzzz/${name}`, bytes: utf8Bytes(await read()) }];
+        return [{ name: `bzzz/${name}`, data: utf8Bytes(await read()) }];
       } catch (thrown) {
         const error = toBzzzError(thrown);
         if (error.code === 'INTERRUPTED') throw error;
