@@ -1,50 +1,40 @@
 /**
- * Parses server-sent events from chunks of text
- * (https://html.spec.whatwg.org/multipage/server-sent-events.html#parsing-an-event-stream). Pure.
+ * Reads a stream of server-sent events with eventsource-parser, and tracks the last event id, which
+ * a client sends to resume the stream after a reconnect.
  * @module
  */
+import { createParser } from 'eventsource-parser';
 
-/** `id` is the last one received, which a client sends in order to resume. */
 export interface SseEvent {
+  /** The last id in the stream so far, which may have come with an earlier event. */
   readonly id: string | undefined;
   readonly event: string;
   readonly data: string;
 }
 
-/** Longest event, in characters. Events of the daemon are far smaller. */
+/** The longest event, in characters. The daemon's events are far smaller. */
 const MAX_BUFFER = 4_194_304;
 
 /** Parses one stream. */
 export class SseParser {
-  #rest = '';
-  #id: string | undefined;
+  /** The last id received. The daemon also sends ids without an event. */
+  id: string | undefined;
+  readonly #events: SseEvent[] = [];
+  readonly #parser = createParser({
+    maxBufferSize: MAX_BUFFER,
+    onId: (id) => {
+      this.id = id;
+    },
+    onEvent: ({ event = 'message', data }) => this.#events.push({ id: this.id, event, data }),
+    // The other errors are unknown fields, which the standard says to ignore.
+    onError: ({ type }) => {
+      if (type === 'max-buffer-size-exceeded') throw new RangeError('event too large');
+    },
+  });
 
-  /** The last id received, with an event or without. */
-  get id(): string | undefined {
-    return this.#id;
-  }
-
-  /** @returns the events that `chunk` completes. @throws RangeError if an event is too long. */
+  /** Returns the events that `chunk` completes. @throws RangeError if an event is too long. */
   push(chunk: string): SseEvent[] {
-    this.#rest += chunk;
-    const blocks = this.#rest.split('\n\n');
-    this.#rest = blocks.pop() ?? '';
-    if (this.#rest.length > MAX_BUFFER) throw new RangeError('event too large');
-    return blocks.flatMap((block) => this.#read(block));
-  }
-
-  #read(block: string): SseEvent[] {
-    let event = 'message';
-    const data: string[] = [];
-    for (const line of block.split('\n')) {
-      const colon = line.indexOf(':');
-      if (colon === 0) continue;
-      const name = colon < 0 ? line : line.slice(0, colon);
-      const value = colon < 0 ? '' : line.slice(colon + 1).replace(/^ /, '');
-      if (name === 'id') this.#id = value;
-      else if (name === 'event') event = value;
-      else if (name === 'data') data.push(value);
-    }
-    return data.length === 0 ? [] : [{ id: this.#id, event, data: data.join('\n') }];
+    this.#parser.feed(chunk);
+    return this.#events.splice(0);
   }
 }

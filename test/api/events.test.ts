@@ -328,6 +328,6 @@ describe('event framing', () => {
         { id: 'a.1', event: 'message', data: 'b\nc' },
       ]);
     }
-    expect(() => new SseParser().push('x'.repeat(5_000_000))).toThrow(RangeError);
+    expect(() => new SseParser().push(`data: ${'x'.repeat(5_000_000)}`)).toThrow(RangeError);
   });
 });

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { type SseEvent, SseParser } from '../../base/sse.ts';
+import type { SseEvent } from '../../base/sse.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import type { Connection } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
@@ -238,6 +238,8 @@ export class ControlClient {
     query: QueryValues,
     seen: { id: string | undefined },
   ): AsyncGenerator<SseEvent> {
+    // Import lazily, so that commands without a stream do not load the parser.
+    const { SseParser } = await import('../../base/sse.ts');
     const signal = AbortSignal.any(this.#signals());
     const headers = seen.id === undefined ? {} : { 'last-event-id': seen.id };
     const response = await this.#open('GET', path, { query }, headers, signal);
