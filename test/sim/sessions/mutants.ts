@@ -43,7 +43,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['N1', 'N2'],
-    seed: 15,
+    seed: 39,
   },
   {
     name: 'echoes are not compared',
@@ -55,7 +55,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['K4', 'S5'],
-    seed: 496,
+    seed: 803,
   },
   {
     name: 'a certificate is made of n-1 statements',
@@ -90,7 +90,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['K2', 'K4'],
-    seed: 41,
+    seed: 85,
   },
   {
     name: 'a holder agrees to two changes of one epoch',
@@ -102,7 +102,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['K2', 'K4'],
-    seed: 115,
+    seed: 200,
   },
   {
     name: 'a repaired share is not verified',
