@@ -20,6 +20,7 @@ import { errorText } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
+import { SESSION_AUDIT_ACTIONS } from '../mpc/proposal.ts';
 import { deniedText } from '../mpc/protocols/sign/denied-text.ts';
 import type { Entry } from '../roster/entry.ts';
 import { Allowance } from '../system/limits/allowance.ts';
@@ -56,14 +57,11 @@ export const AUDIT_ROWS = {
  */
 const AGREED: ReadonlySet<string> = new Set([
   'key.sign',
-  'key.signed',
   'key.created',
   'key.refreshed',
   'key.repaired',
   'key.retired',
-  'session.keygen',
-  'session.reshare',
-  'session.repair',
+  ...SESSION_AUDIT_ACTIONS,
 ]);
 
 const isAgreed = ({ action, outcome, details }: AuditEvent): boolean =>

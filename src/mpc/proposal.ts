@@ -222,6 +222,9 @@ const BUILT_IN = {
 
 export type ProposalKind = keyof typeof BUILT_IN;
 export const PROPOSAL_KINDS = Object.keys(BUILT_IN) as readonly ProposalKind[];
+export const SESSION_AUDIT_ACTIONS: readonly string[] = Object.values(BUILT_IN).map(
+  ({ auditAction }) => auditAction,
+);
 
 const types = new Map<string, ProposalType>(Object.entries(BUILT_IN));
 let proposalSchema = unionOfTypes();
