@@ -110,6 +110,16 @@ describe('sign --format', () => {
     });
   });
 
+  it('has its trusted comment reported in the JSON field `told` by verify', async () => {
+    await signApp('--format', 'minisign', '--comment', 'build 7', '--out', path('commented'));
+    const args = ['--file', path('app'), '--signature-file', path('commented'), '--json'];
+    const { stdout } = await run(['verify', 'release', ...args]);
+    expect(JSON.parse(stdout)).toMatchObject({
+      valid: true,
+      told: expect.stringContaining('build 7'),
+    });
+  });
+
   it('refuses options that the format does not support, before contacting the daemon', async () => {
     const before = h.node.calls.length;
     for (const wrong of [

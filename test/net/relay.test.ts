@@ -63,6 +63,10 @@ describe('two members that cannot be dialled', () => {
     const ben = await lab.start('ben', chain, hidden);
     const cyd = await lab.start('cyd', chain, hidden);
     await until('full mesh', () => meshed([ada, ben, cyd, dov]));
+    // A slow first dial may also have been relayed, until the direct connection replaces it.
+    const relayedCount = () =>
+      [ada, ben, cyd, dov].flatMap((n) => n.network.peering.relayed()).length;
+    await until('only one pair is relayed', () => relayedCount() === 2);
     expect(ben.network.peering.relayed()).toEqual([cyd.peerId]);
     expect(cyd.network.peering.relayed()).toEqual([ben.peerId]);
     expect(ada.network.peering.relayed()).toEqual([]);
