@@ -59,7 +59,7 @@ const AUDITED_FIELDS: readonly string[] = [
   'meta',
 ];
 
-export const outcomeOf = (error: BzzzError | undefined): Outcome =>
+const outcomeOf = (error: BzzzError | undefined): Outcome =>
   error === undefined ? 'ok' : error.exit === REFUSED_EXIT_CODE ? 'refused' : 'failed';
 
 /** Whether the request field `key` or `name` of this action refers to a key. */

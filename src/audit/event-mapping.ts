@@ -78,17 +78,17 @@ const AUDITED: Readonly<Record<string, Mapping>> = {
  */
 const NOT_AUDITED: Readonly<Record<string, string>> = {
   'agent.refused': 'a refused signature has a row `key.sign`',
-  'backend.*': 'tells how the network is',
+  'backend.*': 'network status',
   'election.equivocation': 'counted as a violation',
-  'election.refused': 'also comes of messages that are late',
-  'job.*': 'upkeep; its sessions are in the log',
+  'election.refused': 'late messages cause it too',
+  'job.*': 'maintenance; its sessions are in the log',
   'key.contested': 'the earlier name of `key.conflict`',
-  'key.learned': 'the certificate of an act on other hosts',
-  'peer.*': 'tells how the network is',
+  'key.learned': 'only a certificate of something that other hosts did',
+  'peer.*': 'network status',
   'roster.changed': 'each entry of the roster has a row',
   'roster.removed': 'each entry of the roster has a row',
   'session.*': 'the end of a session has a row; some data is secret',
-  'state.transferred': 'upkeep',
+  'state.transferred': 'maintenance',
 };
 
 const isDetail = (value: unknown): value is Detail =>

@@ -56,9 +56,9 @@ const counts = (all: object): Samples => new Map(Object.entries(all));
 const seconds = (ms: number | undefined): number | undefined => ms && ms / 1_000;
 
 const usageByKind = (
-  { usage: room }: VersionStats,
+  { usage }: VersionStats,
   read: (use: VersionStats['usage']['records']) => number,
-): Samples => new Map(Object.entries(room).map(([kind, use]) => [kind, read(use)]));
+): Samples => new Map(Object.entries(usage).map(([kind, use]) => [kind, read(use)]));
 
 /**
  * The standard process metrics of Prometheus. Each is also exported with the prefix `bzzz_`, because

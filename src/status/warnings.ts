@@ -110,10 +110,10 @@ export const approvalWarnings = (count: number): readonly string[] =>
 
 /** Warns when the record store is 80 % full, before records are evicted or rejected. */
 export function recordStoreWarnings(
-  room: Pick<ValidatingDatastore['space'], 'fullness' | 'isNearlyFull'>,
+  usage: Pick<ValidatingDatastore['space'], 'fullness' | 'isNearlyFull'>,
 ): readonly string[] {
-  if (!room.isNearlyFull) return [];
-  const { part, largest } = room.fullness;
+  if (!usage.isNearlyFull) return [];
+  const { part, largest } = usage.fullness;
   const full = `the record store is ${Math.floor(100 * part)} % full`;
   if (largest === undefined) return [`${full}: then it takes no more content`];
   const { writer, records } = largest;
@@ -130,12 +130,12 @@ const NEARLY_FULL = 0.8;
  * author.
  */
 export function versionWarnings(
-  room: VersionStats['usage'],
+  usage: VersionStats['usage'],
   nameOf: (peer: PeerId) => string,
 ): readonly string[] {
   const kinds = [
-    ['versions', room.records, ''],
-    ['small contents', room.contents, ': `bzzz config set versions.keep 100` drops old ones here'],
+    ['versions', usage.records, ''],
+    ['small contents', usage.contents, ': `bzzz config set versions.keep 100` drops old ones here'],
   ] as const;
   return kinds.flatMap(([what, { part, bytes, largest }, remedy]) => {
     if (part < NEARLY_FULL || largest === undefined) return [];

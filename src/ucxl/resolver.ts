@@ -58,7 +58,7 @@ import {
   requireBare,
   requireSamePin,
   requireUsedBase,
-  selectCopy,
+  selectReplica,
   tooLargeForRecord,
   versionOf,
 } from './select.ts';
@@ -343,7 +343,7 @@ export class Resolver {
     if (result.copies.length === 0 && kind === undefined) await this.#requireNotPruned(target);
     if (result.certain === false) throw notFoundUncertain(target);
     if (result.copies.length === 0) throw notFound(target, refusalText(result));
-    const { copy, version } = selectCopy(target, result.copies, kind);
+    const { copy, version } = selectReplica(target, result.copies, kind);
     const isExpired = copy.expires !== null && Date.parse(copy.expires) <= this.#clock.wallMs();
     if (isExpired && target.query.stale !== true) throw expired(target, copy);
     const mayBeStale = result.majority === false || options.localOnly === true;

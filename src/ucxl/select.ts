@@ -43,7 +43,7 @@ export const versionOf = (kind: RecordKind | undefined): number | null =>
  * @throws NOT_FOUND if no record has the pinned CID; TEMPORAL_OUT_OF_RANGE if the version does not
  * exist; INVALID_ADDRESS for a `base` without a relative temporal.
  */
-export function selectCopy(
+export function selectReplica(
   address: ConcreteAddress,
   copies: readonly VerifiedRecord[],
   kind: RecordKind | undefined,

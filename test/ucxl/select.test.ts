@@ -4,7 +4,7 @@ import { utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
 import type { VerifiedRecord } from '../../src/ucxl/records.ts';
-import { selectCopy } from '../../src/ucxl/select.ts';
+import { selectReplica } from '../../src/ucxl/select.ts';
 import { certificateKind, errorOf, PROPOSAL_TIME, resultKind } from './support.ts';
 
 const copyOf = (text: string, time: string | null = PROPOSAL_TIME): VerifiedRecord => ({
@@ -35,7 +35,7 @@ describe('an immutable record has only version 1, and is selected by', () => {
     ['its pin', `*=${record.pin}`, ''],
     ['flags that apply only to mutable records', '', '?siblings&stale'],
   ])('%s', (_what, temporal, query) => {
-    expect(selectCopy(at(temporal, query), [record], certificateKind)).toEqual({
+    expect(selectReplica(at(temporal, query), [record], certificateKind)).toEqual({
       copy: record,
       version: 1,
     });
@@ -54,7 +54,7 @@ describe('an immutable record has only version 1, and is selected by', () => {
     ['a base with a version number', '*~1', '?base=*~1', 'INVALID_ADDRESS'],
   ])('but %s is an error', async (_what, temporal, query, code) => {
     const address = at(temporal, query);
-    const error = await errorOf(() => selectCopy(address, [record], certificateKind));
+    const error = await errorOf(() => selectReplica(address, [record], certificateKind));
     expect(error.code).toBe(code);
     if (code === 'TEMPORAL_OUT_OF_RANGE') expect(error.details).toEqual({ first: 1, last: 1 });
   });
@@ -62,7 +62,7 @@ describe('an immutable record has only version 1, and is selected by', () => {
   test('but not by a time if the record has none', async () => {
     const timeless = copyOf('record', null);
     const address = at('*@20270101T000000Z');
-    const error = await errorOf(() => selectCopy(address, [timeless], certificateKind));
+    const error = await errorOf(() => selectReplica(address, [timeless], certificateKind));
     expect(error.code).toBe('TEMPORAL_OUT_OF_RANGE');
   });
 });
@@ -73,7 +73,7 @@ describe('candidates have no version numbers, and are selected by', () => {
     ['0 back, which is the first', '~~0', record],
     ['a pin', `*=${second.pin}`, second],
   ])('%s', (_what, temporal, copy) => {
-    const selected = selectCopy(at(temporal), [record, second], resultKind);
+    const selected = selectReplica(at(temporal), [record, second], resultKind);
     expect(selected).toEqual({ copy, version: null });
   });
 
@@ -86,7 +86,7 @@ describe('candidates have no version numbers, and are selected by', () => {
     ['*@20270101T000000Z', ''],
   ])('but not by %s%s', async (temporal, query) => {
     const address = at(temporal, query);
-    const error = await errorOf(() => selectCopy(address, [record, second], resultKind));
+    const error = await errorOf(() => selectReplica(address, [record, second], resultKind));
     expect(error.code).toBe('TEMPORAL_OUT_OF_RANGE');
     expect(error.hint).toMatch(/pin/);
   });

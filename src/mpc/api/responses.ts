@@ -158,7 +158,6 @@ export const exported = z.strictObject({
 });
 export type ExportResponse = ViewOf<typeof exported>;
 export const exportedShare = z.strictObject({ format: z.literal('zf-json'), text: z.string() });
-export type ShareResponse = ViewOf<typeof exportedShare>;
 /** A delegate's share, lent to its operator. The client confirms the export with the receipt. */
 export const lentShare = exportedShare.extend({ receipt: z.string() });
 export type LentShareResponse = ViewOf<typeof lentShare>;
@@ -242,7 +241,6 @@ export const content = z.strictObject({
   message: hex,
   shown: hex.nullable().meta({ description: 'what the message has the hash of' }),
 });
-export type ContentResponse = ViewOf<typeof content>;
 
 /**
  * Labelled rows for an operator to review. Values are complete, with invisible characters escaped.

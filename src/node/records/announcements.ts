@@ -25,7 +25,7 @@ import { matchesPattern } from '../../ucxl/pattern.ts';
 import { parseProtocolAddress, registryAddress } from '../../ucxl/protocol-addresses.ts';
 import { verifyBody } from '../../ucxl/records.ts';
 import type { Opened } from '../../ucxl/resolver.ts';
-import { notFound, selectCopy } from '../../ucxl/select.ts';
+import { notFound, selectReplica } from '../../ucxl/select.ts';
 
 const ANNOUNCEMENT_TYPE = 'application/vnd.bzzz.announcement+cbor';
 
@@ -107,7 +107,7 @@ export class Announcements {
     const found = await lookup.find(peer, SEARCH_SCOPE[backend]);
     if (found === undefined) throw notFound(address, 'no member that answered has heard it');
     const replica = verifyBody(kind, address, found.entry.signed);
-    selectCopy(address, [replica], kind);
+    selectReplica(address, [replica], kind);
     const { self } = roster;
     return {
       address: format({ ...address, fragment: '' }),

@@ -20,4 +20,3 @@ export const unsealRequest = z.strictObject({
 export const unsealed = z.strictObject({
   key: hex.meta({ description: 'the key of the stream' }),
 });
-export type UnsealedDocument = ViewOf<typeof unsealed>;

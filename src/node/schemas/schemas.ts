@@ -168,10 +168,8 @@ export type TermView = ViewOf<typeof term>;
 /** Without `to` the best-ranked other voter becomes leader. */
 export const transferRequest = z.strictObject({ to: reference.optional() });
 export const transferred = z.strictObject({ peerId, term: count });
-export type TransferDocument = ViewOf<typeof transferred>;
 /** The term that ended. */
 export const steppedDown = z.strictObject({ term: count });
-export type StepDownDocument = ViewOf<typeof steppedDown>;
 
 export const peer = z.strictObject({
   peerId,
@@ -219,9 +217,7 @@ export type RosterResponse = ViewOf<typeof roster>;
 export const memberRequest = z.strictObject({ peer: reference });
 /** The roster's epoch after the change. */
 export const changed = z.strictObject({ epoch: count });
-export type RosterChangeDocument = ViewOf<typeof changed>;
 export const removed = z.strictObject({ epoch: count, keysStillHeld: z.array(z.string()) });
-export type RemoveMemberResponse = ViewOf<typeof removed>;
 export const recoverRequest = z.strictObject({
   voters: z.array(reference).min(1).max(LIMITS.rosterMembers),
   confirm: text(LIMITS.nameBytes).meta({ description: 'the name of the cluster' }),
@@ -250,7 +246,6 @@ export const inviteResponse = z.strictObject({
   expiresAt: time,
   id: z.string().optional(),
 });
-export type InviteResponse = ViewOf<typeof inviteResponse>;
 export const invitation = z.strictObject({
   id: z.string(),
   role,
@@ -259,10 +254,8 @@ export const invitation = z.strictObject({
   state: z.enum(['open', 'used', 'expired', 'revoked']),
   usedBy: peerId.optional(),
 });
-export type InvitationView = ViewOf<typeof invitation>;
 
 export const revoked = z.strictObject({ revoked: z.string() });
-export type RevokedDocument = ViewOf<typeof revoked>;
 
 /** The passphrase is never stored, logged or returned. */
 export const backupRequest = z.strictObject({ passphrase: text(4_096) });
@@ -455,7 +448,6 @@ export const readiness = z.strictObject({
   reasons: z.array(z.string()).optional(),
   components: z.array(healthStatus).optional().meta({ description: 'only with `verbose`' }),
 });
-export type ReadinessResponse = ViewOf<typeof readiness>;
 
 /** The body of every error response. */
 export const failure = z.strictObject({

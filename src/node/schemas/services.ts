@@ -75,7 +75,7 @@ interface DiscoverPage {
 }
 
 /** A stream of new versions. */
-export interface VersionStream extends AsyncIterable<WatchedVersion> {
+interface VersionStream extends AsyncIterable<WatchedVersion> {
   /** The position from which to resume after the versions delivered so far. */
   readonly cursor: string;
 }

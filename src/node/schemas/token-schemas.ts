@@ -33,11 +33,9 @@ export const token = z.strictObject({
 });
 export type TokenView = ViewOf<typeof token>;
 export const createTokenResponse = z.strictObject({ ...token.shape, token: z.string() });
-export type CreateTokenResponse = ViewOf<typeof createTokenResponse>;
 
 export const certificate = z.strictObject({
   certificate: z.string().meta({ description: 'PEM, for programs that are told whom to trust' }),
   pin: z.string().meta({ description: 'as `curl --pinnedpubkey` takes it behind `sha256//`' }),
   endpoints: z.array(z.string()).meta({ description: 'host:port' }),
 });
-export type CertificateResponse = ViewOf<typeof certificate>;

@@ -73,8 +73,8 @@ export class Allowance {
   }
 
   #windowOf(sender: string): Window {
-    const hasRoom = this.#windows.has(sender) || this.#windows.size < this.#options.senders;
-    const key = hasRoom ? sender : SHARED;
+    const hasCapacity = this.#windows.has(sender) || this.#windows.size < this.#options.senders;
+    const key = hasCapacity ? sender : SHARED;
     const window = this.#windows.get(key) ?? {
       written: 0,
       kinds: new Map(),
