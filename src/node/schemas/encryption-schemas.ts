@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { hex, type ViewOf } from '../../base/api-schemas.ts';
+import { hex } from '../../base/api-schemas.ts';
 import { address } from './schemas.ts';
 
 /** The largest header in hex digits: the list of readers plus its framing. */

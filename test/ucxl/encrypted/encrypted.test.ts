@@ -20,8 +20,8 @@ import {
   inParts,
   member,
   PAGE,
-} from '../encrypted/support.ts';
-import { VECTORS } from '../encrypted/vectors.ts';
+} from './support.ts';
+import { VECTORS } from './vectors.ts';
 
 /** The size of a chunk before and after encryption. */
 const CHUNK = 65_536;
