@@ -11,7 +11,7 @@
  */
 import type { QueueItem } from '../../base/queue.ts';
 import type { EventLog, NodeEvent } from '../../system/log/events.ts';
-import { sseBody, sseFrame, sseHeartbeat } from './sse-body.ts';
+import { type SseSource, sseBody, sseFrame, sseHeartbeat } from './sse-body.ts';
 
 /** The last event that a client received. */
 export interface ResumePoint {
@@ -93,11 +93,11 @@ export function eventStream(
   const framer = new EventFramer(run, resume);
   const end = (): void => events.release(queue);
   signal.addEventListener('abort', end, { once: true });
-  const source = {
+  const source: SseSource<QueueItem<NodeEvent>> = {
     items: queue[Symbol.asyncIterator](),
-    frame: (item: QueueItem<NodeEvent>) => framer.next(item, select),
+    frame: (item) => framer.next(item, select),
     heartbeat: () => framer.heartbeat(),
-    isOver: () => !follow && queue.size === 0,
+    shouldEnd: () => !follow && queue.size === 0,
     end,
   };
   return sseBody(source, heartbeatMs);
