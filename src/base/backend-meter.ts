@@ -9,7 +9,10 @@ import type { Backend } from './backend-names.ts';
 
 export type { BackendMetrics } from './backend-metrics.ts';
 
-/** The backend that served a request. `hybrid` is not listed: it forwards to one of these. */
+/**
+ * The backend that served a request. `hybrid` is not listed, because it forwards every request to
+ * `mock` or `real`.
+ */
 export type ServingBackend = Exclude<Backend, 'hybrid'>;
 
 /** Totals for one backend since the node started. */
@@ -21,7 +24,8 @@ export interface RequestCount {
 }
 
 /**
- * Counters that the `hybrid` backend keeps itself, because only it knows where it sent a request.
+ * Counters that the `hybrid` backend maintains itself, because no other code knows which backend it
+ * chose for a request.
  */
 export interface HybridCounts {
   /**

@@ -1,6 +1,7 @@
 /**
- * The API schema for the metrics of a component with several backends. It is separate from
- * backend-meter.ts, which counts them, so that the browser client does not have to bundle zod.
+ * The API schema for the metrics of a component with several backends: `mock` (local), `real` (the
+ * network) and `hybrid` (the network, with a local fallback). backend-meter.ts counts the requests.
+ * The schema has its own file so that the browser client does not have to bundle zod.
  * @module
  */
 import { z } from 'zod';

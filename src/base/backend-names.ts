@@ -1,6 +1,7 @@
 /**
- * The names of the backends that switch.ts selects between. They are in their own file so that the
- * command line can import them without slowing its start.
+ * The names of the backends that a component, such as the record store, can switch between
+ * (switch.ts). They are in their own file so that the command line can import them without starting
+ * more slowly.
  * @module
  */
 

@@ -11,15 +11,21 @@ type Brand<T, B extends string> = T & { readonly [brand]: B };
 export type PeerId = Brand<string, 'PeerId'>;
 /** Identifies a cluster: a 32-byte hash in lower-case hex. */
 export type ClusterId = Brand<string, 'ClusterId'>;
-/** The SHA-256 hash of a session's proposal, in lower-case hex. */
+/**
+ * The SHA-256 hash of the proposal that starts a session (one run of a threshold protocol), in
+ * lower-case hex.
+ */
 export type SessionId = Brand<string, 'SessionId'>;
-/** The SHA-256 hash of the body of a key configuration change, in lower-case hex. */
+/**
+ * Identifies a proposed change to a key's configuration: the SHA-256 hash of its body, in
+ * lower-case hex.
+ */
 export type ChangeId = Brand<string, 'ChangeId'>;
 /** SHA-256(session id, group public key), in lower-case hex. */
 export type KeyId = Brand<string, 'KeyId'>;
 /**
- * Identifies a signing request: SHA-256(tag, cluster id, key id, purpose, SHA-256(message)), in
- * lower-case hex.
+ * Identifies a signing request: SHA-256(domain tag, cluster id, key id, purpose, SHA-256(message)),
+ * in lower-case hex.
  */
 export type RequestId = Brand<string, 'RequestId'>;
 /**

@@ -1,15 +1,15 @@
 /**
- * The budget of every request that a daemon answers: peer topics, control routes and ssh-agent
- * requests. `src/system/limits` enforces them before a request is decoded. A handler can only be
- * registered under a name in these tables.
+ * The size and rate limits (the budget) of every request that a daemon serves: messages from peers,
+ * API calls and ssh-agent requests. `src/system/limits` enforces the limits before a request is
+ * decoded. A handler can only be registered under a name in these tables.
  *
- * Each sender has one token bucket for each row. A request costs one token, plus one for every
- * {@link BYTES_PER_TOKEN} bytes and {@link ITEMS_PER_TOKEN} items of the request and of its
- * response. Rates are far above honest use, and sizes must never shrink: hosts of earlier releases
- * still send up to them.
+ * Each sender has one token bucket for each table row. A request costs one token, plus one for
+ * every {@link BYTES_PER_TOKEN} bytes and {@link ITEMS_PER_TOKEN} items of the request and of its
+ * response. The rates are far above honest use. Never lower a size limit, because older releases
+ * still send messages of that size.
  *
- * To add a row, also add its generator in `test/budget` and run `npm run budgets`, which updates
- * SECURITY.md.
+ * When you add a row, also add a generator of test requests for it in `test/budget`. Then run
+ * `npm run budgets`, which updates SECURITY.md.
  * @module
  */
 import { LIMITS } from './limits.ts';
@@ -18,7 +18,7 @@ import type { Rate } from './token-buckets.ts';
 /** The size of a message, or the limit for it. */
 export interface Size {
   readonly bytes: number;
-  /** List entries at any depth. Sixteen fields of maps count as one item. */
+  /** The number of list elements, at any depth. Every sixteen map fields also count as one item. */
   readonly items: number;
 }
 
@@ -27,8 +27,8 @@ export interface Budget {
   readonly response: Size;
   readonly rate: Rate;
   /**
-   * A second bucket, which all routes that name it share. It bounds the calls whose audit rows are
-   * never suppressed. Each call costs one token.
+   * A second token bucket, shared by all routes that use the same name. It limits calls that are
+   * always written to the audit log. Each call costs one token.
    */
   readonly shared?: { readonly name: string; readonly rate: Rate };
 }
@@ -40,7 +40,9 @@ const KIB = 1_024;
 const FRAME = LIMITS.directFrameBytes;
 
 const rate = (burst: number, perSecond: number): Rate => ({ burst, everyMs: 1_000 / perSecond });
-/** Signing and catch-up. About ten times what a host can sign or store. */
+/**
+ * The rate for signing and for replication. It is about ten times what a host can sign or store.
+ */
 const BULK = rate(65_536, 8_192);
 const STEADY = rate(8_192, 1_024);
 /** The burst covers heartbeats that queued up while the receiver was paused. */
@@ -57,7 +59,7 @@ const JOBS = size(256 * KIB, 1_024);
 
 const row = (request: Size, response: Size, rate: Rate): Budget => ({ request, response, rate });
 
-/** Direct messages, notes and gossip between members. */
+/** The budgets of messages between members, by topic. They cover direct messages and gossip. */
 export const TOPIC_BUDGETS = {
   announce: row(opaque(LIMITS.gossipBytes), NONE, RARE),
   'announce/sync': row(size(512 * KIB, 256), NONE, STEADY),
@@ -117,8 +119,8 @@ const ANSWER = opaque(LIMITS.controlResponseBytes);
 const WORK = row(BODY, ANSWER, BULK);
 
 /**
- * The budgets from which each API operation chooses one. The daemon's owner is subject to the
- * sizes, but not to the rates.
+ * Each API operation uses one of these budgets. The size limits apply to the user who owns the
+ * daemon too, but the rate limits do not.
  */
 export const API_BUDGETS = {
   read: row(NONE, ANSWER, BULK),
@@ -126,7 +128,10 @@ export const API_BUDGETS = {
   scan: row(NONE, ANSWER, rate(256, 4)),
   /** Calls that programs make in a loop, such as signing and writing. */
   work: WORK,
-  /** Calls that occur a few times per signature: approvals, and lending a delegate's share. */
+  /**
+   * Calls that occur a few times per signature: approvals, and handing a share to a user who keeps
+   * it outside the daemon.
+   */
   session: { ...WORK, shared: { name: 'session calls', rate: rate(16_384, 256) } },
   admin: {
     ...row(BODY, ANSWER, RARE),
@@ -137,7 +142,10 @@ export const API_BUDGETS = {
 /** The longest frame of OpenSSH's own agent and clients. */
 const AGENT_FRAME = opaque(256 * KIB);
 
-/** The ssh-agent, by the type of a request. A client above the rate waits, and is not refused. */
+/**
+ * The budgets of the ssh-agent, by request type. A client that exceeds the rate is delayed rather
+ * than refused.
+ */
 export const AGENT_BUDGETS = {
   list: row(opaque(KIB), opaque(1_024 * KIB), STEADY),
   sign: row(AGENT_FRAME, opaque(KIB), STEADY),
@@ -147,5 +155,8 @@ export const AGENT_BUDGETS = {
 
 export type AgentRequestType = keyof typeof AGENT_BUDGETS;
 
-/** Shared by all requests of one sender that name no row. They are refused without decoding. */
+/**
+ * The budget for requests that match no table row. Each sender has one bucket for all of them, and
+ * they are refused without being decoded.
+ */
 export const UNKNOWN_BUDGET = row(opaque(FRAME), NONE, HEARTBEAT);

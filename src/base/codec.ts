@@ -39,7 +39,8 @@ export function decode<T>(
   let value: unknown;
   try {
     value = dagCbor.decode(bytes);
-    // Decoders accept some non-canonical forms; two encodings of one value would have two hashes.
+    // The decoder accepts some non-canonical encodings. Reject them, or one value could have two
+    // hashes.
     if (!equalBytes(dagCbor.encode(value), bytes)) throw new Error('not canonical');
   } catch (cause) {
     throw new BzzzError('BAD_MESSAGE', `${name}: unreadable (not DAG-CBOR)`, { cause });
@@ -97,7 +98,7 @@ function withoutMust<T extends object>(message: T): Omit<T, 'must'> {
 export const contentCid = (bytes: Uint8Array): CID =>
   CID.createV1(raw.code, createDigest(SHA2_256, sha256(bytes)));
 
-/** Returns the CID as a string, for use as a map key. */
+/** Returns the pin of some content: its CID as a string, which is suitable as a map key. */
 export const contentPin = (bytes: Uint8Array): string => flatText(contentCid(bytes).toString());
 
 /** Schemas for field types that many messages share. */

@@ -83,7 +83,7 @@ const verifyOnThread = (
   signature: Uint8Array,
 ): Promise<boolean> =>
   new Promise((done) => {
-    // `openEnvelope` reports the error later.
+    // Ignore an error here. `openEnvelope` verifies the envelope again and reports it.
     verify(null, data, key, signature, (error, isValid) => done(error === null && isValid));
   });
 

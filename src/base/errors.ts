@@ -9,8 +9,8 @@ import { systemAdvice, systemReason } from './system-reason.ts';
 
 /**
  * One entry of the catalogue. `exit` is the CLI exit code and `http` the status code of the control
- * API. `means` and `hint` are the default reason and advice for an error that does not bring its
- * own. docs/messages.md is generated from them.
+ * API. `means` and `hint` are the default reason and advice, which an individual error can
+ * override. docs/messages.md is generated from these entries.
  */
 interface ErrorKind {
   readonly exit: number;

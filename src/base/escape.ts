@@ -21,7 +21,7 @@ function escapeCharacter(character: string): string {
   return SHORT_ESCAPES[character] ?? (code.length > 4 ? `\\u{${code}}` : `\\u${code}`);
 }
 
-/** One line of free text, in any script. Escapes backslashes and invisible characters. */
+/** Formats free text, in any script, as one line. Escapes backslashes and invisible characters. */
 export const escapeText = (text: string): string =>
   text
     .replaceAll('\\', '\\\\')
@@ -33,8 +33,8 @@ export const toAscii = (text: string): string =>
   text.replaceAll(NOT_PRINTABLE_ASCII, escapeCharacter);
 
 /**
- * A string literal in printable ASCII. Identifiers need this stricter form, because a name with a
- * Cyrillic letter in it can look exactly like `root`.
+ * Formats text as a string literal in printable ASCII. Identifiers need this rather than
+ * {@link escapeText}, because a name that contains a Cyrillic letter can look exactly like `root`.
  */
 export const quoted = (text: string): string => `"${toAscii(text.replaceAll(/["\\]/g, '\\$&'))}"`;
 

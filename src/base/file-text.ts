@@ -9,8 +9,8 @@ export function fileText(bytes: Uint8Array): string {
   const [first, second] = bytes;
   if (first === 0xff && second === 0xfe) return new TextDecoder('utf-16le').decode(bytes);
   if (first === 0xfe && second === 0xff) return new TextDecoder('utf-16be').decode(bytes);
-  // Without a byte order mark, a zero byte indicates UTF-16, where it is half of every ASCII
-  // character.
+  // Without a byte order mark, a zero byte indicates UTF-16, which encodes every ASCII character
+  // with one zero byte.
   if (bytes.length > 1 && first !== 0 && second === 0) {
     return new TextDecoder('utf-16le').decode(bytes);
   }

@@ -17,7 +17,7 @@ export class KeyQueue {
   /** Runs `work` after all earlier tasks of the same key. @throws what `work` throws. */
   async run<T>(key: string, work: () => Promise<T>): Promise<T> {
     const before = this.#tails.get(key) ?? Promise.resolve();
-    // A failure of the task before is reported to its own caller only.
+    // Run even if the previous task failed. Only that task's caller gets its error.
     const run = before.then(work, work);
     this.#tails.set(key, run);
     try {

@@ -1,8 +1,13 @@
 /**
  * Limits that several modules, or other hosts, depend on. A limit that only one module uses is
  * defined in that module. Names that end in `Bytes` are maximum sizes, names that end in `Ms` are
- * durations, and all others are maximum counts. Never lower a limit on peer messages: hosts that
- * run other versions still send up to the old one.
+ * durations, and all others are maximum counts. Never lower a limit on peer messages, because other
+ * releases still send messages up to the old limit.
+ *
+ * The roster is the cluster's signed membership log, and voters are the members that elect the
+ * leader. A holder is a member that has a share of a key. A session is one run of a threshold
+ * protocol, and starts with a signed proposal. A job is background work that the leader assigns to
+ * a member, which becomes the job's owner.
  * @module
  */
 
@@ -10,32 +15,39 @@
 export const LAST_INSTANT_MS = 8.64e15;
 
 /**
- * The frame and body limits below are derived from this. The first release signs nothing larger.
+ * The largest message to sign that is sent inline. The frame and body limits below are derived from
+ * it. The first release of bzzz cannot sign anything larger.
  */
 const SIGN_MESSAGE_BYTES = 1_048_576;
-/** Large messages are sent as blocks. At 200 MiB, the block list would exceed `contentBytes`. */
+/**
+ * Larger messages to sign are sent as blocks. At 200 MiB, the list of blocks would exceed
+ * `contentBytes`.
+ */
 const LARGE_MESSAGE_BYTES = 134_217_728;
 
 export const LIMITS = {
-  /** A UCXL address; see docs/addresses.md. */
+  /** A `ucxl://` address, which names a record or content; see docs/addresses.md. */
   addressBytes: 1_024,
   /**
-   * Participants per key. This also bounds the size of a key certificate, which has a statement
-   * from each.
+   * Participants per key. This also bounds the size of a key's certificate, which contains a signed
+   * statement from each participant.
    */
   parties: 16,
   rosterMembers: 256,
   /** One roster entry with its signatures. */
   rosterEntryBytes: 16_384,
-  /** Entries in one frame of the roster exchange. */
+  /**
+   * Entries in one frame of the roster exchange, the protocol by which hosts synchronize their
+   * rosters.
+   */
   rosterEntriesPerFrame: 64,
   /** A frame of the roster exchange, a join request, or a join response. */
   rosterFrameBytes: 262_144,
   /** Frames that one roster exchange may request, which allows 65,536 entries. */
   rosterRounds: 1_024,
   /**
-   * Entries that a node lists at the start of a roster exchange, at exponentially growing
-   * distances.
+   * Entries that a node lists at the start of a roster exchange. The gaps between the listed
+   * entries grow exponentially.
    */
   rosterSamples: 40,
   genesisBytes: 1_024,
@@ -55,15 +67,18 @@ export const LIMITS = {
    * The highest valid election term. At one election per ms, it would be reached after 9,000 years.
    */
   term: 2 ** 48,
-  /** The most by which one voter's message can raise a node's term. */
+  /** A voter's term is accepted at once if it exceeds the node's own by at most this much. */
   termStep: 16,
   /**
-   * Higher terms need proof. The range above this still lasts 4,000 years at one election per ms.
+   * A term above this is accepted only with proof of an election. The remaining terms last 4,000
+   * years at one election per ms.
    */
   unprovenTerm: 2 ** 47,
   /** One signed vote. */
   voteBytes: 512,
-  /** A leader certificate with the votes of a majority of 16 voters. */
+  /**
+   * The proof that a leader was elected. It must fit the signed votes of a majority of 16 voters.
+   */
   leaderCertificateBytes: 3_072,
   /**
    * The lifetime of the DHT record that names the leader. The leader renews it after a quarter of
@@ -82,7 +97,7 @@ export const LIMITS = {
   directTtlMs: 10_000,
   /** The default timeout for a direct request. */
   directRequestMs: 5_000,
-  /** The grace period for a disconnected peer, which may be about to connect. */
+  /** How long to wait for a disconnected peer, which may be about to connect. */
   connectingMs: 2_000,
   /** A note, which is an unacknowledged direct message. */
   noteBytes: 32_768,
@@ -90,13 +105,19 @@ export const LIMITS = {
   streamFirstByteMs: 10_000,
   /** A session message, except for a proposal that carries the message to sign. */
   sessionMessageBytes: 65_536,
-  /** A message to sign, or its preimage, that is sent inline and parsed by the holders. */
+  /**
+   * A message to sign that is sent inline and parsed by the holders. The limit also applies to a
+   * preimage, the data whose hash the message contains.
+   */
   signMessageBytes: SIGN_MESSAGE_BYTES,
-  /** The largest message that a key configuration can allow. */
+  /** The largest message to sign that a key's configuration can allow. */
   largeMessageBytes: LARGE_MESSAGE_BYTES,
   /** Disk space per host for messages above `signMessageBytes` while they are being signed. */
   spoolBytes: 2 * LARGE_MESSAGE_BYTES,
-  /** Concurrent downloads of such messages per member. Each uses 1 MiB of memory. */
+  /**
+   * Concurrent downloads of messages above `signMessageBytes`, per member. Each uses 1 MiB of
+   * memory.
+   */
   spoolFetchesPerMember: 16,
   /** Free text that a requester attaches to a session. */
   metaBytes: 256,
@@ -116,7 +137,10 @@ export const LIMITS = {
   sessionEventsPerAuthor: 64,
   /** Sessions in the history. The oldest finished session is evicted first. */
   sessionHistory: 1_024,
-  /** Stored refusals per proposer. Further proposals from that member get no response. */
+  /**
+   * Refused proposals that a host stores per proposer. Further proposals from that member get no
+   * response.
+   */
   refusalsPerProposer: 256,
   /** Keys per creator, and keys per `mpc/certs` message. A host stores up to twice as many. */
   keys: 4_096,
@@ -138,11 +162,11 @@ export const LIMITS = {
   jobFailures: 5,
   /** Job table changes that are queued for the next write. */
   jobQueue: 4_096,
-  /** Finished jobs that one executor remembers. */
+  /** Finished jobs that the member that ran them remembers. */
   jobRecords: 8_192,
   snapshotChunkBytes: 32_768,
   snapshotChunks: 4_096,
-  /** The total size of the snapshot chunks in one message between voters. */
+  /** The total size of the chunks of a job table snapshot in one message between voters. */
   snapshotFrameBytes: 524_288,
   gossipBytes: 65_536,
   announcementBytes: 4_096,
@@ -157,18 +181,21 @@ export const LIMITS = {
   /** All blocks on one node's disk. Any single other member may use `blockShareBytes` of this. */
   blockStoreBytes: 2 * 1_024 * 1_048_576,
   blockShareBytes: 512 * 1_048_576,
-  /** Pinned contents per node. Other members get at most half of the free slots. */
+  /**
+   * Large contents that one node pins (keeps stored, as in IPFS). Another member may take at most
+   * half of the remaining capacity.
+   */
   blockPins: 32_768,
   /** A member's signed statement that pins or unpins a content. */
   pinStatementBytes: 256,
   /** Stored unpin statements per member. */
   removalStatements: 4_096,
-  /** Pin and unpin statements that accompany one content. */
+  /** Pin and unpin statements that are sent along with one content. */
   statementsPerContent: 64,
   blockFrameBytes: 65_536,
   /** Blocks per request. This bounds the memory that a reader uses. */
   blockWants: 4,
-  /** A DHT value: either the candidate records of up to 16 authors, or a certificate. */
+  /** A DHT value: either a set of records from up to 16 authors, or a key's certificate. */
   recordBytes: 131_072,
   candidateBytes: 4_096,
   /** The record that names the leader. */
@@ -192,7 +219,7 @@ export const LIMITS = {
    */
   versionBurst: 10_000,
   versionEveryMs: 5,
-  /** Concurrent heads that one version can merge. */
+  /** The parents of one version, that is, the concurrent versions that it can merge. */
   versionParents: 64,
   /** All version records of the cluster. Every host stores them all. */
   versionStoreBytes: 4 * 1_024 * 1_048_576,
@@ -203,8 +230,8 @@ export const LIMITS = {
   /** A JSON request body. It must fit a hex-encoded message to sign. */
   controlBodyBytes: 2 * SIGN_MESSAGE_BYTES + 65_536,
   /**
-   * A JSON response. The largest, 1,024 sessions of 16 participants with all events, needs half of
-   * it.
+   * A JSON response. The largest response lists 1,024 sessions of 16 participants with all their
+   * events, and is half this size.
    */
   controlResponseBytes: 256 * 1_048_576,
   controlHeaderMs: 5_000,

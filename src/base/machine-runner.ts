@@ -1,8 +1,8 @@
 /**
  * The event loop for a pure state machine, such as the election or a signing session. It feeds the
  * machine one input at a time and performs the resulting effects in order. An effect starts only
- * after the previous one has finished, so a message is never sent before the state behind it is on
- * disk.
+ * after the previous one has finished. A machine can therefore write its state to disk in one
+ * effect, and safely send a message that depends on that state in the next.
  * @module
  */
 
@@ -50,7 +50,10 @@ export class MachineRunner<S, I extends object, E> {
     return this.#closed;
   }
 
-  /** The number of inputs that were dropped because the queue was full (P3). */
+  /**
+   * The number of inputs that were dropped because the queue was full (invariant P3 in
+   * docs/invariants.md).
+   */
   get dropped(): number {
     return this.#dropped;
   }

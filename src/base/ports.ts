@@ -70,8 +70,9 @@ export interface Signer {
 export type DirectHandler = (from: PeerId, body: Uint8Array) => Promise<Uint8Array | undefined>;
 
 /**
- * Handles a note (see {@link Direct.note}). It runs synchronously, before any frame that arrived
- * later, so it must be fast. It may throw only BAD_MESSAGE, which resets the stream.
+ * Handles a note, which is a best-effort message (see {@link Direct.note}). The handler runs
+ * synchronously, before any later frame is processed, so it must be fast. It may throw only
+ * BAD_MESSAGE, which resets the stream.
  */
 export type NoteHandler = (from: PeerId, body: Uint8Array) => void;
 

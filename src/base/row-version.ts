@@ -1,6 +1,7 @@
 /**
- * Distinguishes corrupt rows in the embedded store from rows that another version of bzzz wrote.
- * The latter must not be deleted, because that version may run on this data directory again.
+ * Distinguishes corrupt rows in the embedded store from rows that another release of bzzz wrote.
+ * Rows of another release must not be deleted, because that release may run on this data directory
+ * again.
  * @module
  */
 import * as dagCbor from '@ipld/dag-cbor';

@@ -16,7 +16,10 @@ import type { Cancel } from './ports.ts';
 
 export { BACKENDS, type Backend } from './backend-names.ts';
 
-/** A backend selection. `percent` (0 to 100) of the keys use `backend`, and the rest use `mock`. */
+/**
+ * A backend selection. `percent` (0 to 100) of the lookup keys use `backend`, and the rest use
+ * `mock`.
+ */
 export interface Choice {
   readonly backend: Backend;
   readonly percent: number;

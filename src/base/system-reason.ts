@@ -59,8 +59,8 @@ const isKnown = (thrown: unknown): thrown is SystemError =>
 
 /**
  * Explains a system error, as in `/srv/x: the disk is full`. Returns undefined for unknown errors.
- * @param context text that is shown with the result. A path or address that it contains is not
- * repeated.
+ * @param context text that the caller shows next to the explanation. If it already contains the
+ * error's path or address, the explanation omits that.
  */
 export function systemReason(thrown: unknown, context = ''): string | undefined {
   if (!isKnown(thrown)) return undefined;

@@ -1,30 +1,36 @@
 /**
  * Feature negotiation, which lets hosts that run different versions work in one cluster. Each host
- * announces a tag for every message format that was added after the first release. A host must not
- * send a format to a peer that has not announced its tag.
+ * gossips announcements that list a tag (a feature name) for every message format that it supports
+ * beyond the first release. A host must not send a format to a peer that has not announced its tag.
  *
  * A host that announces a tag does the following:
  *
  * - `wire/2`: ignores unknown message fields, except those listed in `must`.
- * - `keys/2`: reads version 3 key certificates and `v: 2` key proposals, and serves `mpc/change`.
- * - `jobs/2`: as leader, confirms whether a member owns a job (`jobs/owner`).
- * - `rm/1`: accepts members' pin and unpin statements for large content, and deletes content that
- *   no member has pinned.
+ * - `keys/2`: reads version 3 key certificates (the participants' signed statements about a key)
+ *   and version 2 proposals to generate a key. It also serves `mpc/change`.
+ * - `jobs/2`: as leader, confirms whether a background job is assigned to a member (`jobs/owner`).
+ * - `rm/1`: accepts signed statements in which members pin or unpin large content (as in IPFS), and
+ *   deletes content that no member has pinned.
  * - `relay/1`: relays connections between two members that cannot dial each other, and accepts
  *   relayed connections.
- * - `audit/1`: stores other members' audit log checkpoints (`audit/seal`) and returns them on
- *   request (`audit/seals`).
+ * - `audit/1`: stores signed checkpoints of other members' audit logs (`audit/seal`) and returns
+ *   them on request (`audit/seals`).
  * - `dial/1`: dials a member back on request, to test whether that member is reachable.
  * - `echo/1`: acknowledges gossip announcements that name it (`announce/heard`).
  * - `versions/1`: stores and replicates versioned content (`versions/…`).
  * - `registry/1`: returns the last announcement that it received from a member (`announce/ask`).
- * - `sessions/1`: stores the participants' traces of key sessions (records under `/ucxl/t/…`).
- * - `forms/1`: parses the messages that it signs, including a preimage (`shown`) in the proposal,
- *   enforces a key's allowed message formats, and receives messages above 1 MiB in chunks.
- * - `forms/2`: knows the rule constraints `purpose`, `extension`, `sub`, `command` and `source`.
- * - `keys/3`: follows the key history rule. It serves `mpc/key-state`, pages `mpc/certs` by key id,
- *   and checks the `link` that a proposal names.
- * - `checkpoints/1`: signs and returns checkpoints of version feeds (`versions/follow`).
+ * - `sessions/1`: stores the records in which participants report on a run of a key protocol
+ *   (under `/ucxl/t/…`).
+ * - `forms/1`: parses the messages that it signs and enforces a key's allowed message formats. It
+ *   reads the hashed data (`shown`) that accompanies a hash to sign, and receives messages above
+ *   1 MiB in chunks.
+ * - `forms/2`: knows the constraints `purpose`, `extension`, `sub`, `command` and `source` in a
+ *   key's signing rules.
+ * - `keys/3`: checks a key's certificate against its own state of the key (docs/key-history.md). It
+ *   serves `mpc/key-state`, pages `mpc/certs` by key id, and checks that a proposal's `link` names
+ *   the protocol run that dealt its shares.
+ * - `checkpoints/1`: signs the end position of its log of content versions, and presents the last
+ *   position that a peer signed to that peer (`versions/follow`).
  * - `meta/1`: reads the requester's note (`meta`) that accompanies a signing proposal.
  * @module
  */

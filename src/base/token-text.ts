@@ -48,8 +48,10 @@ export const bearerOf = ({ id, secret }: Pick<TokenText, 'id' | 'secret'>): stri
 export const idOfBearer = (bearer: string): string => bearer.slice(0, bearer.indexOf('.'));
 
 /**
- * The request header that a client sends when it delivers a queued write with a different token. It
- * lists the ids of the tokens under which the write was queued, separated by commas.
+ * A request header for writes that a client queued while no daemon was reachable. Programs share
+ * the queue, so one program may deliver a write that another queued under a different token. The
+ * header lists the ids of the original tokens, separated by commas, so that the daemon can check
+ * their permissions too.
  */
 export const QUEUED_BY_HEADER = 'x-bzzz-queued-by';
 

@@ -1,6 +1,6 @@
 /**
- * Rejects writes to a UCXL address that contains `#`. The daemon, the command line and the client
- * library all apply this check.
+ * Rejects writes to a `ucxl://` address (the name of stored content) that contains `#`. The daemon,
+ * the command line and the client library all apply this check.
  *
  * The address parser ignores a fragment. That is harmless for a read, but a write to
  * `notes/meeting#1.md` would overwrite `notes/meeting`. The check needs the original text, because

@@ -27,9 +27,9 @@ interface Props {
 const LINGER_MS = 5_000;
 
 /**
- * Signing requests can be approved here. Key changes must be approved on the host's command line.
- * New requests are appended, and decided ones stay while others are pending, so that no button
- * moves under the pointer.
+ * Lists the pending approvals. Signing requests can be approved here, but key changes must be
+ * approved on the host's command line. New requests are appended, and decided ones stay while
+ * others are pending, so that no button moves under the pointer.
  */
 export function PendingApprovals({ questions, ...props }: Props): JSX.Element | null {
   const [shown, setShown] = useState<readonly Approval[]>([]);
@@ -148,7 +148,7 @@ function Row({
         </small>
       </p>
       {message?.text !== undefined && <p>{message.text}</p>}
-      {/* The description of a raw message already includes its size and hash. */}
+      {/* For an unparsed (`raw`) message, the text above already has the size and hash. */}
       {message !== null && message.form !== 'raw' && (
         <p class="soft">
           message of {message.size} bytes, SHA-256 <code>{message.hash}</code>

@@ -23,8 +23,8 @@ const TONES: Readonly<Record<Host['state'], Tone>> = {
 };
 
 /**
- * Returns short facts about a host. Omits the usual values: the persistent role and this host's
- * version.
+ * Returns short facts about a host. Omits the role if it is the default (`persistent`), and the
+ * version if it equals this host's.
  */
 function factsOf(host: Host, { hosts, leader, version, at }: Overview): readonly string[] {
   const { peerId, self, state, role, voter, address, rttMs, lastSeen } = host;

@@ -1,5 +1,6 @@
 /**
- * The Keys section of the web UI. It shows whether each key has enough holders online to sign.
+ * The Keys section of the web UI. It shows whether each key can sign, that is, whether enough of
+ * the hosts that hold its shares are online.
  * @module
  */
 import type { JSX } from 'preact';
@@ -24,7 +25,7 @@ interface Props {
   readonly find: (text: string) => void;
 }
 
-/** The number of keys from which the search box is shown. */
+/** The search box is shown if there are at least this many keys. */
 const SEARCH_FROM = 8;
 
 /** Lists the keys in the daemon's order, which puts those that need attention first. */

@@ -16,7 +16,10 @@ export interface Label {
   readonly text: string;
 }
 
-/** Returns the reason why a holder cannot sign, to append to its name, or `''` if it can. */
+/**
+ * Returns the reason why a holder (a host with a share of the key) cannot sign, as a suffix for its
+ * name. Returns `''` if it can sign.
+ */
 export const holderProblem = ({ state }: KeyRow['holders'][number]): string =>
   state === 'signs' ? '' : ` (${state})`;
 

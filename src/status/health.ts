@@ -50,8 +50,9 @@ function network({ network }: Node): Finding {
 }
 
 /**
- * Reports the result of the last search. Discovery has failed if its only backend cannot locate
- * missing members.
+ * Reports the result of the last search for peers. If the network cannot locate missing members,
+ * discovery has failed with the `real` (network only) backend. With the `hybrid` backend, which has
+ * a local fallback, it is only degraded.
  */
 function discovery({ network }: Node, now: number): HealthStatus {
   const { choice, live, trouble } = network.discovery;
@@ -76,12 +77,13 @@ function discovery({ network }: Node, now: number): HealthStatus {
   });
 }
 
-/** Gossip is degraded after this many consecutive members fail to acknowledge an announcement. */
+/** Gossip counts as degraded after this many consecutive announcements were not acknowledged. */
 const MAX_UNACKNOWLEDGED = 2;
 
 /**
- * Judges gossip by the acknowledgements of this host's announcements. Older versions do not send
- * acknowledgements, so it also checks that connected members keep announcing themselves.
+ * Reports the health of gossip. Every host gossips announcements of its state, and each
+ * announcement names one member that must acknowledge it. Older releases send no acknowledgements,
+ * so this also checks that the announcements of connected members keep arriving.
  */
 function announceHealth(network: AnnounceView, now: number): HealthStatus {
   const { announcer, gossip, names } = network;
@@ -122,7 +124,8 @@ function roster(node: Node): Finding {
 }
 
 /**
- * Without a majority the election is degraded, but the node stays ready: signing needs no leader.
+ * Without a majority of the voters the election is degraded. The node stays ready, because signing
+ * needs no leader.
  */
 export function electionHealth({
   leadership,

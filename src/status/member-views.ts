@@ -1,6 +1,6 @@
 /**
  * Builds the API responses that describe the cluster's members: the leader, the peers and the
- * roster.
+ * roster (the signed membership log). An epoch is the index of a roster entry.
  * @module
  */
 import { toHex } from '../base/bytes.ts';
@@ -24,7 +24,8 @@ export function leaderOf({ leadership, roster }: Node): LeaderResponse {
     throw new BzzzError('NO_LEADER', 'nobody leads', reason === undefined ? {} : { why: reason });
   }
   const { peerId, term, sinceMs, votes, certificate } = leader;
-  // Until the certificate arrives, the current epoch is the best guess.
+  // The leader's certificate (its signed votes) names the epoch of the election. Until the
+  // certificate arrives, assume the current epoch.
   const { epoch } = certificate === undefined ? view : decodeLeaderCertificate(certificate);
   return {
     peerId,
@@ -53,7 +54,8 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
     const member = roster.view.members.get(peer.peerId);
     if (member === undefined) return [];
     const { announcement, connected, name } = peer;
-    // A voter's acknowledgements to the leader are more recent than its announcement.
+    // A voter reports its epoch and term both in acknowledgements to the leader and in the status
+    // that it gossips (its announcement). The acknowledgements are more recent.
     const acked = isEnabled ? leadership.election.positionOf(peer.peerId) : undefined;
     const epoch = Math.max(acked?.epoch ?? -1, announcement?.rosterEpoch ?? -1);
     return {

@@ -12,7 +12,7 @@ import type { Node } from '../node/node.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
 import { differingSettings } from './settings-drift.ts';
 
-/** A single value, or one value per label value. Undefined omits the metric. */
+/** A single value, or a map from label values to values. Undefined omits the metric. */
 type Samples = number | undefined | ReadonlyMap<string, number>;
 
 export interface MetricDefinition {
@@ -61,8 +61,9 @@ const usageByKind = (
 ): Samples => new Map(Object.entries(usage).map(([kind, use]) => [kind, read(use)]));
 
 /**
- * The standard process metrics of Prometheus. Each is also exported with the prefix `bzzz_`, because
- * node_exporter uses the standard names for itself and rejects them in a text file.
+ * The standard process metrics of Prometheus. Each is also exported with the prefix `bzzz_` for
+ * node_exporter's textfile collector, which rejects the standard names because node_exporter uses
+ * them itself.
  */
 const PROCESS_METRICS: readonly MetricDefinition[] = [
   processGauge('process_resident_memory_bytes', 'Resident memory', () => process.memoryUsage.rss()),

@@ -28,7 +28,10 @@ export interface MetricsInput {
     readonly status: BlocksStatus;
     readonly events: ReadonlyMap<BlockCounterName, number>;
   };
-  /** The current values of the metrics in the simple metrics table. */
+  /**
+   * The current values of the metrics that metric-definitions.ts defines, which have at most one
+   * label.
+   */
   readonly simple: readonly MetricReading[];
 }
 

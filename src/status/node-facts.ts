@@ -67,7 +67,10 @@ async function memberFacts(node: Node, peer: PeerStatus): Promise<MemberFacts> {
   };
 }
 
-/** Dials the same addresses that the peering service would, and returns the best result. */
+/**
+ * Dials the addresses that the node normally uses to connect to this member, and returns the best
+ * result.
+ */
 async function dialMember({ network }: Node, peer: PeerId): Promise<DialResult | null> {
   const known = { ...network.discovery.addressBook.byTrust(peer), listed: [] };
   const own = new Set(network.addresses().map((addr) => addr.replace(/\/p2p\/.*/, '')));

@@ -1,6 +1,6 @@
 /**
- * Collects the inputs of the security score from a running node, such as expired keys, denied calls
- * and missing backups.
+ * Collects the inputs of the security score (`bzzz audit score`) from a running node, such as
+ * expired keys, denied calls and missing backups.
  * @module
  */
 
@@ -16,7 +16,7 @@ import { isEarlier } from '../system/version.ts';
 const DAY_MS = 24 * 3_600_000;
 /** Counting stops here, because further events do not lower the score. */
 const MAX_COUNTED = 5;
-/** The smallest number of voters that tolerates one failure. */
+/** The smallest number of voters (members that elect the leader) that tolerates one failure. */
 const MIN_VOTERS = 3;
 
 /**

@@ -11,7 +11,10 @@ import type { OnlineMembers } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
 import type { RiskFacts, RiskHost } from './risks.ts';
 
-/** The grace period for a host to connect and announce itself after a start or an admission. */
+/**
+ * The grace period in which a host that is not connected or not ready is no risk yet. It applies
+ * after a daemon starts and after a host joins the cluster.
+ */
 const SETTLE_MS = 10_000;
 
 /** Returns the current facts. The node must be a member. */
@@ -34,7 +37,7 @@ export function riskFacts(node: Node): RiskFacts {
     backup: undefined,
   };
   const others = peers.map((peer): RiskHost => {
-    // The last announcement of a host that is down may no longer be true.
+    // Ignore the last status that a disconnected host announced, because it may no longer be true.
     const announced = peer.connected ? peer.announcement : undefined;
     const outdated = announced?.backupOutdated === true ? 'outdated' : undefined;
     return {
@@ -54,7 +57,8 @@ export function riskFacts(node: Node): RiskFacts {
 }
 
 /**
- * Whether a member is still within its grace period. A member whose connection was lost gets none.
+ * Whether a member is still within its grace period. There is no grace period after a lost
+ * connection.
  */
 function isSettling({ network, roster, deps }: Node, { peerId, connected }: PeerStatus): boolean {
   const { presence } = network;

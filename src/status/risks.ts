@@ -1,7 +1,7 @@
 /**
- * Risks to the cluster's keys: hosts that are down or were restored, keys without a spare holder,
- * and missing backups. `bzzz status`, `bzzz doctor` and the web UI all show this list. Pure;
- * `risk-facts.ts` collects the input.
+ * Risks to the cluster's keys: hosts that are down or were restored, keys that could not lose
+ * another holder (a host with a share), and missing backups. `bzzz status`, `bzzz doctor` and the
+ * web UI all show this list. The functions are pure, and `risk-facts.ts` collects their input.
  *
  * Every risk is derived from the current state, so it ends as soon as its remedy has been applied.
  * @module
@@ -25,7 +25,10 @@ export interface RiskHost {
   readonly isDown: boolean;
   /** Set while the host abstains from elections after a restore. */
   readonly restored: RestoreStage | undefined;
-  /** Whether its disk was rolled back while it was a voter, and it has not been demoted since. */
+  /**
+   * Whether the host's disk was rolled back while it was a voter in leader elections, and it has
+   * not been demoted since.
+   */
   readonly hasOlderDisk: boolean;
   /** The backup problem that another host announces, if any. */
   readonly backup: BackupGap | undefined;
@@ -107,10 +110,11 @@ function keyRisks(facts: RiskFacts): readonly Risk[] {
   const keys = facts.keys.filter(
     ({ spare, own, holders, threshold }) =>
       spare <= 0 &&
-      // An operator stopped the key, or it is still being generated.
+      // Skip keys that an operator stopped or that are still being generated.
       own !== 'stopped' &&
       own !== 'pending' &&
-      // `keyReminders` reports keys that cannot sign because holders were removed.
+      // Skip keys that cannot sign because holders left the cluster. A separate warning
+      // (`keyReminders`) reports those.
       holders.filter(({ peerId }) => members.has(peerId)).length >= threshold,
   );
   const blocked = keys.filter(({ spare }) => spare < 0);

@@ -1,6 +1,6 @@
 /**
- * Detects configuration drift. Some settings should be equal on all hosts, and this file compares
- * them using the announcements of connected members.
+ * Detects configuration drift. Some settings should be equal on all hosts. Members include these
+ * settings in the announcements that they gossip, and this file compares them.
  * @module
  */
 import {

@@ -70,7 +70,10 @@ export function warningsOf(
   return [...out, ...otherWarnings(node, config)];
 }
 
-/** Warns about a `bzzz roster recover` that this host or others have yet to confirm. */
+/**
+ * Warns about a forced replacement of the voters (`bzzz roster recover`) that this host or others
+ * have yet to confirm.
+ */
 function recoveryWarnings({ roster, leadership }: Node): readonly string[] {
   const out: string[] = [];
   const refused = roster.refusedRecovery;
@@ -126,8 +129,8 @@ const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 1_048_576)} Mi
 const NEARLY_FULL = 0.8;
 
 /**
- * Warns when the space for versions or their inline contents is nearly full, and names the largest
- * author.
+ * Warns when the space for version records, or for the small contents of versions, is nearly full.
+ * Names the author that uses the most space.
  */
 export function versionWarnings(
   usage: VersionStats['usage'],
@@ -149,7 +152,10 @@ export function versionWarnings(
   });
 }
 
-/** Warns when this host's block store is nearly full, or when its quota on another host is. */
+/**
+ * Warns when this host's store for large content is nearly full, or when this host has nearly used
+ * up the space that another host grants it.
+ */
 export function contentWarnings(
   self: PeerId,
   {

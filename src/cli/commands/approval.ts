@@ -20,8 +20,8 @@ const getSession = (client: ControlClient, id: string): Promise<SessionResponse>
   client.invoke('GET /v1/sessions/:id', { params: { id } });
 
 /**
- * A long-running request is retried in consecutive sessions. This resolves the ID of any of them to
- * the current one.
+ * Returns the current session of a request, given the ID of any of its sessions. A session is one
+ * run of the signing protocol, and a request that waits for a long time is retried in new sessions.
  */
 async function currentSession(client: ControlClient, id: string): Promise<SessionResponse> {
   const session = await getSession(client, id);
@@ -30,7 +30,7 @@ async function currentSession(client: ControlClient, id: string): Promise<Sessio
     return await getSession(client, (await fetchReview(client, session.sessionId)).sessionId);
   } catch (thrown) {
     const { code } = toBzzzError(thrown);
-    // No later session is running, or the daemon is an earlier version without the route.
+    // No later session is running, or the daemon is an older release that lacks the route.
     if (code === 'CONFLICT' || code === 'NOT_FOUND') return session;
     throw thrown;
   }
@@ -61,9 +61,9 @@ async function requestText(
 }
 
 /**
- * Asks the operator, unless there is no terminal or `--yes` was given. A change that retires the
- * key or removes this host's share is confirmed with the key's name.
- * @param yes the value of `--yes`; true if it has none.
+ * Asks the operator, unless there is no terminal or `--yes` was given. To approve a change that
+ * retires the key or removes this host's share, the operator must type the key's name.
+ * @param yes the value of `--yes`, or true if the option was given without a value.
  * @returns the ID to approve. After a prompt it is the full ID of the session that was shown.
  * @throws BAD_USAGE if the operator declines; CONFLICT if there is nothing to approve.
  */

@@ -39,13 +39,16 @@ export async function auditNotices(
   if (first === undefined) {
     const newest = await page({ limit: MAX_LIMIT });
     const { members } = await client.invoke('GET /v1/roster');
-    // Only the daemon can tell which rows belong to a key.
+    // Ask the daemon whether any row matches `--key`, because only the daemon can tell which rows
+    // belong to a key.
     const { key, ...others } = query;
     const isUsed = key !== undefined && (await page({ key, limit: 1 })).rows.length > 0;
     return unmatchedFilters(isUsed ? others : query, newest.rows, members);
   }
   if (query.after !== undefined || rows.length < Number(query.limit ?? DEFAULT_LIMIT)) return [];
-  // The query can only select by time, so allow for rows that share the first row's timestamp.
+  // The page is full, so check whether older rows exist. A query's only upper bound is a time, and
+  // the first row's timestamp may be shared. Therefore query up to and including that timestamp,
+  // and see whether there are more rows than this page has for it.
   const equal = rows.filter(({ time }) => time === first.time).length;
   const until = new Date(Date.parse(first.time) + 1).toISOString();
   const before = await page({ ...query, until, limit: Math.min(MAX_LIMIT, equal + 1) });
@@ -54,7 +57,7 @@ export async function auditNotices(
     : [];
 }
 
-/** Actors that are not members. */
+/** Values of `--actor` that do not name a cluster member. */
 const ACTORS: readonly string[] = ['owner', 'group', 'self'];
 
 /** Reports each filter value that matches no row and no member, and suggests the closest match. */

@@ -142,7 +142,7 @@ function faultText({ line, to = line, what, sealedAt, witness }: AuditVerified['
 }
 
 /**
- * Writes the archive and verifies it. Only then does it tell the daemon to delete the archived
+ * Writes the archive file and verifies it, and only then tells the daemon to delete the archived
  * rows.
  */
 async function archive(context: Context, file: string, before: string): Promise<void> {

@@ -72,8 +72,8 @@ async function backup(context: Context, file: string, options: Options): Promise
 }
 
 /**
- * Sends the passphrase as JSON if it is valid UTF-8. Otherwise it sends raw bytes, which older
- * daemons reject.
+ * Sends the passphrase as JSON if it is valid UTF-8, and otherwise as raw bytes. JSON is preferred
+ * because older releases of the daemon reject raw bytes.
  */
 function bodyOf([
   passphrase = new Uint8Array(0),

@@ -1,6 +1,6 @@
 /**
- * The `links` command. It traverses the links between decision records, which are JSON documents
- * stored at UCXL addresses.
+ * The `links` command. It traverses the links between decision records: JSON documents, stored at
+ * `ucxl://` addresses, that state a decision and link to the decisions that it builds on.
  * @module
  */
 

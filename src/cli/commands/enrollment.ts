@@ -1,6 +1,7 @@
 /**
- * Manual enrollment in a key generation, for when discovery cannot find enough participants. `key
- * create` prints a join token, and operators pass it to `session join` on other hosts.
+ * Manual enrollment of participants in a distributed key generation. If peer discovery cannot find
+ * enough participants, `key create` prints a join token, and operators pass it to `session join` on
+ * other hosts.
  * @module
  */
 import { counted } from '../../base/counted.ts';

@@ -1,6 +1,6 @@
 /**
- * The commands for hosts that disagree about a key's configuration: `key resolve`, `key trust` and
- * `key forget`. See docs/key-history.md.
+ * The commands for hosts that disagree about a key's configuration (its share holders, threshold
+ * and signing rules): `key resolve`, `key trust` and `key forget`. See docs/key-history.md.
  * @module
  */
 
@@ -49,7 +49,8 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
     const text = `You consent to give every holder of key ${visible(key.name)} the configuration of ${nameOf(peerId)}.\n${difference}`;
     return { text, subject: 'key', names: [key.name, key.keyId] };
   });
-  // Send the hash of the configuration that was displayed, so that the daemon signs no other.
+  // Send the hash of the configuration that the operator saw, so that the daemon cannot sign an
+  // approval of a different one.
   const json = {
     with: peerId,
     from: options.from,

@@ -91,8 +91,9 @@ async function exportShare(context: Context, name: string, options: ExportOption
 }
 
 /**
- * Writes a delegate's share to a file, after which the daemon wipes its copy. A delegate is a host
- * whose user keeps the share and supplies it for each signature.
+ * Moves a delegate's share from the daemon to a file. A delegate is a host whose user keeps the
+ * share and supplies it for each signature. The handover has two steps: the daemon returns the
+ * share, and it wipes its own copy once this command confirms that the file was written.
  */
 async function takeShare(context: Context, name: string, out: string): Promise<void> {
   const client = await context.client({ waitForStart: true, uninterruptible: true });
@@ -130,8 +131,8 @@ async function storeLentShare(
       throw context.signal.reason;
     }
   } catch (thrown) {
-    // If this call fails, the daemon keeps the share without using it, and returns it on the next
-    // request.
+    // Report that the file was not written. If this call fails too, the daemon keeps the share
+    // without signing with it, and hands it out again on the next `key share`.
     await settle(false).catch(() => {});
     throw thrown;
   }
@@ -143,7 +144,7 @@ async function storeLentShare(
       await removePrivateFile(out);
       throw error;
     }
-    // Keep the file: if the daemon has exited, it is the only copy.
+    // Keep the file. The daemon may have exited, and the file may be the only copy of the share.
     context.io.err.write(
       `warning: ${out} is the share, but the daemon was not told so: ${error.message}\n`,
     );
@@ -151,8 +152,8 @@ async function storeLentShare(
 }
 
 /**
- * The one-step handover of older daemons. It creates the file first, because the response is the
- * only copy of the share.
+ * The one-step handover of older releases, in which the daemon wipes the share as it responds. The
+ * file is created before the request, so that a bad path cannot lose the only copy.
  */
 async function takeShareInOneStep(client: ControlClient, name: string, out: string): Promise<void> {
   await writePrivateFile(out, new Uint8Array(0), 'create');

@@ -19,7 +19,10 @@ export const ruleList = (rule: string, before: readonly string[] = []): readonly
   rule,
 ];
 
-/** Warns on stderr if the values of `--allow` combine `raw` with a structured format. */
+/**
+ * Warns on stderr if the values of `--allow` combine `raw` (arbitrary bytes) with a structured
+ * message format such as `openpgp`.
+ */
 export function warnAboutRules(context: Context, rules: readonly string[] = []): void {
   const warning = mixedRawWarning(rules.map((rule) => rule.replace(/:.*/s, '').trim()));
   if (warning !== undefined && !context.json) context.io.err.write(`warning: ${warning}\n`);

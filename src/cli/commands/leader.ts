@@ -1,6 +1,6 @@
 /**
  * The `leader`, `leader transfer` and `leader step-down` commands, which show the elected leader
- * and move leadership to another voter.
+ * and move leadership to another voting member.
  * @module
  */
 

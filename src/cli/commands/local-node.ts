@@ -1,6 +1,6 @@
 /**
- * Decides which node an offline command applies to: the user's own, or the system service that the
- * Debian package installs.
+ * Decides which node a command applies to when it works without a daemon: the user's own node, or
+ * the system service that the Debian package installs.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -39,8 +39,9 @@ export interface ShownSettings {
 }
 
 /**
- * Returns the settings of the node that this user's other commands reach. That is the system
- * service if it is installed and the user neither has nor names another node.
+ * Returns the settings of the node that this user's other commands would connect to. That is the
+ * system service if it is installed, the user has no node of their own, and no setting selects
+ * another node.
  */
 export async function settingsToShow(
   context: Context,

@@ -82,8 +82,8 @@ const isOwner = async (path: string): Promise<boolean> =>
   );
 
 /**
- * Reports an unusable passphrase file as a configuration error, because this command opens no key
- * store.
+ * Reports an unusable passphrase file as BAD_CONFIG. The original code, KEYSTORE_LOCKED, would be
+ * misleading, because this command does not open the key store.
  */
 function asConfigError(thrown: unknown, { origins }: EffectiveConfig): unknown {
   if (!(thrown instanceof BzzzError) || thrown.code !== 'KEYSTORE_LOCKED') return thrown;

@@ -129,7 +129,7 @@ export async function resharePrompt(
   return { text, subject: 'key', names: [name, keyId] };
 }
 
-/** The prompt for `rm` of large content. */
+/** The prompt for `rm` of large content, which is named by its pin (content hash). */
 export async function unpinPrompt(
   client: ControlClient,
   what: string,
@@ -146,7 +146,7 @@ export async function unpinPrompt(
   return { text, subject: 'content', names: [end, pin, what] };
 }
 
-/** The prompt for `restore --force`, if the data directory already has an identity. */
+/** The prompt for `restore --force`, if the data directory already has a node's identity key. */
 export async function restorePrompt(dataDir: string, cluster: string): Promise<Prompt | undefined> {
   if (!(await hasIdentity(dataDir))) return undefined;
   const text =

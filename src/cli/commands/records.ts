@@ -1,5 +1,5 @@
 /**
- * The `get`, `rm` and `resolve` commands, which read, delete and inspect the content at a UCXL
+ * The `get`, `rm` and `resolve` commands, which read, delete and inspect the content at a `ucxl://`
  * address.
  * @module
  */

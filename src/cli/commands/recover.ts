@@ -1,7 +1,8 @@
 /**
- * The `roster recover` command, which replaces the set of voters after a majority of them has been
- * lost. If the old voters are in fact still running, this causes a split brain. An operator must
- * therefore confirm it on each surviving host by typing the cluster's name.
+ * The `roster recover` command. It replaces the voters (the members that elect the leader and sign
+ * membership changes) after a majority of them has been lost. If the old voters are in fact still
+ * running, this causes a split brain. An operator must therefore confirm the command on each
+ * surviving host by typing the cluster's name.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';

@@ -51,8 +51,8 @@ async function show(
 }
 
 /**
- * Writes the message of a signing request to `out`, and its preimage, if there is one, to
- * `out.shown`.
+ * Writes the message of a signing request to `out`. If the message contains a hash and the
+ * requester supplied the hashed data, writes that data to `out.shown`.
  */
 async function writeMessage(
   context: Context,

@@ -153,8 +153,8 @@ async function daemonToSetUp(context: Context): Promise<ControlClient | undefine
 }
 
 /**
- * Asks this node's daemon whether it is already a member. Returns undefined if it is not known to
- * be running.
+ * Asks this node's daemon whether the node is already a member (`member`) or still awaits admission
+ * (`guest`). Returns undefined if the daemon is not known to be running.
  */
 async function runningAs(
   context: Context,

@@ -30,7 +30,8 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
     try {
       await writePrivateFile(out, Buffer.from(`${created.token}\n`), 'create');
     } catch (thrown) {
-      // Revoke the token: nobody has its secret, and its name would stay taken.
+      // The token could not be saved, so revoke it. Otherwise an unusable token would keep the name
+      // taken.
       await client.invoke('DELETE /v1/tokens/:id', { params: { id: created.id } });
       throw thrown;
     }

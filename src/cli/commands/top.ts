@@ -70,7 +70,8 @@ async function snapshot(
   const overview = await client.invoke('GET /v1/overview', { query: { find } });
   const pending = json || quiet ? [] : overview.questions;
   const ids = pending.flatMap(({ sessionId, message }) => (message === null ? [] : sessionId));
-  // A session's message never changes, so refetch the details only when a new approval appears.
+  // The message of a signing request never changes, so fetch the decoded messages again only when a
+  // new request awaits approval.
   const decoded = ids.every((id) => known.has(id)) ? known : await fetchAllDetails(client, ids);
   return { overview, decoded };
 }

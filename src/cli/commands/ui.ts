@@ -45,7 +45,8 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
     ({ url }) => `${url}\n`,
     ({ url }) => [url],
   );
-  // Snap and Flatpak browsers have a private /tmp, so they cannot open the redirect file.
+  // The browser is started on a temporary file that redirects to the link. Snap and Flatpak
+  // browsers have a private /tmp and cannot open that file.
   context.inform('if the page does not open, paste this link into your browser');
   context.inform('the link is good once; Ctrl-C closes the page');
   const { DISPLAY, WAYLAND_DISPLAY } = context.io.env;

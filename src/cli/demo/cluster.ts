@@ -91,7 +91,7 @@ export class DemoNode {
     this.#child?.release();
   }
 
-  /** Waits until the node is a member that takes part in sessions. */
+  /** Waits until the node is a cluster member that is ready to sign. */
   async ready(): Promise<void> {
     const status = await eventually(`${this.name} is ready`, async () => {
       if (!this.running) throw new BzzzError('INTERNAL', await this.#exitMessage());
@@ -119,7 +119,7 @@ export class DemoNode {
       stdout: output,
       stderr: output,
       leftovers: 'keep',
-      // A separate session lets a detached daemon outlive the terminal.
+      // A separate process session (setsid) lets a detached daemon outlive the terminal.
       isolated: output !== 'ignore',
       env: {
         ...withoutSettings(process.env),

@@ -14,7 +14,10 @@ import { DemoCluster, type DemoNode, eventually } from './cluster.ts';
 import { Progress } from './progress.ts';
 
 export interface DemoOptions {
-  /** The number of persistent nodes, from 5 to 10. An observer runs in addition. */
+  /**
+   * The number of nodes that hold a key share, from 5 to 10. One more node, the observer, holds
+   * none.
+   */
   readonly nodes: number;
   /** Whether to leave the cluster running. If the demo fails, only its files are kept. */
   readonly keep: boolean;
@@ -30,7 +33,7 @@ export interface DemoReport {
   readonly signature: string;
   readonly address: string | null;
   readonly meshMs: number;
-  /** The time until five members had become voters. */
+  /** The time until five members had become voters in leader elections. */
   readonly votersMs: number;
   /** The leader at the end. */
   readonly leader: { readonly peerId: string; readonly term: number };
@@ -222,8 +225,8 @@ class Demo {
   }
 
   /**
-   * Demonstrates failover. It freezes all signers but two, so that a signing request cannot
-   * complete, and then kills the requester and the leader. The other nodes are resumed, and must
+   * Demonstrates failover. It suspends all signers but two, so that a signing request cannot
+   * complete, and then kills the requester and the leader. It resumes the other nodes, which must
    * elect a leader and complete the request.
    */
   async #signThroughKills(message: Uint8Array): Promise<SignResponse> {
@@ -260,8 +263,8 @@ class Demo {
 
   async #resolveAt(observer: DemoNode, address: string): Promise<void> {
     this.#progress.setStep('the observer looks the address up');
-    // A result is published after the response. If its author was killed, another node publishes
-    // it.
+    // Poll, because the record of a key or signature is published to the DHT only after the client
+    // got its response. If the node that should publish it was killed, another node does.
     const found = await eventually(`${address} at the observer`, () =>
       observer.client.invoke('GET /v1/records/resolve', { query: { address } }),
     );

@@ -17,7 +17,7 @@ import { ControlClient } from '../terminal/client.ts';
 export const DEMO_FOLDER = 'bzzz-demo-';
 
 const CALL_MS = 10_000;
-/** A daemon drains its sessions before it exits. */
+/** The timeout for a daemon to stop. It lets running protocol sessions finish before it exits. */
 const STOP_MS = 60_000;
 const POLL_MS = 100;
 
@@ -59,7 +59,8 @@ async function stop({ dir, socket, db }: DataDirPaths): Promise<boolean> {
       throw thrown;
     },
   );
-  // Wait for the store's lock, because the daemon closes its socket first and its store last.
+  // Wait until the daemon releases the lock on its database. The socket is no indicator, because
+  // the daemon closes it first and the database last.
   const end = performance.now() + STOP_MS;
   while (ran && (await isOpenElsewhere(db))) {
     if (performance.now() > end) {

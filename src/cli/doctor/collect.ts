@@ -1,6 +1,6 @@
 /**
  * Collects the files of a support bundle for `bzzz bundle`. Everything is redacted to remove
- * possible secrets, and sessions are included without their purpose or message.
+ * possible secrets. Signing sessions are listed without their purpose or the message to sign.
  * @module
  */
 
@@ -38,8 +38,8 @@ interface Collected {
 }
 
 /**
- * A `JSON.stringify` replacer. It reduces each description of a signed message to its format,
- * because the other fields quote the message.
+ * A `JSON.stringify` replacer for objects that describe a message to sign, which have a `form`
+ * field (the message format). It drops their fields that may quote the message.
  */
 function omitMessageText(_name: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || !('form' in value)) return value;
@@ -80,7 +80,8 @@ async function eventsOf(client: ControlClient): Promise<string> {
 }
 
 /**
- * Reads the service's log from the journal. The log of any other daemon is in an unknown location.
+ * Reads the log of the system service from the systemd journal. If the daemon is not that service,
+ * the location of its log is unknown.
  */
 async function logOf(): Promise<string> {
   if (!(await hasService())) {

@@ -1,6 +1,6 @@
 /**
- * Runs the diagnosis for `bzzz doctor`. It asks the daemon, which examines the cluster and its own
- * host. If the daemon does not respond, it runs the local checks itself to find out why.
+ * Runs the diagnosis for `bzzz doctor`. Normally the daemon examines the cluster and its own host.
+ * If the daemon does not respond, this command runs the local checks itself to find out why.
  * @module
  */
 import { stat } from 'node:fs/promises';
@@ -88,7 +88,8 @@ async function runChecks(context: Context): Promise<DiagnosisResponse> {
 const shapeOf = (thrown: unknown): ErrorShape => toBzzzError(thrown).toShape();
 
 /**
- * Returns the service's settings if the user has no node of their own.
+ * Returns the settings of the system service if it is installed and the user has no node of their
+ * own. Otherwise returns `own`.
  * @throws BAD_CONFIG.
  */
 async function settingsOfNode(own: EffectiveConfig, { io }: Context): Promise<EffectiveConfig> {
@@ -164,8 +165,8 @@ async function asOwner<T>(dir: string, work: () => Promise<T>): Promise<T> {
 }
 
 /**
- * If the settings name another socket, returns the default socket of the data directory if a daemon
- * listens there.
+ * Detects a misconfigured socket path. Returns the data directory's default socket if a daemon
+ * listens on it although the settings name a different socket.
  */
 async function otherSocket(effective: EffectiveConfig): Promise<string | undefined> {
   if (!isGiven(effective, 'controlSocket')) return undefined;

@@ -1,7 +1,8 @@
 /**
  * Tracks signing requests that outlive an MCP tool call. Operators may take hours to approve a
- * request, but MCP clients time out after a minute, so a call returns "pending" before that. The
- * request stays open at the daemon, and a later call with the same arguments collects its result.
+ * request, but MCP clients time out after a minute, so a tool call returns "pending" before the
+ * client times out. The request stays open at the daemon, and a later call with the same arguments
+ * collects its result.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -23,7 +24,10 @@ const MAX_QUEUED = 1_024;
 /** Outcomes that nobody has collected are evicted beyond this number, oldest first. */
 const MAX_UNCOLLECTED = 1_024;
 const LOOKUP_MS = 5_000;
-/** Lets the daemon's own timeout error, which has the reason, arrive first. */
+/**
+ * The client's timeout is this much longer than the daemon's, so that the daemon's more informative
+ * error arrives first.
+ */
 const SLACK_MS = 5_000;
 
 const CALL_AGAIN =
@@ -34,7 +38,7 @@ interface Request {
   readonly withdraw: AbortController;
   /** Calls that are waiting for the outcome now. */
   callers: number;
-  /** False while it is queued. */
+  /** False while the request is queued for a connection. */
   isSent: boolean;
   /** Whether a call has returned "pending". */
   isReported: boolean;
@@ -72,10 +76,11 @@ export class SignRequests {
   }
 
   /**
-   * Starts or joins a request, and waits for it for a limited time.
-   * @param cancelled ends the wait. It also withdraws the request, unless another call is waiting
-   * for it or has been told that it stays open.
-   * @throws the error of the request, once; BUSY; INTERRUPTED.
+   * Starts a request or joins an equal one, and waits for it for a limited time.
+   * @param cancelled ends the wait. The request is then withdrawn, unless another call is waiting
+   * for it or an earlier call has returned "pending".
+   * @throws BUSY, INTERRUPTED, or the error of the request. A failed request is forgotten, so a
+   * later call starts a new one.
    */
   async sign(
     key: string,

@@ -126,7 +126,7 @@ export const TOOLS: readonly Tool[] = [
       '{"status":"pending"}: call sign again with the same arguments to get the signature',
     input: z.strictObject({ key, message }),
     call: (_client, input, { signing, signal }) => signing.sign(input.key, input.message, signal),
-    // Programs rely on finding a signature in every result that is not an error.
+    // Mark "pending" as an error, because programs expect a signature in every successful result.
     isError: (result) => pending.safeParse(result).success,
   }),
   tool({

@@ -54,8 +54,8 @@ function changed(error: BzzzError, changes: Changes): BzzzError {
 }
 
 /**
- * Adds the usage line to a usage error without a reason, and points generic hints to the command's
- * help.
+ * Uses the usage line as the reason of a usage error that has none. Replaces a generic hint with a
+ * pointer to the command's `--help`.
  */
 function withUsage(error: BzzzError, command: Command): BzzzError {
   const isUsage = error.code === 'BAD_USAGE';

@@ -67,7 +67,10 @@ const RECONNECT_MS = 500;
 /** An event stream fails after this long without a daemon. A restart takes a few seconds. */
 const RECONNECT_FOR_MS = 30_000;
 
-/** The hint for users of the system service, which may be running without a group socket. */
+/**
+ * The hint for users who reach the system service through the socket for its Unix group. The
+ * service may be running without that socket.
+ */
 const GROUP_HINT = '`sudo systemctl status bzzz` shows whether it runs; `sudo bzzz` needs no group';
 
 /** Each call opens its own connection. */
@@ -94,7 +97,7 @@ export class ControlClient {
 
   /**
    * Calls an operation by its route. The compiler checks the input and infers the result.
-   * @returns the JSON response, without the UCXI envelope if there is one.
+   * @returns the JSON response. Record routes wrap their result in an envelope, which is removed.
    * @throws the daemon's error; DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT, INTERRUPTED.
    */
   invoke<Name extends RouteName>(
@@ -112,8 +115,7 @@ export class ControlClient {
   }
 
   /**
-   * Calls a route.
-   * @returns the JSON response, unwrapped from the UCXI envelope if there is one.
+   * Like `invoke`, but takes a method and a path, and checks no types.
    * @throws the daemon's error, DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT or INTERRUPTED.
    */
   async call<T>(method: Method, path: string, call: ClientCall = {}): Promise<T> {

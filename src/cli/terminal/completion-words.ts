@@ -1,3 +1,7 @@
+/**
+ * Fetches the names of keys, hosts, sessions and settings from the daemon, for shell completion.
+ * @module
+ */
 import { shortNameOf } from '../../net/members/reference.ts';
 import type { SettingView } from '../../node/schemas/setting-schemas.ts';
 import type { ControlClient } from './client.ts';

@@ -119,8 +119,8 @@ function fishScript(program: Command): string {
 }
 
 /**
- * Works both with `eval` and as a file `_bzzz` in zsh's `fpath`, which is loaded at the first
- * completion.
+ * Returns the zsh script. It works both with `eval` and as a file `_bzzz` in zsh's `fpath`, which
+ * zsh loads at the first completion.
  */
 const zshScript = (program: Command): string => `#compdef bzzz
 autoload -U +X bashcompinit && bashcompinit

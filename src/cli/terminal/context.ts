@@ -42,8 +42,8 @@ const INIT_HINT = 'first `bzzz init --cluster NAME` or `bzzz join STRING`, then 
 /** The timeout of a call without `--timeout`. */
 const CALL_MS = 30_000;
 /**
- * The default timeout of calls that run a session. It exceeds the session's own, whose error is
- * more informative.
+ * The default timeout of calls that run a session (a threshold protocol, such as signing). It
+ * exceeds the daemon's session timeout, so that the daemon's more informative error arrives first.
  */
 const SESSION_MS = 120_000;
 /** Extra time for content, which is hashed, split and replicated before the daemon responds. */
@@ -54,7 +54,10 @@ const MS_PER_MIB = 2_000;
  * host.
  */
 const START_WAIT = { minMs: 5_000, starts: 20 } as const;
-/** The client waits this much longer than the daemon, whose error is more informative. */
+/**
+ * The client's timeout is this much longer than the daemon's, so that the daemon's more informative
+ * error arrives first.
+ */
 const SLACK_MS = 2_000;
 
 export class Context {
@@ -133,8 +136,8 @@ export class Context {
   }
 
   /**
-   * Returns the timeouts in ms for a call that runs a session: the daemon's, if `--timeout` is set,
-   * and the client's.
+   * Returns the timeouts in ms for a call that runs a session. `client` is how long this command
+   * waits. `server` is sent to the daemon, and is present only if `--timeout` is set.
    */
   sessionTimeouts(defaultMs = SESSION_MS): { readonly server?: number; readonly client: number } {
     const ms = this.timeoutMs;
@@ -189,9 +192,9 @@ export class Context {
   }
 
   /**
-   * Returns the remote daemon named by `--endpoint` or `--token-file`. The client library's
-   * settings are deliberately not enough to select one, so that a command such as `leave` cannot
-   * reach the wrong host.
+   * Returns the remote daemon named by `--endpoint` or `--token-file`. Endpoints that the settings
+   * define for the client library are deliberately ignored, so that a command such as `leave`
+   * cannot reach the wrong host.
    */
   async #remoteEndpoint(effective: EffectiveConfig): Promise<Endpoint | undefined> {
     const { endpoint, tokenFile } = this.options;

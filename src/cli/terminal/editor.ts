@@ -25,7 +25,10 @@ export interface Merged {
 }
 
 const CONFLICT_MARKER = /^(?:<{7}|>{7}) /m;
-/** The size limit for the output of `diff3`. It exceeds two contents of maximum size. */
+/**
+ * The size limit for the output of `diff3`. It is more than twice the largest content that bzzz
+ * stores.
+ */
 const MERGED_BYTES = 256 * 1_048_576;
 
 /** One editing session. End it with `close` or `abandon`. */
@@ -33,8 +36,9 @@ export class Editor {
   readonly #folder: string;
   readonly #command: string;
   /**
-   * The file with the user's text. All other files have a `+` in their name, which an address
-   * cannot contain.
+   * The file with the user's text, which is named after the address that is being edited. The other
+   * temporary files have a `+` in their name, which an address cannot contain, so the names never
+   * collide.
    */
   readonly #file: string;
   readonly #stopListening: () => void;

@@ -6,8 +6,9 @@
 const SIGNALS = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'] as const;
 
 /**
- * Calls `cleanUp` and then raises the signal again, so that the parent sees the true cause.
- * @param isIgnored whether this call should let a signal pass without ending the process.
+ * On a fatal signal, calls `cleanUp` and then raises the signal again, so that the parent process
+ * sees which signal ended this one.
+ * @param isIgnored returns true for a signal that should neither run `cleanUp` nor end the process.
  * @returns a function that removes the handlers.
  */
 export function beforeFatalSignal(

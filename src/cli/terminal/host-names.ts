@@ -32,7 +32,7 @@ export function nameLookup(members: readonly Named[], full = false): NameLookup 
   };
 }
 
-/** Fetches the roster from the daemon and returns its {@link nameLookup}. */
+/** Fetches the cluster's members from the daemon and returns their {@link nameLookup}. */
 export async function fetchNames(context: Context, client: ControlClient): Promise<NameLookup> {
   const { members } = await client.invoke('GET /v1/roster');
   const nameOf = nameLookup(members, context.full);
@@ -49,8 +49,8 @@ export async function namesOrIds(context: Context, client: ControlClient): Promi
 }
 
 /**
- * The names that a command has already fetched. Its error message reuses them, even if the daemon
- * is slow.
+ * The names that a command has already fetched. Its error message reuses them, and so has names
+ * even if the daemon is too slow for another request.
  */
 const FETCHED = new WeakMap<Context, NameLookup>();
 

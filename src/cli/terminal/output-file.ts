@@ -31,7 +31,8 @@ async function inspect(path: string): Promise<ExistingFile | undefined> {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
     return { size: info.size, head: buffer.subarray(0, bytesRead) };
   } catch {
-    // The later write will report the error, or else nobody could read the file anyway.
+    // The file is missing or unreadable. If it cannot be written either, the later write reports
+    // that.
     return undefined;
   }
 }

@@ -106,11 +106,13 @@ export class Screen {
 }
 
 /**
- * A background job, such as one run under `timeout`, is suspended if it reads from the terminal.
+ * Whether this process is a background job, as under `timeout`. Such a job must not read from the
+ * terminal, or it is suspended.
  */
 function isInBackground(): boolean {
   const stat = readFileSync('/proc/self/stat', 'utf8');
-  // Fields 5 and 8 of proc_pid_stat(5). The second is -1 without a controlling terminal.
+  // Fields 5 (process group) and 8 (the terminal's foreground group) of proc_pid_stat(5). Field 8
+  // is -1 without a controlling terminal.
   const [, , group, , , foreground] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return foreground !== '-1' && foreground !== group;
 }

@@ -9,7 +9,10 @@ export const WIDTH = 100;
 
 const CUT_TO = 16;
 
-/** Protected columns are narrowed only after all others have been reduced to this width. */
+/**
+ * A table's first column, and its columns of timestamps or ids, are narrowed only after all others
+ * have been reduced to this width.
+ */
 const MIN_COLUMN = 10;
 
 /**

@@ -24,8 +24,8 @@ export function normalizeArgs(argv: readonly string[], program: Command): readon
 }
 
 /**
- * Keeps an unknown command name, so that the parser reports it. Drops the arguments of a known
- * command.
+ * Converts the words after `help` to arguments that end in `--help`. An unknown command name is
+ * passed on, so that the parser reports it. The arguments of a known command are dropped.
  */
 function helpArgs(topic: readonly string[], program: Command): readonly string[] {
   const path: string[] = [];
@@ -59,12 +59,12 @@ export function usageError(thrown: unknown, program: Command, argv: readonly str
 
 const helpOf = (typed: Command): string => `see \`${`bzzz ${pathOf(typed)}`.trim()} --help\``;
 
-/** Options that connect to a daemon other than through its owner's socket. */
+/** Options that may bypass the default socket, which gives the rights of the daemon's owner. */
 const CONNECTION_OPTIONS = ['--socket', '--token-file', '--endpoint'];
 
 /**
- * If an owner-only command was refused on the group socket or with a token, suggests the equivalent
- * `sudo` command.
+ * Suggests the equivalent `sudo` command if a command that only the daemon's owner may run was
+ * refused. That happens to callers who use a token or the socket for the daemon's Unix group.
  */
 function withSudoHint(error: BzzzError, argv: readonly string[]): BzzzError {
   const { code, message, why = '', details, cause } = error;

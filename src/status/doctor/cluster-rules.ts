@@ -45,7 +45,7 @@ function clocksOf({ members }: NodeFacts) {
   return { own, isDisputed: common === undefined, others: others.filter(({ ms }) => isWrong(ms)) };
 }
 
-/** Returns each name that several hosts share, with their number. */
+/** Returns each name that several hosts share, with the number of those hosts. */
 function sharedNames({ givenName, members }: NodeFacts): readonly (readonly [string, number])[] {
   const counts = new Map<string, number>();
   for (const name of [givenName, ...members.map((member) => member.givenName)]) {
@@ -114,8 +114,8 @@ function parseWarning(warning: string): Advice {
 }
 
 /**
- * A rule that reports the risks with this id. `member-away` has its own rule, which also finds the
- * cause.
+ * Creates a rule that reports the entries with this id from the node's list of risks (risks.ts). It
+ * is not used for the risk `member-away`, because a network rule reports that along with its cause.
  */
 const risk = (id: Risk['id'], level: Rule['level']): Rule => ({
   id,

@@ -36,9 +36,9 @@ export function diagnose(all: Facts): readonly Finding[] {
 }
 
 /**
- * Treats `narrow` dials (large packets are lost) to this machine's own addresses as successful.
- * There is no MTU problem between two daemons on one machine, so such a dial only indicates high
- * load.
+ * Treats `narrow` dial results (connected, but large packets were lost) as successful if the
+ * address is this machine's own. Two daemons on one machine cannot have an MTU problem, so that
+ * result only indicates high load.
  */
 function ignoreLocalMtuFaults({ node, ...rest }: Facts): Facts {
   if (node === undefined) return rest;

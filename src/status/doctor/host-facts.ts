@@ -1,7 +1,7 @@
 /**
  * Collects facts about this machine for `bzzz doctor`: disk, network interfaces, ports and
- * bootstrap peers. The daemon runs these checks, or the command does if no daemon responds. They
- * are read-only, and each is limited by the dial timeout.
+ * bootstrap peers. The daemon runs these checks, or the command does if no daemon responds. The
+ * checks are read-only, and each times out after `DIAL_MS`.
  * @module
  */
 import { constants } from 'node:fs';
@@ -65,7 +65,8 @@ export async function hostFacts({
 }
 
 /**
- * If the disk hangs, this reports no problem. The node's periodic write probe detects that case.
+ * Checks the disk's free space and whether it is read-only. A disk that hangs is reported as
+ * healthy here, because the daemon's periodic test write detects that case.
  */
 async function diskOf(dir: string): Promise<HostFacts['disk']> {
   const look = async (): Promise<HostFacts['disk']> => {
@@ -109,8 +110,8 @@ async function namesOf(known: readonly string[]): Promise<readonly string[]> {
 }
 
 /**
- * Tries to open the shared mDNS socket on each link. Returns an error message only if all attempts
- * fail.
+ * Tries to open the shared mDNS socket on each network interface. Returns an error message only if
+ * all attempts fail.
  */
 async function mdnsError(): Promise<string | undefined> {
   const links = linksOf(networkInterfaces());

@@ -37,7 +37,8 @@ const isUnlocated = ({ there }: MemberFacts): boolean =>
   there === null || ['silent', 'no-route', 'no-name'].includes(there.reach);
 
 /**
- * Whether this node depends on discovery: it has not been admitted yet, or cannot locate a member.
+ * Whether this node depends on peer discovery: it has not been admitted to the cluster yet, or
+ * cannot locate a member.
  */
 const needsDiscovery = ({ node }: Facts): boolean =>
   node !== undefined &&
@@ -86,7 +87,10 @@ const failedBootstrapPeers = (
 ): readonly BootstrapPeerFacts[] =>
   host.entrances.filter(({ from, reach }) => from === 'settings' && reaches.includes(reach));
 
-/** Returns the number of voters, including this host, and the voters that are disconnected. */
+/**
+ * Returns the number of voters (the members that elect the leader, possibly including this host),
+ * and the voters that are disconnected.
+ */
 function votersOf(node: NodeFacts) {
   const others = node.members.filter(({ isVoter }) => isVoter);
   const away = others.filter(({ isConnected }) => !isConnected);
@@ -102,7 +106,8 @@ const dialFailed = (dialled: DialResult | null): dialled is DialResult =>
   dialled !== null && dialled.reach !== 'open' && dialled.reach !== 'narrow';
 
 /**
- * Returns the members that tried to dial this host back if all of them failed, and otherwise none.
+ * Connected members are asked to dial this host, to test whether it is reachable. Returns the
+ * members that tried if all of them failed, and otherwise an empty list.
  */
 function failedDialBacks({ members }: NodeFacts): readonly MemberFacts[] {
   const probed = members.filter(({ back }) => back !== null);

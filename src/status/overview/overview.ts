@@ -27,8 +27,8 @@ export interface OverviewInput {
   readonly uptimeMs: number;
   readonly unready: readonly string[];
   /**
-   * Members that take part in signing. This includes hosts that are unready only because of their
-   * clock.
+   * Members that take part in signing. This includes hosts that count as not ready only because
+   * their clock is wrong.
    */
   readonly working: ReadonlySet<string>;
   readonly roster: RosterResponse;
@@ -56,7 +56,8 @@ export interface OverviewInput {
 const KEYS = 50;
 
 /**
- * Counts only connected hosts, because the announcement of a crashed host stays valid for a while.
+ * Returns the members that are online. It counts only connected hosts, because the last status that
+ * a crashed host gossiped stays valid for a while.
  */
 function presentIn({ peers, self, working }: OverviewInput): OnlineMembers {
   const others = peers.filter(({ connected }) => connected).map(({ peerId }) => peerId);

@@ -82,7 +82,8 @@ async function watch(
   const retryMs = retry === undefined ? {} : { retryMs: durationMs('--retry', retry) };
   const program = { name: exec, args, ...retryMs };
   await checkProgram(program, context.io.env.PATH);
-  // Load this now: an upgrade of bzzz would delete the file while the command is still running.
+  // Load the decryption code now rather than on first use. `watch` runs for a long time, and an
+  // upgrade of bzzz could delete the module in the meantime.
   await loadEncryption();
   const follower = new ExecQueue(context, client, program);
   // Start from the beginning, so that changes made while nobody was watching are processed too.

@@ -24,11 +24,16 @@ import { writeQuery } from './versions.ts';
 
 /** The current state of an address. */
 interface Snapshot extends Merged {
-  /** The versions that have no successor, newest first. More than one means a conflict. */
+  /**
+   * The heads: the versions that have no successor, newest first. More than one means a conflict.
+   */
   readonly heads: readonly VersionRef[];
 }
 
-/** How long to wait for a version that the voters know about but this host has not received yet. */
+/**
+ * After a write conflict, how long to wait for the conflicting version to be replicated to this
+ * host.
+ */
 const CATCH_UP_MS = 10_000;
 const POLL_MS = 200;
 /** The page size for history requests. */
@@ -42,8 +47,8 @@ class EditSession {
   readonly #address: string;
   readonly #nameOf: NameLookup;
   /**
-   * The pins of all contents that were decrypted. The result is encrypted for the readers that they
-   * have in common.
+   * The pins (content hashes) of all encrypted versions that were read. The edited text is
+   * encrypted for only those members that can decrypt all of these versions.
    */
   readonly #encryptedPins = new Set<string>();
 
@@ -104,8 +109,8 @@ class EditSession {
       const { code, message } = toBzzzError(thrown);
       if (code !== 'BAD_REQUEST' || !message.includes('replaces')) throw thrown;
     }
-    // Daemons before 0.3 do not support `replaces`. Checking on the client leaves only a short
-    // race.
+    // Daemons before 0.3 do not support the `replaces` condition. Compare the heads here instead,
+    // which leaves a short window for a race.
     if (listOf(await this.#heads()) !== listOf(heads)) {
       throw new BzzzError('CONFLICT', `${this.#address} changed while you edited it`);
     }
@@ -128,8 +133,9 @@ class EditSession {
   }
 
   /**
-   * Recursive three-way merge, as in git: if there are several merge bases, they are merged first.
-   * With an older base, a revert would look like no change and be lost.
+   * Recursive three-way merge, as in git. The base is the latest common ancestor, and if there are
+   * several, they are first merged into one base. Using a single earlier ancestor instead could
+   * lose a revert, because the reverted text would equal that base and look unchanged.
    * @param bases caches the texts of merge bases, keyed by {@link listOf}.
    */
   async #merge(
@@ -230,7 +236,8 @@ const listOf = (versions: readonly VersionRef[]): string =>
   versions.map(({ version, pin }) => `${version}:${pin ?? ''}`).join(',');
 
 /**
- * Retention may have deleted a merge base. With an empty base, differing texts conflict in full.
+ * The content of an old version may have been deleted to save space. If it was the merge base, use
+ * an empty base, so that texts that differ conflict as a whole.
  */
 function emptyIfDropped(thrown: unknown): Merged {
   if (toBzzzError(thrown).code !== 'GONE') throw thrown;
@@ -281,7 +288,7 @@ async function edit(context: Context, given: string): Promise<void> {
 function withFileHint(thrown: unknown, file: string): BzzzError {
   const { code, message, why, hint, details, cause } = toBzzzError(thrown);
   const reason = why === undefined ? {} : { why };
-  // The daemon's hint for this error refers to an option of `put`.
+  // The daemon's hint for NO_QUORUM suggests an option that only `put` has, so replace it.
   const advice =
     code === 'NO_QUORUM' ? 'start more voters, or `bzzz put` the file without them' : hint;
   const options = { ...reason, hint: `${advice}; your text is in ${file}`, details, cause };

@@ -1,6 +1,8 @@
 /**
- * Client-side encryption for `put --for`, and decryption for reads. The identity key stays in the
- * daemon, which unwraps the key of one content at a time on request.
+ * Client-side encryption for `put --for`, and decryption for reads. Each content has its own
+ * symmetric key, which is wrapped for the identity key of each member that may read it (its
+ * readers). This host's identity key stays in the daemon, which unwraps one content key per
+ * request.
  * @module
  */
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
@@ -26,7 +28,7 @@ export interface Encryption {
 }
 
 /**
- * @param self this host, to which `self` in the address refers.
+ * @param self this host's peer id, which replaces the word `self` in the address.
  * @param readers must include this host.
  * @throws INVALID_ADDRESS, or BAD_MESSAGE for a peer id that does not contain a valid key.
  */

@@ -135,7 +135,7 @@ async function put(
 /**
  * Makes a retried encrypted write idempotent. Encryption is randomized, so the daemon sees a retry
  * as different content and reports a conflict. If the first attempt stored the same plaintext for
- * the same readers, this returns its ciphertext to send instead.
+ * the same readers, this returns the stored ciphertext, which the caller sends instead.
  */
 async function earlierCiphertext(
   client: ControlClient,
@@ -219,11 +219,11 @@ async function readPlainCopy(client: ControlClient, copy: string): Promise<Input
 }
 
 /**
- * Writes a text that was derived from earlier versions, without widening its audience. If any of
- * them were encrypted, it is encrypted for the members that could read all of those. Otherwise it
- * keeps the readers of the current version.
- * @param encryptedPins the pins of the encrypted source versions.
- * @throws NOT_FOUND if their readers cannot be determined.
+ * Writes a text that was derived from earlier versions, without revealing it to additional members.
+ * If any source version was encrypted, the text is encrypted for the members that can read all
+ * encrypted sources. Otherwise the text gets the same readers as the current version.
+ * @param encryptedPins the pins (content hashes) of the encrypted source versions.
+ * @throws NOT_FOUND if the readers of those versions cannot be determined.
  */
 export async function putKeepingReaders(
   client: ControlClient,
@@ -317,12 +317,12 @@ async function oldReaderWarning(
   return `warning: bzzz is too old to decrypt it on ${names}\ntry: update it there\n`;
 }
 
-/** The feature tag of hosts that can decrypt content. */
+/** The capability that a host announces if its release can decrypt content. */
 const DECRYPTION_TAG = 'versions/1';
 
 /**
- * Returns the warning for content that has no replica on another host. For large content, other
- * hosts may be out of space.
+ * Returns the warning for content that has no replica on another host. For large content, the
+ * warning adds that the other hosts may be out of space.
  */
 function singleReplicaWarning({ pending }: PutResponse, size: number): string {
   const lines = ['warning: the only copy is on this host'];

@@ -43,7 +43,7 @@ interface TypedContent {
 
 /**
  * Reads unencrypted content with its media type, or returns undefined if the content is encrypted.
- * Both come from one request, because the address may get a new version at any time.
+ * One request fetches both content and type, because two requests could see different versions.
  */
 export async function readPlainContent(
   client: ControlClient,
@@ -80,9 +80,10 @@ export const readContent = (client: ControlClient, address: string): Promise<Uin
   collectChunks(streamContent(client, { address }));
 
 /**
- * Returns an address that selects the content `pin` at `address`. Use it for any pin that the user
- * did not type. A bare pin decrypts content that was written for any address, whereas this decrypts
- * only content that was written for `address`.
+ * Returns an address that selects the content with hash `pin` at `address`. Use it for any pin that
+ * the user did not type. Reading by a bare pin would also decrypt ciphertext that was written for
+ * another address, whereas reading by this address decrypts only content that was written for
+ * `address`.
  */
 export const withPin = (address: string, pin: string): string =>
   address.replace(/^ucxl:\/\/[^/]*/, (names) => `${names}/*=${pin}`);
@@ -115,7 +116,8 @@ export async function readersOf(
   const { readersIn } = await loadEncryption();
   const query = { address: pin };
   return readersIn(new ChunkReader(client.octets('GET', '/v1/records/content', { query }))).catch(
-    // The hosts that store it may be offline. Callers can still report their other results.
+    // The hosts that store the content may be offline. Callers can still report their other
+    // results.
     () => undefined,
   );
 }

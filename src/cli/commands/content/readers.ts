@@ -14,8 +14,9 @@ const SELF = 'self';
 const ALL = 'all';
 
 /**
- * Resolves a list of peer ids, host names, roles and `self` to members. A role means the members
- * that have it now. This host is always included, because it has the plaintext anyway.
+ * Resolves a list of peer ids, host names, roles (such as `observer`) and `self` to members. A role
+ * stands for the members that currently have that role. This host is always included, because it
+ * has the plaintext anyway.
  * @returns `all` if the content is to be stored unencrypted.
  * @throws BAD_USAGE, NOT_FOUND, or CONFLICT for an ambiguous word.
  */

@@ -1,6 +1,6 @@
 /**
  * The ancestry graph of the versions at one address. `edit` uses it to find the base of a three-way
- * merge.
+ * merge. Versions are numbered, and concurrent versions with the same number are siblings.
  * @module
  */
 import type { HistoryEntryView } from '../../../node/schemas/schemas.ts';

@@ -41,7 +41,7 @@ export const REQUEST = [
   'a text that names this write: typed twice, on any host, it is made once',
 ] as const;
 
-/** Converts those options to query parameters. */
+/** Converts the {@link WriteFlags} to query parameters. */
 export function writeQuery({ ack, ifVersion, optimistic, request }: WriteFlags) {
   return {
     ack,
@@ -70,7 +70,7 @@ export function withRetryHint(
   return new BzzzError(code, message, { why, hint, details });
 }
 
-/** Formats sibling or merged versions as rows for `fields`. */
+/** Formats concurrent or merged versions as rows for `fields`. */
 export function versionRows(
   nameOf: NameLookup,
   name: string,
@@ -123,7 +123,7 @@ async function history(context: Context, address: string, options: HistoryFlags)
           rowOf(nameOf, one, `${one.version}`),
           ...one.siblings.map((other) => rowOf(nameOf, other, `${other.version} beside`)),
         ]),
-        // Pins are never shortened, so that they can be copied.
+        // Pins (content hashes) are never shortened, so that they can be copied.
         Number.POSITIVE_INFINITY,
       ),
     (all) => all.map(({ pin }) => pin ?? 'removed'),

@@ -111,7 +111,10 @@ export class ExecQueue {
     else this.#failed(address, kind, `${this.#program.name}: ${fault}`, retryMs);
   }
 
-  /** Queries the latest version, because versions may reach hosts in different orders. */
+  /**
+   * Asks the daemon for the latest version. The event's own version may be outdated, because
+   * versions can arrive out of order.
+   */
   async #newest(address: string): Promise<Newest | undefined> {
     const query = { address, removed: 'true' };
     const call = this.#client.invoke('GET /v1/records/discover', { query });

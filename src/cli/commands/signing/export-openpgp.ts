@@ -1,7 +1,7 @@
 /**
  * Implements `key export --format openpgp`. An OpenPGP key includes a self-signature over its user
- * id, which this file requests from the cluster. The request is identical on every host, so all
- * hosts export the same key.
+ * id, which this file requests from the cluster. Every host makes the same request, and equal
+ * requests return the same signature, so all hosts export identical bytes.
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
- * Signs commits and tags for `bzzz-git`, which git runs instead of ssh-keygen. An ssh-agent
- * receives only the hash of a commit. This sends the full text too, so that approvers can read what
- * they sign.
+ * Signs commits and tags for `bzzz-git`, which git runs instead of ssh-keygen. Signing through an
+ * ssh-agent would send only the hash of a commit. `bzzz-git` sends the full text too, so that the
+ * operators who approve the signature can read it.
  * @module
  */
 
@@ -22,9 +22,12 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { whileApproving } from './session-progress.ts';
 
-/** The time that operators have to approve. The ssh-agent uses the same. */
+/** The time that operators have to approve. The daemon's ssh-agent uses the same timeout. */
 const SIGN_MS = 600_000;
-/** The client waits this much longer than the daemon, whose error is more informative. */
+/**
+ * The client's timeout is this much longer than the daemon's, so that the daemon's more informative
+ * error arrives first.
+ */
 const GRACE_MS = 10_000;
 
 /** A signing request from git. */
@@ -61,9 +64,10 @@ export function parseGitArgs(argv: readonly string[]): GitRequest | undefined {
 
 /**
  * Finds the cluster key whose public key is in `file`. Returns undefined if the daemon does not
- * know it. ssh-keygen then takes over, because the key may belong to another agent.
- * @throws TIMEOUT if the daemon is stalled and ssh-keygen would only wait for that same daemon's
- * agent.
+ * know the key. The caller then falls back to ssh-keygen, because the key may belong to another
+ * ssh-agent.
+ * @throws TIMEOUT if the daemon is stalled and is also the user's ssh-agent, in which case
+ * ssh-keygen would hang too.
  */
 async function findClusterKey(
   context: Context,

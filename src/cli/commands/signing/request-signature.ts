@@ -24,14 +24,17 @@ const GRACE_MS = 10_000;
 /** The assumed transfer rate between hosts on a slow link or under load. */
 const SLOW_BYTES_PER_MS = 500;
 
-/** Returns the extra time in ms for sending a message above 1 MiB to the holders. */
+/**
+ * Returns the extra time in ms for sending a message above 1 MiB to the hosts that hold the key's
+ * shares.
+ */
 const transferMs = ({ length }: Uint8Array): number =>
   length > LIMITS.signMessageBytes ? Math.ceil(length / SLOW_BYTES_PER_MS) : 0;
 
 /** The key and options of a signing request. */
 export interface SignRequest {
   readonly key: string;
-  /** The path of a file that contains this host's delegated share. */
+  /** The path of a file with this host's share, if the user keeps the share outside the daemon. */
   readonly share?: string | undefined;
   readonly fresh?: boolean | undefined;
   readonly meta?: string | undefined;
@@ -51,8 +54,8 @@ export function signTimeouts(context: Context): ReturnType<Context['sessionTimeo
 
 /**
  * Requests a signature of `octets`.
- * @param preimage the hashed bytes, if `octets` contains a hash. Holders and operators inspect it before
- * they sign.
+ * @param preimage if `octets` contains a hash, the data that was hashed. The signing hosts and
+ * their operators inspect it before they sign.
  */
 export async function requestSignature(
   context: Context,

@@ -1,6 +1,7 @@
 /**
- * Progress reporting for commands that wait for a session. It polls the daemon and prints which
- * operators still have to approve, or which hosts have not finished.
+ * Progress reporting for commands that wait for a session (one run of a threshold protocol). It
+ * polls the daemon and prints which operators still have to approve, or which hosts have not
+ * finished.
  * @module
  */
 

@@ -1,7 +1,8 @@
 /**
  * Implements `sign --format`, which writes signature files for ssh-keygen, minisign, signify and
- * OpenPGP. Files are hashed locally. The daemon receives the bytes to sign and, if the file is
- * small enough, the file itself as the preimage that holders inspect.
+ * OpenPGP. Files are hashed locally, and the daemon receives the bytes to sign. If the file is
+ * small enough, the daemon also receives the file itself (the preimage), so that the signing hosts
+ * and their operators can inspect it.
  * @module
  */
 import { createHash, type Hash } from 'node:crypto';
@@ -72,7 +73,10 @@ interface FormatWriter {
   readonly hash: string;
   /** The largest input that is sent in full. @default LIMITS.signMessageBytes */
   readonly maxBytes?: number;
-  /** Returns the error for a larger input. If there is none, the input is signed by its hash. */
+  /**
+   * Returns the error for an input above `maxBytes`. If there is no error, only the hash of such an
+   * input is sent.
+   */
   readonly tooLarge?: (options: SignFileOptions) => BzzzError | undefined;
   readonly write: (job: SignFileJob) => Promise<string | Uint8Array>;
 }
@@ -97,8 +101,10 @@ const WRITERS: Readonly<Record<Format, FormatWriter>> = {
       const digest = hash.digest();
       const signature = await sign(digest, bytes);
       const comment = options.comment ?? defaultComment(options.file);
-      // The file or its digest lets holders link the comment to the first signature. A short file
-      // is sent again, so that operators see it beside its comment.
+      // minisign needs a second signature, over the first signature and the comment. Send the
+      // file's digest along, so that the signing hosts can check which file the first signature is
+      // for. If the file is short, send the file itself, so that operators see it next to the
+      // comment.
       const preimage = bytes !== undefined && bytes.length <= SHORT_TEXT_BYTES ? bytes : digest;
       const commentSignature = await sign(encodeMinisignComment(signature, comment), preimage);
       return minisignText(key.name, publicKey, signature, comment, commentSignature);

@@ -38,5 +38,8 @@ export function checkOptions(format: FileFormat, options: FileOptions): void {
   }
 }
 
-/** The largest key ring or signature file that `verify` reads. A signature may include its text. */
+/**
+ * The largest key ring or signature file that `verify` reads. A signature file may include the
+ * signed text.
+ */
 export const VERIFY_FILE_BYTES = 4 * 1_048_576;

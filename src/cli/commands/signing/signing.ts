@@ -99,7 +99,10 @@ interface VerifyOptions extends CheckOptions {
   readonly key?: string;
 }
 
-/** Whether the file has another tool's format: a marker, or a binary OpenPGP signature packet. */
+/**
+ * Whether the file has another tool's format: it contains a text header such as `-----BEGIN`, or
+ * starts with a binary OpenPGP signature packet.
+ */
 function isToolFormat(file: Uint8Array): boolean {
   if (isRawSize(file.length)) return false;
   const isPacket =

@@ -107,8 +107,9 @@ async function verifyWith(
     (source) => source === undefined,
   );
   let verification: VerifyResult | undefined;
-  // A cleartext-signed file must be intact even if the text is also given separately. signify
-  // ignores what follows the signature when it is given a file.
+  // The signature file may embed the signed text. For OpenPGP, the embedded text must be valid even
+  // if the message is also given separately. For signify, a separate message replaces the embedded
+  // text, as it does in signify itself.
   if (text !== undefined && (isAlone || signature.form === 'openpgp')) {
     const check = checkFile(key, signature, expected);
     check.update(text);

@@ -1,5 +1,6 @@
 /**
- * Fetches and formats the details of a request that waits for approval.
+ * Fetches and formats the details (the decoded fields of the message) of a signing request that
+ * waits for an operator's approval.
  * @module
  */
 import { counted } from '../../../base/counted.ts';
@@ -15,7 +16,10 @@ const LONGEST_WORD = 80;
 /** Lists show a request's details only if they are shorter than this, in characters. */
 const LISTED_CHARACTERS = 8_192;
 
-/** Fetches the decoded message of a signing request from its current session. */
+/**
+ * Fetches the decoded message of a signing request. A request may be retried in several sessions
+ * (protocol runs), and the response is for the current one.
+ */
 export const fetchReview = (client: ControlClient, id: string): Promise<ReviewResponse> =>
   client.invoke('GET /v1/sessions/:id/review', { params: { id } });
 
@@ -66,7 +70,10 @@ function wrap(value: string, width: number): readonly string[] {
   return [...lines, line];
 }
 
-/** Formats names on the left and one value per line. Continuation lines start with `+`. */
+/**
+ * Formats details in two columns: names on the left, and one value per line on the right.
+ * Continuation lines start with `+`.
+ */
 export function detailsText(details: readonly Detail[], columns: number, indent = '  '): string {
   const width = Math.max(0, ...details.map(({ name }) => name.length)) + 2;
   const available = Math.max(8, columns - indent.length - width - 2);

@@ -1,7 +1,7 @@
 /**
- * Formats key configuration changes for operators. On a holder it shows what they are asked to
- * approve, and on the requester it shows whose approval is missing. Every changed field must be
- * shown.
+ * Formats proposed changes to a key's configuration, which the operators of the hosts that hold its
+ * shares must approve. Those operators see what they are asked to approve, and the requester sees
+ * whose approval is missing. Every changed field must be shown.
  * @module
  */
 

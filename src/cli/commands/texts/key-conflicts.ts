@@ -1,5 +1,6 @@
 /**
- * Describes how another holder's configuration of a key differs from this host's.
+ * Describes a conflict: another host that holds a share of a key (a holder) has a different
+ * configuration of that key than this host.
  * @module
  */
 import { counted } from '../../../base/counted.ts';

@@ -1,5 +1,6 @@
 /**
- * Formats a key for `key show` and `key ls`: its status, configuration and holders.
+ * Formats a key for `key show` and `key ls`: its status, its configuration and its holders (the
+ * hosts that have a share).
  * @module
  */
 import { counted } from '../../../base/counted.ts';
@@ -34,9 +35,9 @@ export async function memberNames(context: Context, client: ControlClient): Prom
 
 /**
  * Returns the status to display. A key whose retirement still needs other holders' approval is
- * shown as `stopped`. A key with fewer than a threshold of holders left in the roster is shown as
- * `lacks holders`.
- * @param members empty if the roster is not known.
+ * shown as `stopped`. A key is shown as `lacks holders` if fewer than a threshold of its holders
+ * are still cluster members.
+ * @param members empty if the members are not known.
  */
 export function statusText({ status, waitingFor, parties, threshold }: KeyView, members: Names) {
   if (status === 'retired') return waitingFor === undefined ? status : 'stopped';

@@ -1,6 +1,6 @@
 /**
  * Formats sessions for `session ls` and `session show`: their subject, requester and state, and any
- * pending approvals.
+ * pending approvals. A session is one run of a threshold protocol, or a proposed change to a key.
  * @module
  */
 import { counted } from '../../../base/counted.ts';
@@ -40,8 +40,8 @@ export const refusalTexts = ({ refusals = [] }: SessionResponse, nameOf: NameLoo
   });
 
 /**
- * A retirement takes effect as soon as it is agreed. A change of holders is complete only after
- * resharing.
+ * Describes a change that enough operators have approved. Retiring a key takes effect at once, but
+ * a change of the hosts that hold its shares is complete only after resharing.
  */
 const agreedText = ({ state, after }: NonNullable<SessionResponse['change']>): string =>
   after === null ? 'retired' : state === 'done' ? 'completed' : 'agreed';
@@ -65,8 +65,8 @@ interface Listed {
 }
 
 /**
- * Groups sessions by request. A request that waits for hours is retried in many sessions, and is
- * listed once, by its latest.
+ * Groups sessions by request. A request that waits for hours is retried in many sessions, and only
+ * its latest session is listed.
  * @param sessions newest first.
  */
 export function requestsOf(sessions: readonly SessionResponse[]): readonly Listed[] {
