@@ -1,7 +1,8 @@
 /**
  * The single entry point from a front end (HTTP, ssh-agent) into the daemon. `invoke` applies rate
- * limits, checks the scope, validates the input, checks the target, sheds load, runs the operation
- * and writes the audit event, in that order. README.md in this folder describes the model.
+ * limits, checks the scope (the permission that the operation needs), validates the input, checks
+ * that the client's token covers the key or address, sheds load, runs the operation and writes the
+ * audit event, in that order. README.md in this folder describes the model.
  * @module
  */
 import { setImmediate } from 'node:timers/promises';
@@ -36,12 +37,13 @@ export interface ApiRequest extends MeteredRequest {
   checkSyntax?(): void;
   /**
    * Reads the body, within the operation's size limit. It is called only for operations that have a
-   * body, and only after the scope check, so an unauthorized client cannot make the daemon buffer it.
+   * body, and only after the scope check, so an unauthorized client cannot make the daemon buffer a
+   * body.
    */
   readBody?(): Promise<RequestBody>;
   /**
    * Tries briefly to read the structured body of a refused request, so that the audit event can
-   * name the key. Must not reject.
+   * name the signing key that the request was about. Must not reject.
    */
   peekBody?(): Promise<unknown>;
 }
@@ -109,9 +111,10 @@ export class Api {
   }
 
   /**
-   * Reports a request that was rejected before its rate limit was charged, for example by a front
-   * end's concurrency limit. Only reads are audited then: their events have their own allowance,
-   * while those of writes are bounded by the rate limit alone.
+   * Reports a request that was rejected before it was charged to its rate limit, for example by a
+   * front end's concurrency limit. Such a request is audited only if it is a read, because the
+   * audit log caps the events of reads separately. Only the rate limit bounds the events of writes,
+   * so auditing uncharged writes would let a client flood the log.
    */
   reportRejection({ auditRead }: Operation, request: ApiRequest, error: BzzzError): void {
     if (auditRead === undefined) return;
@@ -175,7 +178,10 @@ export class Api {
   }
 }
 
-/** The raw body of a failed request. An unread body is fetched only if it may name the key. */
+/**
+ * Returns the raw body of a failed request. If the body has not been read yet, it is read only if
+ * it may name the signing key for the audit event.
+ */
 async function bodyForAudit(
   { audit, body }: Operation,
   request: ApiRequest,
@@ -186,7 +192,10 @@ async function bodyForAudit(
   return mayNameKey ? request.peekBody?.() : undefined;
 }
 
-/** Passes a stream through, but throws the signal's reason once it aborts, even at the end. */
+/**
+ * Passes a stream through, but throws the signal's reason if the signal aborts. It also checks
+ * after the last chunk.
+ */
 async function* abortable(
   stream: AsyncIterable<Uint8Array>,
   signal: AbortSignal,

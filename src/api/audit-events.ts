@@ -11,11 +11,11 @@ import type { BzzzError } from '../base/errors.ts';
 import { redactText } from '../system/log/redact.ts';
 import type { AuditDescription, Call, WriteAudit } from './core/operation.ts';
 
-/** What is known about a finished call. It may have been refused before its body was read. */
+/** What is known about a finished call, which may have been refused before its body was read. */
 export interface CallRecord {
   readonly grant: Grant;
   readonly params: Call['params'];
-  /** Not validated. Only the key and the address are taken from these two. */
+  /** `rawQuery` and `rawBody` are not validated, so only the key name and the address are used. */
   readonly rawQuery: Readonly<Record<string, string>>;
   readonly rawBody?: unknown;
   /** Undefined unless the input passed validation. */
@@ -26,7 +26,7 @@ export interface CallRecord {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The exit code of errors that are refusals, as opposed to failures. */
+/** Every error has a command-line exit code. This code marks refusals, as opposed to failures. */
 const REFUSED_EXIT_CODE = 7;
 
 /** The request fields that may appear in the details of an event. */
@@ -62,10 +62,15 @@ const AUDITED_FIELDS: readonly string[] = [
 const outcomeOf = (error: BzzzError | undefined): Outcome =>
   error === undefined ? 'ok' : error.exit === REFUSED_EXIT_CODE ? 'refused' : 'failed';
 
-/** Whether the request field `key` or `name` of this action refers to a key. */
+/**
+ * Whether the action concerns a signing key, which the request field `key` or `name` then names.
+ */
 export const isKeyAction = ({ action }: WriteAudit): boolean => action.startsWith('key.');
 
-/** The event of an operation that changes something; undefined if the operation suppresses it. */
+/**
+ * Builds the event of an operation that changes something.
+ * @returns undefined if the operation's `describe` asks for no event.
+ */
 export function writeEvent(audit: WriteAudit, record: CallRecord): AuditEvent | undefined {
   const { grant, params, call, error } = record;
   const description = describe(audit, record);
@@ -95,7 +100,10 @@ export function writeEvent(audit: WriteAudit, record: CallRecord): AuditEvent | 
   };
 }
 
-/** The event of an operation that reads content. It identifies the content but never holds it. */
+/**
+ * Builds the event of an operation that reads content. The event identifies the content, but never
+ * includes it.
+ */
 export function readEvent(action: string, record: CallRecord): AuditEvent {
   const { grant, params, rawQuery, result, error } = record;
   return {

@@ -26,9 +26,12 @@ export interface LoadShedderDeps {
 export const LAG_CONCURRENCY = 1;
 /** The event loop lags if `PROBE_TURNS` iterations take longer than this. */
 const LAG_MS = 100;
-/** After this many iterations, a disconnect that followed the request has been noticed. */
+/** If a client disconnected right after its request, this many iterations suffice to notice it. */
 const PROBE_TURNS = 3;
-/** A request that runs longer stops counting, since it is probably waiting for people or peers. */
+/**
+ * A request that runs longer than this no longer counts as running, because it is probably waiting
+ * for an operator's approval or for peers.
+ */
 const MAX_COUNTED_MS = 5_000;
 export const QUEUE_TIMEOUT_MS = 20_000;
 const POLL_MS = 20;

@@ -13,7 +13,10 @@ import { OWNER } from '../system/limits/sender.ts';
 
 /** The part of a request that the rate limiter needs. */
 export interface MeteredRequest {
-  /** Whose rate limits and log allowances apply, such as `owner`, `group` or `token NAME`. */
+  /**
+   * Identifies the client for rate limits and for limits on its log output, such as `owner`,
+   * `group` or `token NAME`.
+   */
   readonly sender: string;
   /** Names the sender's bucket, such as `POST /v1/keys/:name/stop`. */
   readonly name: string;
@@ -24,7 +27,10 @@ export interface MeteredRequest {
    * `bytes` is the size of the request, which is charged in advance.
    */
   readonly throttle?: { readonly bytes: number };
-  /** Registers a listener for the bytes not yet charged. It is called when the response ends. */
+  /**
+   * Registers a listener that is called when the response ends, with the number of transferred
+   * bytes that have not been charged yet.
+   */
   onTransferred?(listener: (bytes: number) => void): void;
 }
 
@@ -38,7 +44,8 @@ export class RateLimiter {
   }
 
   /**
-   * Charges a request, and resolves when fair scheduling lets it start.
+   * Charges a request to its bucket, and resolves when it may start. Senders take turns, so that a
+   * burst from one does not delay the others.
    * @throws BUSY above the rate; INTERRUPTED if the client of a throttled request disconnects.
    */
   async admit(budget: Budget, request: MeteredRequest): Promise<void> {
@@ -68,7 +75,8 @@ export class RateLimiter {
     const waitMs = this.#meter.reserve(account, size);
     if (waitMs > 0) await pause(this.#clock, waitMs, signal);
     if (!signal.aborted) return;
-    // Without a refund, clients that disconnect at once could run up a debt that delays others.
+    // Without a refund, clients that disconnect at once could overdraw the bucket and delay later
+    // requests of the same sender.
     this.#meter.refund(account, size);
     throw new BzzzError('INTERRUPTED', 'the client went away');
   }

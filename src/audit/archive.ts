@@ -1,7 +1,8 @@
 /**
- * Writes and verifies archives of the audit log. An archive is in JSON Lines format, so any tool
- * can read it. The first line identifies the host and the row that precedes the archive. The last
- * line holds a signed checkpoint of the final row. Verification needs neither a daemon nor a key.
+ * Writes and verifies archives of the audit log, which is a hash chain of rows. An archive is in
+ * JSON Lines format, so any tool can read it. The first line identifies the host and the row that
+ * precedes the archive. The last line holds a checkpoint: the host's signature over the number and
+ * hash of the final row. Verification needs neither a daemon nor a key.
  * @module
  */
 import { z } from 'zod';

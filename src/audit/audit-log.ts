@@ -1,11 +1,13 @@
 /**
  * A node's tamper-evident audit log: an append-only hash chain with signed checkpoints. Each audit
- * event becomes a *row* that contains the hash of the previous row. Rows are written promptly but
- * asynchronously, because a slow or full disk must never block signing.
+ * event becomes a *row* that contains the hash of the previous row. The *head* is the number and
+ * hash of the last row. Rows are written promptly but asynchronously, because a slow or full disk
+ * must never block signing.
  *
- * About once a minute the identity key signs a checkpoint, which covers all rows so far. After a
- * crash, the next start signs the remaining rows and records how many there were. When the log is
- * full, its oldest rows are deleted. The last row deleted or archived is called the *floor*.
+ * About once a minute the node's identity key signs the head. This *checkpoint* covers all rows so
+ * far. After a crash, the next start signs the remaining rows and records how many there were. When
+ * the log is full, its oldest rows are deleted. The last row deleted or archived is called the
+ * *floor*.
  * @module
  */
 
@@ -29,9 +31,9 @@ export interface AuditLogOptions {
 }
 
 export interface AuditLogDeps extends Pick<Env, 'clock' | 'log'> {
-  /** The `audit` namespace. */
+  /** The store's `audit` namespace. */
   readonly kv: KeyValue;
-  /** The `node` namespace, which holds a second copy of the last checkpointed head. */
+  /** The store's `node` namespace, which holds a second copy of the last checkpointed head. */
   readonly node: KeyValue;
   readonly clusterId: ClusterId;
   readonly signer: Signer;
@@ -50,17 +52,19 @@ export interface AuditState {
   readonly waiting: number;
   /** Events discarded without being written, since the daemon started. */
   readonly lost: number;
-  /** Rows deleted because the log was full, since the start or the last archive. */
+  /**
+   * Rows deleted because the log was full, since the daemon started or the log was last archived.
+   */
   readonly dropped: number;
 }
 
 const DEFAULT_MAX_BYTES = 256 * 1_048_576;
-/** A full log frees its capacity divided by this number. */
+/** A full log deletes rows until 1/`DROP_DIVISOR` of its capacity is free. */
 const DROP_DIVISOR = 8;
 const DEFAULT_CHECKPOINT_MS = 60_000;
 /**
- * Rows about signatures are batched for this long. One write for each would delay the writes that
- * other signatures depend on.
+ * Rows that record a signature are batched for this long. Writing each at once would delay the disk
+ * writes that concurrent signing requests wait for.
  */
 const BATCH_DELAY_MS = 20;
 /** The delay before retrying a failed write. */
@@ -71,7 +75,7 @@ const MAX_QUEUED = 4_096;
 const BATCH_SIZE = 512;
 /** How many checkpoints of deleted rows are kept. */
 const MAX_OLD_CHECKPOINTS = 65_536;
-/** The bytes counted per row for its key. */
+/** The estimated size of a row's database key, which counts towards the capacity. */
 const KEY_BYTES = 24;
 
 const HEAD_KEY = 'audit';
@@ -142,7 +146,9 @@ export class AuditLog {
   #unreported = 0;
   #dropped = 0;
   #writing: Promise<void> | undefined;
-  /** Whether urgent rows arrived during a write, so that another write must follow at once. */
+  /**
+   * Whether rows that must not be batched arrived during a write, so another write must follow it.
+   */
   #isUrgent = false;
   readonly #retryTimer: Timer;
   readonly #batchTimer: Timer;
@@ -185,7 +191,8 @@ export class AuditLog {
 
   /**
    * Finds the last row and the total size of all rows.
-   * @param counted undefined if a crash interrupted a deletion, which is then completed.
+   * @param counted the saved head, which includes the size of the rows up to it. If it is
+   * undefined, a crash may have interrupted a deletion, so that deletion is completed first.
    */
   async #readEnd(counted: SavedHead | undefined): Promise<void> {
     const { seq } = this.#checkpointed;
@@ -255,7 +262,8 @@ export class AuditLog {
   }
 
   /**
-   * Deletes all rows up to `through`, after checking its hash. The chain then starts from that row.
+   * Deletes all rows up to and including `through`, after checking that row's hash. It becomes the
+   * new floor.
    * @returns the number of rows deleted.
    */
   moveFloor(through: Head): Promise<number> {
@@ -336,7 +344,8 @@ export class AuditLog {
   }
 
   /**
-   * Writes only the rows queued so far. On a busy host, including later rows would never finish.
+   * Writes only the rows queued so far. If it also wrote rows that arrive meanwhile, it might never
+   * finish on a busy host.
    */
   async #write(): Promise<void> {
     // Batch the events that are appended in the same tick.
@@ -393,7 +402,7 @@ export class AuditLog {
   }
 
   /**
-   * @param event records the reason. It is appended before the deletion, which may take a long
+   * @param event records the reason. It is appended first, because the deletion may take a long
    * time.
    */
   async #moveFloor(through: Head, event?: AuditEvent): Promise<number> {
@@ -404,7 +413,8 @@ export class AuditLog {
         hint: 'see `bzzz audit verify`, then archive again',
       });
     }
-    // Sign the floor first, so that missing rows are accounted for after a crash.
+    // Store the signed floor first. Otherwise, after a crash, the deleted rows would look like
+    // tampering.
     await kv.put(FLOOR_KEY, this.#sign(through, 'floor'), { sync: true });
     this.#floor = through.seq;
     if (event !== undefined) this.append(event);
@@ -435,8 +445,8 @@ export class AuditLog {
   }
 
   /**
-   * Deletes the oldest checkpoints. They outlive their rows, because they prove what those rows
-   * were.
+   * Deletes the oldest checkpoints. Checkpoints are kept longer than their rows, because they prove
+   * what the deleted rows contained.
    */
   async #pruneCheckpoints(): Promise<void> {
     const { kv } = this.#deps;

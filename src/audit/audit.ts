@@ -1,6 +1,7 @@
 /**
- * Assembles a node's audit log from its three parts: the writer, the reader, and the witness that
- * exchanges signed checkpoints with other members.
+ * Assembles a node's audit log from its three parts: the writer, the reader and the witness. The
+ * witness exchanges checkpoints (signatures over a log's latest row) with other members, so that
+ * tampering with a log can be detected.
  * @module
  */
 import type { ClusterId } from '../base/brands.ts';
@@ -29,7 +30,7 @@ export interface Audit {
   readonly close: () => Promise<void>;
 }
 
-/** @throws DISK_FAILED; BAD_MESSAGE if the saved head is corrupt. */
+/** @throws DISK_FAILED. */
 export async function openAudit({ store, ...deps }: AuditDeps): Promise<Audit> {
   const kv = store.sub('audit');
   const witness = new Witness({ ...deps, kv, self: deps.signer.peerId });

@@ -1,7 +1,8 @@
 /**
- * Verifies the audit log's hash chain against signed checkpoints, and reports which rows were
- * changed, removed, reordered or truncated. It does no I/O and takes one row at a time, so it
- * handles a log of any length.
+ * Verifies the audit log's hash chain against checkpoints, and reports which rows were changed,
+ * removed, reordered or truncated. A checkpoint is the host's signature over the number and hash of
+ * a row, and other members store copies of it. The verifier does no I/O and takes one row at a
+ * time, so it handles a log of any length.
  * @module
  */
 import { z } from 'zod';
@@ -20,7 +21,10 @@ export const fault = z.strictObject({
 });
 export type Fault = ViewOf<typeof fault>;
 
-/** A verified checkpoint. @property witness the member that supplied it, unless it is this host. */
+/**
+ * A checkpoint whose signature has been verified.
+ * @property witness the member that supplied it. Absent if it came from this host.
+ */
 export interface Proof extends Head {
   readonly timeMs: number;
   readonly witness?: string;
@@ -45,7 +49,9 @@ export class ChainVerifier {
   readonly #begin: Head;
   #head: Head;
   #rows = 0;
-  /** The current run of consecutive rows whose `prev` does not match the previous row's hash. */
+  /**
+   * The current run of broken links: consecutive rows whose `prev` is not the previous row's hash.
+   */
   #brokenLinks: { readonly from: number; readonly to: number } | undefined;
   /** The number of the last row that matched a checkpoint. */
   #proven: number;
@@ -53,7 +59,7 @@ export class ChainVerifier {
   #contradiction: (Proof & { readonly after: number }) | undefined;
 
   /**
-   * @param begin the head that precedes the first row.
+   * @param begin the number and hash of the row before the first row to verify.
    * @param proofs checkpoints of later rows.
    */
   constructor(begin: Head, proofs: Iterable<Proof>) {
@@ -96,7 +102,7 @@ export class ChainVerifier {
 
   /**
    * Finishes the verification.
-   * @param proof a checkpoint of the last row, if it was not known earlier.
+   * @param proof a checkpoint of the last row, if it was not available to the constructor.
    */
   end(proof?: Proof): ChainResult {
     if (proof !== undefined) this.#proofs.set(proof.seq, [proof]);
@@ -123,9 +129,10 @@ export class ChainVerifier {
   }
 
   /**
-   * Reports the rows responsible for a run of broken links. A changed row always breaks the next
-   * row's link, and also its own if its `prev` was changed. The row before several broken links may
-   * therefore be intact, but it is reported too.
+   * Reports the rows responsible for a run of broken links. Changing a row always breaks the next
+   * row's link. If its `prev` was changed, its own link breaks too. A run can therefore begin at
+   * the first changed row or just after it. These cases look the same, so the row before the run is
+   * reported even though it may be intact.
    */
   #reportBrokenLinks(): void {
     if (this.#brokenLinks === undefined) return;
@@ -133,7 +140,8 @@ export class ChainVerifier {
     this.#brokenLinks = undefined;
     // If the first row's link is broken, that row was rewritten or belongs to another log.
     const line = Math.max(from - 1, this.#begin.seq + 1);
-    // No link covers the last row, but a checkpoint may show that it changed.
+    // The run's last row normally only follows a changed row. Report it too if it contradicts a
+    // checkpoint.
     const last = Math.max(line, this.#contradiction?.seq === to ? to : to - 1);
     if (last === line) {
       this.#blame(line, 'changed');
@@ -157,7 +165,10 @@ export class ChainVerifier {
     this.#add({ line, what });
   }
 
-  /** Marks a row as reported. Its mismatch with a checkpoint has the same cause, so drop that. */
+  /**
+   * Marks a row as reported. If the row also contradicts a checkpoint, that is the same fault, and
+   * is not reported again.
+   */
   #markBlamed(line: number): void {
     this.#blamed.add(line);
     if (this.#contradiction?.seq === line) this.#contradiction = undefined;

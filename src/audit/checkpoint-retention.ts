@@ -1,8 +1,9 @@
 /**
- * The retention policy for the audit checkpoints that this host stores for another member. It keeps
- * the newest ones, and the first of each hour and of each day, like a backup rotation. An attacker
- * with the member's identity key can send any number of checkpoints, so the policy uses the local
- * time of receipt.
+ * The retention policy for the checkpoints (signed hashes) of another member's audit log that this
+ * host stores. It keeps the newest ones, and the first of each hour and of each day, like a backup
+ * rotation. The policy uses the local time of receipt instead of the time in the checkpoint.
+ * Otherwise an attacker with the member's identity key could displace old checkpoints by sending
+ * new ones with false times.
  * @module
  */
 

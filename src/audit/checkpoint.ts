@@ -1,11 +1,12 @@
 /**
  * Signed checkpoints of the audit log, like the signed tree heads of Certificate Transparency. A
  * checkpoint is this host's signature over a row's number and hash, and through the hash chain it
- * covers all earlier rows. Other members store checkpoints as witnesses. In JSON and on the wire, a
- * checkpoint is called a "seal".
+ * covers all earlier rows. Other members store copies, so that a rewritten log can be detected. In
+ * JSON and on the wire, a checkpoint is called a "seal".
  *
- * Each use has its own signature domain. Otherwise any checkpoint could serve as proof that the
- * rows before it were archived, and they could be deleted without a trace.
+ * Checkpoints have three uses (see `Use`), and each use has its own signature domain. Otherwise an
+ * attacker could delete the oldest rows without a trace, and present a regular checkpoint as proof
+ * that they had been archived.
  * @module
  */
 import { z } from 'zod';
@@ -31,10 +32,13 @@ export interface Checkpoint extends Head {
   readonly timeMs: number;
 }
 
-/** `seal`: a regular checkpoint. `floor`: marks the last row that was archived or dropped. */
+/**
+ * `seal` is a regular checkpoint. `floor` marks the last row that was archived or dropped.
+ * `archive/…` ends an archive file.
+ */
 type Use = 'seal' | 'floor' | `archive/${string}`;
 
-/** The use for the checkpoint that ends an archive whose rows follow the given head. */
+/** The `Use` of the checkpoint that ends an archive. The argument is the row before the archive. */
 export const archiveAfter = ({ seq, hash }: Head): Use => `archive/${seq}/${hash}`;
 
 const domain = (clusterId: ClusterId, use: Use): string => `bzzz/${clusterId}/audit-${use}/1`;

@@ -7,7 +7,9 @@ import type { AuditPage, AuditQuery } from './schemas.ts';
 /** At most this many recent refusals are counted per user. */
 const MAX_PER_USER = 200;
 
-/** An operator's denial of a signature rejects the request, not the caller's access. */
+/**
+ * A signature that an operator denied is not counted, because the caller was allowed to request it.
+ */
 const isOperatorDenial = ({ details }: AuditPage['rows'][number]): boolean =>
   details?.rule === 'approval';
 

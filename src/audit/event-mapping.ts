@@ -7,7 +7,10 @@ import type { AuditEvent, Detail, Outcome } from './row.ts';
 
 type Data = Readonly<Record<string, unknown>>;
 
-/** The session metadata for the audit log. It never includes the message or a share. */
+/**
+ * What the audit log records about a session (one run of a threshold protocol). It never includes
+ * the message or a share.
+ */
 export interface SessionMetadata {
   /** The audit action for this kind of session, such as `key.signed`. */
   readonly action: string;
@@ -73,8 +76,8 @@ const AUDITED: Readonly<Record<string, Mapping>> = {
 };
 
 /**
- * The node events that are not audited, with the reason. A test checks that every event is in one
- * of the two tables.
+ * The node events that are not audited, with the reason. A test checks that every event is either
+ * here or in `AUDITED`.
  */
 const NOT_AUDITED: Readonly<Record<string, string>> = {
   'agent.refused': 'a refused signature has a row `key.sign`',
@@ -154,8 +157,8 @@ export function toAuditEvent(
 }
 
 /**
- * Audits the end of a session on this host. Events with an `author` are other hosts' reports, and
- * are skipped.
+ * Audits the end of a session on this host. An event with an `author` reports how the session ended
+ * on another host, and is skipped.
  */
 function sessionEndEvent(
   outcome: Outcome,

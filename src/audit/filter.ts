@@ -19,7 +19,7 @@ export interface AuditFilter {
   readonly action?: string | undefined;
   readonly key?: KeyFilter | undefined;
   readonly peer?: string | undefined;
-  /** An address or an address prefix. Without a version, it matches every version. */
+  /** A `ucxl://` address or a prefix of one. If it names no version, it matches every version. */
   readonly address?: string | undefined;
   readonly outcome?: Outcome | undefined;
 }
@@ -27,7 +27,10 @@ export interface AuditFilter {
 const matchesAction = (action: string, wanted: string): boolean =>
   action === wanted || action.startsWith(wanted.endsWith('.') ? wanted : `${wanted}.`);
 
-/** Rows hold the address as requested, which may have a version selector or upper-case names. */
+/**
+ * A row holds the address as the client sent it, possibly with a version selector or upper-case
+ * letters. The address is therefore also compared in its canonical form, without the version.
+ */
 function matchesAddress(address: string | undefined, wanted: string): boolean {
   if (address === undefined) return false;
   if (address.startsWith(wanted)) return true;
@@ -47,7 +50,7 @@ function matchesAddress(address: string | undefined, wanted: string): boolean {
 export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
   const { actor, action, key, peer, address, outcome } = wanted;
   const keyTexts = key?.texts.map((text) => Buffer.from(text));
-  // Only the path is spelled the same in every form of an address.
+  // Search only for the address's path, because a row may spell the other parts differently.
   const path = address?.split('/').slice(3).join('/');
   const texts = [actor, action, peer, path, outcome].flatMap((text) =>
     text === undefined ? [] : Buffer.from(text),
@@ -59,7 +62,7 @@ export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
   };
 }
 
-/** Whether a row matches the filter. `peer` matches both the actor and the subject. */
+/** Whether a row matches the filter. The filter's `peer` may match the row's `actor` or `peer`. */
 export function matches(row: AuditRow, wanted: AuditFilter): boolean {
   const timeMs = Date.parse(row.time);
   const { sinceMs, untilMs, actor, action, key, peer, address, outcome } = wanted;

@@ -1,7 +1,8 @@
 /**
  * Associates audit rows with signing keys. A request may refer to a key by name, by id, by a prefix
- * of the id, or only through a session. New rows get both name and id when they are written. Rows
- * are immutable, so those from earlier releases are resolved when they are read.
+ * of the id, or only through a session (a run of a threshold protocol). New rows get both the key's
+ * name and its id when they are written. Rows from earlier releases may lack these and cannot be
+ * changed, so their key is looked up when they are read.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -64,7 +65,10 @@ function keyOf(
   return only !== undefined && found.length === 1 ? only : { name: key };
 }
 
-/** Actions that name a key that does not exist yet. An existing key may have the same name. */
+/**
+ * Actions that name a key that is still being created. The name is not looked up, because it could
+ * match a different, existing key.
+ */
 const CREATING: readonly string[] = ['key.brought', 'session.keygen'];
 
 /** Returns the event with its key's name in `key`, and the key's id in `details.keyId`. */
@@ -87,9 +91,10 @@ export interface KeyFilter {
 }
 
 /**
- * A name selects every key that has or had that name, and takes precedence over an id prefix. A
- * reference to an unknown key selects the rows that contain it literally.
- * @param forgotten keys that this host no longer knows.
+ * Creates the filter for a key's name, id or id prefix. A name selects every key that has or had
+ * that name, and takes precedence over an id prefix. A reference that matches no known key selects
+ * the rows that contain it literally.
+ * @param forgotten keys that were deleted from this host.
  * @throws CONFLICT if a prefix matches several keys.
  */
 export function keyFilter(

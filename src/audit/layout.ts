@@ -1,5 +1,6 @@
 /**
- * The audit log's key layout in the node's store, with forward and backward scans.
+ * The audit log's key layout in the node's store, with forward and backward scans. The log is a
+ * hash chain of numbered rows. A checkpoint is a host's signature over a row's number and hash.
  *
  * | key          | value                                                            |
  * | ------------ | ---------------------------------------------------------------- |
@@ -25,7 +26,8 @@ export const checkpointKey = (seq: number): string => `s/${hexOf(seq)}`;
 export const FLOOR_KEY = 'floor';
 
 /**
- * Returns the head that precedes the first stored row. Ignores a floor that this host did not sign.
+ * Returns the floor: the number and hash of the row before the first stored row. A floor that this
+ * host did not sign is ignored, and the log is then expected to start at row 1.
  */
 export async function floorOf(kv: KeyValue, clusterId: ClusterId, self: PeerId): Promise<Head> {
   const checkpoint = await kv.get(FLOOR_KEY);

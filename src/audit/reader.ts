@@ -1,7 +1,11 @@
 /**
  * The read side of the audit log: paginated queries for `bzzz audit`, verification of the hash
- * chain, and selection of rows to archive. The *floor* is the last row that was archived or
- * dropped. Rows are read in batches, so that the daemon keeps signing during a long scan.
+ * chain, and selection of rows to archive. Rows are read in batches, so that the daemon keeps
+ * signing during a long scan.
+ *
+ * A *checkpoint* is this host's signature over a row's number and hash. Other members, the
+ * *witnesses*, store copies of the checkpoints. The *floor* is the last row that was archived or
+ * dropped.
  * @module
  */
 import type { ClusterId } from '../base/brands.ts';
@@ -29,7 +33,8 @@ export interface AuditReaderDeps {
 
 const DEFAULT_PAGE_SIZE = 50;
 /**
- * Clocks can be set back, so a backward scan stops only at a block this much older than `since`.
+ * Clocks can be set back, so rows are not strictly ordered by time. A backward scan therefore stops
+ * only at a block of rows that is this much older than the query's `since`.
  */
 const CLOCK_SLACK_MS = 3_600_000;
 /** How many of the newest local checkpoints have their signatures verified. */
@@ -47,7 +52,7 @@ function read([, bytes]: StoredRow): readonly AuditRow[] {
 /** Any method may take seconds on a long log. */
 export class AuditReader {
   readonly #deps: AuditReaderDeps;
-  /** A cache of the keys in `key.forgotten` rows, complete up to row `through`. */
+  /** A cache of the deleted keys that `key.forgotten` rows name, complete up to row `through`. */
   #forgotten: { readonly keys: readonly KeyIdentity[]; readonly through: number } = {
     keys: [],
     through: 0,
@@ -116,7 +121,10 @@ export class AuditReader {
     return { peerId: signer.peerId, clusterId, begin, end, seal, sealedAt };
   }
 
-  /** Scans the whole log on the first call, and only new rows afterwards. */
+  /**
+   * Returns the keys that were deleted from this host. It scans the whole log on the first call,
+   * and only new rows afterwards.
+   */
   async #forgottenKeys(): Promise<readonly KeyIdentity[]> {
     const { keys: earlier, through } = this.#forgotten;
     const filter = { action: 'key.forgotten' };
@@ -138,7 +146,8 @@ export class AuditReader {
     for await (const block of blocksBefore(kv, last, floor)) {
       const rows = block.filter(([, bytes]) => prefilter(bytes)).flatMap(read);
       found.unshift(...rows.filter((row) => matches(row, filter)));
-      // A host without an RTC battery starts each run in 1970, so check both ends of the block.
+      // A host without an RTC battery boots in 1970, so use the later of the block's first and last
+      // times.
       const ends = [...block.slice(0, 1), ...block.slice(-1)].flatMap(read);
       const newestMs = Math.max(...ends.map(({ time }) => Date.parse(time)));
       const isOlder = ends.length > 0 && newestMs < (filter.sinceMs ?? 0) - CLOCK_SLACK_MS;
@@ -179,8 +188,8 @@ export class AuditReader {
   }
 
   /**
-   * Loads the local checkpoints, skipping unreadable ones. The newest covers all rows, so the
-   * signatures of older ones are not verified again.
+   * Loads the local checkpoints, skipping unreadable ones. Only the signatures of the newest ones
+   * are verified, which is enough because a checkpoint covers all earlier rows.
    */
   async #ownProofs(): Promise<readonly Proof[]> {
     const { kv, clusterId } = this.#deps;

@@ -1,14 +1,16 @@
 /**
- * Collects audit events from API calls, node events, roster changes and peers' protocol violations,
- * and rate-limits them. A node event is audited before it is published, so the audit log and the
- * event stream agree.
+ * Collects audit events from API calls, node events, membership changes and peers' protocol
+ * violations, and rate-limits them. A node event is audited before it is published, so the audit
+ * log and the event stream agree.
  *
- * Some events are always written: the owner's actions, successful API calls other than
- * `BULK_ACTIONS`, new signatures, changes that a quorum agreed to, and `LOCAL` events. API rate
- * limits already bound those calls. All other events, and all reads including the owner's, count
- * against a per-sender allowance, so that a cheap flood cannot push history out of the log. At the
- * end of each window, the last suppressed event of each kind is written, with the number of other
- * suppressed events in `details.omitted`.
+ * Some events are always written: the actions of the daemon's owner, successful API calls other
+ * than `BULK_ACTIONS` (which the API's rate limits already bound), new signatures, changes that a
+ * quorum agreed to, and `LOCAL` events.
+ *
+ * All other events count against their sender's *allowance*, a number of rows per ten minutes, so
+ * that a cheap flood cannot push history out of the log. So do all reads, even the owner's. At the
+ * end of the ten minutes, the last suppressed event of each kind is written, with the number of
+ * other suppressed events in `details.omitted`.
  *
  * A daemon accepts API calls before it has joined a cluster and opened its store. Those events are
  * buffered here until the log exists.
@@ -37,15 +39,23 @@ const MAX_BUFFERED = 1_024;
 
 /** The rows that one sender can cause per ten minutes. */
 export const AUDIT_ROWS = {
-  /** Successful `BULK_ACTIONS`. A host can write at most 130,000 versions in that time. */
+  /**
+   * Successful `BULK_ACTIONS`. This exceeds the 130,000 record writes that a host can do in that
+   * time.
+   */
   bulk: 200_000,
   /** Cached signatures, which repeat an earlier result. */
   cached: 1_000,
-  /** Approval decisions that a session reports in addition to the API call's own row. */
+  /**
+   * Approvals and denials, which a signing session reports in addition to the API call's own row.
+   */
   answers: 10_000,
   /** Successful `READ_ACTIONS`. */
   reads: 10_000,
-  /** Refused and failed reads. Any token can cause them, with an address of its choice. */
+  /**
+   * Refused and failed reads. The limit is low, because any token can cause these rows and choose
+   * the address that they record.
+   */
   failedReads: 100,
   other: 100,
   /** Guaranteed for each action and outcome, even if the sender has used up its allowance. */
@@ -53,7 +63,8 @@ export const AUDIT_ROWS = {
 } as const;
 
 /**
- * Completed signatures, and changes that a quorum agreed to, provided that their outcome is `ok`.
+ * Actions that record a new signature or a change that a quorum agreed to, if their outcome is
+ * `ok`.
  */
 const AGREED: ReadonlySet<string> = new Set([
   'key.sign',
@@ -68,7 +79,7 @@ const isAgreed = ({ action, outcome, details }: AuditEvent): boolean =>
   outcome === 'ok' &&
   (AGREED.has(action) || (action === 'key.change' && details?.state === 'done'));
 
-/** The only successful calls that may be summarized, apart from cached signatures. */
+/** The only successful calls whose rows may be suppressed, apart from cached signatures. */
 export const BULK_ACTIONS: ReadonlySet<string> = new Set([
   'record.put',
   'record.post',
@@ -105,7 +116,10 @@ const LOCAL: ReadonlySet<string> = new Set([
 
 const isClient = (sender: string): boolean => /^(?:group$|token |page of )/.test(sender);
 
-/** Each of these follows an API call, but the session may report it outside that call's context. */
+/**
+ * Each of these events results from an API call. The signing session may report it later, however,
+ * when the caller is no longer known.
+ */
 const APPROVAL_ACTIONS: readonly string[] = ['session.approved', 'session.denied'];
 
 type Limit = Exclude<keyof typeof AUDIT_ROWS, 'reserved'>;
@@ -124,7 +138,7 @@ function limitOf(event: AuditEvent, sender: string): Limit | undefined {
   return APPROVAL_ACTIONS.includes(action) ? 'answers' : 'other';
 }
 
-/** Refusal codes that are the requester's fault, not caused by this host's state. */
+/** Codes of refusals that are the requester's fault, rather than a result of this host's state. */
 const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAUTHORISED'];
 
 /** An operator's denial does not count as a violation by the requester. */
@@ -230,7 +244,7 @@ export class Recorder {
     this.#write({ actor: peer, action: 'peer.violation', peer, outcome: 'refused', details });
   }
 
-  /** Audits new roster entries. */
+  /** Audits new entries of the roster, the cluster's membership log. */
   rosterChanged(entries: readonly Entry[]): void {
     for (const { body } of entries) {
       const { kind, ...change } = body.change;

@@ -51,8 +51,8 @@ const MAX_ITEMS = 16;
 const rowSchema = z.looseObject(auditRow.shape);
 
 /**
- * Truncates text without splitting a surrogate pair. Also redacts it, because users sometimes paste
- * an invitation in place of an id.
+ * Truncates text without splitting a surrogate pair. It also masks secrets, because users sometimes
+ * paste an invitation to the cluster in place of an id.
  */
 function truncate(raw: string, maxLength = MAX_TEXT_LENGTH): string {
   const text = redactText(raw);

@@ -46,7 +46,9 @@ export const auditVerified = z.strictObject({
   last: count,
   /** At most 100, sorted by row. */
   faults: z.array(fault),
-  /** The members that supplied their stored checkpoints of this log. */
+  /**
+   * The other members that supplied checkpoints of this log (signed row hashes that they store).
+   */
   witnesses: z.array(peerId),
 });
 export type AuditVerified = ViewOf<typeof auditVerified>;
@@ -56,7 +58,7 @@ export const auditPartRequest = z.strictObject({ before: z.iso.datetime() });
 export const auditPart = z.strictObject({
   peerId,
   clusterId: z.string(),
-  /** The head that precedes the first row. */
+  /** The number and hash of the row before the first row. */
   begin: head,
   /** The last row. Equals `begin` if no row is old enough. */
   end: head,

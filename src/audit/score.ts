@@ -28,7 +28,7 @@ export interface Posture {
   /** Keys whose shares are older than BZZZ_KEY_REFRESH, or than a year if that is unset. */
   readonly expiredKeys: number;
   readonly expiringKeys: number;
-  /** Keys whose local share is lost or stale, or that have a holder who was removed. */
+  /** Keys whose local share is lost or outdated, or with a share holder that left the cluster. */
   readonly brokenKeys: number;
   /** API calls refused in the last day. */
   readonly deniedCalls: number;
@@ -36,13 +36,16 @@ export interface Posture {
   readonly falseSignatures: number;
   /** Members with protocol violations since the daemon started. */
   readonly offenders: number;
-  /** 1 if the local shares are encrypted with a key file instead of a passphrase. */
+  /** 1 if the local shares are encrypted with a key file instead of a passphrase, otherwise 0. */
   readonly keyFile: number;
   /** Keys whose share is not in the last backup. */
   readonly keysWithoutBackup: number;
   /** Members that run an older release than this host. */
   readonly oldMembers: number;
-  /** How many more voters are needed to have 3, which tolerates the loss of one. */
+  /**
+   * How many voters (members that elect the leader) are missing to reach 3, the minimum that
+   * tolerates the loss of one.
+   */
   readonly missingVoters: number;
   /** Audit events lost since the start, plus rows dropped since the last archive. */
   readonly lostActs: number;

@@ -1,6 +1,6 @@
 /**
  * Adapts the session store and the keyring to the lookups that the audit log needs: who requested a
- * session, and for which key and message.
+ * session (a run of a threshold protocol), and for which key and message.
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../base/brands.ts';
@@ -43,7 +43,10 @@ export const sessionMetadata =
     };
   };
 
-/** @param session finds a session or a key change, or throws NOT_FOUND or CONFLICT. */
+/**
+ * @param session finds a session or a proposed change to a key by its id. It throws NOT_FOUND or
+ * CONFLICT unless exactly one matches.
+ */
 export const keyDirectory = (
   keyring: Pick<Keyring, 'byId' | 'byName' | 'list'>,
   session: (id: string) => Pick<SessionResponse, 'key' | 'keyId'>,

@@ -16,7 +16,7 @@ export const violations = z.strictObject({
   streams: count,
   /** Invalid records. */
   records: count,
-  /** Invalid shares and false complaints in sessions. */
+  /** Invalid shares and false complaints in threshold protocols. */
   shares: count,
   /** Requests that the policy of a key or of this host forbids. */
   requests: count,

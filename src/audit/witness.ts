@@ -1,10 +1,11 @@
 /**
- * Members act as witnesses for each other's audit logs. This host sends its signed checkpoints to
- * the others, stores theirs, and returns them on request. A host can thus detect that its log was
- * truncated or rewritten, even by an attacker who has its identity key.
+ * Members act as witnesses for each other's audit logs. Each host periodically signs the number and
+ * hash of its log's last row. It sends these *checkpoints* to the other members, which store them
+ * and return them on request. A host can thus detect that its log was truncated or rewritten, even
+ * by an attacker who has its identity key.
  *
- * Checkpoints are sent to each member directly. Gossip would reach all members, so it could carry
- * them only while every member runs a release that understands them.
+ * Checkpoints are sent directly to each member that supports them. Gossip is not used, because it
+ * would also reach members whose release does not understand checkpoints.
  * @module
  */
 
@@ -33,7 +34,7 @@ export const checkpointsSchema = wireObject({
 });
 
 export interface WitnessDeps extends Pick<Env, 'clock' | 'log'> {
-  /** The `audit` namespace. Keys are `w/<peer>/<time received>`. */
+  /** The store's `audit` namespace. Keys are `w/<peer>/<time received>`. */
   readonly kv: KeyValue;
   readonly clusterId: ClusterId;
   readonly self: PeerId;
@@ -53,7 +54,7 @@ export interface WitnessedCheckpoints {
   readonly proofs: readonly Proof[];
 }
 
-/** Serves peers' requests from construction on. */
+/** Starts serving peers' requests as soon as it is constructed. */
 export class Witness {
   readonly #deps: WitnessDeps;
   /** The last checkpoint received from each peer, to ignore repeats and limit the rate. */
@@ -84,8 +85,9 @@ export class Witness {
   }
 
   /**
-   * Sends a member the latest checkpoint, unless it already has it. Call this whenever the member
-   * is heard from, because it may have been offline or have refused the last one as too early.
+   * Sends a member the latest checkpoint, unless the member already has it. Call this whenever the
+   * member is heard from. It may have been offline, or may have refused the checkpoint because it
+   * came too soon after the previous one.
    */
   sendLatest(peer: PeerId): void {
     const { direct, tags, log } = this.#deps;

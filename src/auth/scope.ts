@@ -1,7 +1,8 @@
 /**
- * Authorization for the API. Each operation requires a scope, and each caller has a grant. Node
- * cannot get the peer credentials of a unix socket, so a local caller's grant depends on the socket
- * that it connected to. A network caller's grant comes from its bearer token. Pure.
+ * Authorization for the API. Each operation requires a scope, and each caller has a grant (its
+ * rights). Node.js cannot get the peer credentials of a unix socket, so a local caller's grant
+ * depends on the socket that it connected to. A network caller's grant comes from its bearer token.
+ * Pure.
  *
  * | scope | allows |
  * | --- | --- |
@@ -33,10 +34,13 @@ export interface TokenGrant {
   readonly token: string;
   /** The caller's name in the audit log. */
   readonly actor: string;
-  /** Whose rate limits and allowances apply. @default the actor */
+  /** Identifies the caller for rate limits and for limits on its log output. @default the actor */
   readonly sender?: string;
   readonly may: readonly Permission[];
-  /** For a write from a shared outbox: the token that queued it, which must allow it too. */
+  /**
+   * Programs can share a queue of pending writes, so one program may deliver a write that another
+   * queued. This is the token that queued the write, which must allow it too.
+   */
   readonly queuedBy?: Pick<TokenGrant, 'token' | 'may'> | undefined;
   /** Aborts when the token is revoked or has expired. */
   readonly ended: AbortSignal;
@@ -94,7 +98,7 @@ function onlyOwner(grant: Grant, what: string, why?: string): BzzzError {
   });
 }
 
-/** The key of a signature, or the address of a write. */
+/** What an operation acts on: the key that signs, or the address that is written. */
 export type Target =
   | { readonly key: KeyId; readonly name: string }
   /** The address in canonical form, without a version. */

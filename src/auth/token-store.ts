@@ -1,7 +1,7 @@
 /**
- * Stores the bearer tokens that this host has issued. A token is valid on this host only: with
- * cluster-wide tokens, one host could approve on behalf of the others. Only the hash of each secret
- * is stored, and backups do not include tokens.
+ * Stores the bearer tokens that this host has issued. A token is valid on this host only. If tokens
+ * were valid across the cluster, one host could use them to approve signatures on behalf of the
+ * others. Only the hash of each secret is stored, and backups do not include tokens.
  *
  * | key | value |
  * | --- | --- |
@@ -74,7 +74,10 @@ const STORED_BYTES = 65_536;
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const MIN_TTL_MS = 1_000;
-/** Interval at which last uses are saved, and at which a step of the wall clock is noticed. */
+/**
+ * The interval for saving the times of last use, and for rechecking expiry in case the wall clock
+ * has jumped.
+ */
 const SWEEP_MS = 60_000;
 /** Unknown tokens are compared with this hash, so that they take as long to check as known ones. */
 const DUMMY_HASH = sha256(new Uint8Array());
@@ -170,8 +173,9 @@ export class TokenStore {
 
   /**
    * Returns the rights of a bearer token, or undefined if it is invalid.
-   * @param queuedBy ids of the tokens that queued the request in a shared outbox. The first that
-   * this host knows restricts the grant further, even if it has expired. The others are ignored.
+   * @param queuedBy for a write that another program queued and the caller only delivers, the ids
+   * of that program's tokens. The write must also be allowed by the first of them that this host
+   * knows, even if that token has expired. The other ids are ignored.
    */
   check(bearer: string, queuedBy: readonly string[] = []): TokenGrant | undefined {
     const given = parseBearer(bearer);
@@ -179,7 +183,7 @@ export class TokenStore {
     const hash = sha256(utf8Bytes(given?.secret ?? ''));
     const matches = timingSafeEqual(hash, entry?.hash ?? DUMMY_HASH);
     if (entry === undefined || !matches || this.#isExpired(entry.info)) return undefined;
-    // The token appeared expired for a while, because the wall clock was wrong.
+    // The token was treated as expired while the wall clock was wrong, so it needs a new signal.
     if (entry.end.signal.aborted) entry.end = new AbortController();
     entry.info = { ...entry.info, usedMs: Math.floor(this.#deps.clock.wallMs()) };
     entry.isDirty = true;
@@ -216,8 +220,8 @@ export class TokenStore {
   }
 
   /**
-   * Deletes expired tokens whose name or slot is needed. Others stay on disk, because the wall
-   * clock may be temporarily wrong.
+   * Deletes expired tokens if one has the wanted name, or if the store is full. Otherwise they stay
+   * on disk, because they may only look expired while the wall clock is wrong.
    */
   async #pruneExpired(name: string): Promise<void> {
     const expired = [...this.#entries.values()].filter(({ info }) => this.#isExpired(info));

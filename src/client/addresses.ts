@@ -1,7 +1,8 @@
 /**
  * The minimum of UCXL address handling that the client needs: normalization, pattern matching and
- * ownership. An address has the form `ucxl://agent:role@project:task/path`. Full validation is left
- * to the daemon. Pure.
+ * ownership. An address has the form `ucxl://agent:role@project:task/path`. An agent that begins
+ * with `n-` names a host, and only that host may write to the address. The agent `self` stands for
+ * the host that serves the request. Full validation is left to the daemon. Pure.
  * @module
  */
 import { matchesPath } from '../base/glob.ts';
@@ -43,7 +44,9 @@ export function matchesPattern(pattern: string, parsed: string): boolean {
   return fits && matchesPath(wanted.path, found.path);
 }
 
-/** Also accepts an address with a version selector, as returned by a write. */
+/**
+ * Returns an address's agent. The address may have a version selector, as in the result of a write.
+ */
 const agentAt = (address: string): string => (ADDRESS.exec(address)?.[1] ?? '').toLowerCase();
 
 /** Whether the agent is `self`, so that the address differs from host to host. */

@@ -32,7 +32,10 @@ function keyOf(peerId: string): Uint8Array<ArrayBuffer> {
   return key;
 }
 
-/** Returns the agent that replaces `self` in addresses on that host. */
+/**
+ * Returns the agent of the host with this peer id. On that host, `self` in an address means this
+ * agent.
+ */
 export async function agentOf(peerId: string): Promise<string> {
   const hash = new Uint8Array(await crypto.subtle.digest('SHA-256', keyOf(peerId)));
   return `n-${base32(hash.subarray(0, HASH_BYTES))}`;

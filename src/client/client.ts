@@ -49,7 +49,10 @@ export interface Platform extends Pick<DispatcherDeps, 'race'> {
 }
 
 const TIMEOUT_MS = 5_000;
-/** Default timeout of mutating routes, most of which wait for other hosts. */
+/**
+ * The default timeout of routes that change something. It is longer, because most of them wait for
+ * other hosts.
+ */
 const MUTATION_TIMEOUT_MS = 60_000;
 const RETRIES = 3;
 const RECONNECT_MS = 30_000;
@@ -76,7 +79,8 @@ export class Client implements Connector {
     this.#platform = platform;
     this.#closed = platform.closed ?? new AbortController();
     const { hosts, race, clock, idleClock, random, store } = platform;
-    // A token's key pin identifies one daemon, however many endpoints lead to it.
+    // Count an endpoint by its tokens if it has any. Each token belongs to one daemon, however many
+    // endpoints lead to that daemon.
     const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length ? tokens : [id]]));
     this.#daemons = new Set([...reach.values()].flat()).size;
     this.#status = new ConnectionStatus(backend, {
@@ -212,8 +216,8 @@ export class Client implements Connector {
   }
 
   /**
-   * Runs a call and records it in the metrics. With the `hybrid` backend, `fallback` serves it if
-   * no daemon responds.
+   * Runs a call and records it in the metrics. If no daemon responds and the client's backend is
+   * `hybrid` (daemons with an offline fallback), `fallback` serves the call.
    */
   async #run<T>(call: Call<T>, fallback?: () => Promise<T | undefined>): Promise<T> {
     const { clock } = this.#platform;

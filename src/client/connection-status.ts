@@ -1,6 +1,7 @@
 /**
  * The client's connection status: whether any daemon is reachable, and the health and metrics that
- * the client reports. While no daemon is reachable, the `hybrid` backend probes for one every 2 s.
+ * the client reports. A client with the `hybrid` backend falls back to local data while no daemon
+ * is reachable, and probes the daemons every 2 s.
  * @module
  */
 import { BackendMeter, FallbackState, type ServingBackend } from '../base/backend-meter.ts';
@@ -52,7 +53,7 @@ export class ConnectionStatus {
 
   /**
    * Records whether a call reached any daemon.
-   * @returns false if further rounds over the hosts are pointless.
+   * @returns false if the client has fallen back to local data, so the call should not be retried.
    */
   report(event: ReachabilityEvent): boolean {
     const before = this.#reachability;

@@ -49,7 +49,7 @@ export interface HostRace {
   readonly pickBest: (among: ReadonlySet<number>) => number | undefined;
   readonly limitMs: number;
   readonly signals: readonly (AbortSignal | undefined)[];
-  /** Counts a connection attempt in its host's load. */
+  /** Counts a connection attempt as a call in flight on its host, for load balancing. */
   readonly track: (index: number, connecting: Promise<unknown>) => Promise<void>;
 }
 
@@ -69,7 +69,9 @@ export interface DispatcherDeps {
   readonly report: (event: ReachabilityEvent) => boolean;
 }
 
-/** The minimum time that each of several hosts gets, in ms. */
+/**
+ * A call's remaining time is divided among the hosts not yet tried, but each gets at least this.
+ */
 const MIN_ATTEMPT_MS = 250;
 const FIRST_BACKOFF_MS = 50;
 const MAX_BACKOFF_MS = 1_000;
@@ -175,7 +177,8 @@ export class Dispatcher {
       let attempt: Attempt<T>;
       if ('value' in winner) {
         const leftMs = end - clock.now();
-        // Signing can take hours. All other calls leave time for the next host.
+        // Signing can take hours, so one host gets all the time. Other calls leave time for the
+        // next hosts.
         const share = kind === 'sign' ? leftMs : Math.max(MIN_ATTEMPT_MS, leftMs / left.size);
         left.delete(winner.value);
         attempt = await this.#attempt(call, winner.value, Math.min(leftMs, share));
@@ -185,7 +188,8 @@ export class Dispatcher {
       }
       if ('value' in attempt) return { ...attempt, allRefused: false };
       const { error: last } = attempt;
-      // An error that a host responded with is more informative than another host's unavailability.
+      // Prefer an error that a host responded with, because it says more than another host being
+      // unavailable.
       if (!isHostError(last) || isHostError(error)) error = last;
       allRefused &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
       if (!shouldFailOver(kind, last)) return { error: last, allRefused };
@@ -319,7 +323,8 @@ export class Dispatcher {
         timer();
         schedule();
       } catch {
-        // Any other failure also reaches the call itself, so this only matters if the call hangs.
+        // Treat any failed poll as a timeout. If the connection broke, the call fails by itself
+        // anyway.
         if (!stopped.signal.aborted) end(timeoutError(host.name, 2 * LIVENESS_MS));
       } finally {
         timer();
@@ -344,7 +349,7 @@ export class Dispatcher {
 
 const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
 
-/** `silent` marks an error that the client raised itself because no host responded. */
+/** `details.silent` marks an error that the client raised itself because no host responded. */
 const timeoutError = (who: string, ms: number): BzzzError =>
   new BzzzError('TIMEOUT', `${who} gave no answer within ${Math.round(ms)} ms`, {
     why: 'it may still do what was asked',

@@ -34,15 +34,15 @@ export interface HostResponse {
 /** One daemon. */
 export interface Host {
   /**
-   * Identifies the daemon across programs: a socket path, a URL, or the pin of its TLS key. It
-   * contains no secrets.
+   * Identifies the daemon across programs: a socket path, a URL, or the hash of its TLS public key.
+   * It contains no secrets.
    */
   readonly id: string;
   /** The name to use in messages. */
   readonly name: string;
   /**
-   * The ids of the tokens that requests may carry. If there are several, the daemon at this
-   * endpoint may be the issuer of any of them.
+   * The ids of the API tokens that requests may carry. If there are several, it is not known in
+   * advance which of them the daemon at this endpoint issued.
    */
   readonly tokens?: readonly string[];
   /** False until a connection has succeeded, and again after one has failed or timed out. */

@@ -89,7 +89,7 @@ export function callFinished(
     const latencyMs = known * (1 - WEIGHT) + ms * WEIGHT;
     return { ...rest, latencyMs, measuredAt: now, failures: 0, cooldownUntil: 0 };
   }
-  // Many concurrent calls that fail together count as one failure of the host.
+  // Ignore failures during a cooldown, so that calls that fail together do not keep doubling it.
   if (isCoolingDown(load, now)) return rest;
   const failures = load.failures + 1;
   if (failures < FAILURES) return { ...rest, failures };

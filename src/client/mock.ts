@@ -1,6 +1,7 @@
 /**
  * An in-memory daemon for tests, and for developing programs before a cluster exists. It stores
- * versions at addresses, and signs with throwaway Ed25519 keys that it generates on first use.
+ * versioned content at `ucxl://` addresses, and signs with throwaway Ed25519 keys that it generates
+ * on first use.
  * @module
  */
 
@@ -21,8 +22,8 @@ const SHARED = 'shared';
 const CID_HEAD = [1, 0x55, 0x12, 32];
 const HEARTBEAT_MS = 15_000;
 /**
- * The grammar of a canonical address without wildcards. The daemon's parser is not part of this
- * library.
+ * The grammar of a canonical address without wildcards. It is repeated here, because this library
+ * does not include the daemon's parser.
  */
 const NAME = String.raw`(?!any(?![\w-]))[a-z0-9][\w-]{0,62}`;
 const SEGMENT = String.raw`(?!\.\.?(?:/|$))[\w.-]{1,128}`;

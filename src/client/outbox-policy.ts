@@ -4,7 +4,8 @@
  *
  * Writes are sent one at a time, in the order in which they were made. Some addresses can be
  * written by only one host. Writes to them form a separate queue per host, so an unreachable host
- * blocks only its own queue.
+ * blocks only its own queue. Several programs with different API tokens can share an outbox. A dead
+ * letter is a rejected write, which is kept but not retried.
  *
  * | response                                          | what happens to the write             |
  * | ------------------------------------------------- | ------------------------------------- |
@@ -44,7 +45,10 @@ export interface QueueBackoff {
   readonly delayMs: number;
 }
 
-/** Keyed by the agent name of the queue's host, or by `''` for writes that any host accepts. */
+/**
+ * Keyed by the only host that accepts the queue's writes, as named in their addresses (`n-…`). The
+ * key is `''` for writes that any host accepts.
+ */
 export type QueueBackoffs = ReadonlyMap<string, QueueBackoff>;
 
 export type OutboxStep =
@@ -85,7 +89,7 @@ export function nextStep(
   return blocked.size === 0 ? { do: 'idle' } : { do: 'wait', ms: waitMs };
 }
 
-/** Whether a program with these tokens could send the write with a token that did not queue it. */
+/** Whether any of a program's `tokens` is not among those with which the write was queued. */
 export const isForeign = (write: QueuedWrite, tokens: readonly string[]): boolean =>
   tokens.some((id) => write.tokens?.includes(id) !== true);
 

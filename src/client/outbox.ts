@@ -1,8 +1,8 @@
 /**
  * The client's outbox: a durable queue of writes, which it delivers in the background once a daemon
- * accepts them. Several programs can share the same store, and a lock lets one deliver at a time. A
- * write that a daemon rejects becomes a dead letter. The ordering and retry rules are in
- * outbox-policy.ts.
+ * accepts them. Several programs can share the same store, and a lock ensures that only one program
+ * delivers at a time. A write that a daemon rejects stays in the store as a dead letter. The
+ * ordering and retry rules are in outbox-policy.ts.
  * @module
  */
 
@@ -31,13 +31,13 @@ export interface OutboxDeps {
   readonly idleClock: Clock;
   /**
    * The ids of the hosts that this program can reach. It delivers only writes meant for one of
-   * them.
+   * these hosts.
    */
   readonly hosts: readonly string[];
   /** The ids of this program's tokens. */
   readonly tokens: readonly string[];
   /**
-   * Sends a write to one of its hosts.
+   * Sends a write to one of the hosts that may receive it.
    * @throws the host's error.
    */
   readonly send: (write: QueuedWrite, content: Uint8Array, signal: AbortSignal) => Promise<void>;
@@ -56,7 +56,10 @@ export class Outbox {
   /** Counts this program's changes to the store, to detect those made during a listing. */
   #changes = 0;
   readonly #backoffs = new Map<string, QueueBackoff>();
-  /** The ids of writes that were queued with another token and that this program may not send. */
+  /**
+   * The ids of writes that another program queued and that a daemon refused to accept with this
+   * program's token.
+   */
   readonly #denied = new Set<string>();
   readonly #closed = new AbortController();
   #loaded: Promise<void> | undefined;
@@ -199,8 +202,8 @@ export class Outbox {
   }
 
   /**
-   * Yields the writes that this program must deliver. After a write that it may not send, it also
-   * skips all later writes with the same tokens, to preserve their order.
+   * Yields the writes that this program must deliver. If a write is in `#denied`, all later writes
+   * that were queued with the same tokens are skipped too, to preserve their order.
    */
   *#pending(): Generator<QueuedWrite> {
     const { hosts } = this.#deps;
@@ -283,15 +286,15 @@ export class Outbox {
       this.#wake = new AbortController();
       let ms = POLL_MS;
       try {
-        // Skip the reload while all queues are backing off, or every new write would reread the
-        // whole list.
+        // Skip the reload while all pending writes are backing off. Otherwise every new write would
+        // reread the whole list.
         if (!hasLock || this.#next().do === 'send') await this.#reload();
         if (!this.#hasPending()) return;
         hasLock = await store.exclusively(() => this.#send());
         const step = this.#next();
         if (hasLock) ms = step.do === 'wait' ? step.ms : 0;
       } catch (thrown) {
-        // `settled` reports it. The failure may be temporary, so delivery is retried.
+        // `settled` reports the error. The failure may be temporary, so delivery is retried.
         this.#failure = thrown;
         hasLock = false;
       }

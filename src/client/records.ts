@@ -1,8 +1,11 @@
 /**
- * The client's `get`, `put`, `rm` and `watch` for versioned records at UCXL addresses. It provides
- * read-your-writes and monotonic reads across daemons, by rejecting responses that are older than a
- * version it has seen. With the `hybrid` backend it works offline: reads come from a cache, and
- * writes are queued in the outbox.
+ * The client's `get`, `put`, `rm` and `watch` for versioned records at `ucxl://` addresses. The
+ * client provides read-your-writes and monotonic reads across daemons, by rejecting responses that
+ * are older than a version it has seen. With the `hybrid` backend it works offline: reads come from
+ * a cache, and writes wait in a durable queue, the *outbox*.
+ *
+ * The first part of an address is its *agent*. If the agent names a host, only that host may write
+ * to the address. The agent `self` stands for the host that serves the request.
  * @module
  */
 
@@ -110,7 +113,8 @@ export class Records {
     const canonical = canonicalAddress(address);
     const queued = canonical === undefined ? undefined : this.outbox.pendingAt(canonical);
     const key = canonical ?? address;
-    // Invalidate the cache now, because another program may deliver the queued write.
+    // Drop the cached value now. Another program may deliver the queued write, and this one would
+    // not notice that the value is outdated.
     if (queued !== undefined) this.#cache.delete(key);
     const own = queued === undefined ? undefined : await this.#queuedContent(queued);
     if (own !== undefined) return own;
@@ -133,7 +137,8 @@ export class Records {
     content: Uint8Array,
     options: WriteOptions,
   ): Promise<Written> {
-    // Validate here too, because the write may be queued or may go to an earlier release.
+    // Validate here, because a queued write reaches a daemon only later, and earlier releases may
+    // not check the address.
     requireExactAddress(given);
     const { optimistic = false, ifVersion, request = toHex(this.#deps.random(16)) } = options;
     const address = await this.#expandSelf(given, options);
@@ -241,7 +246,10 @@ export class Records {
     return found;
   }
 
-  /** GONE reports a tombstone version. No older version may be returned after it. */
+  /**
+   * A GONE error carries the version that deleted the record. No older version may be returned
+   * afterwards.
+   */
   #noteGone(address: string, error: BzzzError): void {
     if (error.code !== 'GONE') return;
     this.#newest.note(address, goneVersion(error));
@@ -284,7 +292,8 @@ export class Records {
     const { action, address, request, ifVersion } = write;
     const { signal, ack, timeoutMs = this.#deps.timeoutMs } = options;
     const canonical = canonicalAddress(address) ?? address;
-    // `seen` lets a host that lacks the previous write fetch it first, if it can.
+    // `seen` is the newest version that this program has seen. A host that lacks it tries to fetch
+    // it before writing.
     const seen = this.#newest.at(address) || undefined;
     const query: QueryValues = { address, request, ifVersion, seen, ack };
     const writer = writerOf(address);
@@ -317,8 +326,8 @@ export class Records {
   }
 
   /**
-   * If a host rejects a write that only another host may make, learns the host's agent name from
-   * the error and returns a retryable error instead.
+   * Handles a host's rejection of a write that only another host may make. It learns the rejecting
+   * host's agent name from the error, and returns a retryable error so that the next host is tried.
    */
   #otherWriter(error: BzzzError, writer: string, { id, name }: Host): BzzzError {
     const { own } = error.details;
@@ -331,9 +340,9 @@ export class Records {
   }
 
   /**
-   * Replaces `self` with the agent name of a host. Pages served over plain HTTP have no Web Crypto
-   * and keep `self`. That is safe because they reach only one host and their outbox is not
-   * persistent.
+   * Replaces `self` with the agent name of a host. Deriving that name needs Web Crypto, which pages
+   * served over plain HTTP lack, so they leave `self` in place. That is safe because such pages
+   * reach only one host and their outbox is not persistent.
    */
   async #expandSelf(address: string, { signal, timeoutMs }: CallOptions): Promise<string> {
     if (!usesSelf(address) || globalThis.crypto?.subtle === undefined) return address;

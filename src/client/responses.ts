@@ -37,7 +37,8 @@ function parse(text: string): unknown {
 }
 
 /**
- * Parses a response body and unwraps the UCXI envelope, if there is one.
+ * Parses a response body. Routes for records wrap their result as `{ response: { code, data } }`,
+ * and this returns only the `data`.
  * @throws INTERNAL.
  */
 export function parseBody(text: string): unknown {

@@ -21,7 +21,9 @@ import type { BzzzError, ErrorCode } from '../base/errors.ts';
 
 export type CallKind = 'read' | 'sign' | 'write' | 'other';
 
-/** Errors that mean the host itself is unhealthy. They count towards its cooldown. */
+/**
+ * Errors that mean the host itself is unhealthy. After several, the client avoids it for a while.
+ */
 const UNHEALTHY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   ...(['DAEMON_UNREACHABLE', 'DRAINING', 'BUSY'] as const),
   ...(['NOT_INITIALISED', 'NO_TOKEN', 'DISK_FAILED'] as const),
@@ -36,7 +38,8 @@ export const isHostError = ({ code }: BzzzError): boolean => UNHEALTHY.has(code)
 
 /**
  * Whether no daemon served the call, because the host is unhealthy or the client timed out. A host
- * that rejects the token does not count: a fallback would hide that error from the operator.
+ * that rejects the token does not count. Otherwise the client would fall back to offline data and
+ * hide that error from the operator.
  */
 export const isUnavailable = (error: BzzzError): boolean =>
   error.details.silent === true || (isHostError(error) && error.code !== 'NO_TOKEN');

@@ -41,7 +41,8 @@ export class VersionDeduplicator {
   isNew({ address, version, pin, kind }: SeenVersion): boolean {
     const id = `${address} ${version} ${pin}`;
     const newest = this.#newest.get(address) ?? 0;
-    // Drop versions older than the newest one, except conflicts, which are siblings of it.
+    // Drop versions older than the newest one. Conflicts are kept, because they are concurrent with
+    // it rather than superseded.
     if (this.#versions.get(id) === true || (kind !== 'conflict' && version < newest)) return false;
     this.#versions.set(id, true);
     this.#newest.set(address, Math.max(newest, version));

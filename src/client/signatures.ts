@@ -1,6 +1,7 @@
 /**
- * The client's `sign` call. The `hybrid` backend caches signatures, and returns a cached one for
- * the same key and message while no daemon responds. It never falls back to a mock signature.
+ * The client's `sign` call. With the `hybrid` backend (daemons with an offline fallback), the
+ * client caches signatures, and returns a cached one for the same key and message while no daemon
+ * responds. It never falls back to a mock signature.
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
@@ -11,8 +12,8 @@ import type { Signature, SignOptions } from './types.ts';
 
 const CACHE_ENTRIES = 10_000;
 /**
- * The client's default timeout, because operators can take a day to approve a request. The daemon
- * times out sooner unless the request says otherwise.
+ * The client's timeout if the caller gives none. It is this long because operators can take a day
+ * to approve a request. The daemon applies its own default timeout, which is shorter.
  */
 const MAX_TIMEOUT_MS = 24 * 3_600_000;
 /** Extra time, so that the daemon reports the timeout before the client does. */

@@ -1,5 +1,9 @@
 /**
  * The public types of the client library.
+ *
+ * A write that cannot be delivered at once waits in the *outbox*, a durable local queue. If a
+ * daemon then rejects it, it stays there as a *dead letter*. A `pin` is the hash of a version's
+ * content.
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';
@@ -15,7 +19,10 @@ import type { SessionsRoutes } from './routes/sessions.ts';
 export type Routes = ClusterRoutes & KeysRoutes & NodeRoutes & RecordsRoutes & SessionsRoutes;
 
 export interface ConnectorOptions {
-  /** @default hybrid */
+  /**
+   * `real` uses the daemons, `hybrid` adds an offline fallback (cached reads and queued writes),
+   * and `mock` uses an in-memory daemon. @default hybrid
+   */
   readonly backend?: Backend | undefined;
   /** Timeout of one read or write including its retries, in ms. @default 5000 */
   readonly timeoutMs?: number | undefined;
@@ -33,11 +40,14 @@ export interface SignOptions extends CallOptions {
   /** Create a new signature even if one already exists for this message. */
   readonly fresh?: boolean;
   /**
-   * A delegate's key share. The client must be configured with only the delegate's endpoint and
-   * token.
+   * The key share of a delegate: a host that does not store its share, so the caller supplies it
+   * with each request. The client must be configured with only that host's endpoint and token.
    */
   readonly share?: string;
-  /** A note for operators and policy programs: one line of at most 256 bytes. It is not signed. */
+  /**
+   * A note for the operators and programs that approve the request: one line of at most 256 bytes.
+   * It is not signed.
+   */
   readonly meta?: string | undefined;
 }
 

@@ -1,5 +1,5 @@
 /**
- * The storage interface of the client's outbox, which holds queued writes, and an in-memory
+ * The storage interface of the client's outbox (its queue of undelivered writes), and an in-memory
  * implementation.
  * @module
  */
@@ -14,7 +14,10 @@ export interface WriteStore {
   content(id: string): Promise<Uint8Array | undefined>;
   /** Resolves when the write is durable. */
   add(write: QueuedWrite, content: Uint8Array): Promise<void>;
-  /** Marks a write as a dead letter, or as pending again if `refused` is null. */
+  /**
+   * Marks a write as rejected by a daemon (a dead letter), or as pending again if `refused` is
+   * null.
+   */
   mark(id: string, refused: ErrorShape | null): Promise<void>;
   /** Does nothing if the write does not exist. */
   remove(id: string): Promise<void>;

@@ -21,7 +21,7 @@ export interface SettingChange {
   readonly key: string;
   /** null removes the setting from the file. */
   readonly value: string | null;
-  /** Allow a setting that only takes effect after a restart. */
+  /** Allow changing a setting even though the change takes effect only after a restart. */
   readonly afterRestart: boolean;
   /** Apply the change to the running daemon without writing the file. */
   readonly temporary: boolean;

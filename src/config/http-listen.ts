@@ -43,7 +43,10 @@ export const isLoopback = (address: string): boolean => {
   return address === '::1' || address === 'localhost' || (isIPv4(ip4) && ip4.startsWith('127.'));
 };
 
-/** Whether a libp2p listen address has the API's port and covers its host. */
+/**
+ * Whether the API can share a libp2p port: one of the multiaddrs in `listen` has the API's port,
+ * and either the same IP address or a wildcard that includes it.
+ */
 export const sharesPort = ({ host, port }: HttpListenAddress, listen: readonly string[]): boolean =>
   port !== 0 &&
   listen.some((address) => {

@@ -15,12 +15,15 @@ export class LiveSettings {
     this.#current = config;
   }
 
-  /** A reload can change any setting that is marked `live`, so read those on every use. */
+  /**
+   * A reload can change any setting whose definition has `live: true`, so do not cache those
+   * values.
+   */
   get current(): Config {
     return this.#current;
   }
 
-  /** Called by the configuration reloader. */
+  /** Installs a reloaded configuration and notifies the listeners. */
   replace(config: Config): void {
     const previous = this.#current;
     this.#current = config;

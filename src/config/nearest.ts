@@ -33,7 +33,10 @@ function editDistance(a: string, b: string): number {
 /** Longer words get no suggestion. */
 const MAX_WORD = 64;
 
-/** Returns the most similar candidate, or undefined if all differ in over a third of `word`. */
+/**
+ * Returns the most similar candidate. Its edit distance may be at most 2 or a third of the length
+ * of `word`, whichever is larger. Returns undefined if no candidate is that close.
+ */
 export function nearest(word: string, candidates: Iterable<string>): string | undefined {
   if (word.length > MAX_WORD) return undefined;
   let best: string | undefined;

@@ -16,7 +16,7 @@ const FORBIDDEN: readonly string[] = ['EACCES', 'EPERM', 'EROFS', 'EBUSY', 'EXDE
 /**
  * Replaces the file's content and keeps its mode. Follows a symbolic link.
  * @param hint the advice to give if this process may not write the file.
- * @throws UNAUTHORISED if it may not; DISK_FAILED for other errors.
+ * @throws UNAUTHORISED if this process may not write the file; DISK_FAILED for other errors.
  */
 export async function replaceFile(path: string, text: string, hint: string): Promise<void> {
   try {

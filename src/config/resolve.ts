@@ -84,7 +84,8 @@ export function resolveConfig(sources: ConfigSources): EffectiveConfig {
   // The cast is safe: the loop has set every key to a value of its type.
   const config = Object.fromEntries(values) as unknown as Config;
   const effective = { config, origins };
-  // Bad values were replaced by defaults, which could produce spurious contradictions.
+  // Skip this check after errors: bad values were replaced by defaults, which could produce
+  // spurious contradictions.
   if (problems.length === 0) problems.push(...contradictions(effective));
   throwIfAny(problems);
   return applyAliases(effective);
@@ -138,7 +139,10 @@ function fromFlags(flags: ReadonlyMap<SettingKey, RawValue>): Map<SettingKey, So
   return given;
 }
 
-/** Skips empty variables, which compose and unit files often set, and unrelated ones. */
+/**
+ * Reads the settings in the environment. It skips unrelated variables, and also empty ones, which
+ * Docker Compose and systemd unit files often set.
+ */
 function fromEnvironment(
   env: ConfigSources['env'],
   problems: ProblemList,
@@ -223,7 +227,8 @@ const prefixes = (path: string): string[] =>
 
 /**
  * Determines the data directory. A configuration file that was found in the data directory may not
- * name a different one, because the file in that directory would then apply instead.
+ * name a different data directory, because that other directory's configuration file would then
+ * apply instead.
  */
 function dataDirOf(
   sources: ConfigSources,

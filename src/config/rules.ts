@@ -34,7 +34,10 @@ type BackendKey = 'dhtBackend' | 'resolverBackend' | 'connectorBackend';
 type SwitchKey = 'useRealDht' | 'useDistributedResolver' | 'useRealConnector';
 type FallbackKey = 'fallbackOnError' | 'connectorFallback';
 
-/** A legacy on/off switch and its backend setting must agree if they have equal precedence. */
+/**
+ * A legacy on/off setting and the backend setting that replaces it must agree if both come from the
+ * same layer (flags, environment or file).
+ */
 const switchMatchesBackend =
   (flag: SwitchKey, backend: BackendKey): Rule =>
   (e) => {
@@ -97,8 +100,9 @@ function forbiddenMocks(e: EffectiveConfig): readonly string[] {
 }
 
 /**
- * Derives a backend from its legacy settings, where these have higher precedence than the backend
- * setting itself.
+ * Derives a component's backend (`mock` is local, `real` uses the network, and `hybrid` falls back
+ * from the network to local) from legacy settings. A legacy setting applies only if its source has
+ * higher precedence than that of the backend setting.
  *
  * | Legacy setting | Resulting backend |
  * | --- | --- |

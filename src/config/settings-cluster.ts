@@ -1,5 +1,6 @@
 /**
- * Definitions of the settings for threshold sessions and leader election. Pure.
+ * Definitions of the settings for sessions (runs of a threshold protocol) and leader election.
+ * Pure.
  * @module
  */
 import { LIMITS } from '../base/limits.ts';

@@ -220,7 +220,8 @@ export const HOST = {
   announceInterval: defineSetting(
     'discovery.announce_interval',
     'BZZZ_ANNOUNCE_INTERVAL',
-    // The next announcement must arrive before the previous one expires.
+    // Each host periodically announces itself to its peers. The next announcement must arrive
+    // before the previous one expires.
     is.duration(100, LIMITS.announceAgeMs - S),
     10 * S,
     'how often this node announces itself',

@@ -1,5 +1,6 @@
 /**
- * Definitions of the settings for the record store, version replication and the resolver. Pure.
+ * Definitions of the settings for storing records in the DHT, replicating their versions and
+ * looking them up by address (`resolver.*`). Pure.
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';

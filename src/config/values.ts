@@ -57,7 +57,10 @@ const stringType = (expects: string, accept: (s: string) => boolean): ValueType<
   },
 });
 
-/** Expands a leading `~` or `$HOME`. No shell does this for unit and configuration files. */
+/**
+ * Expands a leading `~` or `$HOME`, because no shell expands values that come from systemd unit
+ * files or the configuration file.
+ */
 export const expandHome = (path: string, home: string): string =>
   path.replace(/^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/, () => home);
 
@@ -78,7 +81,7 @@ export const absolutePath: ValueType<string> = {
   isPath: true,
 };
 
-/** A name that can be part of a UCXL address. */
+/** A name that can be part of a `ucxl://` address. */
 export const name: ValueType<string> = stringType(
   'a name of a-z, 0-9, - and _ that begins with a letter or digit, at most 63 characters; ' +
     '"any" is taken',
@@ -218,7 +221,7 @@ export const oneOf = <T extends string>(
   };
 };
 
-/** Accepts `local` and `dht` as synonyms of the documented names `mock` and `real`. */
+/** A component's backend. `local` is accepted as a synonym of `mock`, and `dht` of `real`. */
 export const backend: ValueType<Backend> = {
   ...oneOf(BACKENDS, BACKEND_SYNONYMS),
   format: backendAlias,

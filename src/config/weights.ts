@@ -1,6 +1,7 @@
 /**
- * The value type of `election.weights`, such as `uptime=0.3,capabilities=0.2,...`. The weights
- * define the score that ranks voters as leader candidates. Pure.
+ * The value type of `election.weights`, such as `uptime=0.3,capabilities=0.2,...`. Each host that
+ * can become leader has a score, and the host with the best score starts an election first. These
+ * weights define that score. Pure.
  * @module
  */
 import { DEFAULT_WEIGHTS, type Weights } from '../election/machine/weights.ts';

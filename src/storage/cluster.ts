@@ -1,7 +1,8 @@
 /**
- * Reads and writes the two files that tie a data directory to its cluster: the genesis record, and
- * the invitation of a node that has not been admitted yet. Used by `bzzz init`, `bzzz join` and the
- * daemon. A data directory never moves to another cluster.
+ * Reads and writes the two files that tie a data directory to its cluster. The *genesis* is the
+ * first record of the cluster's membership log, and its hash is the cluster id. The *invitation* is
+ * kept until the cluster has admitted this node. Used by `bzzz init`, `bzzz join` and the daemon. A
+ * data directory never moves to another cluster.
  * @module
  */
 import { randomBytes } from 'node:crypto';

@@ -2,9 +2,10 @@
  * Creates a new node's data directory for `bzzz init` and `bzzz join`, and opens the store at
  * startup.
  *
- * Creation is crash-safe: the empty store comes first and the identity last. A node with an
- * identity therefore once had a store. If that store is missing, it must not be replaced with an
- * empty one, which would hide the loss of the key shares.
+ * Creation is crash-safe: the empty store is written first, then the cluster's genesis (its
+ * founding record), and the identity key last. If an identity exists, a store must therefore have
+ * existed too. A missing store must not be replaced with an empty one, which would hide the loss of
+ * the key shares.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -69,11 +70,11 @@ async function createStore(paths: DataDirPaths): Promise<Store> {
 /**
  * Opens the store at startup.
  *
- * Release 0.1.0 created the store at the first start, so a directory that it prepared but never
- * used has none. A store is therefore created here in two cases only: for a host that has not been
- * admitted yet, and for a founder with no sign of an earlier store. Such signs are the `format`
- * file, which later releases write, and the share key file, which the first start writes if there
- * is no passphrase.
+ * Release 0.1.0 created the store at the daemon's first start, so a directory that it prepared but
+ * never used has no store. A missing store is therefore created here, but in two cases only: if the
+ * host has not been admitted yet, or if it founded the cluster and shows no sign of an earlier
+ * store. There are two such signs. Later releases write the `format` file, and the first start
+ * writes the key file that encrypts the shares, unless a passphrase is used.
  * @param hasPassphrase whether a passphrase protects the shares, in which case the absence of a key
  * file proves nothing.
  * @throws the errors of {@link openStore}.

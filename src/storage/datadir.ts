@@ -22,7 +22,7 @@ export interface DataDirPaths {
   /** This node's Ed25519 key, in libp2p's protobuf encoding. */
   readonly identityKey: string;
   readonly genesis: string;
-  /** The invitation, which exists only until the node is admitted. */
+  /** The invitation to join the cluster, which exists only until the node is admitted. */
   readonly invitation: string;
   readonly config: string;
   readonly socket: string;
@@ -30,7 +30,9 @@ export interface DataDirPaths {
   readonly shareKey: string;
   /** The PEM key with which this host identifies itself to HTTP clients. */
   readonly httpKey: string;
-  /** The temporary name of spool files, which are unlinked as soon as they are opened. */
+  /**
+   * The path at which temporary files for large messages are created. Each is unlinked once open.
+   */
   readonly spool: string;
 }
 
@@ -64,8 +66,9 @@ export async function prepareDataDir(dir: string): Promise<DataDirPaths> {
 
 /**
  * Checks that only this user can access `dir`. It may be a symbolic link owned by this user or by
- * root, such as systemd creates for `DynamicUser=`. Any other owner could redirect the link.
- * @param mode with `750`, the directory's group must also be able to enter it.
+ * root, such as systemd creates for `DynamicUser=`. A link that belongs to anyone else is refused,
+ * because its owner could redirect it.
+ * @param mode with `750`, the directory's group may read it too, and must be able to enter it.
  * @throws LOOSE_PERMISSIONS; DISK_FAILED if it is missing, not a directory, or inaccessible.
  */
 export async function checkPrivateDir(dir: string, mode: '700' | '750' = '700'): Promise<void> {
@@ -103,8 +106,8 @@ interface Remedy {
 }
 
 /**
- * The path may be a mistake, such as /tmp or /etc/passwd. The hints therefore contain no command to
- * paste, which could lock other users out of that path.
+ * The user may have named a shared path by mistake, such as /tmp or /etc/passwd. The hints
+ * therefore offer no `chown` or `chmod` command, because pasting it could lock other users out.
  */
 function requireOwner(path: string, info: Pick<Ownership, 'uid'>, instead: string): void {
   const uid = process.getuid?.();

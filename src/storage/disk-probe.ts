@@ -1,7 +1,7 @@
 /**
- * A health check for the data directory's disk. A hung or read-only disk reports nothing by itself,
- * so an idle node would find out only at its next signature. The probe therefore writes a small row
- * periodically, and measures the latency and the free space.
+ * A health check for the data directory's disk. A hung or read-only disk is noticed only by writing
+ * to it, so an idle node would find out only at its next signature. The probe therefore writes a
+ * small database row periodically, and measures the latency and the free space.
  * @module
  */
 import { utf8Bytes } from '../base/bytes.ts';
@@ -23,7 +23,7 @@ export interface DiskState {
   readonly lastMs: readonly number[];
 }
 
-/** The owner must call {@link tick} about once a second. */
+/** The caller must call {@link tick} about once a second. */
 export class DiskProbe {
   readonly #store: Pick<Store, 'root' | 'freeBytes'>;
   readonly #clock: Clock;
@@ -57,7 +57,7 @@ export class DiskProbe {
   }
 
   async #readFreeSpace(): Promise<void> {
-    // On a hung disk, each call would block one of libuv's few worker threads.
+    // Allow one call at a time. On a hung disk, each would block one of libuv's few worker threads.
     if (this.#isReading) return;
     this.#isReading = true;
     try {

@@ -8,8 +8,9 @@
  * | the row `node!format` | {v, boot}, DAG-CBOR | after opening; overrides the file |
  * | the row `node!boot` | run counter, DAG-CBOR | by every release |
  *
- * Format 1 has only the counter. In the format row, `boot` is the run that wrote the row. If the
- * counter is higher, a release that predates formats has run on the data since then.
+ * Format 1 has only the run counter. In the format row, `boot` is the number of the run that wrote
+ * the row. If the counter is higher than that, a release that knows only format 1 has run since
+ * then, so the data is treated as format 1 again.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -67,7 +68,8 @@ export async function beginRun(
 ): Promise<number> {
   const last = await lastRun(root);
   const from = await formatOf(root, last);
-  // Write the file first, so that an older release cannot misread the data after a crash here.
+  // Write the file before migrating. Otherwise, after a crash, an older release could misread the
+  // migrated data.
   if ((await readFormat(file)) !== DATA_FORMAT) await writeFormat(file);
   const changes: KeyValueOp[] = [];
   for (const { to, changes: changesOf } of migrations) {

@@ -71,7 +71,7 @@ class GroupCommitter {
         for (const { failed } of group) failed(error);
         return;
       }
-      // One write may have caused the failure, so retry each separately for its own result.
+      // A single write may have caused the failure, so retry each write separately.
       for (const request of group) await this.#write([request], options);
       return;
     }

@@ -11,7 +11,10 @@ import { redact } from '../system/log/redact.ts';
 import { exists, readPrivateFile, removePrivateFile, writePrivateFile } from './datadir.ts';
 
 const MAX_BYTES = 65_536;
-/** These errors are not faults of the node: another daemon is using it, or it does not exist. */
+/**
+ * These errors are not saved, because they mean only that another daemon is using the data
+ * directory, or that it has not been set up.
+ */
 const IGNORED_CODES: readonly string[] = ['STORE_LOCKED', 'CONFLICT', 'NOT_INITIALISED'];
 
 const rowSchema = z.object({

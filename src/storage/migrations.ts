@@ -5,11 +5,12 @@
  * returns the changes. All pending migrations and the new format number are written in one atomic
  * batch.
  *
- * - A migration must be idempotent. All of them run again after a restore, because backups use
- *   format 1, and after release 0.1.0 has run on the data. None runs on a new node's store.
+ * - A migration must be idempotent, because all migrations run again in two cases: after a restore,
+ *   since backups use format 1, and after release 0.1.0 has run on the data. No migration runs on a
+ *   new node's store.
  * - Rows that release 0.1.0 reads must never change shape, because it opens stores of any format.
- * - `bzzz key passphrase` may access the shares before a new release's first start, and therefore
- *   before its migrations.
+ * - `bzzz key passphrase` must cope with unmigrated shares, because it may run before a new release
+ *   has started the daemon for the first time.
  * @module
  */
 import type { KeyValue, KeyValueOp } from '../base/ports.ts';

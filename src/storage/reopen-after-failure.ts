@@ -58,13 +58,16 @@ export function reopenAfterFailure(
     get: db.get.bind(db) as (...args: unknown[]) => Promise<Uint8Array | undefined>,
   };
   let failure: unknown;
-  /** Detects writes that overlapped a failure, which may have landed after a torn record. */
+  /**
+   * Counts failed writes. If it changes during a write, that write may have landed after a torn
+   * record.
+   */
   let failures = 0;
   let triedAt = Number.NEGATIVE_INFINITY;
   let reopening: Promise<void> | undefined;
 
   const settled = async (): Promise<void> => {
-    // The write that triggered the reopening reports its error.
+    // Ignore a failure here, because the write that triggered the reopening reports it.
     await reopening?.catch(() => {});
   };
   const reopen = async (): Promise<void> => {
@@ -91,7 +94,7 @@ export function reopenAfterFailure(
         failures++;
         throw thrown;
       }
-      // Retry if the database was closed for reopening. Otherwise its owner has closed it.
+      // Retry if the database was closed for reopening. Any other error goes to the caller.
       if (reopening === undefined) throw thrown;
       return write(work);
     }

@@ -1,6 +1,6 @@
 /**
- * Implements `bzzz init` and `bzzz join`. Only those commands load this file, because its identity
- * and roster imports would slow down the start of every other command.
+ * Implements `bzzz init` and `bzzz join`. Only those commands load this file, because its imports
+ * would slow down the start of every other command.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -54,7 +54,8 @@ export async function joinNode(
   const paths = await prepareDataDir(dir);
   const existed = (await loadIdentity(paths)) !== undefined;
   const { peerId } = await createNode(paths, () => acceptInvitation(paths, text));
-  // Do this last: if creation failed, a leftover cluster name would block joining another cluster.
+  // Write the cluster's name last. If it were left behind by a failed creation, it would block
+  // joining another cluster.
   await nameCluster(paths.config, genesis.name);
   return {
     peerId,

@@ -50,9 +50,10 @@ export async function openShares(
 }
 
 /**
- * Switches the shares to another passphrase file, or to a new key file. The daemon must be stopped.
+ * Re-encrypts the shares under another passphrase file, or under a new key file. The daemon must be
+ * stopped.
  * @param current the configured passphrase file.
- * @param wanted the new one, if any.
+ * @param wanted the new passphrase file, or undefined to use a key file.
  * @throws NOT_INITIALISED; the errors of {@link openStore} and {@link rotateKek}.
  */
 export async function changePassphrase(

@@ -9,8 +9,9 @@ import { SerialQueue } from '../base/serial-queue.ts';
 import type { SpoolFile } from '../dht/blocks/spool.ts';
 
 /**
- * @param path the name under which each file exists briefly, one at a time. If the process is
- * killed at that moment, an empty file remains and is reused.
+ * @param path the name that each file has until it is unlinked. Files are opened one at a time, so
+ * they can share it. If the process is killed before the unlink, an empty file remains and is
+ * reused.
  * @returns a function that opens a new file, or throws DISK_FAILED.
  */
 export function spoolFiles(path: string): () => Promise<SpoolFile> {
@@ -32,7 +33,8 @@ async function openUnnamed(path: string): Promise<SpoolFile> {
       const { buffer, bytesRead } = await onDisk(handle.read(into, 0, length, at));
       return buffer.subarray(0, bytesRead);
     },
-    // `close` waits for pending reads, which matters because the descriptor may be reused.
+    // `close` waits for pending reads. Otherwise they could read another file that reuses the
+    // descriptor.
     close: () => onDisk(handle.close()),
   };
 }

@@ -3,7 +3,7 @@
  * the daemon and by offline commands.
  *
  * A missing or incomplete store must never be replaced with an empty one, because it holds this
- * node's key shares and roster.
+ * node's key shares and the cluster's membership log.
  * @module
  */
 import { readdir } from 'node:fs/promises';
@@ -40,7 +40,10 @@ type StoreState = 'absent' | 'whole' | 'headless';
 
 /** If this file is missing, LevelDB creates a new database and deletes the existing data files. */
 const CURRENT_FILE = 'CURRENT';
-/** LevelDB writes its data files after `CURRENT`, so an interrupted creation has none. */
+/**
+ * LevelDB writes its data files after `CURRENT`, so a creation that was interrupted before
+ * `CURRENT` leaves no data files.
+ */
 const DATA_FILE = /\.(?:ldb|sst|log)$/;
 
 /**
@@ -68,7 +71,7 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
   if (state === 'headless' || (state === 'absent' && mode === 'existing')) {
     throw missing(path, state);
   }
-  // Open the shared database through libp2p's datastore, which holds the DHT records.
+  // libp2p's datastore class opens the database, because the DHT keeps its records in it too.
   const { db } = new LevelDatastore(path, { createIfMissing: mode === 'create' });
   try {
     await db.open();

@@ -13,7 +13,10 @@ export const LISTEN_BACKLOG = 4_096;
 const MIN_POOL_SIZE = 128;
 const MAX_POOL_SIZE = 1_024;
 
-/** The size of one pool of short-lived connections: 1/8 of the limit, clamped to 128 to 1,024. */
+/**
+ * The size of one pool of short-lived connections: 1/8 of the open-file limit, but at least 128 and
+ * at most 1,024.
+ */
 export function connectionPoolSize(limits = processLimits()): number {
   const soft = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
   return Math.max(MIN_POOL_SIZE, Math.min(MAX_POOL_SIZE, Math.floor(soft / 8)));

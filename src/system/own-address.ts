@@ -13,7 +13,7 @@ const MISSING: readonly unknown[] = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
  */
 export function hasAddress(address: string): Promise<boolean> {
   const [, protocol, host = ''] = address.split('/');
-  // The wildcard always counts as present. A host without IPv6 just starts without it.
+  // The IPv6 wildcard always counts as present, so that a host without IPv6 does not wait for it.
   if (host === '::') return Promise.resolve(true);
   const socket = createSocket(protocol === 'ip6' ? 'udp6' : 'udp4');
   return new Promise((done) => {

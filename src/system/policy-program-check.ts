@@ -1,8 +1,8 @@
 /**
  * Startup checks for the policy program, the operator's executable that approves signing requests.
- * It must be runnable, because otherwise every request is refused. As with OpenSSH's StrictModes,
- * only this user and root may be able to modify the file, or any directory or symbolic link on its
- * path.
+ * The program must be runnable, because otherwise every request is refused. As with OpenSSH's
+ * StrictModes, nobody except this user and root may have write access to the file, or to any
+ * directory or symbolic link on its path.
  * @module
  */
 import { constants, type Stats } from 'node:fs';
@@ -69,7 +69,7 @@ async function checkInterpreter(path: string): Promise<void> {
       why: `its first line is ${line}, and ${where}`,
       hint: 'install it, or name an interpreter of this host by its absolute path',
     });
-  // The program runs in the root directory.
+  // A relative interpreter path starts at `/`, because the policy program runs there.
   if (!(await isExecutable(resolve('/', interpreter)))) {
     throw missing(interpreter, 'that is no program');
   }
@@ -111,13 +111,16 @@ function isForeign({ uid }: Stats): boolean {
   return own !== undefined && uid !== own && uid !== 0;
 }
 
-/** Lower group ids are system groups. On Debian, `staff` (50) may write to /usr/local. */
+/**
+ * Lower group ids are system groups, which are trusted. On Debian, for example, `staff` (50) may
+ * write to /usr/local.
+ */
 const FIRST_USER_GID = 100;
 
 function othersMayReplaceIn({ mode, gid }: Stats): boolean {
   // In a sticky directory such as /tmp, users can rename only their own files.
   if ((mode & 0o1000) !== 0) return false;
-  // Many systems give each user a private group with write access.
+  // Also trust this user's own group, because many systems give each user a private group.
   const isTrusted = gid < FIRST_USER_GID || gid === process.getgid?.();
   return (mode & 0o002) !== 0 || ((mode & 0o020) !== 0 && !isTrusted);
 }

@@ -54,7 +54,7 @@ export function policyProgram(path: string, { clock, log }: ProgramDeps): Policy
     cancel();
     program.kill();
     program.closePipes();
-    // The decision stands even if a process cannot be killed.
+    // Failing to kill a process is only logged, and does not change the decision.
     if (program.killError !== undefined && !isLogged) {
       isLogged = true;
       log.warn(

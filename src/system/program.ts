@@ -249,7 +249,10 @@ class Pipes {
   }
 }
 
-/** Sockets, such as the output under systemd, cannot be reopened and are relayed through a pipe. */
+/**
+ * A child cannot reopen a socket, such as standard output under systemd, so such a stream is
+ * relayed through a pipe.
+ */
 const isSocket = (fd: number): boolean => fstatSync(fd).isSocket();
 
 /** Describes a failed exit status. Returns undefined for success. */

@@ -13,8 +13,8 @@ const incomplete = (why: string): BzzzError =>
   });
 
 /**
- * Returns the nearest ancestor directory with a package.json. Its depth differs between the sources
- * and the bundle.
+ * Returns the nearest ancestor directory with a package.json. It is searched for, because the
+ * sources and the bundle are at different depths below it.
  */
 export function installationRoot(): string {
   for (let folder = import.meta.dirname; folder !== dirname(folder); folder = dirname(folder)) {

@@ -17,13 +17,14 @@ import type { Readable, Writable } from 'node:stream';
 import { BzzzError } from '../base/errors.ts';
 
 /**
- * `$1` is a marker string in the program's environment, or empty. A process belongs to the program
- * if it inherited the marker, or if its parent or session leader belongs to the program. Process
- * groups cannot be used, because a program that uses the terminal must stay in its caller's group.
+ * The watchdog's script. `$1` is a marker string in the program's environment, or empty. A process
+ * belongs to the program if it inherited the marker, or if its parent or session leader belongs to
+ * the program. Process groups cannot be used, because a program that uses the terminal must stay in
+ * its caller's group.
  *
- * Descriptors 4, 5 and 6 are the pipes. Descriptor 7 keeps the first pipe open until all input has
- * been written, so that a program never mistakes the death of this process for the end of its
- * input.
+ * Descriptors 4, 5 and 6 are the pipes for the program's stdin, stdout and stderr. Descriptor 7
+ * keeps the stdin pipe open until Node reports that it has written all input. Otherwise, if the
+ * Node process died, the program would mistake truncated input for complete input.
  */
 const SCRIPT = `
 trap '' HUP INT PIPE QUIT TERM

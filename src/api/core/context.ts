@@ -1,6 +1,7 @@
 /**
- * The parts of the daemon that operations work on. A daemon starts in a `SetupContext` if its host
- * has not joined a cluster yet, and switches to a `NodeContext` once its node is open.
+ * The parts of the daemon that API operations work on. A daemon starts in a `SetupContext` if its
+ * host has not joined a cluster yet. It switches to a `NodeContext` once it has opened its node,
+ * the object that holds the host's store, network and keys.
  * @module
  */
 
@@ -52,7 +53,7 @@ export interface NodeContext extends DaemonParts {
 
 export type DaemonContext = SetupContext | NodeContext;
 
-/** @param unwrapper unwraps the keys of content that was encrypted for this host. */
+/** @param unwrapper decrypts the content keys of records that were encrypted for this host. */
 export function createNodeContext(
   daemon: DaemonParts,
   node: Node,
@@ -86,7 +87,8 @@ export function requireNode(context: DaemonContext): NodeContext {
 }
 
 /**
- * Returns the threshold service, for operations that start a session and so need membership.
+ * Returns the threshold-signing service (`Party`), after checking that this host is a member of the
+ * cluster. Use it for operations that start a threshold protocol.
  * @throws NOT_A_MEMBER, REMOVED_FROM_ROSTER, or the error with which the cluster refused this host.
  */
 export function memberParty({ roster, joinRefusal, party }: Node): Party {
@@ -106,7 +108,7 @@ export function memberParty({ roster, joinRefusal, party }: Node): Party {
 export const resolvePeer = (node: Node, reference: string): PeerId =>
   resolveMember(node.network.names.list(), reference) as PeerId;
 
-/** Like {@link resolvePeer}, but returns a reference that matches no member unchanged. */
+/** Like {@link resolvePeer}, but if no member matches, returns the reference unchanged. */
 export function resolvePeerIfKnown(node: Node, reference: string): string {
   const members = node.network.names.list();
   return matchesMember(members, reference) ? resolveMember(members, reference) : reference;

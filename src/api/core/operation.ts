@@ -1,8 +1,9 @@
 /**
  * Defines operations and their HTTP bindings. An operation is one thing that a client can ask the
- * daemon to do. It declares its scope, budget, input schemas and audit action, and `Api.invoke`
- * enforces them for every front end. A binding adds what only HTTP needs: method, path, status and
- * envelope.
+ * daemon to do. It declares its scope (the permission that it needs), its budget (size and rate
+ * limits), its input schemas and its action name in the audit log. `Api.invoke` enforces these for
+ * every front end, such as HTTP and ssh-agent. A binding adds what only HTTP needs: method, path,
+ * status and response envelope.
  * @module
  */
 import type { z } from 'zod';
@@ -55,14 +56,17 @@ export interface WriteAudit<C = Call, Result = unknown> {
   readonly errorDetails?: readonly string[];
 }
 
-/** What each value of `needs` gives to `run`. */
+/** The context that `run` receives for each value of `needs`. */
 interface Contexts {
   node: NodeContext;
   daemon: DaemonContext;
   nothing: undefined;
 }
 
-/** Tokens limit the scopes `sign` and `write` to certain keys or addresses. */
+/**
+ * A token can restrict the scopes `sign` and `write` to certain keys or addresses, so operations
+ * with those scopes must name their target.
+ */
 type Authorization<Context, C> =
   | { readonly scope: Exclude<Scope, 'sign' | 'write'>; readonly target?: undefined }
   | {
@@ -77,14 +81,15 @@ interface Properties<Query, Body, Response, Needs> {
   /** Size and rate limits. */
   readonly budget: Budget;
   /**
-   * `node` fails with NOT_INITIALISED until the host has joined a cluster. `daemon` also works
-   * before that. `nothing` does not even wait for a node that is being opened.
+   * What must be running for the operation to work. With `node`, it fails with NOT_INITIALISED
+   * until the host has joined a cluster. With `daemon`, it also works before the host has joined,
+   * but waits while the node is being opened. With `nothing`, it never waits.
    * @default 'node'
    */
   readonly needs?: Needs;
   /** Audits calls under this action while the setting `audit.reads` is on. */
   readonly auditRead?: (typeof READ_ACTIONS)[number];
-  /** Whether the operation is subject to load shedding. */
+  /** Whether the operation is queued while the daemon is overloaded (load shedding). */
   readonly isExpensive?: boolean;
   /** Schema of the named string options. By default there are none. */
   readonly query?: Query;
@@ -148,7 +153,7 @@ export interface HttpBinding {
   readonly operation: Operation;
   /** @default 200 */
   readonly status?: 201 | 202;
-  /** Wraps results and errors in the envelope of UCXI, the protocol for UCXL addresses. */
+  /** Wraps results and errors in the JSON envelope of UCXI, the API for `ucxl://` addresses. */
   readonly envelope?: 'ucxi';
   /** Serves clients that accept application/octet-stream, in place of `operation`. */
   readonly download?: Operation<AsyncIterable<Uint8Array>>;

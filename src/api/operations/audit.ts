@@ -25,7 +25,7 @@ const listAuditEvents = operation({
   query: auditQuery,
   response: auditPage,
   run: ({ node }, { query }) => {
-    // The log may also name former members, which are matched by their peer id.
+    // The log may also name former members. They can be selected only by their full peer id.
     const resolve = (name: string | undefined) => name && resolvePeerIfKnown(node, name);
     return node.audit.reader.page({
       ...query,

@@ -1,6 +1,7 @@
 /**
  * Operations on backends and metrics. A component such as the record store can run on a local
- * backend, on the real networked one, or on a hybrid that falls back from one to the other.
+ * backend, on the real networked one, or on a hybrid that uses the network and falls back to the
+ * local backend.
  * @module
  */
 import { z } from 'zod';

@@ -9,8 +9,9 @@ import { ROLES, type Role } from '../../roster/types.ts';
 import type { NodeEvent } from '../../system/log/events.ts';
 
 /**
- * Removes the join token from an enrollment event (`session.gathering`) unless the client has the
- * scope `operate`. The token would let it do more than its own permissions allow.
+ * Removes the join token from a `session.gathering` event, unless the client has the scope
+ * `operate`. That event announces a key generation that waits for participants, and the join token
+ * lets a host become one. A client without `operate` must not gain that right.
  */
 export function redactEvent(grant: Grant, event: NodeEvent): NodeEvent {
   const isTrusted = typeof grant === 'string' || allows(grant, 'operate');

@@ -1,6 +1,7 @@
 /**
- * Operations that change an existing key: refresh, reshare, repair, rule changes, stopping and
- * retiring it, and resolving conflicts between the holders' key configurations.
+ * Operations that change an existing key: refresh, reshare, repair, changing its signing rules, and
+ * stopping or retiring it. They also resolve conflicts, in which the hosts that hold the key's
+ * shares disagree about its configuration.
  * @module
  */
 

@@ -62,7 +62,10 @@ function describeSignature(
   return { details: { messageHash, ...(result?.cached ? { cached: true } : {}) } };
 }
 
-/** Replaces member names by peer ids. Unknown names stay, and the threshold service refuses them. */
+/**
+ * Replaces member names by peer ids. Unknown names are left as they are, and are rejected later
+ * when the key is created or imported.
+ */
 function resolvePeers<R extends Pick<r.CreateKeyRequest, 'participants' | 'requesters'>>(
   node: Node,
   request: R,

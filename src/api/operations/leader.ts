@@ -17,7 +17,7 @@ function termView(record: TermRecord, self: PeerId): s.TermView {
   return {
     term: record.term,
     leader: record.leader,
-    // Only the winner knows why an election was held. The field is empty until it has reported.
+    // Show the election's cause as its winner saw it. It is empty until the winner has reported it.
     trigger: record.leader === self ? record.trigger : (record.reported ?? ''),
     since: new Date(record.since).toISOString(),
     until: record.until === null ? null : new Date(record.until).toISOString(),
@@ -80,7 +80,8 @@ const submitJob = operation({
   body: s.jobRequest,
   response: jobViewSchema,
   run: ({ node }, { body: { kind, subject, id } }) => {
-    // The leader checks jobs from peers, but accepts every job from its own host.
+    // The leader checks only jobs that come from other hosts. This host may be the leader, so check
+    // here too.
     if (kind === 'refresh') checkRefresher(node.party, node.roster.self, subject);
     return node.leadership.jobs.submit(kind, subject, id);
   },

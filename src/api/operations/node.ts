@@ -89,7 +89,7 @@ function nodeStatus(context: NodeContext): s.StatusResponse {
   };
 }
 
-/** Counts hosts by software version. Hosts that have sent no announcement are left out. */
+/** Counts hosts by software version. Hosts that have not announced their version are left out. */
 function countVersions({ network, roster, deps }: Node): Readonly<Record<string, number>> {
   const counts = new Map([[deps.version, 1]]);
   for (const { peerId, announcement } of network.peers()) {
@@ -218,14 +218,16 @@ const createBackup = operation({
         hint: 'use `bzzz backup`, or POST /v1/backup with Accept: application/octet-stream',
       });
     }
-    // Clients of the JSON form send no confirmation, so the backup counts as stored at once.
+    // Clients that fetch the backup as JSON never confirm that they stored it, so confirm it here.
     const summary = backup.summary();
     await node.backups.confirm(Date.parse(summary.createdAt));
     return { ...summary, backup: Buffer.from(backup.file).toString('base64') };
   },
 });
 
-/** Streams a backup of any size. The client confirms it once the file is safely stored. */
+/**
+ * Streams a backup of any size. Once the file is safely stored, the client calls `confirmBackup`.
+ */
 export const downloadBackup = operation({
   scope: 'owner',
   budget: API_BUDGETS.admin,

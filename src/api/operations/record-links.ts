@@ -1,6 +1,7 @@
 /**
- * The UCXL operations NAVIGATE (step through the versions of an address), ANNOUNCE (advertise this
- * host as a provider of content) and QUERY (follow the links between decision records).
+ * Three operations on records at `ucxl://` addresses: NAVIGATE steps through the versions of an
+ * address, ANNOUNCE advertises this host as a provider of content, and QUERY follows the links
+ * between records that document decisions.
  * @module
  */
 import { z } from 'zod';

@@ -1,6 +1,7 @@
 /**
- * Operations on records: versioned content at UCXL addresses. Over HTTP, an address is a query
- * parameter because it contains `/`, `?` and `#`, and responses use the UCXI envelope.
+ * Operations on records: versioned content at UCXL (`ucxl://`) addresses. Over HTTP, an address is
+ * a query parameter because it contains `/`, `?` and `#`. Results and errors are wrapped in the
+ * JSON envelope that `envelope: 'ucxi'` selects.
  * @module
  */
 
@@ -65,7 +66,10 @@ interface WriteFields {
   readonly readers?: 'some' | 'all' | undefined;
 }
 
-/** Parses `VERSION:PIN,...`. A version that marks a deletion has no pin (content hash). */
+/**
+ * Parses `VERSION:PIN,...`. A pin is the content's hash, so a version that marks a deletion has
+ * none.
+ */
 const parseReplaces = (list: string): NonNullable<PutRequest['replaces']> =>
   list.split(',').map((item) => {
     const [seq, pin] = item.split(':');
@@ -107,8 +111,8 @@ function writeOptions(
 }
 
 /**
- * The CONFLICT error for a reused idempotency key describes the earlier write, which may be at any
- * address. This strips those details for tokens that lack the scope `read`.
+ * If a client reuses an idempotency key, the CONFLICT error describes the earlier write, which may
+ * be at any address. This function strips that description for tokens that lack the scope `read`.
  */
 async function hideEarlierWrite<T>({ grant }: Call, write: Promise<T>): Promise<T> {
   try {
@@ -202,7 +206,8 @@ const postRecord = writeOperation({
 
 const decryptContentKey = operation({
   summary: 'The key of content that only some members can read, if this host is one of them',
-  // Not `read`: a monitoring token must not decrypt content that other members cannot read.
+  // The scope `read` is not enough: a monitoring token must not be able to decrypt content that
+  // only chosen members may read.
   scope: 'operate',
   budget: API_BUDGETS.work,
   audit: 'record.unseal',

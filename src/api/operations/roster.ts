@@ -1,5 +1,6 @@
 /**
- * Operations on the roster (the cluster's membership list): members, voters and invitations.
+ * Operations on the roster (the cluster's membership list): members, voters and invitations. Voters
+ * are the members that elect the leader and sign changes to the roster.
  * @module
  */
 import { z } from 'zod';
@@ -12,7 +13,10 @@ import { rosterOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
-/** Refuses to promote a disconnected host, because it would count against the majority at once. */
+/**
+ * Refuses to promote a disconnected host to voter. It would enlarge the quorum without being able
+ * to vote.
+ */
 function requireConnected({ roster, network }: Node, peer: PeerId): void {
   const isMember = roster.view.statusOf(peer) === 'member';
   if (!isMember || peer === roster.self || network.direct.connected().includes(peer)) return;
@@ -66,7 +70,7 @@ const removeMember = operation({
   response: s.removed,
   run: async ({ node }, { body }) => {
     const peer = resolvePeer(node, body.peer);
-    // Read this first: after the removal, no key lists the host.
+    // Read this first, because after the removal no key lists the host as one of its share holders.
     const keysStillHeld = node.party.keysHeldBy(peer);
     return { epoch: (await node.roster.remove(peer)).body.epoch, keysStillHeld };
   },
@@ -127,7 +131,7 @@ const createInvitation = operation({
         },
       );
     }
-    // The control socket opens before the network, and an invitation needs this host's addresses.
+    // The API starts before libp2p listens, and an invitation must contain this host's addresses.
     await node.listening;
     const addresses = node.network.addresses();
     const { text, expiresAt, id } = await node.invitations.issue({ ...body, addresses });

@@ -1,7 +1,7 @@
 /**
  * Operations on sessions (runs of a threshold protocol) and on enrollments. An enrollment is a key
- * generation that waits for participants to join by token because discovery has failed. Its name in
- * the API is `gathering`.
+ * generation for which peer discovery has failed, so it waits for participants to join with a
+ * token. The API calls an enrollment a `gathering`.
  * @module
  */
 import { z } from 'zod';
@@ -17,8 +17,9 @@ import { memberParty } from '../core/context.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
 
 /**
- * Returns the id of the session to approve or deny. Approving a key change takes effect like making
- * the change, so only the owner may decide on one.
+ * Returns the id of the session to approve or deny. The session may propose a change to a key, such
+ * as new share holders. Approving it has the same effect as making that change, so only the
+ * daemon's owner may decide on such a session.
  * @throws UNAUTHORISED, NOT_FOUND, CONFLICT.
  */
 function authorizeDecision(node: Node, { params: { id = '' }, grant }: Call): string {
@@ -76,7 +77,7 @@ const getSessionMessage = operation({
 
 const reviewSession = operation({
   summary: 'Every decoded field of a message that waits to be signed',
-  // Not `read`: the details contain the message itself.
+  // The scope `read` is not enough, because the details contain the message itself.
   scope: 'approve',
   budget: API_BUDGETS.read,
   auditRead: 'session.review',

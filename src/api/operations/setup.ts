@@ -1,6 +1,6 @@
 /**
  * The operations behind `bzzz init` and `bzzz join`, which bring this host into a cluster. A daemon
- * that already has a node accepts them too, but stays in its cluster.
+ * that already belongs to a cluster accepts these requests too, but never changes its cluster.
  * @module
  */
 

@@ -1,6 +1,7 @@
 /**
  * Operations on the bearer tokens with which programs call this host over the network. Only the
- * owner may manage them, because a token that could create tokens would have every permission.
+ * daemon's owner may manage them, because a token that could create tokens would have every
+ * permission.
  * @module
  */
 import { z } from 'zod';

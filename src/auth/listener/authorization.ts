@@ -22,7 +22,8 @@ export function parseAuthorization(authorization: string): string {
   if (text === '') throw malformed('there is no token after "Bearer"');
   if (more.length > 0) throw malformed('it has several tokens, or white space within the token');
   if (/^["']/.test(text)) throw malformed('the token is in quotes');
-  // Only the client needs the pin and the addresses in a full token.
+  // A full token also holds the hash of the host's TLS key and the host's addresses, which only the
+  // client needs.
   const isFullToken = text.startsWith(PREFIX);
   const parsed = parseBearer(isFullToken ? text.split('.').slice(1, 3).join('.') : text);
   if (parsed !== undefined) return bearerOf(parsed);
@@ -41,11 +42,12 @@ export const challengeFor = (authorization = ''): string =>
   `Bearer realm="bzzz"${/^bearer\s/i.test(authorization) ? ', error="invalid_token"' : ''}`;
 
 /**
- * Replaces carriage returns at the end of the header's value with spaces, as RFC 9112, section 2.2
- * allows. `$(cat FILE)` leaves one there if the file has CRLF line endings, and Node's parser
- * rejects it. No line boundary moves, so this cannot be used to smuggle a request.
+ * Replaces carriage returns at the end of the `Authorization` header with spaces, as RFC 9112,
+ * section 2.2 allows. `$(cat FILE)` leaves a carriage return there if the token file has CRLF line
+ * endings, and Node's parser would reject the request. No line boundary moves, so this cannot be
+ * used to smuggle a request.
  * @param bytes the beginning of a request, which is changed in place.
- * @returns whether there were any.
+ * @returns whether anything was replaced.
  */
 export function blankTrailingReturns(bytes: Buffer): boolean {
   const end = bytes.indexOf('\r\n\r\n');

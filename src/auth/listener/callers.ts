@@ -1,7 +1,8 @@
 /**
  * Authenticates HTTP requests and returns the caller's rights (its grant). On a unix socket, the
- * socket's file permissions decide. Over the network, a bearer token does; there the `Host` and
- * `Origin` headers are checked too, and each token has a concurrency limit.
+ * rights depend on which socket the caller could open: the owner's or the group's. Over the
+ * network, they come from a bearer token. Network requests also have their `Host` and `Origin`
+ * headers checked, and each token has a concurrency limit.
  * @module
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -23,11 +24,17 @@ export interface NetworkCallers {
   readonly names: HostNames;
   readonly rateLimiter: ConnectionRateLimiter;
   readonly listener: Pick<HttpListener, 'connections'>;
-  /** Returns the rights of a bearer token, or undefined if it is invalid. */
+  /**
+   * Returns the rights of a bearer token, or undefined if it is invalid.
+   * @param queuedBy for a write that a client queued earlier, the ids of the tokens that queued it.
+   */
   readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
 }
 
-/** A local client can drop privileges with this header, for example to `read,approve`. */
+/**
+ * With this header, a local client can reduce its rights to a list of scopes, such as
+ * `read,approve`.
+ */
 const RESTRICT_HEADER = 'x-bzzz-may';
 const PLAIN_SCOPES = ['read', 'approve', 'operate'] as const;
 
@@ -35,7 +42,7 @@ type PlainScope = (typeof PLAIN_SCOPES)[number];
 
 /**
  * The rights of a request on a unix socket.
- * @param scopes undefined if it dropped no privileges.
+ * @param scopes the scopes to which the client restricted itself, or undefined if it did not.
  */
 function localGrant(origin: 'owner' | 'group', scopes: readonly PlainScope[] | undefined): Grant {
   if (scopes === undefined) return origin;
@@ -136,7 +143,8 @@ export class Callers {
     try {
       grant = await tokenOf(incoming, network);
     } finally {
-      // An invalid token counts as no token. Above the rate limit, BUSY replaces its error.
+      // An invalid token counts as no token. If the connection exceeds its rate limit, this call
+      // throws BUSY, which replaces the token's error.
       if (grant === undefined) connections.anonymous(socket);
     }
     if (grant === undefined) return 'anyone';

@@ -27,7 +27,7 @@ const DAY_MS = 86_400_000;
 const BACKDATE_MS = DAY_MS;
 /** Apple's systems reject certificates with a longer validity. */
 const VALID_MS = 820 * DAY_MS;
-/** The validity of the CA certificate. It is fixed so that the contents never change. */
+/** The validity of the CA certificate. The dates are fixed so that its contents never change. */
 const CA_VALIDITY = { fromMs: Date.UTC(2026, 0, 1), toMs: Date.UTC(2049, 0, 1) } as const;
 
 /** Context-specific ASN.1 tags. */

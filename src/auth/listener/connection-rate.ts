@@ -1,7 +1,8 @@
 /**
  * Token-bucket rate limit for new network connections, which bounds the time spent on TLS
- * handshakes. An IP address that recently sent a valid token is exempt. Every other address has its
- * own bucket, and all of them also share a global one. Pure: the caller supplies the time.
+ * handshakes. An IP address that recently sent a valid API token is exempt. Every other address has
+ * its own bucket, and these addresses also share a global bucket. Pure: the caller supplies the
+ * time.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -13,7 +14,7 @@ export interface ConnectionRateLimits {
   /** The bucket that all unauthenticated addresses share. */
   readonly allBurst: number;
   readonly allPerSecond: number;
-  /** How long an address stays exempt after its last valid token, in ms. */
+  /** How long an address stays exempt after its last valid API token, in ms. */
   readonly knownMs: number;
 }
 
@@ -28,7 +29,7 @@ export const CONNECTION_RATE_LIMITS: ConnectionRateLimits = {
 /** The number of addresses tracked. An evicted address starts again with a full bucket. */
 const MAX_ADDRESSES = 4_096;
 
-/** The tokens in a bucket at a point in time. */
+/** How many connections a bucket allowed at time `atMs`. */
 interface Bucket {
   readonly count: number;
   readonly atMs: number;
@@ -52,7 +53,7 @@ export class ConnectionRateLimiter {
     this.#global = { count: limits.allBurst, atMs: 0 };
   }
 
-  /** Records that a valid token came from the address. */
+  /** Records that a valid API token came from the address. */
   markAuthenticated(address: string, nowMs: number): void {
     this.#authenticated.set(address, nowMs);
   }

@@ -8,10 +8,10 @@
  * | `anonymous`     | have sent no valid token        | one is evicted                         |
  * | `authenticated` | have sent a token that is valid | the request is answered with `BUSY`    |
  *
- * A connection above the rate that `ConnectionRateLimiter` allows its address must show a token.
- * Without TLS it gets one request for that. With TLS the handshake is the expensive part, so it
- * waits until the rate allows it, or until another connection from its address has sent a valid
- * token.
+ * `ConnectionRateLimiter` limits how fast each IP address may open connections. A plain HTTP
+ * connection above that rate must send a valid token in its first request. A TLS connection above
+ * that rate waits before its handshake, which is the expensive part. It proceeds when the rate
+ * allows it, or when another connection from its address has sent a valid token.
  * @module
  */
 import type { Socket } from 'node:net';
@@ -27,15 +27,20 @@ interface Connection {
   readonly tuple: string;
   readonly from: string;
   readonly startedMs: number;
-  /** Whether it exceeded its address's rate limit, and is served only with a valid token. */
+  /**
+   * Whether the connection exceeded its address's rate limit, and is served only with a valid
+   * token.
+   */
   needsToken: boolean;
   hasRequested: boolean;
-  /** The token that protects it from eviction, until that token is revoked or expires. */
+  /**
+   * The token that protects the connection from eviction, until the token is revoked or expires.
+   */
   grant?: Pick<TokenGrant, 'token' | 'ended'>;
 }
 
 const MAX_ANONYMOUS = 256;
-/** The number of tokens that can be at their connection limit at the same time. */
+/** The `authenticated` pool has room for this many tokens at their own connection limit. */
 const BUSY_TOKENS = 4;
 /** Keep-alive connections per token. Further ones are closed after one response. */
 const MAX_KEEP_ALIVE = 256;
@@ -65,7 +70,9 @@ export class Connections {
   readonly #waiting = new Map<Connection, () => void>();
   #nextBatch: Cancel | undefined;
 
-  /** @param poolSize the limit for new connections, and for those of one token. */
+  /**
+   * @param poolSize the size of the `new` pool, and the most connections that one token may have.
+   */
   constructor(
     poolSize: number,
     deps: {
@@ -84,7 +91,7 @@ export class Connections {
 
   /**
    * Adds a new connection.
-   * @param serve called when it may proceed, unless it is closed first.
+   * @param serve called when the connection may proceed, unless it is closed first.
    */
   add(socket: Socket, isTls: boolean, serve: () => void): void {
     const from = socket.remoteAddress ?? '';
@@ -114,7 +121,7 @@ export class Connections {
 
   /**
    * Records a request without a valid token.
-   * @throws BUSY if the connection needs one.
+   * @throws BUSY if the connection exceeded the rate limit and therefore needs a token.
    */
   anonymous(socket: Socket): void {
     const connection = this.#open.get(tupleOf(socket));
@@ -170,8 +177,9 @@ export class Connections {
   }
 
   /**
-   * If a pool is full, evicts the oldest connection of its largest group. Each address that
-   * recently sent a valid token is a group, and all others together are one.
+   * If a pool is full, evicts the oldest connection of its largest group. The connections of each
+   * address that recently sent a valid token form a group. All other connections form a single
+   * group.
    */
   #evictIfFull(pool: Pool, limit: number): void {
     if (this.#open.size < limit) return;

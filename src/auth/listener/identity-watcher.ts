@@ -13,8 +13,8 @@ type IdentityDeps = Pick<Env, 'clock' | 'log'>;
 const POLL_MS = 60_000;
 const DAY_MS = 86_400_000;
 /**
- * The expiry warning starts when this fraction of the validity is left, but at most 14 days ahead.
- * Automatic renewal happens long before that.
+ * The expiry warning starts when this fraction of the certificate's validity is left, but at most
+ * 14 days before expiry. Tools that renew certificates automatically do so much earlier.
  */
 const WARN_FRACTION = 1 / 6;
 const WARN_MS = 14 * DAY_MS;

@@ -42,7 +42,8 @@ export function linger(socket: Socket, limits = LINGER): void {
   let last = first;
   let checks = 0;
   let idleChecks = 0;
-  // Count checks instead of measuring time: a blocked process receives nothing.
+  // Count checks instead of measuring time, so that a stall of this process does not count as the
+  // client being idle.
   const timer = setInterval(() => {
     idleChecks = socket.bytesRead === last ? idleChecks + 1 : 0;
     last = socket.bytesRead;

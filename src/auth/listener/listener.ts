@@ -183,7 +183,10 @@ export class HttpListener {
     return this.#options.listen.isPlain || isLoopback(socket.remoteAddress ?? '');
   }
 
-  /** Reissues the certificate for the host's current names, or installs the operator's latest. */
+  /**
+   * Reissues the certificate for the host's current names. If the operator supplies the
+   * certificate, installs the latest one instead.
+   */
   #renew(): void {
     const { clock } = this.#deps;
     const now = clock.now();
@@ -199,7 +202,10 @@ export class HttpListener {
   }
 }
 
-/** The wall clock may have been wrong at the time of issue, as on a host without an RTC battery. */
+/**
+ * Whether the issued certificate can stay in use. One that was issued in the future cannot, because
+ * the wall clock was wrong, as happens on a host without an RTC battery.
+ */
 const isCurrent = (issued: IssuedCertificate, wanted: IssuedCertificate): boolean =>
   issued.identity === wanted.identity &&
   issued.names === wanted.names &&

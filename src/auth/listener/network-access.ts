@@ -1,6 +1,7 @@
 /**
  * Assembles the parts that serve API clients over the network: host names, TLS identity, connection
- * rate limit and listener. They are created before the node, whose port they may share.
+ * rate limit and listener. They are created before the libp2p node, because the listener may share
+ * its port.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -79,7 +80,9 @@ export async function openNetworkAccess(
   };
 }
 
-/** What a client needs to reach and authenticate this host. */
+/**
+ * What a client needs to reach and authenticate this host. `pin` is the hash of its TLS public key.
+ */
 export interface AccessPoint {
   readonly pin: string;
   /** The CA certificate, in PEM. */

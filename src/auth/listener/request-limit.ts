@@ -30,7 +30,8 @@ export class UnauthenticatedRequestLimit {
     const count = (this.#counts.get(socket) ?? 0) + 1;
     this.#counts.set(socket, count);
     const hasBody = 'transfer-encoding' in headers || 'content-length' in headers;
-    // The body of a GET or HEAD request is never read, and it may be endless.
+    // Close the connection if a GET or HEAD request has a body, which is never read and may be
+    // endless.
     const hasUnreadBody = hasBody && (method === 'GET' || method === 'HEAD');
     if (count >= MAX_REQUESTS || hasUnreadBody) outgoing.shouldKeepAlive = false;
     return count <= MAX_REQUESTS;

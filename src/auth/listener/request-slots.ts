@@ -1,6 +1,7 @@
 /**
- * Concurrency limits for the requests and streams of each token. Requests above the limit wait in a
- * bounded queue, so that a short burst succeeds. Streams do not, because they rarely end soon.
+ * Concurrency limits for the requests and event streams of each API token. Requests above the limit
+ * wait in a bounded queue, so that a short burst succeeds. Streams above the limit are refused at
+ * once, because a running stream rarely ends soon.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -53,7 +54,7 @@ export class RequestSlots {
     };
   }
 
-  /** @returns whether another request handed its slot over. */
+  /** @returns true if a finished request handed over its slot, or false on timeout. */
   #wait({ waiting }: Slots): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (hasSlot: boolean): void => {

@@ -25,7 +25,7 @@ export interface TlsFiles {
 }
 
 export interface TlsIdentity {
-  /** The public key pin that bzzz clients check. */
+  /** The hash of the public key, which bzzz clients check (public key pinning). */
   readonly pin: string;
   /** The private key, in PEM. */
   readonly key: string;

@@ -39,7 +39,7 @@ export function connect(options: ConnectOptions = {}): Connector {
   const [token] = options.tokens ?? [];
   const bearer = token === undefined ? undefined : bearerOf(parseToken(token));
   const isMock = options.backend === 'mock';
-  // A page served over plain HTTP has neither Web Locks nor Web Crypto.
+  // The IndexedDB queue needs Web Locks and Web Crypto, which a page served over plain HTTP lacks.
   const isPersistent = browser.isSecureContext && !isMock;
   return new Client(options, {
     clock: hostClock,

@@ -1,7 +1,7 @@
 /**
  * The browser transport. It uses `fetch` to reach the daemon that served the page, or a reverse
- * proxy in front of it. Browsers cannot pin a TLS key, so a page cannot connect to any other
- * daemon.
+ * proxy in front of it. A page cannot connect to any other daemon, because daemons are
+ * authenticated by public key pinning, which browsers do not support.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';

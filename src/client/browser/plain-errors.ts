@@ -1,6 +1,7 @@
 /**
- * Replaces `base/errors.ts` in the browser bundle. It omits the error catalogue, whose texts would
- * add half as much again to the bundle. Daemons include those texts in their responses anyway.
+ * Replaces `base/errors.ts` in the browser bundle. It omits the error catalogue (the default
+ * explanation and hint for each error code), which would make the bundle 50% larger. Daemons
+ * include those texts in their responses anyway.
  * @module
  */
 import type * as full from '../../base/errors.ts';

@@ -1,6 +1,7 @@
 /**
- * The outbox's storage in browsers. It keeps queued writes in IndexedDB, which all tabs of the
- * origin share. A Web Lock ensures that only one tab delivers them.
+ * The browser's storage for the outbox, the client's queue of writes that no daemon has accepted
+ * yet. It keeps the writes in IndexedDB, which all tabs of the origin share. A Web Lock ensures
+ * that only one tab delivers them.
  * @module
  */
 import { BzzzError, type ErrorShape } from '../../base/errors.ts';

@@ -21,8 +21,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 
 /**
- * Delay before probing, because an exiting process may close a connection just before its listening
- * socket.
+ * The delay before probing the socket. An exiting daemon closes its connections just before its
+ * listening socket, and would look busy if probed at once.
  */
 const EXIT_MS = 200;
 
@@ -107,8 +107,8 @@ function probe(path: string): Promise<string> {
 
 /**
  * Returns the process id of a daemon that holds the database lock and is not listening on another
- * socket. It looks the lock up in /proc (see proc(5)), because trying to take it could make that
- * daemon fail to start.
+ * socket. The lock is looked up in /proc (see proc(5)), because trying to take the lock could make
+ * that daemon fail to start.
  */
 async function startingDaemon(dataDir: string, socket: string): Promise<number | undefined> {
   try {
@@ -119,8 +119,8 @@ async function startingDaemon(dataDir: string, socket: string): Promise<number |
       // Offline commands such as `restore` take the lock too.
       const args = (await readFile(`/proc/${pid}/cmdline`, 'utf8')).split('\0');
       if (!args.includes('daemon')) continue;
-      // Confirm through the open files: inode numbers repeat across file systems, and on btrfs
-      // /proc/locks shows a different device number.
+      // Confirm that the process has the lock file open. The inode number alone could belong to
+      // another file system, and the device number in /proc/locks cannot be compared on btrfs.
       const fds = (await readdir(`/proc/${pid}/fd`)).map((fd) => `/proc/${pid}/fd/${fd}`);
       const files = await fulfilled(fds.map((fd) => stat(fd, { bigint: true })));
       if (!files.some(({ dev, ino }) => dev === lock.dev && ino === lock.ino)) continue;

@@ -1,8 +1,8 @@
 /**
  * Opens connections to daemons, for the client library and the CLI. It races a host's addresses
- * (Happy Eyeballs), starting with the one that worked last. Over TLS, it compares the host's public
- * key with the key pins in the tokens before sending anything, so the wrong host never receives a
- * token or a request.
+ * (Happy Eyeballs), starting with the one that worked last. Each API token contains a *pin*, the
+ * hash of its host's TLS public key. The key that a host presents is compared with the pins before
+ * anything is sent, so the wrong host never receives a token or a request.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -129,8 +129,8 @@ function unreachable(name: string, causes: readonly unknown[]): BzzzError {
 }
 
 /**
- * Unix sockets are tried in order, because they respond immediately and earlier ones grant more
- * rights.
+ * Unix sockets are tried in order instead of being raced, because they respond immediately and the
+ * earlier ones in the list grant more rights.
  */
 async function dialSockets(
   paths: readonly string[],
@@ -186,7 +186,8 @@ async function dialAddress(
   const socket = await opened(connectTls(options), 'secureConnect', destination, signal);
   if (!isPinned) return success(socket, hostHeader);
   const bearer = bearers.get(pinOf(socket));
-  // The key identifies the host, whichever name or tunnel led to it.
+  // The pin has identified the host, so send `Host: localhost`, which every daemon accepts. It
+  // might reject the name that was dialed.
   if (bearer !== undefined) return success(socket, 'localhost', bearer);
   socket.destroy();
   throw new BzzzError(
@@ -215,8 +216,8 @@ async function opened<S extends Socket>(
   destination: string,
   signal: AbortSignal | undefined,
 ): Promise<S> {
-  // The error listener is never removed. An idle socket has no other, and an unhandled error would
-  // crash the program.
+  // The error listener is never removed. An idle socket has no other listener, and an unhandled
+  // error would crash the program.
   const ready = new Promise((done, fail) => socket.once(event, done).on('error', fail));
   try {
     await withTimeout(ready, signal, destination);

@@ -13,7 +13,7 @@ import { busyError } from './busy-daemon.ts';
 import { type Connection, dial } from './dial.ts';
 import type { Endpoint } from './endpoints.ts';
 
-/** Per pool. A daemon accepts 256 connections from all clients together. */
+/** The limit for each pool. A daemon accepts 256 connections from all clients together. */
 const MAX_CONNECTIONS = 64;
 const MAX_IDLE = 16;
 /** Idle connections are closed after this time, because a network path can fail without notice. */
@@ -41,8 +41,8 @@ class DialAgent extends Agent {
 }
 
 /**
- * The connections to one token's host. Another host may take over an address, so each token has its
- * own pool and is never sent on a connection to another token's host.
+ * The connections to the host that issued one API token. Another host may take over a network
+ * address, so each token has its own pool and is never sent to a host that did not issue it.
  */
 class Pool {
   readonly headers: Readonly<Record<string, string>>;
@@ -73,7 +73,8 @@ class Pool {
   add(socket: Socket): void {
     this.#spare?.destroy();
     clearTimeout(this.#spareTimer);
-    // Unreference the socket, because it may never be used if another host won the race.
+    // This socket must not keep the process alive. It may never be used, because the call goes to
+    // whichever of several hosts connects first.
     this.#spare = socket.unref();
     this.#spareTimer = setTimeout(() => socket.destroy(), IDLE_MS).unref();
   }
@@ -204,8 +205,8 @@ export class HttpHost implements Host {
         if (signal.reason instanceof BzzzError && signal.reason.code === 'TIMEOUT') {
           this.#noteFailure();
         }
-        // The daemon closed a kept-alive connection. Only a new connection shows whether it is
-        // still running.
+        // The daemon closed a kept-alive connection. Retry, because only a new connection shows
+        // whether the daemon is still running.
         if (outgoing.reusedSocket && !isRetry && !signal.aborted) {
           this.#exchange(outgoingRequest, pool, true).then(done, fail);
         } else if (error instanceof BzzzError) fail(error);

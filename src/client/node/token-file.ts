@@ -2,8 +2,8 @@
  * Reads API tokens from a file. It writes nothing, so the file can be on a read-only file system.
  *
  * The file must either belong to this user and have mode 0600 or stricter, or belong to root and
- * have mode 0640 or stricter. Symbolic links are followed. systemd and Kubernetes need both root
- * ownership and symbolic links to pass secrets to a service.
+ * have mode 0640 or stricter. Symbolic links are followed. Root ownership and symbolic links are
+ * allowed because systemd and Kubernetes use them to pass secrets to a service.
  * @module
  */
 import { constants, type Stats } from 'node:fs';

@@ -1,6 +1,7 @@
 /**
- * The outbox's storage in Node. It keeps queued writes in a directory that several programs can
- * share:
+ * The Node.js storage for the outbox, the client's queue of undelivered writes. A write that a
+ * daemon has rejected stays in the outbox as a dead letter. The writes are kept in a directory that
+ * several programs can share:
  *
  * | file           | content                                                          |
  * | -------------- | ---------------------------------------------------------------- |
@@ -111,7 +112,8 @@ export class WriteFiles implements WriteStore {
     const path = join(this.#dir, 'lock');
     if (!(await this.#lock(path).catch((cause: unknown) => this.#refuse(cause)))) return false;
     const touch = async (): Promise<void> => {
-      // If this fails, another program takes over the lock, which is harmless.
+      // If this fails, another program may take over the lock. That is harmless, because writes are
+      // idempotent.
       await utimes(path, new Date(), new Date()).catch(() => undefined);
     };
     const timer = setInterval(() => void touch(), TOUCH_MS).unref();

@@ -94,7 +94,8 @@ async function handle(
       apiRequest(c, name, operation, deps.clock),
       toBzzzError(thrown),
     );
-    // These errors never have the UCXI envelope.
+    // Authentication and concurrency errors have the plain format, even on routes with `envelope:
+    // 'ucxi'`.
     return sendError(deps, c, thrown, false);
   }
   try {
@@ -108,7 +109,7 @@ const RAW_BY_PATH = new Map<string, RawRoute>(RAW_ROUTES.map((route) => [route.p
 
 /**
  * Authenticates the client and takes one of its token's concurrency slots. An unauthenticated
- * client gets 401 for every path that is not open, so it cannot discover which routes exist.
+ * client gets 401 for every path that is not public, so it cannot discover which routes exist.
  */
 async function admit({ callers }: AppDeps, c: HttpContext): Promise<void> {
   const { incoming, outgoing } = c.env;
@@ -116,7 +117,8 @@ async function admit({ callers }: AppDeps, c: HttpContext): Promise<void> {
   c.set('grant', grant);
   const { method, path } = c.req;
   const raw = RAW_BY_PATH.get(path);
-  // `invoke` checks the scope again. This check keeps a refused stream from taking a slot.
+  // `invoke` checks the scope too, but only after a slot has been taken, which a refused stream
+  // must not do.
   if (raw !== undefined) checkScope(raw.operation.scope, grant, `${method} ${path}`);
   else if (grant === 'anyone' && path !== '/livez') checkScope('read', grant, path);
   const release = await callers.takeSlot(grant, raw?.isEventStream ? 'stream' : 'request');
@@ -142,7 +144,7 @@ function serveJson({ api, clock }: AppDeps, route: Route, c: HttpContext): Promi
 function serveNotFound({ api, clock }: AppDeps, c: HttpContext): Promise<Response> {
   const { name, operation } = UNKNOWN_ROUTE;
   return api.invoke(operation, apiRequest(c, name, operation, clock), () => {
-    // A wrong method gets 404 and not 405, because released versions respond that way.
+    // A wrong method gets 404 instead of 405, for compatibility with earlier releases.
     const allowed = allowedMethods(c.req.path).join(', ');
     if (allowed !== '') c.header('allow', allowed);
     throw new BzzzError('NOT_FOUND', `no route ${c.req.method} ${c.req.path}`, {
@@ -168,7 +170,7 @@ function allowedMethods(path: string): readonly string[] {
   return [...new Set(methods)].sort();
 }
 
-/** The request id and timestamp of an envelope. A well-formed `X-Request-Id` is echoed. */
+/** The request id and timestamp for a response body. A well-formed `X-Request-Id` is echoed. */
 function responseMeta(c: HttpContext, clock: Clock): { requestId: string; wallMs: number } {
   const given = c.req.header('x-request-id') ?? '';
   return { requestId: /^[\w.-]{1,64}$/.test(given) ? given : randomUUID(), wallMs: clock.wallMs() };
@@ -183,7 +185,7 @@ function sendError(
   const error = toBzzzError(thrown);
   const at = { path: c.req.path, ...responseMeta(c, clock), ucxi };
   const fields = { path: at.path, requestId: at.requestId, err: error };
-  // Server errors are warnings, unless an unauthenticated client could use them to fill the log.
+  // Log server errors as warnings, except for unauthenticated clients, which could fill the log.
   if (error.http >= 500 && c.get('grant') !== 'anyone') {
     const { hint, message } = error;
     log.warn({ ...fields, hint }, `a request failed: ${message}`);

@@ -9,7 +9,10 @@ import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 
-/** Carries the media type of stored content. `Content-Type` is always application/octet-stream. */
+/**
+ * The response header for the media type of stored content. `Content-Type` itself is always
+ * application/octet-stream.
+ */
 export const TYPE_HEADER = 'bzzz-media-type';
 
 const beforeReading = new WeakMap<IncomingMessage, () => void>();

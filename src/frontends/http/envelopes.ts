@@ -1,6 +1,6 @@
 /**
- * Formats error responses, and the result envelope of UCXI, the protocol that the routes for
- * records use. Pure.
+ * Formats the JSON bodies of error responses, and the envelope around results on UCXI routes. UCXI
+ * is the part of the API that reads and writes records at `ucxl://` addresses. Pure.
  * @module
  */
 
@@ -21,8 +21,8 @@ const codeOf = (error: BzzzError, ucxi: boolean): string =>
   ucxi ? `UCXL-${error.http}-${error.code}` : error.code;
 
 /**
- * The body of an error response. Of the error's cause it includes only the message. Stack traces
- * and the details of library errors go to the log only.
+ * The body of an error response. If the error has a cause, only the cause's message is included.
+ * Stack traces and the details of library errors go to the log only.
  */
 export function errorBody(error: BzzzError, at: ErrorContext): { error: object } {
   const { try: hint, details } = error.toShape();

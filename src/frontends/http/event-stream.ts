@@ -1,12 +1,14 @@
 /**
  * Formats the node's events as a resumable stream of server-sent events, for `GET /v1/events`.
  *
- * An event's id is `<run>.<number>`. Numbers start at 1 in each run of the daemon, so the run id
- * tells a resuming client's events apart from those after a restart. Both the history and each
- * client's queue are bounded, and a `lagged` event reports how many events were lost.
+ * An event's id is `<run>.<number>`. Numbers restart at 1 when the daemon restarts, so the run id
+ * shows whether a resuming client's last event came from an earlier run. The daemon keeps a bounded
+ * history of recent events, and a bounded queue for each client. If a client misses events, a
+ * `lagged` event reports how many.
  *
- * Heartbeats carry the id of the latest event, even if the client's filter hid it. A filtering
- * client therefore resumes from there, and not from an old event that has left the history.
+ * Heartbeats carry the id of the latest event, even if the client's filter hid that event. A client
+ * with a filter therefore resumes from there. Otherwise it would resume from its last matching
+ * event, which may have left the history.
  * @module
  */
 import type { QueueItem } from '../../base/queue.ts';
@@ -34,12 +36,14 @@ export type EventSelector = (event: NodeEvent) => NodeEvent | undefined;
 /** Formats events, and inserts a `lagged` event where the numbering has a gap. Pure. */
 export class EventFramer {
   readonly #run: string;
-  /** The number of the next event if none is lost. Undefined until the first event. */
+  /**
+   * The number that the next event will have unless events are lost. Undefined until it is known.
+   */
   #expected: number | undefined;
 
   constructor(run: string, resume: ResumePoint | undefined) {
     this.#run = run;
-    // A client that resumes after a restart gets the new run from its first event.
+    // A client that resumes after a restart of the daemon gets all events of the new run.
     if (resume !== undefined) this.#expected = resume.run === run ? resume.id + 1 : 1;
   }
 

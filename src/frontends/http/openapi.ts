@@ -1,7 +1,7 @@
 /**
  * Builds /openapi.json (OpenAPI 3.1). JSON routes are generated from their zod schemas, which
- * convert directly because both use JSON Schema draft 2020-12. Routes with other response formats
- * are described by hand. Pure.
+ * convert directly because zod and OpenAPI 3.1 both use JSON Schema draft 2020-12. Routes with
+ * other response formats are described by hand. Pure.
  * @module
  */
 import { z } from 'zod';
@@ -14,7 +14,8 @@ import { TYPE_HEADER } from './body.ts';
 
 function schemaOf(schema: z.ZodType, io: 'input' | 'output'): object {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, { io, unrepresentable: 'any' });
-  // Many code generators cannot read `items: false` in tuples, and `maxItems` says the same.
+  // Replace `items: false` in tuples, which many code generators cannot read. `maxItems` already
+  // forbids extra elements.
   return JSON.parse(JSON.stringify(rest), (_key, value) =>
     value?.items === false ? { ...value, items: tupleItems(value.prefixItems) } : value,
   );

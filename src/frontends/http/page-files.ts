@@ -1,6 +1,6 @@
 /**
  * Serves the static files of the web UI. They contain no secrets, so loading them needs no token.
- * The API calls that the page then makes do.
+ * The page needs a token only for its API calls.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -33,7 +33,10 @@ export interface PageResponse {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** Where the built page is, relative to the bundle in `dist` and to this source file. */
+/**
+ * The two possible locations of the built page: one when running from the bundle in `dist`, and one
+ * when running from the sources.
+ */
 const folders: readonly URL[] = [
   new URL('page/', import.meta.url),
   new URL('../../../dist/page/', import.meta.url),
@@ -46,7 +49,10 @@ interface Content {
   readonly compressed: Uint8Array;
 }
 
-/** Each file is read and compressed once, because unauthenticated clients can request it. */
+/**
+ * Caches each file, so that unauthenticated clients cannot make the daemon read and compress it
+ * repeatedly.
+ */
 const contents = new Map<string, Promise<Content>>();
 
 /**

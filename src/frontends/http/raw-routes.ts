@@ -28,7 +28,7 @@ interface Server {
 }
 
 interface RawOptions {
-  /** Wraps errors in the UCXI envelope. */
+  /** Gives errors the format of UCXI, the API for records at `ucxl://` addresses. */
   readonly envelope?: 'ucxi';
   /** Whether the response is a long-lived stream of server-sent events. */
   readonly isEventStream?: true;
@@ -56,7 +56,7 @@ function rawRoute<Result>(
   const serve: RawRoute['serve'] = (c, server) => {
     let request = apiRequest(c, name, operation, server.clock);
     if (options.isEventStream) {
-      // A stream also ends when its response closes normally, as the response to HEAD does.
+      // Also abort when the response closes normally. A response to HEAD does so at once.
       const closed = new AbortController();
       c.env.outgoing.once('close', () => closed.abort());
       const signal = AbortSignal.any([request.signal, server.stopping, closed.signal]);
@@ -70,7 +70,10 @@ function rawRoute<Result>(
   return { name, path, operation, ...options, serve };
 }
 
-/** An operation that only applies a scope and a budget, for content that this front end holds. */
+/**
+ * An operation that does nothing but enforce a scope (permission) and a rate limit. It guards
+ * content that this front end serves itself.
+ */
 const staticContent = (scope: 'open' | 'read'): Operation =>
   operation({
     scope,
@@ -110,7 +113,8 @@ export const RAW_ROUTES: readonly RawRoute[] = [
     watchRecords,
     { isEventStream: true, envelope: 'ucxi' },
     (c, watch, server) => {
-      // An event's id is the cursor from which the client resumes. The watch ends by its own signal.
+      // An event's id is the cursor from which the client resumes. `end` has nothing to do, because
+      // the request's abort signal stops the watch.
       const body = sseBody(
         {
           items: watch[Symbol.asyncIterator](),

@@ -1,5 +1,6 @@
 /**
- * Translates an HTTP request into an `ApiRequest`. The body is not read until `invoke` asks for it.
+ * Translates an HTTP request into an `ApiRequest`. The body is not read until `Api.invoke` asks for
+ * it.
  * @module
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -19,7 +20,7 @@ export interface HttpEnv {
 }
 export type HttpContext = Context<HttpEnv>;
 
-/** How long a refusal waits for a body that is needed only for the audit event. */
+/** How long to wait for the body of a refused request, which is needed only for the audit event. */
 const PEEK_BODY_MS = 500;
 
 /** @param name the route, such as `GET /v1/keys/:name`. */
@@ -51,7 +52,10 @@ export function apiRequest(
   };
 }
 
-/** Unauthenticated clients are keyed by IP address, so that none can use up a probe's budget. */
+/**
+ * Identifies the client for rate limiting. Each unauthenticated IP address has its own limits, so
+ * that other clients cannot use up those of a health probe.
+ */
 export function senderOf(c: HttpContext): string {
   const grant = c.get('grant');
   if (grant === 'anyone') return `client ${c.env.incoming.socket.remoteAddress}`;
@@ -59,8 +63,8 @@ export function senderOf(c: HttpContext): string {
 }
 
 /**
- * Rejects URLs of which Hono would silently drop a part: everything after a `#`, and all but the
- * first value of a repeated parameter.
+ * Rejects a URL if Hono would silently drop part of it: everything after a `#`, or all but the
+ * first value of a repeated `address` parameter.
  */
 export function checkUrl(c: HttpContext): void {
   if (c.req.url.includes('#')) {
@@ -75,13 +79,17 @@ export function checkUrl(c: HttpContext): void {
   }
 }
 
-/** Aborts if the connection closes before the response is sent, or if the client's token ends. */
+/**
+ * Returns a signal that aborts if the connection closes before the response is sent, or if the
+ * client's token is revoked or expires.
+ */
 function abortSignal(c: HttpContext): AbortSignal {
   const { outgoing } = c.env;
   const grant = c.get('grant');
   const tokenEnded = typeof grant === 'string' ? undefined : grant.ended;
   const abort = new AbortController();
-  // `AbortSignal.any` would keep every signal that has a listener alive as long as the token.
+  // Avoid `AbortSignal.any`, which would keep each request's signal in memory for as long as the
+  // token lives.
   const onRevoked = (): void => abort.abort(tokenEnded?.reason);
   const onClose = (): void => {
     tokenEnded?.removeEventListener('abort', onRevoked);

@@ -1,7 +1,7 @@
 /**
- * The HTTP/1.1 server of the API. One server handles connections from the owner's unix socket and,
- * if they are configured, the group's socket and the network listener. This file covers the
- * connection level: limits, timeouts and malformed HTTP.
+ * The HTTP/1.1 server of the API. One server handles the unix socket for the daemon's owner and, if
+ * they are configured, a second socket for its unix group and the network listener. This file
+ * covers the connection level: limits, timeouts and malformed HTTP.
  * @module
  */
 import { randomUUID } from 'node:crypto';
@@ -84,7 +84,8 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
   const listener = getRequestListener(app.fetch, {
     overrideGlobalObjects: false,
     hostname: 'bzzz',
-    // Hono would reset a connection whose body is still arriving 500 ms after the response.
+    // With this option on, Hono resets a connection whose body is still arriving 500 ms after the
+    // response.
     autoCleanupIncoming: false,
   });
   const requestLimit =
@@ -92,7 +93,10 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
   const refuse = (error: NodeJS.ErrnoException, socket: Socket): void =>
     // Only debug level for network clients, which could otherwise fill the log.
     refuseConnection(deps, callers.isFromNetwork(socket) ? 'debug' : 'warn', error, socket);
-  /** Connections whose first request had a stray CR removed. Only the first can be repaired. */
+  /**
+   * Connections whose first request had a stray CR removed from its `Authorization` header. Later
+   * requests could not be repaired in this way, so these connections are closed after one response.
+   */
   const singleUse = new WeakSet<Socket>();
   const serve = (incoming: IncomingMessage, outgoing: ServerResponse, expects = false): void => {
     const { socket } = incoming;
@@ -163,8 +167,8 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
 }
 
 /**
- * Limits the connections to a unix socket. Those above `limit` get a BUSY response. If even those
- * pile up, further ones are dropped.
+ * Limits the connections to a unix socket. Those above `limit` get a BUSY response. If too many
+ * connections are waiting for that response, further ones are dropped.
  * @returns the function to call with each new connection.
  */
 function limitConnections(
@@ -193,7 +197,8 @@ function limitConnections(
 }
 
 /**
- * Passes a connection's first bytes to `inspect` without consuming them, or closes it on timeout.
+ * Passes a connection's first bytes to `inspect` without consuming them. Closes the connection if
+ * no bytes arrive in time.
  */
 function peek(socket: Socket, limitMs: number, inspect: (bytes: Buffer) => void): void {
   const close = (): void => void socket.destroy();

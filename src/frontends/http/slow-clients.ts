@@ -26,13 +26,14 @@ export function watchBody(
   const { socket } = incoming;
   let mark = socket.bytesRead;
   let waits = 0;
-  // Count checks instead of measuring time: a blocked process receives nothing.
+  // Count checks instead of measuring time, so that a stall of this process does not count against
+  // the client.
   const timer = setInterval(() => {
     if (incoming.complete || socket.destroyed || isLingering(socket)) {
       clearInterval(timer);
       return;
     }
-    // Once the response is sent, unread data no longer means that the daemon is behind.
+    // Unread data means that the daemon is the slow side, unless it has already sent its response.
     const isDaemonSlow = incoming.readableLength > 0 && !outgoing.writableFinished;
     if (isDaemonSlow) return;
     if (socket.bytesRead - mark >= PROGRESS_BYTES) {

@@ -1,7 +1,8 @@
 /**
  * The ssh-agent front end, through which ssh, ssh-keygen and git sign with the cluster's keys. It
- * listens on a unix socket next to each control socket, with the same permissions. If a socket
- * cannot be created, the daemon logs a warning and runs without it.
+ * listens on a unix socket next to each control socket (a socket of the daemon's HTTP API), with
+ * the same permissions. If a socket cannot be created, the daemon logs a warning and runs without
+ * it.
  * @module
  */
 import { createServer, type Server, type Socket } from 'node:net';
@@ -27,7 +28,7 @@ export function agentPath(controlSocket: string): string {
   return join(dirname(controlSocket), `${name === 'control' ? '' : `${name}-`}agent${end}`);
 }
 
-/** @param controls the control sockets, next to each of which the agent listens. */
+/** @param controls the control sockets. The agent opens one socket next to each. */
 export function createAgent(controls: readonly SocketAddress[], deps: AgentDeps): Service {
   const { log } = deps;
   const open = new Set<Socket>();

@@ -13,7 +13,10 @@ export class FrameDecoder {
   #buffer = Buffer.alloc(0);
   #size = 0;
 
-  /** Whether the client sent an invalid length or too much data ahead. Nothing more can be read. */
+  /**
+   * Whether the client sent an invalid length, or more unprocessed data than the largest frame. If
+   * so, no more frames can be read.
+   */
   get isBroken(): boolean {
     if (this.#size > HEAD_BYTES + FRAME_BYTES) return true;
     if (this.#size < HEAD_BYTES) return false;

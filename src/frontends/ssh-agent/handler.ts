@@ -1,9 +1,9 @@
 /**
  * Handles ssh-agent requests through `Api.invoke`, which rate-limits, authorizes and audits them.
- * Every frame is first evaluated against the agent's policy. An allowed sign request is then a
- * second operation, which runs the threshold signature.
+ * For every frame, a first operation evaluates the agent's policy. If that allows a sign request, a
+ * second operation runs the threshold signature.
  *
- * The agent protocol cannot carry the reason for a refusal, so it is published as the event
+ * The agent protocol cannot carry the reason for a refusal, so the reason is published as the event
  * `agent.refused`.
  * @module
  */
@@ -93,7 +93,8 @@ export function createHandler(
   { api, events }: HandlerDeps,
 ): FrameHandler {
   const client: ClientState = { hasListed: false, server: undefined };
-  // Not the owner's own sender, which has no rate limit: the socket may be forwarded to other hosts.
+  // The sender `owner` is exempt from rate limits. Use a different name, because the agent's socket
+  // may be forwarded to other hosts.
   const caller = { grant, sender: `ssh-agent of ${grant}`, label: 'the ssh-agent' };
 
   const publishRefusal = (

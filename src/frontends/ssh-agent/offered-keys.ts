@@ -13,7 +13,10 @@ export type SshFormat = (typeof SSH_FORMATS)[number];
 /** OpenSSH's clients reject longer lists. */
 const MAX_KEYS = 2_048;
 
-/** A key without `allow` rules is offered only if it has this purpose. */
+/**
+ * A key can have `allow` rules that list the message formats it may sign. A key without such rules
+ * is offered only if its `purpose` is this one.
+ */
 const PURPOSE = 'ssh';
 
 export interface OfferedKey {
@@ -34,7 +37,10 @@ function formatsOf({ allow, purpose }: KeyView): readonly SshFormat[] {
   return SSH_FORMATS.filter((form) => allowed.has(form) || allowed.has('ssh'));
 }
 
-/** A cheap pre-filter, which avoids building a full view of keys that are never offered. */
+/**
+ * A cheap pre-filter, so that the caller need not build a `KeyView` for keys that are never
+ * offered.
+ */
 export const mayBeOffered = (
   { suite, requesters, allow, purpose }: KeyInfo,
   self: string,
@@ -51,15 +57,20 @@ const ORDER = [
   'this-server',
   'any-user',
   'some-users',
-  /** Paramiko asks for a signature with every key that it tries, and waits for the operators. */
+  /**
+   * These come late because Paramiko asks for a signature with every key that it tries, and would
+   * wait for the operators to approve each one.
+   */
   'needs-approval',
-  /** This host's share is unusable or unconfirmed, so signing may fail. */
+  /** This host's share is lost, outdated or just restored from a backup, so signing may fail. */
   'impaired',
   'other-servers',
   'no-login',
 ] as const;
 
-/** Returns, for each rule that allows logins, the values of one of its limits. */
+/**
+ * Returns, for each rule that allows logins, the values of its `limit` option (`host` or `user`).
+ */
 function loginLimits({ allow = ['ssh'] }: KeyView, limit: string): readonly string[][] {
   return allow
     .filter((rule) => /^ssh(?:-login)?(?::|$)/.test(rule))
@@ -83,12 +94,15 @@ function classOf(key: KeyView, server: string | undefined): (typeof ORDER)[numbe
   return usable.some((names) => names.length === 0) ? 'any-user' : 'some-users';
 }
 
-/** Oldest first, so that a new key does not displace one that is in use. Unknown times come last. */
+/**
+ * A sort key that puts the oldest key first, so that a new key does not displace one that is in
+ * use. Keys without a creation time come last.
+ */
 const ageOrder = ({ createdAt, keyId }: KeyView): string => `${createdAt ?? '~'} ${keyId}`;
 
 /**
  * The keys to offer, in the order in which clients should try them. Names do not affect the order.
- * @param self the peer id of this host, which must be among the key's requesters.
+ * @param self the peer id of this host. A key is offered only if this host may request signatures.
  * @param server the fingerprint of the server's host key, if the client has named it.
  */
 export function offeredKeys(

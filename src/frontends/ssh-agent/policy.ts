@@ -7,9 +7,9 @@
  * | bound to an SSH session | login keys | logins |
  *
  * `ssh` binds a connection (session-bind@openssh.com) before it lists keys, and when it forwards
- * the agent to another host. If a bound connection could sign anything, root on that host could
- * issue itself a certificate. It lists only login keys because a server counts each unknown key as
- * a failed login, and disconnects at the sixth.
+ * the agent to another host. A bound connection may sign only logins, because otherwise root on
+ * that other host could issue itself a certificate. It lists only login keys because a server
+ * counts each unknown key as a failed login, and disconnects at the sixth.
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
@@ -20,9 +20,11 @@ import type { ParsedMessage } from '../../mpc/formats/types.ts';
 import { type OfferedKey, SSH_FORMATS, type SshFormat } from './offered-keys.ts';
 import { type AgentRequest, encodeSignature, FAILURE } from './protocol.ts';
 
-/** sshd disconnects after 120 s. */
+/** The timeout for signing a login. sshd disconnects after 120 s. */
 const LOGIN_MS = 110_000;
-/** Leaves time for an operator to approve a certificate or a file signature. */
+/**
+ * The timeout for signing a certificate or a file, which leaves time for an operator to approve.
+ */
 const OTHER_MS = 600_000;
 
 /** A sign request. The key and the parsed message are absent if the key is not offered. */
@@ -38,7 +40,9 @@ export type Decision =
   | ({ readonly action: 'sign'; readonly timeoutMs: number } & Required<SignAttempt>)
   | {
       readonly action: 'refuse';
-      /** The reason to publish. Undefined for requests that clients expect to fail. */
+      /**
+       * The reason to report to the operator. Undefined for requests that clients expect to fail.
+       */
       readonly reason: string | undefined;
       /** Absent unless it was a sign request. */
       readonly attempt?: SignAttempt;
@@ -109,9 +113,10 @@ export interface ClientState {
  * The response to a request that was refused or failed: normally SSH_AGENT_FAILURE.
  *
  * Paramiko signs a login with each listed key in turn, without asking the server first, and drops
- * its SSH connection at the agent's first failure. One unrelated key would break all its logins.
- * Clients that look like it get an invalid signature instead. The server rejects that as it does
- * any wrong key, and the client goes on to its next key or to a password.
+ * its SSH connection at the agent's first failure. A single key that refuses to sign would break
+ * all its logins. Clients that behave like Paramiko therefore get an invalid signature instead. The
+ * server rejects that as it does any wrong key, and the client goes on to its next key or to a
+ * password.
  */
 export function refusalResponse(
   request: AgentRequest,

@@ -46,7 +46,10 @@ export type AgentRequest =
   /** `description` is undefined for unknown and malformed requests. */
   | { readonly type: 'other'; readonly description: string | undefined };
 
-/** Classifies a frame by its first byte, so that its budget applies before it is decoded. */
+/**
+ * Classifies a frame by its first byte, so that size and rate limits can be applied before
+ * decoding.
+ */
 export function requestType(frame: Uint8Array): AgentRequestType {
   const types = ['list', 'sign', 'extension'] as const;
   return types.find((type) => TYPE[type] === frame[0]) ?? 'other';
@@ -62,7 +65,8 @@ export function decodeRequest(frame: Uint8Array): AgentRequest {
     // The flags only select a hash for RSA keys.
     if (reader.complete) return { type: 'sign', key, data: new Uint8Array(data) };
   }
-  // The server's signature is not verified: a bind only restricts the connection and reorders keys.
+  // The server's signature need not be verified, because a false bind gains nothing. It only
+  // restricts the connection and changes the order of the listed keys.
   if (type === TYPE.extension && reader.text() === BIND) {
     return { type: 'bind', server: sshFingerprint(reader.string()) };
   }

@@ -1,7 +1,7 @@
 /**
- * A fixed-window limit on the log lines or audit events that one sender can cause. Entries above the
- * limit are counted by kind. When the window ends, the last one of each kind is written with that
- * count.
+ * A fixed-window limit on the entries (log lines or audit events) that one sender can cause.
+ * Entries above the limit are suppressed and counted by kind. When the window ends, the last
+ * suppressed entry of each kind is written with that count.
  * @module
  */
 import type { Cancel, Clock } from '../../base/ports.ts';
@@ -10,18 +10,21 @@ export interface AllowanceOptions {
   readonly windowMs: number;
   /** The number of entries that one sender may cause per window. */
   readonly entries: number;
-  /** Entries of each kind that pass even above `entries`, so that a flood hides no other kind. */
+  /**
+   * This many entries of each kind pass even above `entries`, so that a flood of one kind cannot
+   * hide the others.
+   */
   readonly reserved: number;
   /**
-   * The number of senders with their own window. The rest share one, because non-members can invent
-   * ids.
+   * The number of senders that get their own window. Any further senders share one window, because
+   * a non-member can use any number of peer ids.
    */
   readonly senders: number;
 }
 
 /**
  * Writes a suppressed entry.
- * @param count the number suppressed of its kind, including this one.
+ * @param count how many entries of its kind were suppressed, including this one.
  */
 type Report = (count: number, isShared: boolean) => void;
 
@@ -50,7 +53,7 @@ export class Allowance {
   }
 
   /**
-   * @param name the kind of the entry, from a set that the sender cannot extend.
+   * @param name the kind of the entry. It must come from a fixed set, not from the sender.
    * @returns whether to write the entry now. If not, `report` may be called later.
    */
   take(sender: string, name: string, report: Report): boolean {

@@ -11,7 +11,10 @@ const FIELDS_PER_ITEM = 16;
 /** Major types of RFC 8949, section 3.1. */
 const [BYTE_STRING, TEXT_STRING, ARRAY, MAP] = [2, 3, 4, 5];
 
-/** The size of a CBOR message. It has at most as many items as bytes, whatever it declares. */
+/**
+ * The size of a CBOR message. The item count is capped at the byte count, because the message may
+ * declare more items than it contains.
+ */
 export function measureCbor(body: Uint8Array): Size {
   let items = 0;
   for (let at = 0; at < body.length; ) {
@@ -48,7 +51,8 @@ export function measureJson(body: Uint8Array): Size {
 export const measureBytes = (bytes: number): Size => ({ bytes, items: 0 });
 
 /**
- * Measures a peer's message. A limit with as many items as bytes marks a message that is not CBOR.
+ * Measures a peer's message. If the limit allows as many items as bytes, the message is by
+ * convention not CBOR, and only its bytes are counted.
  */
 export const measureMessage = (body: Uint8Array, limit: Size): Size =>
   limit.items >= limit.bytes || body.length > limit.bytes

@@ -61,8 +61,8 @@ export class Meter {
   }
 
   /**
-   * Charges bytes whose number was not known when the request was admitted, such as the response.
-   * The debt delays later requests, and is at most one burst.
+   * Charges bytes whose number was not known when the request was admitted, such as those of the
+   * response. The charge is capped at the bucket's size. Any resulting debt delays later requests.
    */
   chargeMore(account: Account, size: Size): void {
     const tokens = tokensFor(size);

@@ -1,6 +1,7 @@
 /**
- * Enforces each topic's budget (size and rate limits) on messages from other members. Direct
- * streams and gossip pass every message through here before a handler decodes it.
+ * Enforces size and rate limits on messages from other members. Each topic (message type) has its
+ * own limits, called its budget. Direct streams and gossip pass every message through here before a
+ * handler decodes it.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -51,7 +52,10 @@ export class PeerDispatcher {
     return this.#charge(accountOf(from, topic), body) === 0;
   }
 
-  /** Runs the handler of an admitted message, with fair scheduling and on behalf of its sender. */
+  /**
+   * Runs the handler of an admitted message when it is the sender's turn. The handler's log and
+   * audit output is attributed to the sender.
+   */
   async schedule<T>(from: PeerId, handle: () => T | Promise<T>): Promise<T> {
     const turn = this.#meter.schedule(from);
     if (turn !== undefined) await turn;

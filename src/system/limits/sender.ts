@@ -1,11 +1,14 @@
 /**
  * Tracks the authenticated sender of the current request in an AsyncLocalStorage. The logger and
- * the audit recorder use it to apply per-sender limits without help from their callers.
+ * the audit log use it to limit each sender's output without help from their callers.
  * @module
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-/** The daemon's own user, connected to the owner's control socket. */
+/**
+ * The sender name of the daemon's own unix user on the local API socket. It is exempt from rate
+ * limits.
+ */
 export const OWNER = 'owner';
 
 const context = new AsyncLocalStorage<{ sender: string | undefined }>();
@@ -14,9 +17,9 @@ const context = new AsyncLocalStorage<{ sender: string | undefined }>();
 export const currentSender = (): string | undefined => context.getStore()?.sender;
 
 /**
- * Runs `work` on behalf of `sender`, until it returns or its promise settles. After that, any
- * timers and loops that it started count as the daemon's own work. They thus neither inherit the
- * owner's exemption nor share an allowance that a peer can use up.
+ * Runs `work` on behalf of `sender`, until `work` returns or its promise settles. After that, any
+ * timers and loops that it started count as the daemon's own work. Otherwise they would stay exempt
+ * from limits if the owner started them, or share a peer's limits, which that peer can use up.
  */
 export function runAs<T>(sender: string, work: () => T): T {
   const store: { sender: string | undefined } = { sender };

@@ -33,7 +33,7 @@ export interface LogLosses {
 
 interface BufferedLine {
   readonly bytes: Uint8Array;
-  /** For a loss notice, the number of dropped lines that it reports. Otherwise 0. */
+  /** If this line is a notice about dropped lines, their number. Otherwise 0. */
   readonly reports: number;
 }
 
@@ -42,7 +42,7 @@ const SLOW = 'its reader is too slow';
 const reasonOf = (thrown: unknown): string =>
   thrown instanceof Error ? thrown.message : String(thrown);
 
-/** All I/O and timers go through the port. */
+/** All I/O and timers go through the `LogOutput`. */
 export class LogBuffer {
   readonly #port: LogOutput;
   readonly #notice: (losses: Required<LogLosses>) => string;

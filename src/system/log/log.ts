@@ -61,8 +61,9 @@ export function openLog(options: Omit<LogOptions, 'sink'>, clock: Clock): Proces
 }
 
 /**
- * Creates the root logger. Give each component its own with `child({component})`.
- * @param threshold is read for every line, because pino's children keep their initial level.
+ * Creates the root logger. Give each component its own logger with `child({component})`.
+ * @param threshold the minimum level. It is read for every line instead of being set in pino, whose
+ * child loggers would not see later changes.
  */
 export function createLogger(
   options: LogOptions,

@@ -1,8 +1,8 @@
 /**
  * Fixed-window rate limiting for the root logger, so that no peer or client can flood the log. A
- * line is charged to the sender of the request that caused it, otherwise to the peer that it names,
- * otherwise to the daemon. At the end of each minute, the last suppressed line is written with the
- * number of suppressed lines in `leftOut`.
+ * line is charged to the sender of the request that caused it. If there is no such request, it is
+ * charged to the peer that it names, or else to the daemon. At the end of each minute, the last
+ * suppressed line is written with the number of suppressed lines in `leftOut`.
  * @module
  */
 import type { Clock, Logger } from '../../base/ports.ts';

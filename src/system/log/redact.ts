@@ -34,7 +34,10 @@ const isSecretName = (name: string): boolean => {
 /** Matches a bearer credential, whether it is part of a token or stands alone. */
 const BEARER = /[0-9a-f]{16}\.[\w-]{43}/g;
 
-/** Truncates a text, and masks any invitations and tokens in it, since both contain secrets. */
+/**
+ * Truncates a text, and masks any cluster invitations and API tokens in it, since they contain
+ * secrets.
+ */
 export const redactText = (text: string): string => {
   const short = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}...` : text;
   return short.replaceAll(/bzzz1[A-Za-z0-9_-]{16,}/g, '[invitation]').replaceAll(BEARER, '[token]');
