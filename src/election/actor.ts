@@ -1,10 +1,11 @@
 /**
  * Runs the election state machine: queues its inputs, performs its effects and manages its timer. A
- * roster change takes priority over all other inputs.
+ * change of the roster (the cluster's membership log) takes priority over all other inputs.
  *
  * If this process was busy, heartbeats may still be waiting in the sockets when the timer fires.
  * The tick is therefore deferred by one event loop iteration, or more if the timer was late, and
- * handled after all messages received by then. Otherwise a busy node would suspect a live leader.
+ * handled after all messages received by then. Otherwise a busy node would wrongly conclude that
+ * the leader has failed.
  * @module
  */
 
@@ -25,7 +26,8 @@ import type {
 /** Maximum number of queued messages. Further ones are dropped and counted. */
 const MAX_QUEUED_MESSAGES = 1_024;
 /**
- * Maximum number of queued inputs. It is larger so that messages cannot crowd out local requests.
+ * Maximum number of queued inputs of all kinds. It exceeds the limit for messages, so that messages
+ * cannot crowd out local requests.
  */
 const MAX_QUEUED_INPUTS = 2 * MAX_QUEUED_MESSAGES;
 /** If a timer fires later than this, the event loop was blocked. */
@@ -53,7 +55,7 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
   #waking = false;
   #tickDue = false;
 
-  /** Computes the initial state. {@link start} performs its effects. */
+  /** Computes the initial state. The effects of that first step wait until {@link start}. */
   constructor(hard: HardState, deps: ActorDeps) {
     const { context, facts, perform, onCrash } = deps;
     const first = beginElection(hard, context(facts()));

@@ -18,7 +18,9 @@ export interface Evidence {
   readonly votes: readonly [Uint8Array, Uint8Array];
 }
 
-/** One proof per voter is enough. */
+/**
+ * The store keeps one proof per voter, so it needs no more proofs than a cluster can have members.
+ */
 const MAX_PROOFS = LIMITS.rosterMembers;
 const vote = field.bytesUpTo(LIMITS.voteBytes);
 const schema = z.strictObject({ voter: field.peerId, votes: z.tuple([vote, vote]).readonly() });

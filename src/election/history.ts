@@ -1,7 +1,7 @@
 /**
- * The history of leaders as this node observed it. `bzzz leader` shows it, and voter scores use it
- * to measure experience. Writes are not synced, so a crash may lose the latest record, which is
- * harmless.
+ * The history of leaders as this node observed it. `bzzz leader` shows the history. It also feeds
+ * the score that decides which voter campaigns first, which favours voters that have led before.
+ * Writes are not synced, so a crash may lose the latest record, which is harmless.
  * @module
  */
 
@@ -22,7 +22,10 @@ export interface TermRecord extends Leadership {
   readonly until: number | null;
   /** Why this node lost the previous leader. Other voters may have observed a different reason. */
   readonly trigger: Trigger;
-  /** The reason for the election according to its winner. Set only once another host reports it. */
+  /**
+   * The reason for the election according to its winner. Unset until another host reports that
+   * reason to this node.
+   */
   readonly reported?: Trigger;
 }
 
@@ -39,7 +42,10 @@ const TRIGGERS = [
   'transfer',
 ] as const satisfies readonly Trigger[];
 
-/** Parses a trigger sent by another host. Returns undefined for values from a newer version. */
+/**
+ * Parses a trigger (the reason for a leader change) sent by another host. Returns undefined for
+ * values that only a newer release knows.
+ */
 export const knownTrigger = (text: string | undefined): Trigger | undefined =>
   TRIGGERS.find((trigger) => trigger === text);
 
@@ -58,8 +64,8 @@ export interface HistoryDeps extends Pick<Env, 'clock' | 'log'> {
   /** A dedicated namespace for the records. */
   readonly store: KeyValue;
   /**
-   * A separate namespace for reported triggers. After a downgrade, older versions would reject
-   * records with an extra field.
+   * A separate namespace for reported triggers. They are not stored in the records, because after a
+   * downgrade an older release would reject records with an extra field.
    */
   readonly reported: KeyValue;
 }
@@ -86,7 +92,7 @@ export class TermHistory {
     for await (const [key, bytes] of deps.store.entries()) {
       try {
         const record = decode('term', schema, bytes, RECORD_BYTES);
-        // Older versions accepted impossibly high terms.
+        // Older releases accepted impossibly high terms. Skip the records of such terms.
         if (record.term >= LIMITS.term) continue;
         const reason = reported.get(keyOf(record));
         records.push(reason === undefined ? record : { ...record, reported: reason });

@@ -1,7 +1,8 @@
 /**
- * The client side of requests to the leader: roster changes, leadership transfers and step-downs. A
- * request goes to the local election machine if this node leads, and over the network otherwise.
- * serve-requests.ts is the server side.
+ * The client side of requests to the leader: leadership transfers, step-downs and changes to the
+ * roster. The roster is the cluster's membership log, and each of its entries starts a new epoch. A
+ * request goes to the local election state machine if this node leads, and over the network
+ * otherwise. serve-requests.ts is the server side.
  * @module
  */
 
@@ -46,7 +47,10 @@ export class LeaderRequests {
     this.#deps = deps;
   }
 
-  /** A transfer waits three times: for a leader, for its response, and for the new leader. */
+  /**
+   * The longest that any request can take. A transfer waits three times: for a leader, for that
+   * leader's response, and for the new leader.
+   */
   get longestMs(): number {
     const { changeTimeoutMs, leaderWaitMs } = this.#deps;
     return Math.max(changeTimeoutMs + LIMITS.directRequestMs, 3 * leaderWaitMs);
@@ -69,14 +73,16 @@ export class LeaderRequests {
         timeoutMs: changeTimeoutMs,
         attempt: (leader, leftMs) => this.#attempt(leader, change, invitationId, leftMs),
         findResult: async (leader) => {
-          // The refusal may be due to entries that this node does not have yet.
+          // The leader may have refused the change because it is already applied, in an entry that
+          // this node does not have yet.
           if (leader !== undefined) await this.#catchUp(leader.leader);
           return epochOfChange(roster.chain, change);
         },
       },
       { ...this.#deps, missing: () => this.missing() },
     );
-    // A host that has left the cluster never receives the entry.
+    // A host that removes itself never receives the entry that removes it, so it must not wait for
+    // that entry.
     if (!leaves) await this.#waitForEpoch(epoch, deadline);
     return epoch;
   }
@@ -96,7 +102,8 @@ export class LeaderRequests {
   }
 
   /**
-   * Waits briefly for voters that may still be connecting.
+   * Checks that a majority of the voters would be connected after the change. Waits briefly for
+   * voters that may still be connecting.
    * @throws REFUSED_BY_POLICY.
    */
   async #assertQuorumRemains(change: Change, waitMs: number): Promise<void> {

@@ -1,7 +1,7 @@
 /**
- * Supervises a leader task, such as job scheduling. The task starts when this node is elected and
- * is aborted when it stops leading. Two runs never overlap. `stepTask` is the pure state machine,
- * and `LeaderTaskRunner` drives it.
+ * Supervises a leader task, such as job scheduling. The task starts when this node is elected
+ * (`promote`) and is aborted when the node stops leading (`demote`). Two runs never overlap.
+ * `stepTask` is the pure state machine, and `LeaderTaskRunner` drives it.
  *
  * | state    | input                        | next state    | effects                       |
  * | -------- | ---------------------------- | ------------- | ----------------------------- |
@@ -137,7 +137,10 @@ const run = (floor: Term, term: Term, now: Millis): TaskStep => ({
 
 type Running = Extract<TaskState, { phase: 'running' }>;
 
-/** A run cannot stop during a declared wait, so `stopMs` counts from the end of that wait. */
+/**
+ * A run may be unable to stop during a wait that it has declared, so `stopMs` counts from the end
+ * of that wait.
+ */
 const abort = (floor: Term, running: Running, next: Term | null, now: Millis): TaskStep => ({
   state: {
     phase: 'stopping',
@@ -305,8 +308,9 @@ export class LeaderTaskRunner {
   }
 
   /**
-   * Returns monotonic time, excluding suspensions. The timer ticks four times per shortest limit,
-   * so a longer gap means that the process was not running and the task could not report.
+   * Returns monotonic time, excluding periods when the process was suspended. The timer ticks four
+   * times within the shortest watchdog limit. A gap longer than that limit therefore means that the
+   * process was not running, so the task could not report progress.
    */
   #now(): Millis {
     const now = this.#deps.clock.now();

@@ -1,6 +1,6 @@
 /**
- * An observable value holding the leader that this node currently knows. The election reporter sets
- * it. Other code subscribes to changes or waits for a condition.
+ * An observable value holding the leader that this node currently knows. The election service sets
+ * the value. Other code subscribes to changes or waits for a condition.
  * @module
  */
 import type { BzzzError } from '../base/errors.ts';

@@ -1,5 +1,6 @@
 /**
- * Wire format of requests to the leader. The response to a roster change includes the entries that
+ * Wire format of requests to the leader. One such request changes the roster, the cluster's
+ * membership log, in which each entry starts a new epoch. Its response includes the entries that
  * the requester lacks, which saves a separate roster sync.
  * @module
  */
@@ -21,7 +22,10 @@ export const LEADER_TOPICS = {
 /** The longest wait that a requester may ask for, in ms. */
 export const MAX_WAIT_MS = 60_000;
 
-/** Leaves room for trigger names that later versions may add. */
+/**
+ * A trigger names the reason for an election. The limit leaves room for names that later releases
+ * may add.
+ */
 const MAX_TRIGGER_LENGTH = 32;
 
 const proposeSchema = wireObject({
@@ -48,7 +52,8 @@ const certificateSchema = wireObject({
 export interface CertificateResponse {
   readonly certificate: Uint8Array | null;
   /**
-   * The reason for the election. Only the leader sends it, and only to hosts with the tag `wire/2`.
+   * The reason for the election. Only the leader sends it, and only to hosts that announce the
+   * feature `wire/2`.
    */
   readonly trigger?: string;
 }
@@ -77,7 +82,10 @@ export const leaderWire = {
   propose: messageCodec<ProposeRequest>('change request', proposeSchema, LIMITS.rosterEntryBytes),
   proposed: messageCodec<ProposeResponse>('change answer', proposedSchema, LIMITS.rosterFrameBytes),
   transfer: messageCodec<TransferRequest>('transfer request', transferSchema, 256),
-  /** The term of a requested certificate, or the term that a transfer or step-down ended. */
+  /**
+   * A message that holds only a term. It requests the certificate (the signed votes) of that term's
+   * leader, or reports the term that a transfer or step-down ended.
+   */
   term: messageCodec<{ readonly term: Term }>('term', termSchema, 64),
   certificate: messageCodec<CertificateResponse>(
     'certificate answer',

@@ -1,6 +1,7 @@
 /**
- * Adapts the real roster and real signatures to the interfaces of the election machine. The machine
- * imports neither, so the simulator can substitute fakes.
+ * Adapts the roster (the cluster's membership log) and this node's signing key to the interfaces of
+ * the election state machine. The machine uses only those interfaces, so the simulator can
+ * substitute fakes.
  * @module
  */
 import type { ClusterId } from '../base/brands.ts';
@@ -39,7 +40,10 @@ function factsOf({ genesis, membership, view }: Chain): RosterFacts {
   };
 }
 
-/** Signs with this node's identity; all signatures are bound to the cluster. */
+/**
+ * Signs with this node's identity key. Every signature covers the cluster id, so it is invalid in
+ * other clusters.
+ */
 export function createElectionCrypto(clusterId: ClusterId, signer: Signer): ElectionCrypto {
   return {
     signVote: (vote) => signVote(clusterId, signer, vote),

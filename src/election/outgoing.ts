@@ -1,8 +1,9 @@
 /**
- * Performs the network effects of the election machine. Votes and heartbeats are sent as notes:
- * best-effort messages that are dropped if the peer is not connected. They are never queued,
- * because stale heartbeats after a reconnect would do harm. Certified roster entries are sent as
- * acknowledged messages.
+ * Performs the network effects of the election state machine. Votes and heartbeats are sent as
+ * notes: best-effort messages that are dropped if the peer is not connected. Notes are never
+ * queued, because stale heartbeats after a reconnect would do harm. Committed entries of the roster
+ * (the cluster's membership log, whose entries are numbered by epoch) are sent as acknowledged
+ * messages.
  * @module
  */
 import type { PeerId, Term } from '../base/brands.ts';
@@ -37,7 +38,10 @@ export class Outgoing {
     this.#deps.direct.note(to, ELECTION_TOPIC, this.#last.bytes);
   }
 
-  /** Sends the certified entries from `epoch` on. A disconnected peer syncs when it reconnects. */
+  /**
+   * Sends the roster entries from `epoch` on. Skips a disconnected peer, which syncs its roster
+   * when it reconnects.
+   */
   sendEntries(to: PeerId, epoch: number, term: Term): void {
     const { direct, chain } = this.#deps;
     if (!direct.connected().includes(to)) return;

@@ -29,7 +29,8 @@ export class PendingRequests {
   }
 
   /**
-   * Submits a request and resolves to the roster epoch at which it completed.
+   * Submits a request. Resolves to the epoch (the version of the cluster's membership log) at which
+   * the request completed.
    * @throws the machine's refusal; BUSY if the input queue is full; TIMEOUT after `waitMs`, in
    * which case the request may still succeed.
    */

@@ -1,7 +1,8 @@
 /**
- * Publishes the outcomes of the election machine to the rest of the node. It updates the current
- * leader and the term history, writes logs and events, fetches the leader's certificate, and calls
- * the hooks that start and stop leader tasks.
+ * Publishes the outcomes of the election state machine to the rest of the node. It updates the
+ * current leader and the history of past leaders, writes logs and events, and fetches the leader's
+ * certificate (the signed votes that elected the leader). It also calls the hooks that start and
+ * stop leader tasks, the background work that only the leader does.
  * @module
  */
 
@@ -54,10 +55,16 @@ interface Proof {
 
 type Effect<T extends ElectionEffect['type']> = Extract<ElectionEffect, { type: T }>;
 
-/** The fetch is retried because the leader's certificate or the local roster may not be ready. */
+/**
+ * Fetching the certificate is retried, because the leader may not have built it yet, or this node's
+ * membership log may be too old to verify it.
+ */
 const FETCH_ATTEMPTS = 10;
 const FETCH_RETRY_MS = 500;
-/** Failed elections, and rejections per peer and message type, are reported once per interval. */
+/**
+ * Rate limit for reports. Failed elections are reported once per interval. Rejected messages are
+ * reported once per interval for each peer and message type.
+ */
 const REPORT_INTERVAL_MS = 10_000;
 /** Maximum number of rejections tracked for that rate limit. */
 const MAX_REPORTED = 1_024;
@@ -95,7 +102,10 @@ export class ElectionReporter {
     return this.#deps.watch.current === undefined ? this.#deps.clock.now() - this.#lostAt : 0;
   }
 
-  /** Returns the leader certificate of `term` and its voters, if this node has it. */
+  /**
+   * Returns the leader certificate of `term` and the voters in it, if this node has that
+   * certificate.
+   */
   proofOf(term: Term): Proof | undefined {
     return this.#proof?.term === term ? this.#proof : undefined;
   }
@@ -172,7 +182,8 @@ export class ElectionReporter {
   }
 
   messageRefused({ from, what, reason }: Effect<'ignored'>): void {
-    // The key omits the reason, which contains terms and epochs that vary between messages.
+    // The rate limit's key omits the reason, whose text contains numbers that vary between
+    // messages.
     const now = this.#deps.clock.now();
     const at = this.#reported.get(`${from} ${what}`);
     if (at !== undefined && now - at < REPORT_INTERVAL_MS) return;
@@ -210,7 +221,8 @@ export class ElectionReporter {
       const bytes = certifyElection(chain(), { term, epoch, leader: self, votes });
       return { term, bytes, voters: verifyLeaderCertificate(bytes, chain()).voters };
     } catch (thrown) {
-      // The votes were already verified, so this is a bug. The leader can work without the proof.
+      // The votes were already verified, so this is a bug. The leader can work without the
+      // certificate.
       log.error(
         { term, error: toBzzzError(thrown).toShape(), hint: REPORT_IT },
         'this host leads, but cannot prove it to others',

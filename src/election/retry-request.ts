@@ -1,6 +1,7 @@
 /**
- * The retry loop for roster changes. It sends a change to the leader and follows leader changes
- * until the change is applied, is refused or times out.
+ * The retry loop for changes to the roster, the cluster's membership log. Each applied change
+ * starts a new epoch. The loop sends a change to the leader and follows leader changes until the
+ * change is applied, is refused or times out.
  *
  * | outcome of an attempt                          | next action                               |
  * | ---------------------------------------------- | ----------------------------------------- |
@@ -22,7 +23,7 @@ import type { Leadership } from './machine/types.ts';
 
 /** Retryable errors after which the change has definitely not been applied. */
 const NOT_APPLIED: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'BUSY', 'NO_LEADER']);
-/** Retryable errors after which the change may have been applied, or may still be. */
+/** Retryable errors after which the change may have been applied, or may still be applied later. */
 const AMBIGUOUS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'LEADERSHIP_LOST',
   'TIMEOUT',

@@ -1,7 +1,8 @@
 /**
- * The server side of requests to the leader: roster changes, leadership transfers, step-downs and
- * certificate fetches. Any member may fetch a certificate or remove itself. All other requests must
- * come from a voter.
+ * The server side of requests to the leader: changes to the roster (the cluster's membership log),
+ * leadership transfers, step-downs, and requests for a leader certificate (the signed votes that
+ * elected a leader). Any member may fetch a certificate or remove itself from the roster. All other
+ * requests must come from a voter.
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
@@ -61,7 +62,10 @@ export function serveLeaderRequests(deps: ServeDeps): void {
   });
 }
 
-/** Returns the trigger of an election that this node won, if `requester` supports that field. */
+/**
+ * Returns the trigger (the reason) of an election that this node won. Omits it if `requester` runs
+ * a release that does not support the field.
+ */
 function triggerField(
   { history, roster, tags }: ServeDeps,
   term: Term,

@@ -1,8 +1,11 @@
 /**
- * The election service connects the pure election machine (machine/machine.ts) to disk, network and
- * clock. It tells the rest of the node who the leader is, submits roster changes and leadership
- * transfers, and starts and stops leader tasks. Only roster changes and background jobs need a
- * leader. Signing and reads must work without one.
+ * The election service connects the pure Raft election machine (machine/machine.ts) to disk,
+ * network and clock. It tells the rest of the node who the leader is, submits leadership transfers
+ * and roster changes, and starts and stops the tasks that only the leader runs. The roster is the
+ * cluster's membership log, and each of its entries starts a new epoch.
+ *
+ * Only roster changes and background jobs need a leader. Signing and reads must work without a
+ * leader.
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
@@ -78,9 +81,9 @@ export interface KnownLeader {
   readonly term: Term;
   /** When this node learned of the leader, in wall-clock ms. */
   readonly sinceMs: number;
-  /** The voters that elected it. Empty until this node has fetched the certificate. */
+  /** The voters that elected the leader. Empty until this node has fetched `certificate`. */
   readonly votes: readonly PeerId[];
-  /** The verified leader certificate (record/certificate.ts). */
+  /** The leader certificate: the signed votes that elected the leader, already verified. */
   readonly certificate?: Uint8Array;
 }
 
@@ -116,7 +119,7 @@ export class ElectionService {
   #subscriptions: Cancel[] = [];
   #phase: 'made' | 'running' | 'stopped' = 'made';
   #crash: string | undefined;
-  /** The term in the machine's persisted hard state. */
+  /** The term that the election machine last persisted. */
   #machineTerm: Term;
 
   private constructor(persisted: PersistedState, deps: ElectionDeps) {
@@ -314,7 +317,7 @@ export class ElectionService {
   // -- requests
 
   /**
-   * Asks the leader to certify a roster change, and resolves once this node has the new entry.
+   * Asks the leader to commit a roster change, and resolves once this node has the new entry.
    * @throws NOT_A_VOTER unless this node is a voter or is removing itself; NO_LEADER or TIMEOUT,
    * after which the change may still be applied; the errors of roster/membership.ts.
    */
@@ -323,10 +326,11 @@ export class ElectionService {
   }
 
   /**
-   * Transfers leadership to `to`, or to the best-ranked other voter, and returns the new leader.
-   * @throws NOT_A_VOTER, NO_LEADER or TIMEOUT; CONFLICT if the term is too young or a transfer is
-   * in progress; PEER_UNREACHABLE if no suitable voter is connected; REFUSED_BY_POLICY if there is
-   * only one voter.
+   * Transfers leadership to `to`, or to the other voter with the best score, and returns the new
+   * leader.
+   * @throws NOT_A_VOTER, NO_LEADER or TIMEOUT; CONFLICT if the leader was elected too recently or a
+   * transfer is in progress; PEER_UNREACHABLE if no suitable voter is connected; REFUSED_BY_POLICY
+   * if there is only one voter.
    */
   async transfer(
     to?: PeerId,
@@ -355,9 +359,10 @@ export class ElectionService {
   }
 
   /**
-   * Checks the fencing token of a leader's message on another topic. Call it for every such
-   * message, and act on the message only if it resolves. A higher term is also passed to the
-   * machine, so that machine and fence agree on the current term.
+   * Checks the term of a leader's message from outside the election, such as a job assignment, as a
+   * fencing token. Call this for every such message, and act on the message only if the promise
+   * resolves. A higher term is also passed to the election machine, so that the machine and the
+   * fence agree on the current term.
    * @throws STALE_TERM if a newer term was seen; NOT_LEADER if the term is implausibly high;
    * DISK_FAILED.
    */
@@ -492,7 +497,8 @@ export class ElectionService {
   }
 
   /**
-   * Withdraws this node from elections after a failure, because it must not vote without its disk.
+   * Withdraws this node from elections after a failure, because a node that cannot persist its
+   * votes must not vote.
    */
   #crashed(error: unknown): void {
     this.#crash = toBzzzError(error).message;

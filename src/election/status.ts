@@ -34,7 +34,8 @@ const REPORTED_FAILURES = 3;
 export function electionHealth(facts: HealthFacts): ElectionHealth {
   const { leadership, lostMs, voters, missing, crash, failedElections } = facts;
   if (crash !== undefined) {
-    // A vote may not have reached the disk. Only a restart reloads the true state.
+    // A vote may not have reached the disk, so the state in memory cannot be trusted. Only a
+    // restart reloads the stored state.
     return { status: 'failed', reason: `stopped: ${crash}; restart the daemon` };
   }
   if (leadership !== undefined) return { status: 'healthy' };
@@ -56,7 +57,7 @@ export interface FailureFacts {
   /** Returns the last measured round-trip time in ms, or null if unknown. */
   readonly rttOf: (voter: PeerId) => number | null;
   readonly timeoutMs: number;
-  /** Voters that are in a much higher term and have no leader certificate for it. */
+  /** Voters that are in a much higher term and cannot prove that a leader was elected in it. */
   readonly unproven: readonly PeerId[];
 }
 

@@ -1,7 +1,8 @@
 /**
- * Persists the election machine's hard state: its term, its vote and the roster entry that it
- * accepted last. A voter must never forget these (E2, E3, E8), so they form one record that is
- * replaced atomically and synced to disk.
+ * Persists the election machine's hard state: its term, its vote, and the last proposed entry of
+ * the roster (the cluster's membership log) that it accepted. A voter must never forget these
+ * (invariants E2, E3 and E8 in docs/invariants.md), so they form one record that is replaced
+ * atomically and synced to disk.
  * @module
  */
 import { z } from 'zod';
@@ -17,8 +18,9 @@ import { acceptedSchema } from './wire.ts';
 
 const KEY = 'hard';
 /**
- * Stored under its own key, because after a downgrade older versions would reject it in
- * {@link KEY}.
+ * The key of `HardState.ahead`, the newest roster version under which this node has voted. The
+ * field is stored separately, because after a downgrade an older release would reject an extra
+ * field in the main record.
  */
 const AHEAD = 'ahead';
 const VERSION = 1;
@@ -76,10 +78,11 @@ export interface KnownTerms {
 export const TERM_MARGIN = 32_768;
 
 /**
- * Repairs an impossibly high term. Older versions accepted such a term from any member, after which
- * no node could campaign. A voter skips past all terms in which it may have voted. A non-voter
- * returns to the last term in which it saw a leader, so that it accepts that leader. If the roster
- * itself has reached such a term, the whole cluster is in it and the term is kept.
+ * Repairs an impossibly high term. Older releases accepted such a term from any member, after which
+ * no node could campaign. The repair starts from the last real term that this host knows. A
+ * non-voter returns to that term, so that it accepts that term's leader. A voter adds
+ * {@link TERM_MARGIN}, to skip all terms in which it may have voted. If the roster itself has
+ * reached an impossibly high term, the whole cluster uses such terms, and nothing is changed.
  */
 export function withoutImpossibleTerm(
   hard: HardState,

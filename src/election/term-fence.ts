@@ -1,7 +1,8 @@
 /**
- * Uses the term as a fencing token for leader messages outside the election topic, such as job
- * assignments (E5). The fence persists the highest term seen in such a message or by the election
- * machine, and rejects lower terms even after a restart.
+ * Uses the Raft term as a fencing token for a leader's messages outside the election, such as job
+ * assignments (invariant E5 in docs/invariants.md). The fence remembers the highest term that such
+ * a message has carried or that the election state machine has reached. It rejects lower terms even
+ * after a restart.
  * @module
  */
 
@@ -61,7 +62,10 @@ export class TermFence {
     if (term > this.#term) this.#term = term;
   }
 
-  /** Lowers the fence after the machine has returned from a leaderless term to `term`. */
+  /**
+   * Lowers the fence to `term`. This happens only on a non-voter that was stuck in a higher term
+   * without a leader, and has returned to the term of the real leader.
+   */
   async lower(term: Term): Promise<void> {
     await this.#store.put(KEY, encode({ v: 1, term }), { sync: true });
     this.#term = term;
@@ -69,7 +73,8 @@ export class TermFence {
 
   /**
    * Resolves if `term` is not stale, and rejects lower terms from then on.
-   * @throws STALE_TERM; NOT_LEADER if the term is far ahead and unproven; DISK_FAILED.
+   * @throws STALE_TERM; NOT_LEADER if the term is implausibly far above the highest term seen;
+   * DISK_FAILED.
    */
   async check(term: Term): Promise<void> {
     if (term === this.#term) return;

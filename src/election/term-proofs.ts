@@ -1,6 +1,7 @@
 /**
- * Fetches leader certificates from peers. When a voter sends a much higher term, this node asks it
- * for the certificate of that term's leader. Without one, the term is ignored (machine/terms.ts).
+ * Fetches leader certificates from peers. A leader certificate is the set of signed votes that
+ * elected the leader of a term. When a voter sends a much higher term, this node asks that voter
+ * for the term's certificate. Without a certificate, the term is ignored (machine/terms.ts).
  * @module
  */
 import type { PeerId, Term } from '../base/brands.ts';
@@ -18,8 +19,10 @@ export interface CertificateSource {
 const REQUEST_TIMEOUT_MS = 2_000;
 
 /**
- * Requests the certificate of `term` from `peer` and verifies it against the local roster.
- * @throws NOT_LEADER if the peer has none; BAD_MESSAGE if it is invalid; transport errors.
+ * Requests the certificate of `term` from `peer`, and verifies it against the voters in the local
+ * membership log.
+ * @throws NOT_LEADER if the peer has no such certificate; BAD_MESSAGE if the certificate is
+ * invalid; transport errors.
  */
 export async function fetchCertificate(
   { direct, chain }: CertificateSource,
@@ -48,7 +51,10 @@ export interface TermProofsDeps extends CertificateSource, Pick<Env, 'clock' | '
 
 /** Minimum interval between requests to the same voter. */
 const RETRY_MS = 1_000;
-/** A voter is reported after this long without proof. Shorter delays are normal after a restart. */
+/**
+ * {@link TermProofs.unproven} lists a voter after this long without proof. Shorter delays are
+ * normal after a restart.
+ */
 const UNPROVEN_MS = 10_000;
 
 interface Claim {

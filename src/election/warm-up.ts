@@ -1,8 +1,9 @@
 /**
- * JIT warm-up for the election code. Elections may be weeks apart, and a cold one spends half of
- * its time compiling schemas and functions. Shortly after startup, the node therefore simulates
- * failovers among three in-memory voters with throwaway keys but real signatures, messages and
- * rosters. The simulation never touches the disk, the network or the cluster's state.
+ * JIT warm-up for the election code. Elections may be weeks apart, and an election that runs on
+ * cold code spends half of its time compiling schemas and functions. Shortly after startup, the
+ * node therefore simulates failovers among three in-memory voters. They use throwaway keys, but
+ * real signatures, messages and rosters (membership logs). The simulation never touches the disk,
+ * the network or the cluster's state.
  * @module
  */
 import { generateKeyPair } from '@libp2p/crypto/keys';
@@ -126,7 +127,10 @@ class Simulation {
     );
   }
 
-  /** Disconnects the leader, lets its successor demote and promote it, and reconnects it. */
+  /**
+   * Disconnects the leader and lets the others elect a successor. The successor demotes and then
+   * promotes the old leader, which finally reconnects.
+   */
   async runFailover(): Promise<void> {
     const leader = this.#leader();
     const others = this.#voters.filter((voter) => voter !== leader);
@@ -222,7 +226,10 @@ class Simulation {
   }
 }
 
-/** Creates the leader's certificate and verifies it, as nodes do after an election. */
+/**
+ * Creates the leader's certificate (the signed votes that elected it) and verifies the certificate,
+ * as nodes do after an election.
+ */
 function prove(
   { id, chain }: SimulatedVoter,
   { term, epoch, votes }: Extract<ElectionEffect, { type: 'elected' }>,

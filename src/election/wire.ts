@@ -1,6 +1,8 @@
 /**
- * Wire format of the election machine's messages: DAG-CBOR, validated with zod. All of them share
- * one topic. The wire name `standing` means the sender's roster position.
+ * Wire format of the Raft election's messages: DAG-CBOR, validated with zod. All of them share one
+ * topic. Most carry the sender's position in the roster (the cluster's membership log): the term
+ * and the index (`epoch`) of its newest entry. In `propose-reply`, the wire name of that position
+ * is `standing`.
  * @module
  */
 import { z } from 'zod';
@@ -19,7 +21,10 @@ const position = { rosterTerm: term, epoch };
 const refusal = z.enum(['behind', 'led', 'term', 'ineligible']).nullable();
 const hash = field.bytes(32);
 
-/** The schema of `Accepted`. It is also used for the hard state on disk. */
+/**
+ * The schema of the roster entry that a voter accepted last, with its Paxos ballot. It is also used
+ * for the voter's state on disk.
+ */
 export const acceptedSchema = z.strictObject({ ballot: term, body: bodySchema });
 
 const schema = z.discriminatedUnion('type', [

@@ -1,6 +1,6 @@
 /**
- * Transport helpers for the job service: requests that loop back when this node is the target,
- * requests that end with an abort signal, and the check that a request comes from the current
+ * Transport helpers for the background job service. They deliver requests that this node sends to
+ * itself, cancel requests on an abort signal, and check that a request comes from the current
  * leader.
  * @module
  */
@@ -50,7 +50,8 @@ export const abortable = (
 });
 
 /**
- * Checks that a request comes from the current leader, and fences off lower terms from then on.
+ * Checks that a request comes from the current leader. From then on, this node rejects requests
+ * with a lower term.
  * @throws NOT_A_VOTER if the sender is not a voter; NOT_LEADER if another node leads in that term;
  * STALE_TERM.
  */

@@ -1,8 +1,9 @@
 /**
- * The job scheduler that runs on the leader for one term. It first recovers the job table from the
- * voters. It then assigns jobs to members, called their owners, and serves requests from owners and
- * submitters. Changes are applied in batches (group commit), and none is acknowledged or announced
- * before a majority of the voters has stored it.
+ * The background job scheduler, which runs on the leader for one term. It first recovers the job
+ * table from the voters, which replicate it. It then assigns each job to a member, called the job's
+ * owner, and serves requests from owners and from members that submit jobs. Each assignment of a
+ * job is a new attempt. Changes to the table are applied in batches (group commit), and no change
+ * is acknowledged or announced before a majority of the voters has stored it.
  * @module
  */
 import { type Millis, millis, type PeerId, type Term } from '../../base/brands.ts';
@@ -56,7 +57,10 @@ export class JobLeader {
   #pending: Pending[] = [];
   /** The batch being committed. */
   #inProgress: readonly Pending[] = [];
-  /** When this leader began listening. Owners' timeouts never count from an earlier time. */
+  /**
+   * When this leader started, or resumed after a gap. An owner's timeout counts from this time at
+   * the earliest, because the leader could not hear the owner before.
+   */
   #since: Millis = millis(0);
   #lastBatchAt: Millis = millis(0);
   readonly #seenAt = new Map<PeerId, Millis>();
@@ -64,7 +68,10 @@ export class JobLeader {
   readonly #polledAt = new Map<PeerId, Millis>();
   readonly #unsupported = new Set<string>();
   readonly #submitters: Submitters;
-  /** Jobs that were taken from lost owners and have not been reassigned yet. */
+  /**
+   * Jobs that were taken from owners that disappeared or let their lease expire, and that have not
+   * been reassigned yet.
+   */
   readonly #orphans = new Set<string>();
 
   constructor(options: JobOptions, deps: JobDeps, term: Term, signal: AbortSignal) {
@@ -101,7 +108,8 @@ export class JobLeader {
     try {
       await this.#work(progress);
     } catch (thrown) {
-      // A response may reveal a newer term just before the election does, which is not a fault.
+      // A voter's response may reveal a newer term just before the election deposes this node. That
+      // is not a fault, so wait to be deposed before reporting the error.
       if (toBzzzError(thrown).code === 'STALE_TERM') {
         await sleepInTask(this.#deps.clock, DEMOTION_MS, this.#signal, progress);
       }
@@ -112,8 +120,9 @@ export class JobLeader {
 
   async #work(progress: Progress): Promise<void> {
     try {
-      // The takeover waits for every connected member, and a frozen one only times out. Retries do
-      // not report progress, so the watchdog notices a leader whose voters keep refusing.
+      // Recovering the table waits for every connected member, which takes a full request timeout
+      // if a member is frozen. Declare that wait to the watchdog that supervises this task. Retries
+      // report no progress, so the watchdog notices if the voters keep refusing.
       progress(LIMITS.directRequestMs);
       await this.#takeOver();
       while (!this.#signal.aborted) {
@@ -157,7 +166,7 @@ export class JobLeader {
   }
 
   /**
-   * Commits the reports and returns all their job ids.
+   * Commits the outcomes that an owner reports, and returns the ids of all reported jobs.
    * @throws LEADERSHIP_LOST.
    */
   async ended(by: PeerId, reports: readonly Report[]): Promise<readonly string[]> {
@@ -178,7 +187,7 @@ export class JobLeader {
     return applied;
   }
 
-  // -- takeover
+  // -- recovering the job table
 
   async #takeOver(): Promise<void> {
     const direct = this.#direct;
@@ -217,7 +226,7 @@ export class JobLeader {
     return new Set([self, ...direct.connected().filter((peer) => members.has(peer))]);
   }
 
-  // -- one batch: all queued changes, then the scheduler's own
+  // -- one batch: all queued changes, then the changes that the scheduler plans
 
   async #runBatch(): Promise<void> {
     const now = this.#deps.clock.now();
@@ -350,7 +359,9 @@ export class JobLeader {
   }
 
   /**
-   * @param jobs their state when the request is sent, since the response refers to those attempts.
+   * Asks an owner for the status of its jobs.
+   * @param jobs the jobs as they are when the request is sent. The response refers to those
+   * attempts, even if the table changes in the meantime.
    */
   async #poll(owner: PeerId, jobs: readonly Job[]): Promise<void> {
     const refs = jobs.map(({ id, attempt }) => ({ id, attempt }));

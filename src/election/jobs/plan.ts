@@ -1,10 +1,12 @@
 /**
- * The scheduling policy for background jobs, as a pure function. It decides which jobs the leader
- * takes back from lost owners, and which member gets each open job.
+ * The scheduling policy for background jobs, as a pure function. A job's owner is the member to
+ * which the leader has assigned it. The policy decides which jobs the leader takes back from owners
+ * that are gone or silent, and which member gets each open (unassigned) job.
  *
- * Members are ranked per job by rendezvous hashing. The first one gets the job. After a failed
- * attempt, it goes to the member ranked after the last owner. Members that fail their readiness
- * checks get a job only if no other member can take it.
+ * Members are ranked per job by rendezvous hashing, and the highest-ranked member gets the job.
+ * After a failed attempt, the job goes to the member ranked after the last owner. A member that
+ * fails a readiness check (of its disk, clock or network) gets a job only if no other member can
+ * take it.
  * @module
  */
 import type { Millis, PeerId } from '../../base/brands.ts';
@@ -29,7 +31,7 @@ export interface PlanFacts {
   readonly confirmedAt: (job: Job) => Millis;
   /** Returns false for a member that announces a failed readiness check. */
   readonly isReady: (peer: PeerId) => boolean;
-  /** Whether the peer reported that it has no executor for this kind. */
+  /** Whether the peer reported that it cannot run this kind of job. */
   readonly isUnsupported: (peer: PeerId, kind: JobKind) => boolean;
   readonly submitter: (id: string) => Submitter;
   /** An owner that stays disconnected for this many ms loses the jobs that it has begun. */
@@ -37,8 +39,9 @@ export interface PlanFacts {
 }
 
 /**
- * Returns the next changes, all valid for this table: first releases, then assignments in an order
- * that is fair among submitters.
+ * Returns the next changes, all valid for this table. Releases, which take a job from its owner,
+ * come first. Assignments follow, in an order that is fair among the members that submitted the
+ * jobs.
  */
 export function planJobs(table: JobTable, facts: PlanFacts): readonly JobChange[] {
   const changes: JobChange[] = [];

@@ -1,6 +1,7 @@
 /**
- * The dependencies and options of the background job service. Each kind of job is implemented by an
- * executor, which the node supplies.
+ * The dependencies and options of the background job service. The leader assigns each job to one
+ * member, its owner, and each assignment is a new attempt. Each kind of job is implemented by an
+ * executor, a function that the node supplies.
  * @module
  */
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
@@ -17,23 +18,30 @@ interface JobContext {
 }
 
 /**
- * Runs a job. A node never runs the same job concurrently, or again after it succeeded there.
+ * Runs a job. A node never runs one job twice at the same time, and never reruns a job that has
+ * succeeded on that node.
  * @param signal aborts when the attempt times out or the node stops.
  * @returns a result for display, which is truncated to `LIMITS.jobResultBytes`.
  */
 export type Executor = (subject: string, signal: AbortSignal, job: JobContext) => Promise<string>;
 
-/** A node refuses jobs of a kind for which it has no executor, and is not sent more of them. */
+/**
+ * A node refuses jobs of a kind for which it has no executor. The leader then stops sending it jobs
+ * of that kind.
+ */
 export type Executors = Readonly<Partial<Record<JobKind, Executor>>>;
 
 /** Must be a plain object, because parts of the service copy it with a spread. */
 export interface JobDeps extends Env {
   readonly self: PeerId;
   readonly clusterId: ClusterId;
-  /** Voters and members of the certified roster. */
+  /** The cluster's current voters and members. */
   voters(): readonly PeerId[];
   members(): readonly PeerId[];
-  /** Returns false if the member, which may be this node, announces a failed readiness check. */
+  /**
+   * Returns false if the member, which may be this node, announces a failed check of its disk,
+   * clock or network.
+   */
   isReady(peer: PeerId): boolean;
   /** The leader as far as this node knows. */
   leader(): { readonly peerId: PeerId; readonly term: Term } | undefined;
@@ -55,7 +63,10 @@ export interface JobDeps extends Env {
 
 /** All times are in ms. */
 export interface JobOptions {
-  /** An owner loses a job that it has not confirmed for this long. @default 30,000 */
+  /**
+   * An owner loses a job if it has not confirmed to the leader for this long that it still has the
+   * job. @default 30,000
+   */
   readonly leaseMs: number;
   /**
    * An owner that is disconnected for this long loses the jobs that it has begun. @default 5,000

@@ -1,7 +1,7 @@
 /**
- * A worker's durable log of the jobs that it has begun or finished, keyed by job id. A job is
- * recorded as begun before its executor runs, and its result is recorded before it is reported. A
- * job still marked as begun at startup was interrupted, and is reported as lost.
+ * A durable log of the background jobs that this node has begun or finished, keyed by job id. A job
+ * is recorded as begun before it runs, and its result is recorded before it is reported to the
+ * leader. A job still marked as begun at startup was interrupted, and is reported as lost.
  * @module
  */
 
@@ -88,7 +88,7 @@ export class JobRecords {
   }
 
   /**
-   * Durably records an attempt. Call it before running the executor.
+   * Durably records that an attempt has begun. Call it before running the job.
    * @throws DISK_FAILED.
    */
   async begin(id: string, attempt: number): Promise<void> {
@@ -96,7 +96,7 @@ export class JobRecords {
   }
 
   /**
-   * Durably records an outcome. If the write fails, it remains in memory.
+   * Durably records an outcome. If the write fails, the outcome is still kept in memory.
    * @throws DISK_FAILED.
    */
   async end(id: string, outcome: Report['outcome'], attempt: number, text: string): Promise<void> {
@@ -105,7 +105,8 @@ export class JobRecords {
   }
 
   /**
-   * Reuses a stored success for a later attempt, so that it is reported again.
+   * Marks the stored result of a successful job as the result of a later attempt, so that the
+   * result is reported to the leader again.
    * @throws DISK_FAILED.
    */
   async reuseResult(id: string, attempt: number): Promise<void> {

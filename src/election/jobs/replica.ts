@@ -1,7 +1,8 @@
 /**
- * A voter's replica of the job table, from which the next leader recovers it. The leader sends
- * snapshots, each a signed manifest plus the chunks that it lists. The replica is replaced
- * atomically, and is on disk before the voter acknowledges it.
+ * A voter's replica of the table of background jobs. A new leader recovers the table from these
+ * replicas. The leader sends the table as a snapshot: chunks of jobs, plus a signed manifest that
+ * lists the chunks' hashes. The replica is replaced atomically, and is on disk before the voter
+ * acknowledges the snapshot.
  *
  * Store keys: `manifest` holds the signed manifest, and `c/<hash>` holds each chunk.
  * @module
@@ -68,11 +69,15 @@ export class Replica {
     return this.#table;
   }
 
-  /** Registers the handlers for the leader's requests. Each one fences off lower terms. */
+  /**
+   * Registers the handlers for the leader's requests. Each handler rejects requests from earlier
+   * terms.
+   */
   serve(direct: Pick<Direct, 'handle'>): void {
     jobRpc.state.handle(direct, (from, { term }) =>
       this.#fenced(from, term, async () => {
-        // A voter that lost its replica must not respond like one that never had any.
+        // Fail if the replica is damaged. Otherwise the leader would count this voter as one that
+        // never stored a table, and could miss committed changes.
         if (this.#loadError !== undefined) throw this.#loadError;
         return { v: 1 as const, manifest: this.#manifest?.bytes ?? null };
       }),
@@ -106,9 +111,9 @@ export class Replica {
   }
 
   /**
-   * Stages the chunks and returns the hashes of those still missing. If none is missing, the new
+   * Collects the chunks and returns the hashes of those still missing. If none is missing, the new
    * table is on disk.
-   * @throws STALE_TERM or BAD_MESSAGE, and then keeps the old replica.
+   * @throws STALE_TERM or BAD_MESSAGE, in which case the old replica is kept.
    */
   async #receive(signed: SignedManifest, bodies: readonly Uint8Array[]): Promise<Uint8Array[]> {
     const { manifest } = signed;

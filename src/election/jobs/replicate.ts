@@ -1,7 +1,7 @@
 /**
- * Replicates snapshots of the leader's job table to the voters. A snapshot is committed once a
- * majority of the current voters has stored it. Replication to the other voters continues in the
- * background.
+ * Replicates snapshots of the leader's table of background jobs to the voters. A snapshot consists
+ * of chunks of jobs and a signed manifest that lists them. It is committed once a majority of the
+ * current voters has stored it. Replication to the other voters continues in the background.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -44,7 +44,7 @@ interface VoterProgress {
  */
 const MAX_ROUNDS = 1_024;
 
-/** The leader creates one per term. */
+/** The leader creates one replicator per term. */
 export class Replicator {
   readonly #deps: ReplicatorDeps;
   readonly #progress = new Map<PeerId, VoterProgress>();

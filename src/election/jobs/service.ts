@@ -102,8 +102,8 @@ export class JobService implements Service {
   }
 
   /**
-   * False while this node leads and a majority of the current voters lacks the latest table. The
-   * next voter change should wait until it is true.
+   * False while this node leads and a majority of the current voters lacks the latest job table.
+   * The leader should not add or remove another voter until this is true.
    */
   get isReplicated(): boolean {
     return this.#runner.health().term === null || this.#leader?.isReplicated === true;

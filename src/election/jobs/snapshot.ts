@@ -19,7 +19,10 @@ import type { Signer } from '../../base/ports.ts';
 import { leafHash, merkleRoot } from './merkle.ts';
 import { type Job, type JobTable, jobSchema } from './types.ts';
 
-/** Increase this if older versions would misread a snapshot. They already ignore new fields. */
+/**
+ * Increase this if older releases would misread a snapshot. A new field needs no increase, because
+ * older releases ignore unknown fields.
+ */
 const SNAPSHOT_SCHEMA = 1;
 
 /** Snapshots are ordered by term, then by `stateVersion`. */
@@ -94,7 +97,8 @@ export function signSnapshot(
 }
 
 /**
- * Verifies a manifest's signature, schema and root. The caller must check that the signer leads.
+ * Verifies a manifest's signature, schema and root. The caller must check that the signer is the
+ * leader.
  * @throws BAD_MESSAGE or SCHEMA_TOO_NEW.
  */
 export function openManifest(bytes: Uint8Array, clusterId: ClusterId): SignedManifest {
@@ -186,8 +190,9 @@ interface Chunk {
 }
 
 /*
- * A table of 4,096 jobs has about 100 chunks, and a change affects only one. These caches avoid
- * re-encoding and re-verifying the rest. They rely on jobs and chunks being immutable.
+ * A table of 4,096 jobs has about 100 chunks, and a change affects only one chunk. These caches
+ * avoid re-encoding and re-verifying the other chunks. The caches rely on jobs and chunks being
+ * immutable.
  */
 const chunkByBytes = new WeakMap<Uint8Array, Chunk>();
 const chunkByFirstJob = new WeakMap<Job, Chunk>();
@@ -239,7 +244,10 @@ interface TrieLeaf {
 
 const leafCache = new WeakMap<Job, TrieLeaf>();
 
-/** Upper bounds on the encoded size of a job without its strings, and of one past owner. */
+/**
+ * Upper bounds on the encoded size of a job without its strings, and of one entry in its list of
+ * past assignees.
+ */
 const JOB_BYTES = 400;
 const PAST_OWNER_BYTES = 80;
 /** Largest header of a CBOR array (RFC 8949, section 3). */

@@ -1,7 +1,8 @@
 /**
  * Per-submitter quotas and fair queuing for background jobs, so that no member can starve other
  * members or the leader. The leader tracks in memory who submitted each job during its term. Jobs
- * from earlier terms all count as those of one unknown member.
+ * from earlier terms all count as those of one unknown member. A job's owner is the member to which
+ * the leader assigns it. An owner runs at most 4 jobs at once by default (its executor slots).
  *
  * | submitter     | limit on unfinished jobs                       | limit per owner          |
  * | ------------- | ---------------------------------------------- | ------------------------ |

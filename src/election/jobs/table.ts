@@ -15,9 +15,10 @@
  * | assigned | release this attempt | open, failed | failures + 1 if begun |
  * | done, failed | any | unchanged | |
  *
- * An owner must ask the leader before it begins an attempt. If it disappears before that, the job
- * can safely be reassigned. If it disappears afterwards, the job may run twice (at-least-once
- * execution), so executors must be idempotent per job id. The first success wins.
+ * An owner must ask the leader before it begins an attempt. If the owner disappears before it asks,
+ * the job can safely be reassigned. If the owner disappears afterwards, the job may run twice
+ * (at-least-once execution), so the code that runs a job must be idempotent per job id. The first
+ * success wins.
  * @module
  */
 import type { PeerId, Term } from '../../base/brands.ts';
@@ -39,7 +40,7 @@ export interface Stamp {
   readonly time: number;
 }
 
-/** The fields that a submitter provides. */
+/** The fields that the member submitting a job provides. */
 export interface Submission {
   readonly id: string;
   readonly kind: JobKind;
@@ -64,7 +65,10 @@ export type JobChange =
       readonly outcome: 'done' | 'failed' | 'lost';
       readonly text: string;
     }
-  /** The owner is gone, its lease has expired, or it has no executor for the job. */
+  /**
+   * Takes the job from its owner, because the owner is gone, has let its lease expire, or cannot
+   * run this kind of job.
+   */
   | { readonly type: 'release'; readonly id: string; readonly attempt: number };
 
 /**
@@ -113,7 +117,10 @@ export class TableBatch {
   }
 }
 
-/** The updated job and any job to evict for it, or the reason why nothing changes. */
+/**
+ * `put` is the updated job, or the reason why nothing changes. `evict` is the id of a job to delete
+ * to make room.
+ */
 interface Outcome {
   readonly put: Job | Exclude<ChangeResult, 'changed'>;
   readonly evict?: string | undefined;

@@ -1,11 +1,13 @@
 /**
- * Recovers the job table on a new leader, like a view change in Viewstamped Replication (Liskov and
- * Cowling 2012, §4.2). The leader asks a majority of the voters for their replicas and takes the
- * newest.
+ * Recovers the table of background jobs on a new leader, like a view change in Viewstamped
+ * Replication (Liskov and Cowling 2012, §4.2). The leader asks a majority of the voters for their
+ * replicas and takes the newest. A replica is a snapshot: chunks of jobs, plus a manifest that
+ * lists them and is signed by the leader that wrote it.
  *
  * No committed change is lost, because a majority stored it and any two majorities intersect. A
  * voter that has responded rejects snapshots of lower terms, so its response stays valid. The
- * signer of a snapshot need not be a voter any more: the voters checked that when they stored it.
+ * signer of a snapshot need not be a voter any more: the voters checked the signer when they stored
+ * the snapshot.
  * @module
  */
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';

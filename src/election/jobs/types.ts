@@ -1,7 +1,8 @@
 /**
  * Types and schemas of background jobs. A job is maintenance that any member can perform and no
  * user waits for, such as repairing a record's replicas or refreshing a key's shares. The leader
- * assigns each job to one member, its owner.
+ * assigns each job to one member, its owner, and each assignment is a new attempt. The owner runs
+ * the job with the executor (handler function) for the job's kind.
  * @module
  */
 import { z } from 'zod';
@@ -45,7 +46,10 @@ export interface Job {
   readonly failures: number;
   /** Past owners, newest last, at most `LIMITS.jobOwners`. */
   readonly past: readonly PastOwner[];
-  /** The owner loses the job if it does not confirm it for this many ms. */
+  /**
+   * The owner loses the job if it has not confirmed to the leader for this many ms that it still
+   * has the job.
+   */
   readonly leaseMs: number;
   /** The leader's wall-clock time in ms, for display. */
   readonly createdAt: number;
@@ -108,7 +112,9 @@ const textUpTo = (maxBytes: number) =>
 
 /** Schemas of the fields that the table and the messages share. */
 export const jobField = {
-  /** Ids become store keys, so they must not contain `!`. */
+  /**
+   * Ids become store keys, so they must not contain `!`, which separates the store's namespaces.
+   */
   id: z.string().regex(/^[A-Za-z0-9._:@/-]{1,128}$/, 'expected 1 to 128 of A-Z a-z 0-9 ._:@/-'),
   kind: z.enum(JOB_KINDS),
   subject: textUpTo(LIMITS.jobSubjectBytes),
@@ -129,7 +135,7 @@ export function truncateResult(text: string): string {
   return cut.replace(/\ufffd$/, '');
 }
 
-/** The schema of a job in a snapshot. */
+/** The schema of a job in the table that the leader replicates to the voters. */
 export const jobSchema: z.ZodType<Job> = wireObject({
   id: jobField.id,
   kind: jobField.kind,

@@ -1,6 +1,9 @@
 /**
  * The RPCs of the background job service. Every request carries a term, so that stale leaders can
- * be rejected. A job's owner is the member to which the leader has assigned it.
+ * be rejected. A job's owner is the member to which the leader has assigned it, and each assignment
+ * is a new attempt. An executor is the function that runs one kind of job. The leader replicates
+ * the job table to the voters as chunks of jobs, plus a signed manifest that lists the chunks'
+ * hashes.
  *
  * | topic         | direction        | request -> response                                      |
  * | ------------- | ---------------- | -------------------------------------------------------- |
@@ -24,7 +27,10 @@ import { MANIFEST_BYTES } from './snapshot.ts';
 import { JOB_STATES, type JobView, jobField } from './types.ts';
 
 const JOBS_PER_MESSAGE = LIMITS.jobsPerOwner;
-/** Size limits for messages without and with snapshot data. */
+/**
+ * Size limits: the large one for messages that carry a manifest or chunks, the small one for all
+ * others.
+ */
 const SMALL_BYTES = 262_144;
 const LARGE_BYTES = LIMITS.directFrameBytes;
 /** Maximum number of chunks in one message. */
@@ -62,7 +68,7 @@ export type Report = z.infer<typeof report>;
 
 const attemptStatus = wireObject({
   id: jobField.id,
-  /** Also `none` if the owner has a different attempt of the job. */
+  /** `none` means that the owner does not know the job, or knows only a different attempt of it. */
   state: z.enum(['none', 'waiting', 'running', 'ended']),
   /** Set only if the state is `ended`. */
   report: report.nullable(),
@@ -113,7 +119,7 @@ export const jobRpc = {
   assign: rpc(
     'jobs/assign',
     message('job assignment', { term, jobs: listOf(assignedJob) }),
-    // `unfit` is the wire name for the jobs that the owner has no executor for.
+    // `unfit` is the wire name for the jobs whose kind the owner cannot run.
     message('assignment answer', { unfit: ids }),
   ),
   ask: rpc(

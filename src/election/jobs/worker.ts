@@ -1,9 +1,10 @@
 /**
- * Runs the background jobs that the leader assigns to this node, and reports their outcomes.
+ * Runs the background jobs that the leader assigns to this node, and reports their outcomes. Each
+ * assignment of a job is a new attempt, and each kind of job is run by its own executor function.
  *
- * The worker asks the leader for permission before it begins an attempt, and the leader first
- * commits that the attempt may have run. Late, duplicate and stale assignments are therefore
- * harmless, and so is a leader change between assignment and start.
+ * The worker asks the leader for permission before it begins an attempt. Before the leader agrees,
+ * it records on a majority of the voters that the attempt may have run. Late, duplicate and stale
+ * assignments are therefore harmless, and so is a leader change between assignment and start.
  * @module
  */
 
@@ -86,7 +87,10 @@ export class JobWorker {
     return { running: this.#running.size, waiting: this.#waiting.size };
   }
 
-  /** Registers the handlers for the leader's requests. Each one fences off lower terms. */
+  /**
+   * Registers the handlers for the leader's requests. Each handler rejects requests from earlier
+   * terms.
+   */
   serve(direct: Pick<Direct, 'handle'>): void {
     jobRpc.assign.handle(direct, async (from, { term, jobs }) => {
       await admitLeader(this.#deps, from, term);
@@ -142,7 +146,10 @@ export class JobWorker {
     }
   }
 
-  /** Returns the jobs that can begin now: one per free slot, plus new attempts of running jobs. */
+  /**
+   * Returns the jobs that can begin now: as many as the concurrency limit allows, plus new attempts
+   * of jobs that are already running.
+   */
   #next(): readonly AssignedJob[] {
     let freeSlots = this.#options.concurrency - this.#running.size;
     const next: AssignedJob[] = [];

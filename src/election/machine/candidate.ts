@@ -1,7 +1,8 @@
 /**
  * The candidate's side of Raft leader election, with pre-vote (Ongaro 2014, §9.6). A pre-vote
  * changes no term, so a node that cannot win does not disrupt the cluster. Once a majority grants
- * its pre-vote, the node requests real votes in the next term.
+ * its pre-vote, the node requests real votes in the next term. The roster is the cluster's
+ * membership log. It lists the voters, and its version number is the epoch.
  *
  * | role          | input                          | next role     | effects                      |
  * | ------------- | ------------------------------ | ------------- | ---------------------------- |
@@ -83,7 +84,10 @@ const ATTEMPTS_BEFORE_EXCHANGE = 3;
 /** Number of members to sync the roster with per attempt. */
 const EXCHANGES_AT_ONCE = 4;
 
-/** Syncs the roster with a few members per attempt, round-robin, since any may have a newer one. */
+/**
+ * Syncs the roster with a few members per attempt, round-robin, since any member may have a newer
+ * roster.
+ */
 function exchangeWithOthers(step: StepContext, attempts: number): void {
   const { roster, self } = step.context;
   const others = [...roster.members.keys()].filter((peer) => peer !== self);
@@ -154,7 +158,8 @@ export function startElection(
 }
 
 /**
- * Verifies and counts a vote. Also records the entry that the voter has accepted (Paxos phase 1b).
+ * Verifies and counts a vote. The reply doubles as Paxos phase 1b: it carries the roster entry that
+ * the voter accepted last, which the winner may have to propose again.
  */
 export function onVoteReply(step: StepContext, from: PeerId, reply: Reply<'vote-reply'>): void {
   const { state } = step;
@@ -188,8 +193,9 @@ export function onVoteReply(step: StepContext, from: PeerId, reply: Reply<'vote-
 }
 
 /**
- * Fetches the roster of a voter that refused, if it is newer. It may show that this node or that
- * peer is no longer a voter. Without it, this node would retry forever.
+ * Fetches the roster of a voter that refused, if that roster is newer. It may show that this node
+ * or the refusing peer is no longer a voter. Without the newer roster, this node would retry
+ * forever.
  */
 function catchUp(step: StepContext, from: PeerId, voter: RosterPosition): void {
   if (isBehind(ownPosition(step), voter)) step.effects.push({ type: 'exchange', with: from });
@@ -213,7 +219,8 @@ export function recordVotes(step: StepContext, votes: readonly Uint8Array[]): vo
       step.state = { ...step.state, seenVotes };
       continue;
     }
-    // Two votes in one term are legal if their epochs differ: see `isInLeaderlessTerm`.
+    // Two votes in one term are legal if their epochs differ, because a node may return to a lower
+    // term while it is not a voter. See `isInLeaderlessTerm` in terms.ts.
     const { candidate, epoch } = crypto.openVote(known);
     if (candidate === vote.candidate || epoch !== vote.epoch) continue;
     step.effects.push({ type: 'evidence', voter: vote.voter, votes: [known, signed] });

@@ -1,13 +1,15 @@
 /**
- * The leader role. The leader sends heartbeats, sends missing roster entries to members that lag
- * behind, and handles step-down and leadership transfer (Ongaro 2014, §3.10). It steps down when it
- * stops hearing from a majority (check-quorum, E4).
+ * The leader role of the Raft election. The leader sends heartbeats and handles step-down and
+ * leadership transfer (Ongaro 2014, §3.10). It also proposes new entries of the roster (the
+ * cluster's membership log, whose version number is the epoch), and sends missing entries to
+ * members that lag behind. It steps down when it stops hearing from a majority (check-quorum,
+ * invariant E4 in docs/invariants.md).
  *
  * | input                                    | next role | effects                             |
  * | ---------------------------------------- | --------- | ----------------------------------- |
  * | heartbeat interval elapsed               | leader    | heartbeats, resend pending proposal |
  * | reply from a member with an older roster | leader    | send the missing entries            |
- * | no majority replied within the timeout   | follower  | deposed (E4)                        |
+ * | no majority replied within the timeout   | follower  | deposed (invariant E4)              |
  * | a higher term                            | follower  | persist, deposed                    |
  * | transfer request                         | leader    | send `stand` (Raft's TimeoutNow)    |
  * | the successor was not elected in time    | leader    | refuse the transfer request         |
@@ -151,7 +153,8 @@ function heardMajorityAt({ context }: StepContext, state: Leader): Millis {
   const times = roster.voters
     .map((voter) => (voter === self ? now : (state.acks.get(voter)?.sentAt ?? state.electedAt)))
     .sort((a, b) => b - a);
-  // The times are sorted newest first, so a majority has reached this one and all that follow.
+  // The times are sorted newest first. At each time from this index on, a majority has acknowledged
+  // a heartbeat at least that recent.
   const reached = times.slice(majority(times.length) - 1);
   return Math.max(state.electedAt, ...reached) as Millis;
 }

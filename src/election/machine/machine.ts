@@ -1,8 +1,9 @@
 /**
  * The election state machine: a pure function from (state, input) to (state, effects). It
  * implements Raft leader election and certifies entries of the roster, the cluster's membership
- * log. This file dispatches inputs and holds the logic that all roles share. The roles are in
- * candidate.ts, voter.ts and leader.ts, and certification is in roster-entries.ts.
+ * log, by collecting the signatures of a majority of the voters. This file dispatches inputs and
+ * holds the logic that all roles share. The roles are in candidate.ts, voter.ts and leader.ts, and
+ * certification is in roster-entries.ts.
  *
  * A leader's messages are handled according to their term:
  *
@@ -13,9 +14,9 @@
  * | entry              | ignore              | append             | persist, append            |
  * | stand (TimeoutNow) | ignore              | start an election  | ignore                     |
  *
- * A term has at most one leader (E1), so messages from a second one are ignored. So are messages
- * from a member that the local roster does not list as a voter. Before any of this, terms.ts
- * filters out implausible terms.
+ * A term has at most one leader (invariant E1 in docs/invariants.md), so messages from a second
+ * leader are ignored. So are messages from a member that the local roster does not list as a voter.
+ * Before any of this, terms.ts filters out implausible terms.
  * @module
  */
 import type { Millis, PeerId } from '../../base/brands.ts';
@@ -215,7 +216,8 @@ function mayLead(step: StepContext, from: PeerId, message: MessageOf<'beat' | 'p
   const { state } = step;
   if (!isVoter(step, from)) {
     ignore(step, from, message.type, 'it is no voter by the roster here');
-    // Either side's roster may be outdated. After a sync, the next heartbeat can be accepted.
+    // The sender's roster or this node's may be outdated. After a sync, the next heartbeat can be
+    // accepted.
     if (message.type === 'beat') exchangeIfDifferent(step, from, message);
     return false;
   }
@@ -256,7 +258,8 @@ function replyOwnTerm(step: StepContext, from: PeerId, message: LeaderMessage): 
 function onTimeoutNow(step: StepContext, from: PeerId, message: MessageOf<'stand'>): void {
   const { state } = step;
   const leads = state.leader?.leader === from && state.leader.term === message.term;
-  // A leader that was just demoted may not end a term. The voters elect a successor themselves.
+  // A leader that is no longer a voter may not start a transfer. The voters elect a successor
+  // themselves.
   const other = leads && isVoter(step, from);
   if (!other || !isVoter(step)) {
     ignore(step, from, message.type, other ? 'this host is no voter' : 'it does not lead');
@@ -323,8 +326,9 @@ function retryWithVoter(step: StepContext): void {
 
 function onRoster(step: StepContext): void {
   const { term } = step.context.roster;
-  // E1: majorities that are two epochs apart need not overlap, so they could elect two leaders in
-  // one term. A node must therefore never campaign in a term below that of its roster.
+  // Majorities of rosters that are two entries apart need not overlap, so they could elect two
+  // leaders in one term (invariant E1). A node must therefore never campaign in a term below that
+  // of its newest roster entry.
   if (term > step.state.hard.term) adoptTerm(step, term, 'quorum');
   const { state } = step;
   if (state.role === 'leader') {
@@ -332,7 +336,8 @@ function onRoster(step: StepContext): void {
     return;
   }
   const { leader } = state;
-  // A roster that predates the leader's election may not list it as a voter yet.
+  // Drop a leader that is not a voter, unless the roster predates its election: such a roster may
+  // not list the leader as a voter yet.
   const newer = leader !== null && term >= leader.term;
   if (newer && !isVoter(step, leader.leader)) loseLeader(step, 'quorum');
   // A roster change cancels any candidacy. A voter without a leader campaigns again soon.
@@ -362,7 +367,7 @@ function onAppendFailed(
   const { id } = state.proposal;
   if (id !== undefined) refuse(step, id, error);
   // A leader that cannot store entries steps down, so that a voter with a working disk can take
-  // over. A sole voter also waits before it campaigns again.
+  // over. It then delays its next campaign, even if it is the only voter.
   depose(step, { ...state, proposal: null }, 'manual');
   campaignLast(step);
 }

@@ -1,9 +1,10 @@
 /**
- * Certifies roster entries with single-decree Paxos, one instance per epoch (roster version). The
- * leader is the proposer, its term is the ballot, and the voters are the acceptors. An entry is
- * certified when a majority has signed it under one ballot. A new leader first re-proposes any
- * entry that its predecessor may have certified, so two entries for one epoch are never both
- * certified (E8).
+ * Certifies entries of the roster, the cluster's membership log. Each entry starts a new epoch and
+ * is chosen by one instance of single-decree Paxos. The leader is the proposer, its term is the
+ * ballot, and the voters are the acceptors. An entry is certified when a majority has signed it
+ * under one ballot. A new leader first re-proposes any entry that its predecessor may have
+ * certified (the inherited entry), so two entries for one epoch are never both certified (invariant
+ * E8 in docs/invariants.md).
  *
  * | the leader, when                             | action                                      |
  * | -------------------------------------------- | ------------------------------------------- |
@@ -67,7 +68,8 @@ export function onChangeRequest(
 }
 
 /**
- * Drops a request whose caller has stopped waiting. If already proposed, it may still be certified.
+ * Drops a request whose caller has stopped waiting. If its change has already been proposed, the
+ * change may still be certified.
  */
 export function onAbandon(step: StepContext, id: string): void {
   const { state } = step;
@@ -85,7 +87,8 @@ export function proposeNext(step: StepContext): void {
     const { state } = step;
     if (state.role !== 'leader') return;
     const { term, accepted } = state.hard;
-    // The pending proposal must be reported first, even if the roster has reached its epoch.
+    // Wait until the outcome of the pending proposal has been reported to its requester, even if
+    // the roster has already reached that proposal's epoch.
     if (state.proposal !== null) return;
     // During a transfer, a new entry could leave the successor with an old roster (Ongaro 2014,
     // §3.10).
@@ -145,8 +148,8 @@ function report(step: StepContext, proposal: PendingProposal): void {
   const { epoch, head } = step.context.roster;
   if (proposal.id === undefined) return;
   const { id, body, hash, certified } = proposal;
-  // If the head has this epoch, compare hashes. If the roster is further on, the entry was ours
-  // only if we certified it.
+  // If the roster's newest entry has the proposal's epoch, compare their hashes. If the roster has
+  // moved further, the entry of that epoch counts as ours only if we certified it.
   const same = body.epoch === epoch ? equalBytes(head, hash) : certified;
   if (same) {
     step.effects.push({ type: 'done', id, epoch: body.epoch });

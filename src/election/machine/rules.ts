@@ -1,13 +1,20 @@
 /**
  * The safety rules of the election, one small function each. Breaking any of them violates an
  * invariant in docs/invariants.md, as the mutation tests in test/sim/mutants.test.ts show.
+ *
+ * The election is Raft's. It also decides the entries of the roster, the cluster's membership log.
+ * Each entry starts a new epoch and is chosen by single-decree Paxos, with the term as the ballot.
+ * The roster's term is the term of its newest entry.
  * @module
  */
 import type { Epoch, Term } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Accepted, HardState, RosterFacts, RosterPosition } from './types.ts';
 
-/** Whether a term is below the highest one seen. Messages of such a term are rejected (E5). */
+/**
+ * Whether a term is below the highest one seen. Messages of such a term are rejected (invariant E5
+ * in docs/invariants.md).
+ */
 export const isStale = (term: Term, hard: HardState): boolean => term < hard.term;
 
 /**
@@ -36,7 +43,10 @@ export const isBehind = (candidate: RosterPosition, voter: RosterPosition): bool
   candidate.rosterTerm < voter.rosterTerm ||
   (candidate.rosterTerm === voter.rosterTerm && candidate.epoch < voter.epoch);
 
-/** Whether this node has accepted an entry for `epoch` at this ballot or a higher one (E8). */
+/**
+ * Whether this node has accepted an entry for `epoch` at this ballot or a higher one (invariant
+ * E8).
+ */
 export const hasAccepted = (accepted: Accepted | null, ballot: Term, epoch: number): boolean =>
   accepted !== null && accepted.body.epoch === epoch && accepted.ballot >= ballot;
 
@@ -56,7 +66,8 @@ export function higherBallot(
 
 /**
  * Returns the term for a new candidacy, which is above both this node's term and the roster's. The
- * roster's term can be the higher one, for example after a recovery.
+ * roster's term can be the higher one, for example after an operator has replaced the voters by
+ * force to recover from a lost majority.
  */
 export const nextTerm = (hard: HardState, roster: Pick<RosterFacts, 'term'>): Term =>
   (knownTerm(hard, roster) + 1) as Term;

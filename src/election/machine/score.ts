@@ -19,7 +19,7 @@ import type { Millis, PeerId, Term } from '../../base/brands.ts';
 import { compareBytes, taggedHash, utf8Bytes } from '../../base/bytes.ts';
 import { DEFAULT_WEIGHTS, type Weights } from './weights.ts';
 
-/** Suites and protocols that a node announces. */
+/** The ciphersuites and protocols that a node announces. */
 export interface Capabilities {
   readonly suites: readonly string[];
   readonly protocols: readonly string[];
@@ -57,7 +57,7 @@ const FULL_SCORE_TERMS = 5;
 
 /**
  * Returns the score components, each in [0, 1].
- * @param known what this version supports.
+ * @param known the ciphersuites and protocols that this release supports.
  */
 export function scoreComponents(seen: Observation, known: Capabilities): Weights {
   return {
@@ -139,7 +139,7 @@ export interface TransferAdvice {
 
 /**
  * Decides whether the leader should transfer leadership voluntarily. The target must have outscored
- * it by more than 0.2 in every call during the last `minTermMs`.
+ * the leader by more than 0.2 in every call during the last `minTermMs`.
  */
 export function transferTarget(before: TransferWatch, input: TransferInput): TransferAdvice {
   const { self, scores, term, now, minTermMs } = input;

@@ -1,7 +1,7 @@
 /**
- * The mutable context of one step of the election machine, and helpers that all roles use. Handlers
- * replace `state` and append to `effects`. The context lives for a single step, so the step is a
- * pure function to its caller.
+ * The mutable context of one step of the Raft election state machine, and helpers that all roles
+ * use. Handlers replace `state` and append to `effects`. The context lives for a single step, so
+ * the step is a pure function to its caller.
  * @module
  */
 import { backoff } from '../../base/backoff.ts';
@@ -73,7 +73,10 @@ export const isOnlyVoter = ({ context: { roster, self } }: StepContext): boolean
 export const isMajority = ({ context }: StepContext, count: number): boolean =>
   count >= majority(context.roster.voters.length);
 
-/** Returns this node's zero-based rank among the voters, not counting the known leader. */
+/**
+ * Returns this node's zero-based position in the order in which voters campaign, not counting the
+ * known leader.
+ */
 export function rankOf({ context, state }: StepContext): number {
   const leader = state.leader?.leader;
   const left = context.ranking.filter(
@@ -114,8 +117,9 @@ export function replyTimeout({ context, state }: StepContext): number {
 }
 
 /**
- * After this many consecutive failed elections, a node stops yielding to other candidates and
- * accepts higher terms without proof.
+ * After this many consecutive failed elections, a node no longer delays its own campaign for other
+ * candidates. It also accepts a much higher term without proof that a leader was elected in that
+ * term.
  */
 export const STUCK_AFTER_FAILURES = 2;
 

@@ -1,7 +1,9 @@
 /**
  * Filters the terms of incoming messages before the election machine sees them. In Raft, a higher
  * term deposes the leader and spreads to all nodes. A forged or corrupted term near the maximum
- * would therefore exhaust the terms and prevent all future elections.
+ * would therefore exhaust the terms and prevent all future elections. Members and voters are listed
+ * in the roster, the cluster's membership log. A leader certificate is the set of signed votes that
+ * elected a leader.
  *
  * | source of the higher term               | handling                                         |
  * | --------------------------------------- | ------------------------------------------------ |
@@ -13,12 +15,13 @@
  * | the same, while our elections fail      | accepted if in the lower half of the term range  |
  *
  * If one voter lies or reads a corrupted term from disk, the majority thus elects a leader without
- * it. If they cannot, they accept its term, because a term reached through many failed elections
- * has no certificate. Pre-votes are not rewritten, since they carry a term that nobody has adopted.
+ * it. If the others cannot elect a leader, they accept that voter's term without proof, because a
+ * term reached through many failed elections has no certificate. The terms of pre-votes are not
+ * replaced, since they carry a term that nobody has adopted.
  *
- * The limits are `termStep`, `unprovenTerm` and `term` in LIMITS. term-fence.ts applies them to
- * leader messages on other topics, and store.ts to the term loaded at startup. Apart from that,
- * only a non-voter may lower its term: see {@link isInLeaderlessTerm}.
+ * The limits are `termStep`, `unprovenTerm` and `term` in LIMITS. term-fence.ts applies them to a
+ * leader's messages outside the election. store.ts discards an impossible term at startup. Apart
+ * from that, only a non-voter may lower its term: see {@link isInLeaderlessTerm}.
  *
  * | what operators see                            | when                                       |
  * | --------------------------------------------- | ------------------------------------------ |
@@ -50,7 +53,8 @@ export function admitMessage(
 ): Message | undefined {
   const term = effectiveTerm(step, from, message.type, message.term);
   if (term === undefined) {
-    // A newer roster may be needed to verify the proof.
+    // The sender may prove its term with a leader certificate, and verifying that may need the
+    // sender's newer roster.
     if ('epoch' in message && isBehind(ownPosition(step), message) && isVoter(step, from)) {
       step.effects.push({ type: 'exchange', with: from });
     }
@@ -68,10 +72,12 @@ export function onProven(step: StepContext, term: Term): void {
 
 /**
  * Whether this node is a non-voter that is stuck in a term without a leader, because of disk
- * corruption or a lying peer. Such a node may go back to a lower term that has a leader. It may
- * later vote twice in one term, which is safe because the votes are for different rosters, of which
- * only one can elect a leader. This requires that it has every roster for which it voted. A voter
- * never lowers its term and must be demoted first.
+ * corruption or a lying peer. Such a node may go back to a lower term that has a leader.
+ *
+ * If the node is promoted later, it may vote a second time in some term. That is safe because the
+ * two votes are cast under different rosters, and only one of those rosters can elect a leader.
+ * This holds only if the node's own roster has caught up with every roster under which it voted. A
+ * voter never lowers its term, so a voter that is stuck must be demoted first.
  */
 export function isInLeaderlessTerm(step: StepContext): boolean {
   const { leader, leaderHeardAt, hard } = step.state;
@@ -80,7 +86,10 @@ export function isInLeaderlessTerm(step: StepContext): boolean {
   return silent && !isVoter(step) && (hard.ahead ?? 0) <= roster.epoch;
 }
 
-/** Treats the term of a leader's message on another topic like the term of a heartbeat. */
+/**
+ * Handles the term of a leader's message from outside the election, such as a job assignment, like
+ * the term of a heartbeat.
+ */
 export function admitTerm(step: StepContext, from: PeerId, claimed: Term): void {
   const term = effectiveTerm(step, from, 'beat', claimed);
   if (term !== undefined && term > step.state.hard.term) adoptTerm(step, term, 'split-brain');

@@ -1,13 +1,14 @@
 /**
  * State, inputs, messages and effects of the election state machine, which elects a leader and
- * certifies entries of the roster, the cluster's membership log.
+ * certifies entries of the roster, the cluster's membership log. An entry is certified once a
+ * majority of the voters has signed it.
  *
  * The election is Raft's, with pre-vote (Ongaro 2014, §9.6) and without log replication. Each
  * roster entry starts a new epoch and is chosen by one instance of single-decree Paxos. The term is
  * the ballot, and the voters of the previous epoch are the acceptors. If the voters that elected a
- * leader have accepted entries for the next epoch, it must first propose the one with the highest
- * ballot. It proposes only after a majority of the voters has acknowledged the current epoch in its
- * term (Schultz, Dardik and Tripakis 2021).
+ * leader have accepted entries for the next epoch, the leader must first propose the entry with the
+ * highest ballot. The leader proposes only after a majority of the voters has acknowledged the
+ * current epoch in its term (Schultz, Dardik and Tripakis 2021).
  *
  * Election and certification share one machine because they share the term and the durable state.
  * No safety property depends on time: clocks only decide when a node campaigns.
@@ -28,14 +29,20 @@ export interface Accepted {
   readonly body: EntryBody;
 }
 
-/** Durable state. It must be on disk before any vote, signature or heartbeat is sent (E2, E3). */
+/**
+ * Durable state. It must be on disk before any vote, signature or heartbeat is sent (invariants E2
+ * and E3 in docs/invariants.md).
+ */
 export interface HardState {
   /** The highest term seen. Messages from leaders of lower terms are rejected. */
   readonly term: Term;
   /** The candidate that this node voted for in `term`. */
   readonly votedFor: PeerId | null;
   readonly accepted: Accepted | null;
-  /** The highest epoch that this node voted in without having it in its own roster yet. */
+  /**
+   * The highest epoch of a candidate that this node voted for while its own roster had not reached
+   * that epoch.
+   */
   readonly ahead?: Epoch;
 }
 
@@ -189,9 +196,9 @@ export type Trigger =
 export type ElectionInput =
   | { readonly type: 'tick' }
   | { readonly type: 'message'; readonly from: PeerId; readonly message: Message }
-  /** A message from a leader arrived on another topic, such as jobs, and carried this term. */
+  /** A leader's message from outside the election, such as a job assignment, carried this term. */
   | { readonly type: 'act'; readonly from: PeerId; readonly term: Term }
-  /** The direct stream to a member opened or closed. */
+  /** The connection to a member opened or closed. */
   | { readonly type: 'link'; readonly peer: PeerId; readonly live: boolean }
   /** `context.roster` has changed since the last step. */
   | { readonly type: 'roster' }
@@ -220,9 +227,12 @@ export type ElectionInput =
     }
   /** Steps down without a successor. This node then campaigns only after all other voters. */
   | { readonly type: 'step-down'; readonly id: string }
-  /** Signed votes from a leader's certificate. They may show that a voter voted twice. */
+  /**
+   * Signed votes from a leader's certificate, which is the set of votes that elected that leader.
+   * They may show that a voter voted twice.
+   */
   | { readonly type: 'votes'; readonly votes: readonly Uint8Array[] }
-  /** A verified certificate shows that a majority elected a leader in this term. */
+  /** A verified leader certificate shows that a majority elected a leader in this term. */
   | { readonly type: 'proven'; readonly term: Term }
   /** Campaign now, for example at an operator's request. */
   | { readonly type: 'campaign'; readonly trigger: Trigger };
@@ -339,7 +349,10 @@ interface PreCandidate extends Common {
   readonly trigger: Trigger;
   /** Number of consecutive failed or refused campaigns. */
   readonly attempts: number;
-  /** Set once a voter has refused. A missing majority then does not indicate a slow network. */
+  /**
+   * Set once a voter has refused. If the pre-vote then fails, the cause is not a slow network, so
+   * it does not count in `failures`.
+   */
   readonly refused: boolean;
 }
 

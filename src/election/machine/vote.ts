@@ -1,7 +1,8 @@
 /**
  * Signed votes. Unlike in plain Raft, votes are signed, so a majority of them forms a certificate
- * that proves who was elected. Two votes by one voter for different candidates in the same term and
- * epoch prove equivocation.
+ * that proves who was elected. A vote names a term and an epoch, the version of the membership log
+ * that determines who may vote. Two votes by one voter for different candidates in the same term
+ * and epoch prove equivocation.
  * @module
  */
 import { z } from 'zod';
@@ -26,7 +27,7 @@ const schema = z.strictObject({
 const domain = (clusterId: ClusterId): string => `bzzz/${clusterId}/vote/1`;
 
 /**
- * Signs this node's vote, which must already be on disk (E3).
+ * Signs this node's vote, which must already be on disk (invariant E3 in docs/invariants.md).
  * @throws BAD_MESSAGE if the term is below 1 or the candidate is not a peer id.
  */
 export function signVote(clusterId: ClusterId, signer: Signer, vote: Vote): Uint8Array {

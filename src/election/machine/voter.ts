@@ -1,7 +1,9 @@
 /**
  * The voter's side of Raft leader election: handles pre-vote and vote requests. A node never votes
- * for two candidates in one term (E3), and persists its vote before sending it. Granting a pre-vote
- * only delays the node's own campaign. The first matching row decides the reply:
+ * for two candidates in one term (invariant E3 in docs/invariants.md), and persists its vote before
+ * sending it. Granting a pre-vote only delays the node's own campaign. The roster is the cluster's
+ * membership log, and takes the place of Raft's log when candidates are compared. The first
+ * matching row decides the reply:
  *
  * | condition                                                | reply               |
  * | -------------------------------------------------------- | ------------------- |
@@ -57,7 +59,8 @@ export function onVote(step: StepContext, from: PeerId, request: Request<'vote'>
     return;
   }
   const { hard } = step.state;
-  // The new `ahead` is persisted below, together with the vote.
+  // `ahead` is the newest roster version (epoch) under which this node has voted. It is persisted
+  // below, together with the vote.
   const ahead = Math.max(request.epoch, hard.ahead ?? 0) as Epoch;
   step.state = { ...step.state, hard: { ...hard, ahead } };
   if (request.term > hard.term) adoptCandidateTerm(step, from, request);
@@ -89,14 +92,17 @@ function grant(step: StepContext, from: PeerId, request: Request<'vote'>): void 
   });
 }
 
-/** Adopts the higher term of a vote request, and completes any transfer to that candidate. */
+/**
+ * Adopts the higher term of a vote request. If this node was transferring leadership to that
+ * candidate, reports the transfer as done.
+ */
 function adoptCandidateTerm(step: StepContext, from: PeerId, request: Request<'vote'>): void {
   const { state } = step;
   if (state.role === 'leader' && state.transfer?.to === from) {
     step.effects.push({ type: 'done', id: state.transfer.id, epoch: step.context.roster.epoch });
     step.state = { ...state, transfer: null };
   }
-  // Term and vote go into a single write, because every failover waits for it.
+  // Term and vote go into a single write, because every failover waits for the disk here.
   adoptTerm(step, request.term, request.transfer ? 'transfer' : (state.lost ?? 'timeout'), from);
 }
 
@@ -134,7 +140,8 @@ const hasPrecedence = (step: StepContext, other: PeerId, otherPosition: RosterPo
 
 /**
  * Whether this node keeps campaigning although it grants the pre-vote. After several failed
- * elections both pre-candidates grant, and if both also yielded, neither would be elected.
+ * elections, two competing pre-candidates grant each other's pre-votes. If both also stopped
+ * campaigning, neither would be elected.
  */
 const keepsCampaigning = (
   step: StepContext,
@@ -142,7 +149,9 @@ const keepsCampaigning = (
   otherPosition: RosterPosition,
 ): boolean => step.state.role === 'pre-candidate' && hasPrecedence(step, other, otherPosition);
 
-/** Whether this node still has a leader, and so must not help to replace it (E4). */
+/**
+ * Whether this node still has a leader, and so must not help to replace that leader (invariant E4).
+ */
 function hasLiveLeader({ state, context }: StepContext): boolean {
   if (state.role === 'leader') return true;
   return state.lost === null && context.now - state.leaderHeardAt < context.timing.timeoutMs;
@@ -150,9 +159,9 @@ function hasLiveLeader({ state, context }: StepContext): boolean {
 
 /**
  * Delays this node's campaign long enough for the other candidate to collect its votes. The delay
- * is random, so that two nodes that yield to each other do not collide again. This alone is no
- * substitute for {@link claimsPrecedence}: at a 40 ms round trip, elections take six times as long
- * without the tie-break.
+ * is random, so that two nodes that yield to each other do not collide again. The random delay does
+ * not replace the tie-break in {@link claimsPrecedence}: at a 40 ms round trip, elections take six
+ * times as long without the tie-break.
  */
 function yieldToCandidate(step: StepContext): void {
   const { role, campaignAt, failures } = step.state;

@@ -1,14 +1,16 @@
 /**
  * A pure function that plans promotions and demotions, so that the cluster grows to 3 and then 5
- * voters and replaces lost ones. The leader calls it repeatedly and proposes the result. It returns
- * one change at a time (Raft's single-server change), because a larger change would need joint
- * consensus.
+ * voters and replaces lost ones. A promotion makes a member a voter, and a demotion reverses that.
+ * The leader calls the function repeatedly and proposes each change that it returns. The function
+ * returns one change at a time (Raft's single-server change), because a larger change would need
+ * joint consensus.
  *
  * An even number of voters needs a larger quorum than the odd number below it, yet tolerates no
  * more failures. The plan therefore moves to an even number only if it can also take the next step.
  *
- * - spare: a connected, persistent member that has not opted out and has the latest epoch. With an
- *   even number of voters the previous epoch suffices, since the next step is then urgent.
+ * - spare: a connected non-voter that joined as a persistent member, has not opted out of voting,
+ *   and has the latest epoch (version) of the membership log. With an even number of voters the
+ *   previous epoch suffices, since the next step is then urgent.
  * - lost: a voter that has been disconnected for longer than `graceMs`.
  * - goal: the largest odd number that exceeds neither `target` nor the cluster's `maxVoters`.
  *
@@ -46,7 +48,7 @@ export interface VoterFacts {
   readonly graceMs?: number;
   /** Desired number of voters. @default 5 */
   readonly target?: number;
-  /** The limit set in the cluster's genesis. */
+  /** The most voters allowed. It is set when the cluster is created. */
   readonly maxVoters: number;
 }
 

@@ -1,10 +1,10 @@
 /**
- * The weights of the score by which voters are ranked. Apart from score.ts, because commands read
- * the default of the setting and need nothing else of it.
+ * The weights of the score that decides which voter campaigns for leader first. They are kept out
+ * of score.ts so that the CLI can read their defaults without loading the scoring code.
  * @module
  */
 
-/** Weight of each part. None is negative, and their sum is 1. */
+/** Weight of each component of the score. No weight is negative, and their sum is 1. */
 export interface Weights {
   readonly uptime: number;
   readonly capabilities: number;

@@ -1,7 +1,8 @@
 /**
  * The leader certificate: the signed votes of a majority of the voters, which prove that a peer was
- * elected in a term. Anyone who has the roster up to the election's epoch can verify it offline,
- * without a clock.
+ * elected in a term. The voters are listed in the roster, the cluster's membership log, in which
+ * each entry starts a new epoch. Anyone who has the roster up to the election's epoch can verify
+ * the certificate offline, without a clock.
  *
  * Verification errors give their reason in `details.violation`:
  *
@@ -68,19 +69,19 @@ const schema = z.strictObject({
 });
 
 /**
- * Returns the voters of `epoch`, or undefined if the chain has not reached it. They elect the
- * leaders of that epoch and sign the next epoch's entry.
+ * Returns the voters of `epoch`, or undefined if the roster has not reached that epoch. These
+ * voters elect the leaders of that epoch and sign the next epoch's entry.
  */
 export function votersAt(chain: Chain, epoch: number): readonly PeerId[] | undefined {
   if (epoch === chain.view.epoch) return chain.view.voters;
-  // Each link stores the voters of the preceding epoch.
+  // `links[epoch]` holds the entry of the next epoch, together with the voters before that entry.
   return chain.links[epoch]?.voters;
 }
 
 /**
  * Encodes a certificate, keeping only as many votes as a majority needs.
- * @param election its signed votes may be in any order.
- * @param voters the number of voters in that epoch.
+ * @param election the result of the election, with the signed votes in any order.
+ * @param voters the number of voters in the election's epoch.
  * @throws BAD_MESSAGE if a vote is invalid.
  */
 export function encodeLeaderCertificate(

@@ -1,10 +1,12 @@
 /**
- * The leader head: a DHT record that names the current leader. It holds the leader certificate, a
- * sequence number and a timestamp, and is signed by the leader.
+ * The leader head: a DHT record that names the current leader. It holds the leader certificate (the
+ * signed votes that elected the leader), a sequence number and a timestamp, and is signed by the
+ * leader.
  *
  * A certificate proves that an election was won, but not that the winner still leads. The leader
  * therefore signs a new head periodically, each valid for one day. Heads are ordered by term and
- * then by `seq`. The timestamp only tells readers when a cluster has long been without a leader.
+ * then by `seq`. The timestamp plays no part in the order. It only lets readers notice that a
+ * cluster has long been without a leader.
  * @module
  */
 import { z } from 'zod';
@@ -58,9 +60,9 @@ export function signLeaderHead(
 }
 
 /**
- * Verifies a head against the roster.
- * @throws BAD_MESSAGE if it is malformed, has an invalid signature, is not signed by the leader
- * (violation `author`), or fails {@link verifyLeaderCertificate}.
+ * Verifies a head against the roster, the membership log that lists the voters.
+ * @throws BAD_MESSAGE if the head is malformed, has an invalid signature, is not signed by the
+ * leader (violation `author`), or fails {@link verifyLeaderCertificate}.
  */
 export function openLeaderHead(bytes: Uint8Array, chain: Chain): VerifiedHead {
   assertSize(bytes);

@@ -1,10 +1,11 @@
 /**
  * Validation and ordering rules for the DHT record that names the current leader, at
  * `ucxl://leader:slurp@<cluster>:election/current`. Records are ordered by term, so an old leader
- * can never overwrite a newer one.
+ * can never overwrite the record of a newer leader.
  *
- * Each host verifies the record against its own roster. A host whose roster predates the election
- * rejects the record, and receives it again later.
+ * The record contains the votes that elected the leader. Each host verifies them against its own
+ * copy of the roster, the membership log that lists the voters. A host whose roster predates the
+ * election rejects the record, and receives the record again later.
  * @module
  */
 import type { Epoch } from '../../base/brands.ts';
@@ -16,13 +17,16 @@ import type { HeadKind } from '../../ucxl/kinds.ts';
 import { parseProtocolAddress } from '../../ucxl/protocol-addresses.ts';
 import { leaderHeadOrder, openLeaderHead, type VerifiedHead } from './head.ts';
 
-/** Media type of the leader's head. */
+/** Media type of the record. */
 export const LEADER_TYPE = 'application/vnd.bzzz.leader+cbor';
 
 export interface LeaderKindDeps {
   /** Returns the current roster; called for each check. */
   readonly chain: () => Chain;
-  /** Called when a record is rejected because the local roster has not reached its epoch. */
+  /**
+   * Called when a record is rejected because the election took place at an epoch (roster version)
+   * that the local roster has not reached.
+   */
   readonly onUnknownEpoch: (epoch: Epoch) => void;
 }
 

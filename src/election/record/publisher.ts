@@ -20,7 +20,10 @@ import { signLeaderHead } from './head.ts';
 export interface Election {
   readonly term: Term;
   readonly epoch: Epoch;
-  /** Signed votes of a majority of the voters of `epoch`. */
+  /**
+   * Signed votes of a majority of the voters. `epoch` is the version of the membership log that
+   * lists those voters.
+   */
   readonly votes: readonly Uint8Array[];
 }
 
@@ -67,7 +70,8 @@ export class LeaderPublisher {
       return;
     }
     this.#task = new Task(clock, async ({ sleep }) => {
-      // A failed attempt may have reached some replicas, so every attempt gets a new number.
+      // A failed attempt may have reached some replicas, so every attempt gets a new sequence
+      // number.
       let seq = 1;
       while (await sleep(await this.#publish(term, certificate, seq))) seq++;
     });
@@ -79,7 +83,7 @@ export class LeaderPublisher {
     void this.#task?.stop();
   }
 
-  /** Publishes one head, and returns the delay until the next attempt. */
+  /** Signs and publishes the record once, and returns the delay until the next attempt. */
   async #publish(term: Term, certificate: Uint8Array, seq: number): Promise<number> {
     const { resolver, chain, signer, clock, log } = this.#deps;
     const { clusterId, name } = chain().genesis;

@@ -1,7 +1,7 @@
 /**
- * Text helpers for the one-line summaries of parsed messages. They sanitize untrusted text so that
- * it cannot change how a line looks: they remove control characters and bidirectional overrides,
- * and limit the length.
+ * Text helpers for the one-line summaries that show operators what a message to be signed contains.
+ * They sanitize untrusted text so that it cannot change how a line looks: they remove control
+ * characters and bidirectional overrides, and limit the length.
  * @module
  */
 
@@ -29,8 +29,9 @@ export const sanitizeText = (text: string, max: number = MAX_TEXT_LENGTH): strin
   );
 
 /**
- * Sanitizes a name that rules compare, such as a user name. Invisible characters become `�`, which
- * no rule can contain, so that `ro\u200bot` does not match `root`.
+ * Sanitizes a name, such as a user name, that is compared with a key's signing rules. Invisible
+ * characters become `�`, which no rule can contain. Removing them instead would make `ro\u200bot`
+ * match `root`.
  */
 export const sanitizeName = (text: string): string =>
   truncate(
@@ -38,7 +39,10 @@ export const sanitizeName = (text: string): string =>
     MAX_TEXT_LENGTH,
   );
 
-/** Puts text in double quotes, replacing any inside it so that it cannot close them. */
+/**
+ * Puts text in double quotes. Double quotes inside the text become single quotes, so that the text
+ * cannot end the quotation early.
+ */
 export const quote = (text: string, max: number): string =>
   `"${truncate(text, max).replaceAll('"', "'")}"`;
 

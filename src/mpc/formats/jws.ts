@@ -59,8 +59,8 @@ const KNOWN_MEMBERS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Whether another parser could mistake a name for a known one. Go matches `Exp` to `exp` and a long
- * s to s, and C parsers may truncate a name at a NUL.
+ * Whether another parser could mistake a member name for a known name. Go matches `Exp` to `exp`
+ * and `ſ` (long s) to `s`, and C parsers may truncate a name at a NUL.
  */
 const isVariant = (name: string): boolean =>
   !KNOWN_MEMBERS.has(name) &&

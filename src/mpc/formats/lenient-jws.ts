@@ -1,7 +1,7 @@
 /**
- * Format sniffing for JSON Web Signatures (JWS). Tests a necessary condition for any verifier,
- * however lenient, to extract claims from a signed message. A key with rules refuses to sign such a
- * message as `raw`.
+ * Format sniffing for JSON Web Signatures (JWS). Tests whether some verifier, however lenient,
+ * might extract claims from a message once it is signed. A key whose rules restrict what it signs
+ * refuses to sign such a message as `raw` (data of no known format).
  *
  * The signed bytes are the header, a dot and the payload (RFC 7515 §5.2), so they must contain a
  * dot. Beyond that, there are two kinds of verifier:
@@ -164,7 +164,8 @@ export const couldBeJws: SniffCondition = (head, size) => {
   const bytes = Buffer.from(head.buffer, head.byteOffset, head.length);
   const dot = bytes.indexOf(DOT);
   if (dot < 0 && !isPartial) return false;
-  // The header may run to any dot, because a decoder may skip the earlier ones.
+  // Search the whole message, not just up to the first dot. A base64 decoder may skip dots, so the
+  // header could end at any later dot.
   const header = search(bytes, HEADER_TESTS);
   if (header === true) return true;
   const payload = dot < 0 ? 'undecided' : search(bytes.subarray(dot + 1), PAYLOAD_TESTS);

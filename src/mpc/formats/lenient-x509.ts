@@ -1,8 +1,8 @@
 /**
  * Format sniffing for everything that an X.509 certificate authority signs: certificates,
- * revocation lists and OCSP responses. Tests a necessary condition for any verifier, however
- * lenient, to accept a message as one of them. A key with rules refuses to sign such a message as
- * `raw`.
+ * revocation lists and OCSP responses. Tests whether some verifier, however lenient, might accept a
+ * message as one of these. A key whose rules restrict what it signs refuses to sign such a message
+ * as `raw` (data of no known format).
  *
  * A verifier extracts the signed bytes from the enclosing structure as one ASN.1 value, and finds
  * the fields by following their lengths. It may ignore tags, algorithm identifiers and every rule
@@ -19,8 +19,8 @@
  * 32 bits, and that it supports multi-byte tags either everywhere or nowhere. A verifier that
  * checks the signature over its own re-encoding is covered, because that encoding is DER.
  *
- * Signed certificates and PKCS #12 files have three fields and no time, so they can still be signed
- * as `raw`.
+ * A complete certificate, including its signature, has three top-level fields and no time among
+ * them. So does a PKCS #12 file. Such files can therefore still be signed as `raw`.
  * @module
  */
 import type { SniffCondition } from './types.ts';
@@ -59,7 +59,8 @@ function readHeader(bytes: Uint8Array, start: number, longTags: boolean): Header
 }
 
 /**
- * Tests part 2 of the condition.
+ * Tests item 2 of the condition in the file header.
+ * @param head the whole message, or its first bytes.
  * @param from the offset of the first field.
  */
 function hasFields(head: Uint8Array, size: number, from: number, longTags: boolean) {

@@ -19,7 +19,7 @@ export const SIGNATURE_BYTES = 64;
 /** minisign does not accept longer comments. */
 const MAX_COMMENT_BYTES = 8_192;
 
-/** The hash of a file that minisign signs. */
+/** Returns the hash that minisign signs in place of the file. */
 export const minisignHash = (file: Uint8Array): Uint8Array =>
   new Uint8Array(createHash('blake2b512').update(file).digest());
 
@@ -64,8 +64,9 @@ function parseComment({ message, preimage, groupKey }: MessageInput): ParsedMess
 }
 
 /**
- * Parses either minisign message. Any 64 bytes could be a hash, so call this only if no strict
- * parser matched. The preimage is the file. For the second message, the file's hash is enough.
+ * Parses either minisign message. Any 64 bytes could be a hash, so call this only if no other
+ * format's parser matched. `preimage` is the file, which the requester sends along with the
+ * message. For the second message, `preimage` may be the file's hash instead.
  */
 export const parseMinisign = (input: MessageInput): ParsedMessage | undefined =>
   input.message.length === HASH_BYTES ? parseFileHash(input) : parseComment(input);

@@ -47,7 +47,7 @@ export const encodeOpenPgpTrailer = (hashed: Uint8Array): Uint8Array =>
   new SshWriter().raw(hashed).u8(VERSION).u8(TRAILER_MARK).u32(hashed.length).bytes();
 
 /**
- * Encodes the preimage that is sent to the holders. The message to sign is its SHA-512.
+ * Encodes the preimage, which is sent to the hosts that sign. The message to sign is its SHA-512.
  * @param content a file, a text with CR LF line endings, or the result of
  * {@link encodeOpenPgpUserId}.
  */
@@ -144,7 +144,8 @@ const bodiesOf = (subpackets: readonly Subpacket[], wanted: number): readonly Ui
 export const KEY_FLAGS = 0x03;
 
 /**
- * The subpackets that `key export` puts in a self-signature, plus preferences, which are harmless.
+ * The subpackets that `bzzz key export` puts in a self-signature, plus preferences, which are
+ * harmless.
  */
 const PLAIN_SUBPACKETS: ReadonlySet<number> = new Set([
   SUBPACKET.created,
@@ -155,9 +156,9 @@ const PLAIN_SUBPACKETS: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Whether a self-signature describes the key as `key export` does. The newest self-signature sets a
- * key's properties, so a different one could make it expire, stop it from signing, or appoint
- * another key as a revoker.
+ * Whether a self-signature gives the key the same properties as `bzzz key export` does. The newest
+ * self-signature sets a key's properties. A self-signature with other content could therefore make
+ * the key expire, stop it from signing, or appoint another key as a revoker.
  * @param key the body of the key packet.
  */
 function isPlain(subpackets: readonly Subpacket[], key: Uint8Array): boolean {

@@ -1,6 +1,6 @@
 /**
- * Detects the format of a message to be signed, and parses it. The result is shown to operators and
- * checked against the key's rules.
+ * Detects the format of a message to be signed, and parses the message. The parsed message is shown
+ * to operators and checked against the key's rules, which restrict what the key may sign.
  * @module
  */
 import { parseJws } from './jws.ts';
@@ -23,9 +23,9 @@ import { parseRevocationList } from './x509-crl.ts';
 type Parser = (input: MessageInput) => ParsedMessage | undefined;
 
 /**
- * A strict parser accepts a message only if re-encoding the result yields the same bytes. All of
- * them always run, whichever formats the key allows, so that a message that is valid in two formats
- * is not signed as one of them.
+ * A strict parser accepts a message only if re-encoding the parsed value yields the same bytes. All
+ * these parsers always run, even those for formats that the key does not allow. Otherwise a message
+ * that is valid in both an allowed and a forbidden format would be signed.
  */
 export const STRICT_PARSERS: readonly Parser[] = [
   parseSshLogin,
@@ -57,8 +57,9 @@ const confusableFormats = (format: MessageFormat): readonly MessageFormat[] =>
   );
 
 /**
- * Parses a message. Never throws. The format is `raw` if no parser accepts the message or if it is
- * ambiguous. For example, a valid SSH login can carry a token in its session id.
+ * Parses a message. Never throws. The format is `raw` if no parser accepts the message, or if the
+ * message could be read in several formats. For example, a valid SSH login can carry a JWT in its
+ * session id.
  */
 export function parseMessage(
   input: MessageInput,

@@ -1,5 +1,6 @@
 /**
- * Describes a message of no known format (`raw`) by its first bytes, size and hash.
+ * Describes a message to be signed that has no known format (`raw`), by its first bytes, size and
+ * hash.
  * @module
  */
 import { sha256, toHex } from '../../base/bytes.ts';
@@ -30,8 +31,9 @@ export const rawMessage = (message: Uint8Array, hash = sha256(message)): RawMess
 });
 
 /**
- * Describes a message that no parser accepts, or that is too large to parse. The fields `resembles`
- * and `undecided` tell the key's rules which formats it could be mistaken for.
+ * Describes a message that no parser accepts, or that is too large to parse. The field `resembles`
+ * lists the formats that a lenient verifier could mistake the message for. `undecided` lists the
+ * formats for which `head` is too short to tell. The key's signing rules use both fields.
  */
 export function describeRaw(
   { head, size, sha256: hash }: RawMessage,

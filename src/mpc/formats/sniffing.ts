@@ -1,19 +1,22 @@
 /**
  * Format sniffing: decides whether any verifier could accept a message as one of the structured
- * formats.
+ * formats, such as an SSH certificate or a JWT. A key can have rules that restrict what it signs in
+ * each format. A message of no known format counts as `raw`.
  *
  * Our parsers are strict, and real verifiers are not. If everything that our parsers reject counted
  * as `raw`, a requester could bypass a key's rules with any malformed encoding that a verifier
  * tolerates. Such encodings cannot be enumerated. Instead, each format has a *necessary condition*:
- * a property of the signed bytes that even the most lenient verifier depends on. A key with rules
- * signs a message that meets the condition as that format or not at all.
+ * a property of the signed bytes that even the most lenient verifier depends on. If a message meets
+ * a format's condition, a key with rules signs it only if it parses as that format, and never as
+ * `raw`.
  *
  * Each condition is documented with its reasoning and its assumptions about verifiers.
- * docs/policy.md repeats them for operators, so change both together. All conditions assume that a
- * verifier trusts only data that the signature covers.
+ * docs/policy.md repeats the conditions for operators, so update that page with this code. All
+ * conditions assume that a verifier trusts only data that the signature covers.
  *
- * OpenPGP and minisign sign hashes, and any bytes of the right length could be a hash. They have no
- * usable condition, so a key's rules may not combine them with `raw` (see `opaqueFormats`).
+ * OpenPGP and minisign sign hashes, and any bytes of the right length could be a hash. These two
+ * formats have no usable condition, so a key's rules may not allow either of them together with
+ * `raw`.
  * @module
  */
 import { couldBeJws } from './lenient-jws.ts';
@@ -21,7 +24,7 @@ import { couldBeX509 } from './lenient-x509.ts';
 import { SshReader } from './ssh-wire.ts';
 import { MESSAGE_FORMATS, type MessageFormat, type SniffCondition } from './types.ts';
 
-/** For a message above 1 MiB, only this many leading bytes are kept for sniffing. */
+/** For a message above 1 MiB, only this many leading bytes (its head) are kept for sniffing. */
 export const HEAD_BYTES = 4_096;
 
 /** Algorithm names have at most 64 characters (RFC 4251 §6). */
@@ -45,9 +48,9 @@ const couldBeSshCertificate: SniffCondition = (head, size) => {
 };
 
 /**
- * The server builds the signed bytes itself (RFC 4252 §7): the session id, which is a hash, as a
- * length-prefixed string, then the message number, then the user name as a string. The client
- * controls the rest, so the condition does not depend on it.
+ * An SSH server builds the signed bytes of a login itself (RFC 4252 §7). They start with the
+ * session id (a hash) as a length-prefixed string, then the message number, then the user name as a
+ * string. The client controls the remaining bytes, so the condition ignores them.
  */
 const couldBeSshLogin: SniffCondition = (head, size) => {
   const reader = new SshReader(head);
@@ -56,7 +59,10 @@ const couldBeSshLogin: SniffCondition = (head, size) => {
   return reader.u8() === USERAUTH_REQUEST && 4 + length + 1 + 4 + reader.u32() <= size;
 };
 
-/** The verifier builds the signed bytes itself, and starts them with this constant. */
+/**
+ * The verifier of an `ssh-keygen -Y` signature builds the signed bytes itself, and starts them with
+ * `SSHSIG`.
+ */
 const couldBeSshSig: SniffCondition = (head) => latin1(head.subarray(0, 6)) === 'SSHSIG';
 
 const CONDITIONS: Readonly<Record<MessageFormat, SniffCondition | undefined>> = {

@@ -67,7 +67,7 @@ function decode(body: string): Uint8Array | undefined {
   // Skip the headers. Only header lines contain a colon.
   const start = lines.findIndex((line) => line !== '' && !line.includes(':'));
   // A block that lost its line breaks looks like one long header. Treat it as damaged rather than
-  // empty, because it could be a revocation.
+  // empty, because ignoring it could hide an OpenPGP key revocation.
   if (start < 0) return undefined;
   const packed = lines.slice(start).join('');
   if (packed.at(-5) !== '=') return fromBase64(packed);

@@ -9,7 +9,7 @@ import { unquoted } from './pasted-text.ts';
 
 export interface BareValue {
   readonly bytes: Uint8Array;
-  /** Known only if the input was the output of a command. */
+  /** The ciphersuite. Known only if the input was the output of a bzzz command. */
   readonly suite: string | undefined;
 }
 

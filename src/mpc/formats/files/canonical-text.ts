@@ -57,7 +57,10 @@ export class CanonicalText {
 
 const BEGIN = '-----BEGIN PGP SIGNED MESSAGE-----';
 const SIGNATURE = '-----BEGIN PGP SIGNATURE-----';
-/** Matches at the start of a line. Not the `m` flag, because only LF ends a line here. */
+/**
+ * Matches a dash at the start of a line. The `m` flag would also treat CR as a line ending, but
+ * only LF ends a line here.
+ */
 const DASH = /(^|\n)-/g;
 const ESCAPED_DASH = /(^|\n)- /g;
 
@@ -74,7 +77,10 @@ export class AmbiguousText {
   #line = '';
   #isFound = false;
 
-  /** @param isInline allows a lone CR, because cleartext signatures are not compared with sqv. */
+  /**
+   * @param isInline true for a cleartext signature. A lone CR is then allowed, because bzzz does
+   * not try to agree with sqv on cleartext signatures.
+   */
   constructor(isInline: boolean) {
     this.#pattern = isInline ? /\0\r?$/ : /\r[\s\S]|\0\r?$/;
   }

@@ -38,8 +38,8 @@ export interface Expected {
 }
 
 /**
- * Starts a verification. Its `finish` throws NOT_SUPPORTED if bzzz cannot decide whether the
- * signature is valid.
+ * Starts a verification. The returned verifier's `finish` throws NOT_SUPPORTED if bzzz cannot
+ * decide whether the signature is valid.
  * @throws BAD_USAGE if no key matches the signature's format.
  */
 export function checkFile(

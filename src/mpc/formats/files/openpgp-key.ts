@@ -27,7 +27,7 @@ import { type Certificate, type Component, KEY_SIGNATURE, type Ring } from './op
 import { fingerprintOf, KEY_CREATED } from './openpgp-write.ts';
 import type { KeyStatus, OpenPgpKey, Outcome } from './types.ts';
 
-/** Returns the OpenPGP key that `key export` writes for one of the cluster's keys. */
+/** Returns the OpenPGP key that `bzzz key export` writes for one of the cluster's keys. */
 export const exportedKey = (publicKey: Uint8Array): OpenPgpKey =>
   keyOf(Buffer.from(encodeOpenPgpKey(publicKey, KEY_CREATED)), () => ({ valid: true }));
 
@@ -75,7 +75,10 @@ function verifies(signer: Packet, signature: ParsedSignature, over: readonly Pac
   );
 }
 
-/** Cache of verification results, because every signature in a file needs the same ones. */
+/**
+ * Cache of verification results, because every signature in a file depends on the same
+ * self-signatures.
+ */
 const selfSigned = new WeakMap<Packet, Map<ParsedSignature, boolean>>();
 
 /** Whether a signature over a component of the certificate was made by its primary key. */
@@ -188,7 +191,8 @@ function evaluateKey(key: VerifiedKey, signedAt: number, now: number): KeyStatus
   if (revoked !== undefined) return { valid: false, why: revoked, isRetired: true };
   const stateThen = stateAt(key, signedAt);
   if (stateThen === undefined) return whyUnbound(key, signedAt);
-  // Sequoia skips a self-signature with a weak hash, but may act on one with another flaw.
+  // Sequoia skips a self-signature with a weak hash, but may use a self-signature that has a
+  // different flaw. In that case we cannot predict its result.
   const flaw = [key.primary, ...key.userIds, key.subkey]
     .map(
       (part) => part?.bindings.find((one) => hasStrongHash(one) && isInEffect(one, signedAt))?.flaw,

@@ -24,7 +24,9 @@ const MAX_SIGNATURES = 16;
 /** Packets that carry no meaning and may appear anywhere. */
 const IGNORED: readonly number[] = [PACKET.marker, PACKET.trust, PACKET.padding];
 
-/** @returns undefined if any part is damaged. Skipping it could hide a revocation. */
+/**
+ * @returns undefined if any part is damaged, because skipping that part could hide a revocation.
+ */
 function packetsOf(parts: readonly (Uint8Array | undefined)[]): readonly Packet[] | undefined {
   const lists = parts.map((bytes) => bytes && parsePackets(bytes));
   if (lists.includes(undefined)) return undefined;
@@ -73,8 +75,9 @@ const EMBEDDED: Unsupported = {
 const MESSAGE_STARTS: readonly (number | undefined)[] = [0x90, 0xc4, 0xa0, 0xa1, 0xa3, 0xc8];
 
 /**
- * Text can start with one of those bytes too. In a real packet, at most five length bytes are
- * followed by a version (3 or 6) or a compression algorithm (0 to 3). Text contains no such bytes.
+ * Text can also start with a byte from `MESSAGE_STARTS`. In a real packet, at most five length
+ * bytes are followed by a version (3 or 6) or a compression algorithm (0 to 3). Text contains no
+ * bytes that low.
  */
 const isBinaryMessage = (bytes: Uint8Array): boolean =>
   MESSAGE_STARTS.includes(bytes[0]) && bytes.subarray(1, 7).some((byte) => byte <= 6);

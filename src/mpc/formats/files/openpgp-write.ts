@@ -141,13 +141,19 @@ export function userIdOf(name: string, cluster: string): string {
 
 /** An OpenPGP public key that still needs the self-signature on its user id. */
 export interface UnsignedKey {
-  /** The bytes whose SHA-512 must be signed. They are sent to the holders for review. */
+  /**
+   * The bytes whose SHA-512 must be signed. They are sent to the hosts that hold the key's shares,
+   * so that those hosts can check what they sign.
+   */
   readonly preimage: Uint8Array;
   /** Builds the file that `gpg --import` reads. */
   readonly text: (signature: Uint8Array) => string;
 }
 
-/** Prepares the OpenPGP public key of an Ed25519 key, for the key to self-sign. */
+/**
+ * Prepares the OpenPGP public key of an Ed25519 key. The Ed25519 key must then make the
+ * self-signature.
+ */
 export function openPgpKey(publicKey: Uint8Array, userId: string): UnsignedKey {
   const key = encodeOpenPgpKey(publicKey, KEY_CREATED);
   const subpackets = [

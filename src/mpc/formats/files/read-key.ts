@@ -32,7 +32,8 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
       hint: 'write its keys to a file with `gpg --export`',
     });
   }
-  // Every OpenPGP signature contains a NUL, so a binary revocation is never skipped as stray text.
+  // A file with a NUL is treated as binary. Every binary OpenPGP signature contains a NUL, so a
+  // binary revocation appended to a text file is never skipped as stray text.
   const isBinary = text.includes('\0');
   const { blocks, outside } = readArmour(isBinary ? '' : withoutComments(text));
   const openPgp = readOpenPgpKeys(isBinary ? bytes : blocks);

@@ -18,11 +18,14 @@ export interface PlainKey {
   readonly keyId?: Uint8Array;
   /** The principals and options from the key's line in an `allowed_signers` file. */
   readonly signer?: { readonly principals: string; readonly options: string };
-  /** The file had 32 bytes and no algorithm name, so the key may belong to another suite. */
+  /** The file had 32 bytes and no algorithm name, so the key may not be an Ed25519 key at all. */
   readonly isBare?: boolean;
 }
 
-/** `isRetired` means that the key was revoked or expired, not that the signed file was modified. */
+/**
+ * `isRetired` is set if the signature is invalid because the key was revoked or had expired, rather
+ * than because the signed file was modified.
+ */
 export type KeyStatus = Outcome & { readonly isRetired?: boolean };
 
 /** A version 4 primary key or subkey. */
@@ -89,7 +92,7 @@ export interface OpenPgpSignatureFile {
   readonly signatures: readonly (ParsedSignature | Unsupported)[];
   /** The signed text of a cleartext-signed file. */
   readonly text?: Uint8Array;
-  /** The hash algorithms that its `Hash` headers list. */
+  /** The hash algorithms that the `Hash` headers of a cleartext-signed file list. */
   readonly hashes?: readonly string[];
 }
 
