@@ -1,7 +1,9 @@
 /**
  * The roster is the cluster's membership log: a hash chain of signed entries that starts at the
- * genesis. Entry n begins epoch n. This file verifies and appends entries with pure functions, so
- * extending a chain returns a new one. An entry that breaks a rule never enters a chain.
+ * genesis, the record that created the cluster. Entry n begins epoch n. An entry is certified if a
+ * majority of the previous epoch's voters has signed it. This file verifies and appends entries
+ * with pure functions, so extending a chain returns a new one. An entry that breaks a rule never
+ * enters a chain.
  *
  * | entry                                                 | outcome                               |
  * | ----------------------------------------------------- | ------------------------------------- |
@@ -14,8 +16,9 @@
  * | the checkpoint's epoch, different hash                | ROSTER_FORK                           |
  * | a recovery without the local operator's consent       | RECOVERY_UNCONFIRMED                  |
  *
- * An entry's hash covers only its body, not its ballot or signatures. A recovery is an entry by
- * which operators replace the voters after a majority of them is lost.
+ * An entry's hash covers only its body, not its signatures. The checkpoint is the entry named in
+ * the invitation with which this host joined. A recovery is an entry by which operators replace the
+ * voters after a majority of them is lost.
  * @module
  */
 
@@ -38,7 +41,7 @@ import {
 import { assertRecoveryFollows, unconfirmed } from './recovery-rules.ts';
 import type { RosterView } from './types.ts';
 
-/** An entry with the voters that had to certify it. */
+/** An entry, together with the voters that were entitled to sign it. */
 interface Link {
   readonly entry: Entry;
   /** The voters of the previous epoch. */
@@ -46,7 +49,8 @@ interface Link {
 }
 
 /**
- * An entry that the chain must contain. It is pinned by the invitation with which this host joined.
+ * An entry that the chain must contain, identified by epoch and hash. It comes from the invitation
+ * with which this host joined, and was the inviting host's newest entry.
  */
 export interface Checkpoint {
   readonly epoch: Epoch;
@@ -64,7 +68,7 @@ export interface Chain {
 
 /**
  * Creates a chain without entries.
- * @throws ROSTER_FORK if the checkpoint pins another genesis.
+ * @throws ROSTER_FORK if the checkpoint names another genesis.
  */
 export function createChain(genesis: Genesis, checkpoint?: Checkpoint): Chain {
   if (checkpoint?.epoch === 0) assertCheckpoint(checkpoint, genesis.hash);
@@ -91,8 +95,8 @@ const FRAME_OVERHEAD_BYTES = 1_024;
 const ENTRY_OVERHEAD_BYTES = 8;
 
 /**
- * Returns as many encoded entries from `epoch` (at least 1) on as fit into one frame. The result is
- * empty only if the chain has no entry at that epoch.
+ * Returns the encoded entries that start at `epoch` (at least 1), as many as fit into one network
+ * frame. The list is empty only if the chain has no entry at that epoch.
  */
 export function entriesFrom(
   chain: Chain,
@@ -132,7 +136,8 @@ export function extendChain(
   const sorted = [...entries].sort((a, b) => a.body.epoch - b.body.epoch);
   const fresh = sorted.filter((entry) => entry.body.epoch > chain.links.length);
   for (const entry of sorted.slice(0, sorted.length - fresh.length)) assertKnown(chain, entry);
-  // Known entries are re-verified often as DHT records, so this path avoids copying the chain.
+  // Entries are also stored as DHT records, whose validation often passes known entries to this
+  // function. Return early to avoid copying the chain.
   if (fresh.length === 0) return { chain, added: [] };
   const links = [...chain.links];
   const membership = mutableCopy(chain.membership);
@@ -148,8 +153,9 @@ export function extendChain(
     verifyCertified(clusterId, entry, membership.voters);
     assertAllowed(before, membership, entry);
     if (checkpoint?.epoch === epoch) assertCheckpoint(checkpoint, entry.hash);
-    // Any member can sign a recovery that names only itself. So a recovery needs either the local
-    // operator's consent or an invitation that was issued after it.
+    // A recovery is signed only by the voters that it names, so any member could forge a recovery
+    // that names only itself. A recovery therefore needs the local operator's consent, unless this
+    // host's invitation was issued after it.
     const pinned = checkpoint !== undefined && epoch <= checkpoint.epoch;
     if (change.kind === 'recover' && !pinned && !consented(entry.body)) {
       throw unconfirmed(epoch, change);
@@ -169,8 +175,9 @@ export interface ExtendedWithRollback extends Extended {
 /**
  * Like {@link extendChain}, but may roll back the chain of a host that is still joining. Such a
  * host accepts recoveries before its checkpoint without consent, so a peer can feed it a forged
- * one. If later entries conflict, they replace the chain from its first recovery on. Only the
- * genuine roster can reach the checkpoint.
+ * recovery. If conflicting entries arrive later, the chain is cut before its first recovery and
+ * extended with those entries instead. This ends once the checkpoint is reached, which only the
+ * genuine roster can do.
  * @throws the same errors as {@link extendChain}.
  */
 export function extendWithRollback(
@@ -211,8 +218,8 @@ function assertAllowed(before: Chain, membership: MutableMembership, entry: Entr
 }
 
 /**
- * Checks an entry for an epoch that the chain already has. A different, certified one proves a
- * fork.
+ * Checks an entry for an epoch that the chain already has. A certified entry that differs from ours
+ * proves a fork.
  */
 function assertKnown(chain: Chain, entry: Entry): void {
   const { epoch, prev } = entry.body;
@@ -230,7 +237,10 @@ function assertKnown(chain: Chain, entry: Entry): void {
   throw fork(link.entry, entry);
 }
 
-/** A recovery names its own signers, so it proves a fork only if they have all been members. */
+/**
+ * A recovery names its own signers, so anyone can create one. It proves a fork only if all its
+ * signers have been members.
+ */
 function assertSignersKnown(chain: Chain, { body }: Entry): void {
   if (body.change.kind !== 'recover') return;
   const { members, removed } = chain.membership;
@@ -285,7 +295,8 @@ function assertCheckpoint(checkpoint: Checkpoint, hash: Uint8Array): void {
 }
 
 /**
- * Returns the error for two certified entries in one epoch, and mentions any recovery among them.
+ * Returns the error for two certified entries in one epoch. The message says so if either entry is
+ * a recovery.
  */
 function fork(ours: Entry, theirs: Entry): BzzzError {
   const why = ([whose, { body }]: readonly [string, Entry]): string | undefined =>

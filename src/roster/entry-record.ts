@@ -1,7 +1,8 @@
 /**
- * Roster entries as DHT records, stored at `ucxl://roster:chain@<cluster>:membership/<epoch>`. The
- * record for epoch 0 is the genesis. A member verifies a record against its own roster, which must
- * have reached the previous epoch.
+ * Entries of the roster (the cluster's signed membership log) as DHT records, stored at
+ * `ucxl://roster:chain@<cluster>:membership/<epoch>`. The epoch is the entry's index. The record
+ * for epoch 0 is the genesis, which created the cluster. A member verifies a record against its own
+ * roster, which must have reached the previous epoch.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -24,8 +25,9 @@ export const entryRecord = (chain: Chain, epoch: number): Uint8Array | undefined
 
 /**
  * Checks that `bytes` are the chain's entry at `epoch`, or a valid next entry.
- * @throws BAD_MESSAGE if the record is for another epoch, is not certified, or is too far ahead to
- * verify; ROSTER_FORK if it is certified and conflicts with the chain.
+ * @throws BAD_MESSAGE if the record is for another epoch, is not signed by a majority of the
+ * voters, or is too far ahead to verify; ROSTER_FORK if it is validly signed but conflicts with the
+ * chain.
  */
 export function verifyEntryRecord(chain: Chain, epoch: number, bytes: Uint8Array): EntryFacts {
   const { clusterId, bytes: genesisBytes, founder } = chain.genesis;
@@ -40,7 +42,8 @@ export function verifyEntryRecord(chain: Chain, epoch: number, bytes: Uint8Array
   if (link === undefined || hash === undefined || !equalBytes(hash, entry.hash)) {
     throw new BzzzError('BAD_MESSAGE', `the record is not entry ${epoch} of the roster`);
   }
-  // `extendChain` skips the signatures of a known body, and these may differ from the stored ones.
+  // `extendChain` does not verify the signatures of an entry that it already has. This record may
+  // carry other signatures than the stored entry, so verify them here.
   const writer = verifyCertified(clusterId, entry, link.voters)[0];
   if (writer === undefined) {
     throw new BzzzError('BAD_MESSAGE', `entry ${epoch} of the roster has no signature`);

@@ -1,10 +1,11 @@
 /**
- * An entry of the roster, the cluster's membership log. It consists of a body with one change, and
- * a quorum certificate: signatures from a majority of the previous epoch's voters. Do not trust an
- * entry before {@link verifyCertified} has accepted it.
+ * An entry of the roster, the cluster's membership log. Each entry starts a new epoch, and epoch 0
+ * is the genesis, the record that created the cluster. An entry consists of a body with one change,
+ * and a quorum certificate: signatures from a majority of the previous epoch's voters. Do not trust
+ * an entry before {@link verifyCertified} has accepted it.
  *
  * Each epoch is one instance of single-decree Paxos (Lamport 2001), with those voters as acceptors.
- * The ballot is the term of the proposing leader. A later leader that has to finish an entry
+ * The ballot is the Raft term of the proposing leader. A later leader that has to finish an entry
  * proposes the same body under its own, higher term. All signatures in an entry must be for the
  * same ballot, because acceptances in different ballots do not form a quorum.
  *
@@ -25,7 +26,8 @@ import type { Role } from './types.ts';
 
 /**
  * An entry changes exactly one member or voter (Schultz et al. 2021, §3). The exception is a
- * recovery, which operators agree on out of band and which replaces all voters at once.
+ * recovery, which replaces all voters at once after a majority of them is lost. Operators agree on
+ * a recovery out of band.
  */
 export type Change =
   | {
@@ -56,7 +58,10 @@ export interface EntryBody {
   /** Hash of the previous entry, or of the genesis. */
   readonly prev: Uint8Array;
   readonly change: Change;
-  /** 16 bytes, only with `admit`. An invitation can appear in at most one entry. */
+  /**
+   * The invitation with which the peer joins: 16 bytes, only with `admit`. An invitation can appear
+   * in at most one entry.
+   */
   readonly invitationId?: Uint8Array;
   /** The proposer's wall-clock time in ms, for display only. */
   readonly time: number;
@@ -150,8 +155,9 @@ export const hashBody = (clusterId: ClusterId, body: EntryBody): Uint8Array =>
   hashBytes(clusterId, encodeBody(body));
 
 /**
- * Signs a body under a ballot. The caller must ensure that this node signs at most one body per
- * epoch and ballot, and none for a ballot below its own term (E8).
+ * Signs a body under a ballot. So that the roster never forks (invariant E8 in docs/invariants.md),
+ * the caller must ensure that this node signs at most one body per epoch and ballot, and none for a
+ * ballot below its own term.
  * @throws BAD_MESSAGE if the body does not match the schema.
  */
 export function signBody(

@@ -1,5 +1,7 @@
 /**
  * Wire format of the roster exchange, in which two hosts sync their membership logs (exchange.ts).
+ * Entries are numbered by epoch, and a log's head is its newest entry. A fork means that the two
+ * logs have different entries for one epoch.
  *
  * | message | content                                                                          |
  * | ------- | -------------------------------------------------------------------------------- |

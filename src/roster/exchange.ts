@@ -1,9 +1,10 @@
 /**
- * The roster exchange: anti-entropy for the membership log. Two hosts compare their heads, and the
- * one that is behind fetches the missing entries. Both run this pure state machine, which
- * run-exchange.ts connects to a stream. Each side catches up before it decides whether the other is
- * a member. Even non-members may start an exchange, since a host that was offline for long does not
- * know the newer members.
+ * The roster exchange: anti-entropy for the roster, the cluster's membership log, whose entries are
+ * numbered by epoch. Two hosts compare their heads (newest entries), and the host that is behind
+ * fetches the missing entries. Both hosts run this pure state machine, which run-exchange.ts
+ * connects to a stream. Each side catches up before it decides whether the other is a member. Even
+ * non-members may start an exchange, since a host that was offline for long does not know the newer
+ * members.
  *
  * | state     | input                          | next state | effects                            |
  * | --------- | ------------------------------ | ---------- | ---------------------------------- |
@@ -18,8 +19,9 @@
  * | any       | refuse                         | ended      | fail, after checking any evidence  |
  * | any       | anything else                  | ended      | send refuse, fail with BAD_MESSAGE |
  *
- * Each side has at most one `want` outstanding, each response is one frame, and the number of
- * frames is bounded. Neither side can therefore exhaust the other's memory or time.
+ * If the two rosters have forked, a `refuse` carries the conflicting entry as evidence. Each side
+ * has at most one `want` outstanding, each response is one frame, and the number of frames is
+ * bounded. Neither side can therefore exhaust the other's memory or time.
  * @module
  */
 
@@ -48,9 +50,15 @@ export interface ExchangeState {
   /** The number of `entries` frames requested from the peer, and sent to it. */
   readonly requested: number;
   readonly served: number;
-  /** This node's status in the peer's roster, from its `done`. `standing` is the wire name. */
+  /**
+   * The content of the peer's `done`. `standing` is this node's membership status in the peer's
+   * roster, and `removal` is the entry that removed this node, if any.
+   */
   readonly decision: { readonly standing: MemberStatus; readonly removal?: Uint8Array } | undefined;
-  /** The peer's reason for ending the exchange, kept while its evidence is verified. */
+  /**
+   * The peer's reason for ending the exchange. It is kept while this node verifies the peer's
+   * evidence of a fork.
+   */
   readonly refusal: ErrorShape | undefined;
 }
 
@@ -139,7 +147,8 @@ function onHello(state: ExchangeState, hello: Hello, context: ExchangeContext): 
     );
   }
   const { epoch, head } = hello;
-  // The samples only choose where to start. False ones are harmless, since entries are verified.
+  // The samples are hashes of some of the peer's earlier entries. They only decide where fetching
+  // starts. False samples are harmless, since entries are verified.
   const shared = hello.samples
     .filter((sample) => isAt(chain, sample.epoch, sample.hash))
     .map((sample) => sample.epoch);

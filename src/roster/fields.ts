@@ -1,5 +1,6 @@
 /**
- * Zod schemas for the fields that several roster structures and messages share.
+ * Zod schemas for fields that several structures and messages of the roster (the cluster's
+ * membership log) share.
  * @module
  */
 import { peerIdFromString } from '@libp2p/peer-id';
@@ -13,7 +14,10 @@ import { ROLES } from './types.ts';
  */
 export const MEMBER_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
 
-/** A cluster name is part of UCXL addresses (docs/addresses.md), in canonical lower case. */
+/**
+ * A cluster name is part of `ucxl://` addresses (docs/addresses.md), whose canonical form is lower
+ * case.
+ */
 const CLUSTER_NAME = /^[a-z0-9][a-z0-9_-]*$/;
 
 /** Whether `name` is a valid cluster name. `any` is reserved as the wildcard in addresses. */
@@ -27,7 +31,10 @@ export const isMemberName = (name: string): boolean =>
 export const rosterField = {
   clusterName: z.string().refine(isClusterName, { message: 'expected a cluster name' }),
   memberName: z.string().refine(isMemberName, { message: 'expected a host name' }),
-  /** Stricter than the pattern alone, which also accepts strings that encode no key. */
+  /**
+   * Stricter than `field.peerId`, which only matches a pattern and so also accepts strings that
+   * encode no public key.
+   */
   peerId: field.peerId.refine(encodesKey, { message: 'expected an Ed25519 peer id' }),
   role: z.enum(ROLES),
   hash: field.bytes(32),

@@ -1,7 +1,7 @@
 /**
- * The genesis: the root of a cluster's membership log, created by `bzzz init`. Its hash is the
- * cluster id. Every protocol id, topic, mDNS tag and signature domain contains that id, so one
- * cluster's messages and signatures are never valid in another (domain separation).
+ * The genesis: the first record of the roster, a cluster's membership log. `bzzz init` creates it,
+ * and its hash is the cluster id. Every protocol id, topic, mDNS tag and signature domain contains
+ * that id, so one cluster's messages and signatures are never valid in another (domain separation).
  * @module
  */
 import { z } from 'zod';
@@ -26,15 +26,15 @@ export interface Genesis {
   readonly name: string;
   /** 16 random bytes, so that two clusters with the same name and founder have different ids. */
   readonly salt: Uint8Array;
-  /** The first member and the only voter of epoch 0. */
+  /** The first member, and initially the only voter. */
   readonly founder: PeerId;
   readonly founderName?: string;
   readonly policy: Policy;
   readonly bytes: Uint8Array;
-  /** 32 bytes. It is also the head of a roster that has no entries. */
+  /** 32 bytes. The roster's first entry refers to this hash as its predecessor. */
   readonly hash: Uint8Array;
   readonly clusterId: ClusterId;
-  /** Base32 of the first 15 bytes of the hash: 24 characters. */
+  /** A short form of the cluster id: base32 of the first 15 bytes of the hash, 24 characters. */
   readonly tag: string;
 }
 

@@ -1,8 +1,12 @@
 /**
  * Stores the invitations that this node has issued, for `bzzz invite` to create, list and revoke.
- * Secrets are never stored, so an invitation string is shown only once. The roster, not this store,
- * records whether an invitation was used. One string can admit several hosts: it then holds a
- * series of invitations, one per host.
+ * An invitation lets one host join the cluster. The operator gives that host an invitation string,
+ * which contains a signed token and a secret. Secrets are never stored, so the string is shown only
+ * once. A string for several hosts contains one invitation per host, and these invitations form a
+ * series.
+ *
+ * This store does not record whether an invitation was used. The roster (the cluster's membership
+ * log) does, in the entry that admits the host.
  * @module
  */
 import { z } from 'zod';
@@ -68,8 +72,8 @@ const MIN_TTL_MS = 1_000;
 const KEEP_CLOSED_MS = 30 * 24 * 3_600_000;
 
 /**
- * Errors after which the admission will definitely not happen. After any other error, a leader may
- * still certify it.
+ * Errors after which the host will definitely not be admitted. After any other error, a leader may
+ * still commit the admission.
  */
 const FINAL_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'CONFLICT',
@@ -88,7 +92,7 @@ export class InvitationStore {
   readonly #deps: InvitationStoreDeps;
   /** Admissions in progress, by invitation id. */
   readonly #running = new Map<string, Set<Promise<unknown>>>();
-  /** Invitations whose admission failed with an ambiguous error and may still be certified. */
+  /** Invitations whose admission failed with an ambiguous error and may still be committed. */
   readonly #unsettled = new Set<string>();
 
   constructor(deps: InvitationStoreDeps) {
@@ -96,8 +100,8 @@ export class InvitationStore {
   }
 
   /**
-   * Creates one invitation per host, and a single string for all of them. They are on disk before
-   * the string is returned.
+   * Creates one invitation per host, and a single string for all the invitations. The invitations
+   * are on disk before the string is returned.
    * @returns the first invitation and the string.
    * @throws NOT_A_VOTER; BAD_USAGE if the TTL is out of range; CONFLICT if the store is full.
    */
@@ -143,7 +147,7 @@ export class InvitationStore {
    * @param idOrPrefix an invitation id in hex, or a prefix that identifies one series.
    * @returns the id of the series' first invitation.
    * @throws NOT_FOUND; CONFLICT if the prefix is ambiguous or all invitations are used;
-   * LEADERSHIP_LOST if the revocation is stored but an earlier admission may still be certified.
+   * LEADERSHIP_LOST if the revocation is stored but an earlier admission may still be committed.
    */
   async revoke(idOrPrefix: string): Promise<string> {
     const { roster } = this.#deps;
@@ -160,8 +164,8 @@ export class InvitationStore {
       return series.map(({ id }) => id);
     });
     const [first = ''] = ids;
-    // New admissions now see the revocation. Wait for running ones outside `exclusive`, because
-    // they need the roster's write queue to append their entry.
+    // New admissions now see the revocation. Wait for those already running, but only after leaving
+    // `roster.exclusive`: they need the same lock to append their entry, and would deadlock.
     await Promise.allSettled(ids.flatMap((id) => [...(this.#running.get(id) ?? [])]));
     const series = await this.#find(first);
     assertUnused(series);
@@ -176,7 +180,8 @@ export class InvitationStore {
   }
 
   /**
-   * Runs an admission that uses one of these invitations, so that {@link revoke} can wait for it.
+   * Runs `work`, the admission of a host with the invitation `id`, and tracks it so that
+   * {@link revoke} can wait for it.
    * @param work receives the invitation's status.
    */
   async using<T>(id: Uint8Array, work: (status: TokenStatus) => Promise<T>): Promise<T> {
@@ -254,7 +259,7 @@ export class InvitationStore {
 
   /**
    * Deletes invitations that expired long ago.
-   * @throws CONFLICT if `wanted` more still do not fit.
+   * @throws CONFLICT if there is still no room for `wanted` new invitations.
    */
   async #ensureCapacity(wanted: number): Promise<void> {
     const { store, clock } = this.#deps;

@@ -1,10 +1,13 @@
 /**
- * The token inside an invitation, signed by the voter that issued it. It contains a one-time public
- * key, whose secret key exists only in the invitation string. The joining host signs its request
- * with that secret, so a member that forwards the request cannot reuse it to admit another host. An
- * HMAC would not do, because every member that verifies it would learn the secret.
+ * The token inside an invitation, with which a new host joins the cluster. The voter that issued
+ * the invitation signs the token. The token contains a one-time public key, whose secret key exists
+ * only in the invitation string that the operator gives to the new host. The new host signs its
+ * join request with that secret key, so a member that forwards the request cannot reuse the token
+ * to admit another host. An HMAC would not do, because every member that verifies an HMAC would
+ * need the secret.
  *
- * Only voters issue invitations, because only they may change the roster.
+ * Only voters (the members that elect the leader) issue invitations, because only they may change
+ * the membership.
  * @module
  */
 import { privateKeyFromRaw, publicKeyFromRaw } from '@libp2p/crypto/keys';
@@ -27,7 +30,10 @@ export interface Token {
   readonly id: Uint8Array;
   readonly role: Role;
   readonly noVoter: boolean;
-  /** Unix time in ms. The deciding voter checks it, never the joining host. */
+  /**
+   * Unix time in ms. The voter that decides the join request checks the expiry, and the joining
+   * host never does.
+   */
   readonly expiresAt: number;
   /** Ed25519, 32 bytes. */
   readonly publicKey: Uint8Array;
@@ -57,7 +63,8 @@ export const signToken = (issuer: Signer, token: Token): Uint8Array =>
 /** @throws BAD_MESSAGE if the token is malformed, badly signed or for another cluster. */
 export function openToken(clusterId: ClusterId, envelope: Uint8Array): OpenedToken {
   const { signer, payload } = openEnvelope(tokenDomain(clusterId), envelope);
-  // The signature domain also binds the cluster id. The field makes the token self-describing.
+  // The signature domain already binds the token to the cluster. The `clusterId` field only makes
+  // the token self-describing.
   const schema = tokenSchema.refine((token) => token.clusterId === clusterId, {
     message: 'names another cluster',
   });
@@ -82,6 +89,9 @@ export function signerOfSecret(secret: Uint8Array): Signer {
   return createSigner(key);
 }
 
-/** Returns the token's public key as a peer id, which is how envelopes identify their signer. */
+/**
+ * Returns the token's public key as a peer id, because signed envelopes identify their signer by
+ * peer id.
+ */
 export const invitationKeyId = (token: Token): PeerId =>
   publicKeyFromRaw(token.publicKey).toString() as PeerId;

@@ -1,14 +1,18 @@
 /**
- * The RPC with which the leader asks the issuer of an invitation whether it has been revoked. Only
- * the issuer knows. Putting revocations into the roster would make all members keep them forever.
- * The response field `standing` is the wire name for the token's status.
+ * The RPC with which the leader checks, before it admits a new host, whether that host's invitation
+ * has been revoked. The leader asks the member that issued the invitation, because only the issuer
+ * knows. Putting revocations into the membership log would make all members keep them forever. The
+ * response field `standing` is the wire name for the invitation's status.
  * @module
  */
 import { z } from 'zod';
 import { decode, encode, wireObject } from '../base/codec.ts';
 import { rosterField } from './fields.ts';
 
-/** `unknown` means that the issuer has no record of the token, for example after a restore. */
+/**
+ * `unknown` means that the issuer has no record of the invitation, for example after a restore from
+ * a backup.
+ */
 const TOKEN_STATUSES = ['issued', 'revoked', 'unknown'] as const;
 export type TokenStatus = (typeof TOKEN_STATUSES)[number];
 

@@ -1,11 +1,15 @@
 /**
- * The invitation string, which `bzzz invite` prints and which is all that `bzzz join` needs on
- * another host. It contains a secret and must never be logged.
+ * The invitation string. `bzzz invite` prints it, and `bzzz join` on another host needs nothing
+ * else to join the cluster. The string contains a secret and must never be logged.
  *
- * The format is `"bzzz1" + base32(payload || checksum)`. The payload is the DAG-CBOR map `{v,
- * genesis, token, secret, checkpoint, addresses, further?}`, where `further` holds one signature
- * for each additional host (see tickets.ts). The checksum, the first 4 bytes of a tagged SHA-256,
- * detects truncation and typos. Base32 is case-insensitive and can be selected with a double click.
+ * The format is `"bzzz1" + base32(payload || checksum)`. The checksum, the first 4 bytes of a
+ * tagged SHA-256, detects truncation and typos. Base32 is case-insensitive and can be selected with
+ * a double click.
+ *
+ * The payload is the DAG-CBOR map `{v, genesis, token, secret, checkpoint, addresses, further?}`.
+ * The genesis is the first record of the cluster's membership log, and the checkpoint identifies
+ * the log's newest entry. The token, signed by the inviting host, and its secret form a ticket,
+ * which admits one host. `further` holds one signature for each additional ticket (see tickets.ts).
  * @module
  */
 import { multiaddr } from '@multiformats/multiaddr';
@@ -30,7 +34,10 @@ export interface Invitation extends Ticket {
   readonly issuer: PeerId;
   /** Tickets for additional hosts. They differ from the first only in id and secret. */
   readonly further: readonly Ticket[];
-  /** The head of the issuer's roster. A joining host accepts only a roster that contains it. */
+  /**
+   * The newest entry of the issuer's membership log. A joining host accepts only a log that
+   * contains this entry.
+   */
   readonly checkpoint: Checkpoint;
   /** The issuer's multiaddrs, best first. */
   readonly addresses: readonly string[];

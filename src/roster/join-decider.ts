@@ -1,7 +1,8 @@
 /**
- * Decides requests to join or leave the cluster, on the leader or the sole voter. It asks the
- * invitation's issuer whether it was revoked, applies the rules in join-rules.ts, and proposes the
- * roster change.
+ * Decides requests to join or leave the cluster. It runs on the leader, or on the only voter if
+ * there is just one. For a join, it asks the member that issued the invitation whether the
+ * invitation was revoked. It then applies the rules in join-rules.ts, and proposes the change to
+ * the roster (the cluster's membership log).
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -18,8 +19,8 @@ export interface DeciderDeps extends Pick<Env, 'clock' | 'log'> {
   readonly roster: RosterService;
   readonly invitations: InvitationStore;
   /**
-   * Sends a status query to an invitation's issuer, and rejects if it is unreachable. Absent when
-   * elections are disabled, in which case this node accepts only its own invitations.
+   * Sends a status query to an invitation's issuer, and rejects if the issuer is unreachable.
+   * Absent when elections are disabled, in which case this node accepts only its own invitations.
    */
   readonly askIssuer?: (issuer: PeerId, query: Uint8Array) => Promise<Uint8Array>;
 }
@@ -39,7 +40,7 @@ export class MembershipDecider {
   }
 
   /**
-   * Decides a request. Call it only if `roster.canCertify`.
+   * Decides a request. Call it only if this node may decide roster changes (`roster.canCertify`).
    * @throws the reason for a refusal, or the error of the proposal.
    */
   async decide(request: MembershipRequest): Promise<MembershipResponse> {
@@ -52,7 +53,8 @@ export class MembershipDecider {
         this.#admit(request, tokenStatus),
       );
     } else {
-      // Skip the query if the outcome does not depend on the issuer's response.
+      // Try the most favourable status first. If the request is refused even then, or was already
+      // granted, the issuer need not be asked.
       const decision = this.#decideJoin(request, 'issued');
       if (decision.kind === 'already') epoch = decision.epoch;
       else epoch = await this.#admit(request, await this.#askIssuer(request));

@@ -1,6 +1,7 @@
 /**
- * The rules for granting a request to join or leave the cluster, as pure functions. For a join, the
- * first matching row applies:
+ * The rules for granting a request to join or leave the cluster, as pure functions. A host joins
+ * with an invitation that a voter has issued. One invitation string can contain invitations for
+ * several hosts. For a join, the first matching row applies:
  *
  * | the invitation                                     | decision                          |
  * | -------------------------------------------------- | --------------------------------- |
@@ -14,7 +15,7 @@
  * | passes all checks                                  | admit, if membership.ts allows it |
  *
  * The first row makes joining idempotent. A host whose response was lost can retry at any time,
- * even after the invitation has expired or its issuer was demoted.
+ * even after the invitation has expired or its issuer has stopped being a voter.
  * @module
  */
 import type { Epoch } from '../base/brands.ts';
@@ -91,7 +92,10 @@ export function decideJoin(chain: Chain, request: JoinRequest, context: JoinCont
   };
 }
 
-/** @throws NOT_A_MEMBER; CONFLICT if the request dates from an earlier membership of the peer. */
+/**
+ * Decides a request to leave.
+ * @throws NOT_A_MEMBER; CONFLICT if the peer has left and rejoined since it made the request.
+ */
 export function decideLeave(chain: Chain, request: LeaveRequest): Decision {
   const { peer, since } = request;
   const member = chain.membership.members.get(peer);

@@ -1,6 +1,8 @@
 /**
  * Wire format of membership requests, with which a host asks to join or leave the cluster.
- * `petition` is the wire name for such a request, and `sealed` for its signed envelope.
+ * `petition` is the wire name for such a request, and `sealed` for its signed envelope. A host
+ * joins with an invitation, which consists of a token signed by the inviting member and a one-time
+ * secret key.
  *
  * | message  | fields                                            | signed by                     |
  * | -------- | ------------------------------------------------- | ----------------------------- |
@@ -10,8 +12,9 @@
  * | proof    | {v, id, peer, name?}                              | the invitation's one-time key |
  * | response | {v, ok: true, epoch, entries} or {v, ok, error}   |                               |
  *
- * Both signatures reach the deciding voter, so it need not trust a member that forwards the
- * request. The proof names the peer that may join, and that peer must have signed the request.
+ * The signatures on the join and on the proof both reach the voter that decides the request, so
+ * that voter need not trust a member that forwards the request. The proof names the peer that may
+ * join, and that peer must have signed the request.
  * @module
  */
 import { z } from 'zod';
@@ -38,7 +41,10 @@ export interface JoinRequest extends OpenedToken {
   readonly kind: 'join';
   readonly peer: PeerId;
   readonly name?: string;
-  /** The epoch of the requester's roster. The response contains the entries after it. */
+  /**
+   * The epoch (index) of the newest entry in the requester's membership log. The response contains
+   * the later entries.
+   */
   readonly have: Epoch;
 }
 
@@ -46,7 +52,10 @@ export interface JoinRequest extends OpenedToken {
 export interface LeaveRequest {
   readonly kind: 'leave';
   readonly peer: PeerId;
-  /** The epoch that admitted the peer. It prevents replay after the peer has joined again. */
+  /**
+   * The epoch of the entry that admitted the peer. It prevents a replay of this request after the
+   * peer has joined again.
+   */
   readonly since: Epoch;
   readonly have: Epoch;
 }

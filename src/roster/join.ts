@@ -1,8 +1,12 @@
 /**
- * Serves membership requests, with which hosts ask to join or leave the cluster. Any member accepts
- * them, but only the leader (or the sole voter) decides. Other members forward the request
- * unchanged, first to the leader and then to the other voters, and retry during a leader change. A
- * request may therefore be decided twice, and the second decision finds it already granted.
+ * Serves membership requests, with which hosts ask to join or leave the cluster. A granted request
+ * becomes an entry in the roster, the cluster's membership log, whose entries are numbered by
+ * epoch.
+ *
+ * Any member accepts requests, but only the leader (or the sole voter) decides them. Other members
+ * forward a request unchanged, first to the leader and then to the other voters, and retry during a
+ * leader change. A request may therefore be decided twice, and the second decision finds it already
+ * granted.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -45,7 +49,8 @@ const LEADER_WAIT_MS = 3_000;
 const POLL_MS = 200;
 
 /**
- * The errors that a host sees right after its removal, and how long it then waits for the entry.
+ * The errors that a host sees right after its removal, and how long the host then waits for the
+ * roster entry that confirms the removal.
  */
 const REMOVED_ERRORS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'PEER_UNREACHABLE',
@@ -61,9 +66,9 @@ const RETRY_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 
 /**
- * Errors that neither another member nor a later attempt would change. CONFLICT is not among them.
- * It is either temporary or means that the host is already a member, which the roster exchange will
- * tell it.
+ * Errors that neither another member nor a later attempt would change. CONFLICT is not listed. It
+ * is either temporary, or means that the host is already a member, and the host learns that when it
+ * syncs its roster with a peer.
  */
 const FINAL_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'INVALID_INVITATION',
@@ -133,9 +138,10 @@ export class MembershipRequests {
 
   /**
    * Removes this node from the roster. A leader first transfers leadership and lets its successor
-   * certify the entry, so that the cluster is not left without a leader.
+   * commit the removal, so that the cluster is not left without a leader.
    * @returns the epoch of the removal.
-   * @throws REFUSED_BY_POLICY if it is the only voter; NOT_A_MEMBER, PEER_UNREACHABLE or NO_LEADER.
+   * @throws REFUSED_BY_POLICY if this node is the only voter; NOT_A_MEMBER, PEER_UNREACHABLE or
+   * NO_LEADER.
    */
   async leave(): Promise<Epoch> {
     const { roster, signer, handOver } = this.#deps;
@@ -157,8 +163,9 @@ export class MembershipRequests {
   }
 
   /**
-   * Members disconnect a host as soon as they learn that it has left, so the response may be lost.
-   * The removal entry still arrives, and counts as the response.
+   * Sends the request to leave and waits for its outcome. Members disconnect a host as soon as they
+   * learn that it has left, so the response may be lost. The roster entry that removes this host
+   * still arrives, and counts as the response.
    */
   async #untilLeft(send: () => Promise<Epoch>): Promise<Epoch> {
     const { roster, clock } = this.#deps;
@@ -174,8 +181,8 @@ export class MembershipRequests {
   }
 
   /**
-   * Decides a request, or forwards it until another member does.
-   * @param request undefined if this node must not decide it.
+   * Decides a request here if possible. Otherwise forwards it until another member decides it.
+   * @param request the decoded request, or undefined if this node must not decide it.
    */
   async #decideOrForward(
     bytes: Uint8Array,
@@ -250,8 +257,8 @@ export class MembershipRequests {
   }
 
   /**
-   * Appends a response's entries if possible. They follow the requester's head, which may not be
-   * ours.
+   * Appends a response's entries to the local roster if possible. They continue the requester's
+   * roster, so they may not fit this node's.
    */
   async #tryAppend(entries: readonly Uint8Array[]): Promise<void> {
     try {
@@ -284,8 +291,9 @@ export class MembershipRequests {
 
 /**
  * Appends the entries in the response to this host's join request.
- * @returns whether this host is now a member and its roster has reached the invitation's
- * checkpoint. If not, the roster exchange fetches the missing entries.
+ * @returns whether this host is now a member, and its roster has reached the entry that the
+ * invitation names (the checkpoint). If not, the next roster sync with a peer fetches the missing
+ * entries.
  * @throws the voter's refusal; BAD_MESSAGE or ROSTER_FORK if the entries are invalid.
  */
 export async function acceptJoinResponse(

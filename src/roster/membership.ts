@@ -1,7 +1,8 @@
 /**
- * The membership state that results from applying the roster's entries, and the rules for changing
- * it, as pure functions. The leader checks a change before proposing it, and every node checks it
- * again when appending the entry.
+ * The cluster's membership and the rules for changing it, as pure functions. The membership results
+ * from applying the entries of the roster, a signed log in which each entry starts a new epoch. The
+ * leader checks a change before proposing it, and every node checks it again when appending the
+ * entry.
  *
  * | change | allowed if |
  * | --- | --- |
@@ -11,7 +12,9 @@
  * | demote | the peer is a voter and not the last one |
  * | recover | it names at most `maxVoters` persistent members; a leader can never propose it |
  *
- * A removed peer can be admitted again with a new invitation.
+ * Only members with the role `persistent` can vote, and a member can opt out of voting when it is
+ * admitted. `recover` is a recovery, in which operators replace the voters after a majority of them
+ * is lost. A removed peer can be admitted again with a new invitation.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -44,7 +47,7 @@ export interface MutableMembership {
   recoveries: readonly Epoch[];
 }
 
-/** Returns the membership at epoch 0, in which the founder is the only member and voter. */
+/** Returns the initial membership, in which the founder is the only member and voter. */
 export function membershipOf(genesis: Genesis): Membership {
   const founder: Member = {
     peerId: genesis.founder,
@@ -72,7 +75,7 @@ export const mutableCopy = (from: Membership): MutableMembership => ({
 });
 
 /**
- * Checks that the voters may certify this change.
+ * Checks that the voters may approve this change.
  * @throws CONFLICT if it would change nothing; NOT_FOUND if the peer is not a member;
  * INVITATION_USED; REFUSED_BY_POLICY for the last voter, a full roster, a member that cannot vote,
  * or a recovery.
@@ -103,10 +106,10 @@ export function checkChange(
 }
 
 /**
- * Checks that the members named in a recovery can be voters. Operators choose them explicitly, so a
- * member's opt-out is ignored.
- * @throws NOT_FOUND for a non-member; REFUSED_BY_POLICY if one is not persistent or there are too
- * many.
+ * Checks that the members named in a recovery can be voters. Operators choose these members
+ * explicitly, so it does not matter if a member has opted out of voting.
+ * @throws NOT_FOUND for a non-member; REFUSED_BY_POLICY if a named member is not persistent or too
+ * many are named.
  */
 export function checkRecover(state: Membership, policy: Policy, change: RecoverChange): void {
   for (const peer of change.voters) {

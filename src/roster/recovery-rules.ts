@@ -1,15 +1,17 @@
 /**
- * The rules of a recovery (forced reconfiguration), as pure functions. Once a majority of the
- * voters is permanently lost, no roster entry can be certified. The operator of each surviving host
- * then names the new voters with `bzzz roster recover --voters P,...`, and all new voters sign the
- * entry.
+ * The rules of a recovery (forced reconfiguration), as pure functions. Each entry of the roster,
+ * the cluster's membership log, needs the signatures of a majority of the voters. Once a majority
+ * is permanently lost, no ordinary entry can be added. The operator of each surviving host then
+ * names the new voters with `bzzz roster recover --voters P,...`, and all new voters sign a
+ * recovery entry.
  *
  * The lost voters never agreed to this, so a recovery is a deliberate fork: if they return, their
  * roster conflicts with this one. A host therefore accepts a recovery only in three cases:
  *
  * - It is loaded from the host's own disk.
- * - It is covered by the checkpoint in the host's invitation, which was thus issued after it.
- * - The host's operator has consented to exactly these voters at exactly this head.
+ * - The host joined with an invitation that was issued after the recovery.
+ * - The host's operator has consented to exactly these voters, directly after exactly this head
+ *   (the roster's newest entry).
  *
  * The entry's body depends only on the head and the voters, so all hosts sign the same bytes.
  * @module
@@ -29,8 +31,8 @@ export interface Consent {
 }
 
 /**
- * Returns the body of a recovery that follows the head of `view`.
- * @param time the timestamp of the head entry, or 0 if the head is the genesis.
+ * Returns the body of a recovery entry that follows the head of `view`.
+ * @param time the timestamp of the head entry, or 0 if the roster has no entries yet.
  */
 export function recoveryBody(
   view: Pick<RosterView, 'epoch' | 'term' | 'head'>,
@@ -40,7 +42,7 @@ export function recoveryBody(
   return {
     v: 1,
     epoch: (view.epoch + 1) as Epoch,
-    // Higher than the term of any entry that the old voters certified.
+    // Higher than the term of every entry in this host's roster.
     term: (view.term + 1) as Term,
     prev: view.head,
     change: { kind: 'recover', voters: [...new Set(voters)].sort(compareText) },

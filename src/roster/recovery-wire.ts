@@ -1,7 +1,9 @@
 /**
- * The RPC with which hosts collect the signatures for a recovery, the roster entry that replaces a
- * lost majority of voters. The request identifies the recovery and carries the sender's signatures.
- * The response carries the receiver's. Each side verifies every signature that it receives.
+ * The RPC with which hosts collect the signatures for a recovery. A recovery is an entry in the
+ * cluster's membership log that replaces the voters after a majority of them is lost. The request
+ * identifies the recovery and carries the signatures that the sender has collected. The response
+ * carries those that the receiver has collected. Each side verifies every signature that it
+ * receives.
  * @module
  */
 

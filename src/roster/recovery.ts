@@ -1,12 +1,13 @@
 /**
  * Implements `bzzz roster recover`, which replaces the voters after a majority of them is
- * permanently lost. The operator of each surviving host must name the same new voters (see
- * recovery-rules.ts).
+ * permanently lost. Such a recovery is a special entry in the roster (the cluster's membership
+ * log), signed by all the new voters. The operator of each surviving host consents by running the
+ * command with the same new voters (see recovery-rules.ts).
  *
  * This host stores its operator's consent and, if it is a new voter, signs the entry. It then
- * exchanges signatures with the other new voters. The first host that has them all appends the
- * entry, and the others fetch it from there. A node never signs a recovery without its own
- * operator's consent.
+ * exchanges signatures with the other new voters. The first host that has all signatures appends
+ * the entry, and the other hosts fetch the entry from that host. A node never signs a recovery
+ * without its own operator's consent.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -30,7 +31,7 @@ export interface RecoveryDeps extends Pick<Env, 'clock' | 'log'> {
 export interface RecoveryState {
   /** Sorted by peer id. */
   readonly voters: readonly PeerId[];
-  /** The epoch that the recovery entry will have. */
+  /** The epoch (index in the roster) that the recovery entry will have. */
   readonly epoch: Epoch;
   /** The new voters whose signatures this node lacks. */
   readonly waitingFor: readonly PeerId[];
@@ -40,7 +41,7 @@ export interface RecoveryResult extends RecoveryState {
   readonly state: 'done' | 'waiting';
   /**
    * True if a majority of the old voters, counting this node, is connected. The recovery is then
-   * unnecessary, and splits the cluster unless all of them consent.
+   * unnecessary, and splits the cluster unless the operators of all those voters consent.
    */
   readonly needless: boolean;
 }
@@ -95,7 +96,8 @@ export class RecoveryService {
     const { view } = roster;
     const needless = this.#hasQuorum();
     const wanted = recoveryBody(view, 0, voters).change.voters;
-    // The command was repeated after the recovery. A second one would only split the cluster.
+    // These members are already the voters, for example because the command was repeated. Another
+    // recovery would only split the cluster.
     if (wanted.join() === view.voters.join()) {
       return { state: 'done', voters: wanted, epoch: view.epoch, waitingFor: [], needless: false };
     }
@@ -131,7 +133,10 @@ export class RecoveryService {
 
   // -- collecting signatures
 
-  /** Runs one round of signature collection. If one is in progress, another follows it. */
+  /**
+   * Runs one round of signature collection. If a round is already in progress, schedules another
+   * after it.
+   */
   #collect(): Promise<void> {
     if (this.#round !== undefined) {
       this.#again = true;
@@ -278,7 +283,9 @@ export class RecoveryService {
   }
 }
 
-/** Returns the entry body for a consent at the head of `chain`. */
+/**
+ * Returns the body of the recovery entry that `consent` describes, as the next entry of `chain`.
+ */
 function entryBodyOf(chain: Chain, consent: Consent): EntryBody {
   const time = chain.links.at(-1)?.entry.body.time ?? 0;
   return recoveryBody(chain.view, time, consent.voters);

@@ -1,7 +1,7 @@
 /**
  * Runs the roster exchange over a stream. In the exchange, two newly connected hosts bring their
- * membership logs up to date and then decide whether the other is a member. This file performs the
- * I/O for the state machine in exchange.ts.
+ * rosters (membership logs) up to date, and each then decides whether the other is a member. This
+ * file performs the I/O for the state machine in exchange.ts.
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
@@ -29,13 +29,14 @@ export interface ExchangeDeps {
 
 export interface ExchangeOutcome {
   /**
-   * The peer's status in the updated local roster. It is always `stranger` (non-member) until the
-   * local roster has reached the checkpoint pinned by this host's invitation.
+   * The peer's status in the updated local roster. While this host is joining, it does not trust
+   * its roster until that contains the entry named in its invitation (the checkpoint). Until then
+   * the status is always `stranger` (non-member).
    */
   readonly status: MemberStatus;
   /** This node's status in the peer's roster. */
   readonly statusAtPeer: MemberStatus;
-  /** The local epoch after the exchange. */
+  /** The epoch (index of the newest entry) of the local roster after the exchange. */
   readonly epoch: Epoch;
 }
 
@@ -125,8 +126,9 @@ async function extend(
 }
 
 /**
- * Appends the entry that removed this node, which the peer may have learned of after its hello. If
- * earlier entries are missing, the next exchange fetches them.
+ * Appends the entry that removed this node, if the peer sent one with its final message. The peer
+ * may have learned of that entry only after the exchange began. If earlier entries are missing, the
+ * next exchange fetches them.
  */
 async function appendRemoval(
   roster: RosterService,
@@ -146,7 +148,10 @@ function outcome(deps: ExchangeDeps, decision: PeerDecision | undefined): Exchan
   };
 }
 
-/** Writes frames in order in the background. If both sides awaited writes, they could deadlock. */
+/**
+ * Writes frames in order in the background. If each side waited for its writes before reading, the
+ * two could deadlock.
+ */
 class Outbox {
   readonly #stream: FrameStream;
   #tail: Promise<void> = Promise.resolve();

@@ -1,8 +1,12 @@
 /**
  * This node's roster: the signed log of the cluster's members and voters, which all other
- * components read. The service keeps the chain in memory and on disk, appends entries, proposes
- * changes and notifies listeners. Writes are serialized, and an entry is durable before it becomes
- * visible. `view` and `chain` are immutable snapshots.
+ * components read. The log is a hash chain. Each entry starts a new epoch, and is certified by the
+ * signatures of a majority of the voters. The exception is a recovery, an entry with which
+ * operators replace the voters after a majority of them is lost.
+ *
+ * The service keeps the chain in memory and on disk, appends entries, proposes changes and notifies
+ * listeners. Writes are serialized, and an entry is durable before it becomes visible. `view` and
+ * `chain` are immutable snapshots.
  * @module
  */
 
@@ -98,8 +102,8 @@ export class RosterService {
   }
 
   /**
-   * Whether the roster has reached the invitation's checkpoint. Do not trust the roster before
-   * that.
+   * Whether the roster has reached its checkpoint, the entry named in the invitation with which
+   * this host joined. Do not trust the roster before that.
    */
   get checkpointReached(): boolean {
     return isCheckpointReached(this.#chain);
@@ -117,9 +121,10 @@ export class RosterService {
   }
 
   /**
-   * Sets the certifier. Without one, this node certifies changes itself if it is the sole voter.
-   * @param refusal creates the error that explains why there is none. @default "the election is
-   * off"
+   * Sets the certifier. Without a certifier, this node certifies changes itself if it is the sole
+   * voter.
+   * @param refusal creates the error that explains why there is no certifier. @default "the
+   * election is off"
    */
   useCertifier(certifier: Certifier | undefined, refusal?: () => BzzzError): void {
     this.#certifier = certifier;
@@ -144,11 +149,13 @@ export class RosterService {
 
   /**
    * Verifies and appends entries from other hosts, either all or none.
-   * @param from the expected epoch of the first entry, if known. It lets known entries skip
-   * decoding, which matters when a joining host gets the whole roster from several members at once.
+   * @param from the expected epoch of the first entry, if known. With it, entries that this node
+   * already has need not be decoded. That matters when a joining host gets the whole roster from
+   * several members at once.
    * @returns the number of new entries.
-   * @throws BAD_MESSAGE, ROSTER_FORK or DISK_FAILED; RECOVERY_UNCONFIRMED for a recovery without
-   * consent, in which case the entries before it are still appended.
+   * @throws BAD_MESSAGE, ROSTER_FORK or DISK_FAILED; RECOVERY_UNCONFIRMED for a recovery to which
+   * the local operator has not consented, in which case the entries before the recovery are still
+   * appended.
    */
   extend(entries: readonly Uint8Array[], from?: number): Promise<number> {
     return this.#enqueue(async () => {
@@ -166,8 +173,8 @@ export class RosterService {
   }
 
   /**
-   * Stores the operator's consent to a recovery that follows the current head and installs exactly
-   * `voters`. It replaces any earlier consent and expires when another entry is appended.
+   * Stores the operator's consent to a recovery that follows the newest entry and installs exactly
+   * `voters`. The consent replaces any earlier consent, and expires when another entry is appended.
    * @throws NOT_A_MEMBER, DISK_FAILED, or the errors of {@link checkRecover}.
    */
   consentTo(voters: readonly PeerId[]): Promise<Consent> {
@@ -186,7 +193,10 @@ export class RosterService {
     });
   }
 
-  /** Runs `work` while holding the write lock. It must not change the roster, or it deadlocks. */
+  /**
+   * Runs `work` while holding the write lock. `work` must not change the roster, which would
+   * deadlock.
+   */
   exclusive<T>(work: (chain: Chain) => Promise<T>): Promise<T> {
     return this.#enqueue(() => work(this.#chain));
   }
@@ -273,7 +283,10 @@ export class RosterService {
     });
   }
 
-  /** Logs only once per recovery, because peers offer it again in every exchange. */
+  /**
+   * Records that a recovery was refused. Logs only once per recovery, because peers offer the entry
+   * again in every roster sync.
+   */
   #refuseRecovery(epoch: number, refusal: BzzzError): void {
     if (this.#refused?.details.epoch === epoch) return;
     this.#refused = refusal;

@@ -1,7 +1,9 @@
 /**
- * Pure functions that let a cluster's sole voter build roster entries without an election, since
- * its own signature is a majority. With several voters, the elected leader collects the signatures
- * (src/election), and the roster cannot change without a leader.
+ * Pure functions that let a cluster's sole voter add entries to the roster (the cluster's
+ * membership log) without an election. Each entry starts a new epoch, and is certified once a
+ * majority of the voters has signed it. A sole voter's own signature is such a majority. With
+ * several voters, the elected leader collects the signatures (src/election), and the roster cannot
+ * change without a leader.
  * @module
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
@@ -78,8 +80,9 @@ function assertStaysCertifiable(
 }
 
 /**
- * Enforces that a voter signs at most one entry per epoch and term, and none in an older term (E8).
- * The last signed body is enough to check this, because it is on disk before its signature is sent.
+ * Enforces that a voter signs at most one entry per epoch and term, and none in an older term, so
+ * that the roster never forks (invariant E8 in docs/invariants.md). Comparing with the last signed
+ * body is enough, because each body is on disk before its signature is sent.
  * @throws CONFLICT.
  */
 export function assertMaySign(last: EntryBody | undefined, next: EntryBody): void {

@@ -1,11 +1,13 @@
 /**
  * Persists the roster, the cluster's signed membership log. Every write is synced, so a node never
- * forgets an entry that it has signed or sent to others.
+ * forgets an entry that it has signed or sent to others. The genesis is the record that created the
+ * cluster, and each later entry starts a new epoch. A recovery is an entry with which operators
+ * replace the voters after a majority of them is lost.
  *
  * | key           | value                                                               |
  * | ------------- | ------------------------------------------------------------------- |
  * | genesis       | the genesis                                                         |
- * | checkpoint    | the entry that the chain must contain, as pinned by the invitation  |
+ * | checkpoint    | an entry that the log must contain, named in this host's invitation |
  * | entry/<epoch> | an entry; the epoch is padded to ten digits so that keys sort       |
  * | signed        | the last entry that this node signed as the sole voter              |
  * | consent       | the recovery to which the operator has consented: {voters, prev}    |
@@ -78,7 +80,8 @@ export async function loadRoster(store: KeyValue, source: RosterSource): Promise
     batch = [];
   }
   chain = append(chain, batch);
-  // Store it only after the chain is verified, since the invitation may be for a forked roster.
+  // Store a new checkpoint only after the chain has been verified against it. Its invitation may
+  // belong to a fork of this roster.
   if (checkpoint !== undefined && checkpoint !== known) {
     await store.put('checkpoint', encode(checkpoint), { sync: true });
   }
@@ -143,7 +146,7 @@ const newer = (a: Checkpoint | undefined, b: Checkpoint | undefined): Checkpoint
 
 function append(chain: Chain, batch: readonly Entry[]): Chain {
   try {
-    // Any stored recovery was accepted before it was written.
+    // Accept every stored recovery, because it was already checked before it was written.
     return extendChain(chain, batch, () => true).chain;
   } catch (thrown) {
     if (thrown instanceof BzzzError && thrown.code === 'ROSTER_FORK') throw thrown;

@@ -1,8 +1,9 @@
 /**
- * Tickets for multi-host invitations. A ticket is a signed token plus its secret, and admits one
- * host. Each host gets an ordinary single-use token, so that voters running any version accept it.
- * The ids and keys of additional tickets are derived from the first one, so the invitation string
- * needs only one extra signature per host.
+ * Tickets for an invitation string that lets several hosts join the cluster. A ticket admits one
+ * host, and consists of a token signed by the inviting host plus the token's secret key. Each host
+ * gets an ordinary single-use token, so that members running any release accept it. The ids and
+ * keys of additional tickets are derived from the first ticket, so the invitation string needs only
+ * one extra signature per host.
  * @module
  */
 import type { ClusterId, PeerId } from '../base/brands.ts';
@@ -48,7 +49,10 @@ export function issueTickets(
   return [issue(0), ...Array.from({ length: hosts - 1 }, (_, i) => issue(i + 1))];
 }
 
-/** Returns a ticket's signature, the only part of an additional ticket that the string stores. */
+/**
+ * Returns a ticket's signature, the only part of an additional ticket that the invitation string
+ * stores.
+ */
 export const ticketSignature = ({ signedToken }: Ticket): Uint8Array => signatureOf(signedToken);
 
 /**
@@ -66,10 +70,13 @@ export const openFurther = (
     return { token: openToken(clusterId, signedToken).token, signedToken: signedToken, secret };
   });
 
-/** Returns the hex id prefix that all invitations of one string share. */
+/** Returns the hex prefix that the token ids of all tickets in one invitation string share. */
 export const seriesOf = (id: string): string => id.slice(0, -2);
 
-/** Returns the ticket that a host tries first, so that hosts sharing a string rarely collide. */
+/**
+ * Returns the index of the ticket that a host tries first. It depends on the peer id, so that hosts
+ * that share an invitation string rarely try the same ticket.
+ */
 export const firstTicketIndex = (peer: PeerId, tickets: number): number =>
   Number.parseInt(toHex(taggedHash('bzzz/invitation-place/1', utf8Bytes(peer))).slice(0, 8), 16) %
   tickets;

@@ -1,11 +1,17 @@
 /**
- * Public types of the roster, the cluster's signed membership log. All other layers use a
- * {@link RosterView} to find out who is a member and who may vote.
+ * Public types of the roster, the cluster's signed membership log. The log starts with the genesis,
+ * which created the cluster, and each later entry starts a new epoch. All other layers use a
+ * {@link RosterView} to find out who is a member and who may vote for the leader.
  * @module
  */
 import type { ClusterId, Epoch, PeerId, Term } from '../base/brands.ts';
 
-/** Observers hold no key shares. They serve as bootstrap peers or only monitor the cluster. */
+/**
+ * A member's role decides how it keeps key shares. `persistent` stores them on disk, and only such
+ * members can be voters. `delegate` keeps a share in memory briefly, until its operator takes the
+ * share off the host. `temporary` keeps shares in memory until the daemon exits. `observer` holds
+ * no shares, and serves as a bootstrap peer or only monitors the cluster.
+ */
 export const ROLES = ['persistent', 'delegate', 'temporary', 'observer'] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -48,7 +54,7 @@ export interface RosterView {
   statusOf(peer: PeerId): MemberStatus;
 }
 
-/** A stream of frames to one peer. `read` rejects once the peer has closed it. */
+/** A stream of frames to one peer. `read` rejects once the peer has closed the stream. */
 export interface FrameStream {
   read(): Promise<Uint8Array>;
   write(frame: Uint8Array): Promise<void>;

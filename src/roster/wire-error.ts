@@ -24,8 +24,9 @@ export const wireErrorSchema = wireObject({
 });
 
 /**
- * Converts an error to match {@link wireErrorSchema}. For internal errors (exit code 1), such as a
- * disk failure, peers get only the code. The details stay in this host's log.
+ * Converts an error to match {@link wireErrorSchema}. For an internal error (one with CLI exit code
+ * 1), such as a disk failure, peers get only the error code, and the details stay in this host's
+ * log. ROSTER_FORK is sent in full.
  */
 export function errorForWire(error: ErrorShape): object {
   if (ERRORS[error.code].exit === 1 && error.code !== 'ROSTER_FORK') {

@@ -17,7 +17,7 @@ import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 
 const KINDS = ['user', 'host'] as const;
-/** OpenSSH rejects certificates with more. */
+/** OpenSSH rejects certificates with more principals than this. */
 const MAX_PRINCIPALS = 256;
 const MAX_OPTIONS = 64;
 
@@ -99,7 +99,8 @@ export function decode(message: Uint8Array): SshCertificate | undefined {
 
 /** Formats an option as `force-command=ls`, or as its name if it has no data. */
 function optionText([option, data]: Option): string {
-  // An option whose name is `force-command=ls` must not be mistaken for force-command.
+  // Replace `=` in the name. Otherwise an option that is literally named `force-command=ls` would
+  // look like the option `force-command` with the value `ls`.
   const label = option.replaceAll('=', '\ufffd');
   if (data.length === 0) return sanitizeName(label);
   const reader = new SshReader(data);

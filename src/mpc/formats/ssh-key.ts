@@ -19,7 +19,8 @@ const KEY_TYPES: readonly (readonly [type: string, parts: number, certificate?: 
   ['ecdsa-sha2-nistp521', 2],
   ['sk-ssh-ed25519@openssh.com', 2],
   ['sk-ecdsa-sha2-nistp256@openssh.com', 3],
-  // OpenSSH has used both names. The ML-DSA and Ed25519 keys share one string (ssh-mldsa-eddsa.c).
+  // OpenSSH has used both of the next two names. The ML-DSA key and the Ed25519 key are encoded
+  // together in one string (ssh-mldsa-eddsa.c).
   ['ssh-mldsa44-ed25519@openssh.com', 1],
   ['ssh-mldsa44-ed25519', 1, 'ssh-mldsa44-ed25519-cert'],
 ];
@@ -39,11 +40,11 @@ export const CERTIFICATE_TYPES: ReadonlyMap<string, CertifiedType> = new Map(
 );
 
 /**
- * If the message is a certificate of a type that this version cannot parse, returns that type.
+ * If the message is a certificate of a type that this release cannot parse, returns that type.
  *
- * Such a certificate is never signed as `ssh-cert`. Its principals and validity follow the
- * certified key, whose layout depends on the type. If holders guessed the layout, they could check
- * their rules against different bytes than a server reads.
+ * bzzz never treats such a message as an SSH certificate. The principals and the validity period
+ * come after the certified key, whose layout depends on the type. If the signers guessed the
+ * layout, they could check their signing rules against different bytes than an SSH server reads.
  */
 export function unknownCertificateType(message: Uint8Array): string | undefined {
   const type = new SshReader(message).text();
@@ -73,6 +74,6 @@ export function sshFingerprint(blob: Uint8Array): string {
   return `SHA256:${hash.replace(/=+$/, '')}`;
 }
 
-/** Whether an SSH key, or the one in a certificate, is this Ed25519 key. */
+/** Whether an SSH public key, or the certified key in a certificate, is this Ed25519 key. */
 export const isSshKeyOf = (blob: Uint8Array, publicKey: Uint8Array): boolean =>
   equalBytes(plainKey(blob), sshKeyBlob(publicKey));

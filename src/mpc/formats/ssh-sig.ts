@@ -1,7 +1,7 @@
 /**
- * Encodes and strictly parses the message behind an SSH signature of a file, commit or tag
- * (OpenSSH, PROTOCOL.sshsig). The message contains the hash of the content, and a namespace that
- * states the signature's purpose.
+ * Encodes and strictly parses the message that is signed for an SSH signature of a file, git commit
+ * or git tag (OpenSSH, PROTOCOL.sshsig). The message contains the hash of the content, and a
+ * namespace that states the signature's purpose.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -50,7 +50,10 @@ export function decode(message: Uint8Array): SshSignature | undefined {
   return equalBytes(encodeSshSig(signature), message) ? signature : undefined;
 }
 
-/** Summarizes the signed content, given a preimage that matches the digest. */
+/**
+ * Summarizes the signed content.
+ * @param preimage that content, already checked against the digest in the message.
+ */
 function subjectOf(
   namespace: string,
   preimage: Uint8Array,

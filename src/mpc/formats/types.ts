@@ -1,6 +1,7 @@
 /**
- * Types for parsing the message in a signing request. A parser detects the message's format and
- * returns a summary for operators, and fields that a key's rules are checked against.
+ * Types for parsing the message in a signing request. A parser detects the message's format. It
+ * returns a summary for operators, and fields to check against the key's rules, which restrict what
+ * the key may sign.
  * @module
  */
 
@@ -20,7 +21,10 @@ export type MessageFormat = (typeof MESSAGE_FORMATS)[number];
 /** The input of a message parser. */
 export interface MessageInput {
   readonly message: Uint8Array;
-  /** The content whose hash is in the message, if the requester sent it. Parsers must verify it. */
+  /**
+   * The content whose hash is in the message, if the requester sent it. Parsers must check it
+   * against that hash.
+   */
   readonly preimage?: Uint8Array | undefined;
   /** The public key that would sign, in its suite's encoding. */
   readonly groupKey: Uint8Array;
@@ -31,7 +35,7 @@ export interface MessageInput {
 /**
  * The result of parsing a message. Untrusted text is truncated and has no control characters. The
  * API returns this object as is, so its field names are public: `form` is the message's format, and
- * `fields.shown` says whether the preimage matched.
+ * `fields.shown` says whether `MessageInput.preimage` matched the hash in the message.
  */
 export interface ParsedMessage {
   readonly form: MessageFormat;
@@ -43,9 +47,10 @@ export interface ParsedMessage {
 }
 
 /**
- * A necessary condition for a verifier to accept a message as some format. See sniffing.ts.
+ * Tests whether some verifier, however lenient, might accept a message as a certain format. See
+ * sniffing.ts.
  * @param head the whole message, or a prefix of it.
  * @param size the size of the whole message.
- * @returns 'undecided' if the result depends on bytes after the head.
+ * @returns 'undecided' if the result depends on bytes after `head`.
  */
 export type SniffCondition = (head: Uint8Array, size: number) => boolean | 'undecided';

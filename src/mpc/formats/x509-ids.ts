@@ -1,6 +1,7 @@
 /**
- * Object identifiers (OIDs) of X.509 extensions and extended key usages. This file has no imports,
- * because every CLI command loads it to parse key rules.
+ * Object identifiers (OIDs) of X.509 extensions and extended key usages. They appear in key rules,
+ * which restrict the certificates that a key may sign. This file has no imports, because every CLI
+ * command loads it to parse those rules.
  * @module
  */
 
@@ -22,8 +23,8 @@ export const EXTENSION = {
 } as const;
 
 /**
- * Extensions that every rule allows. Rules check the content of the first four, and the others
- * grant no rights.
+ * Extensions that every rule allows. Rules check the content of the first four. The other
+ * extensions grant no rights.
  */
 export const DEFAULT_EXTENSIONS: readonly string[] = [
   EXTENSION.keyUsage,
@@ -49,5 +50,5 @@ export const PURPOSES: ReadonlyMap<string, string> = new Map([
   ['2.5.29.37.0', 'any'],
 ]);
 
-/** The extended key usages that a rule allows unless it lists its own. */
+/** The extended key usages that a rule allows by default. */
 export const DEFAULT_PURPOSES: readonly string[] = ['server', 'client'];

@@ -1,7 +1,7 @@
 /**
  * Parses the parts of an X.509 certificate that grant rights to its subject: CA status, key usages
- * and extended key usages ("purposes"). Key rules check them against allow-lists, because no
- * deny-list could cover every identifier that some verifier honours.
+ * and extended key usages ("purposes"). The rules of the signing key check these against
+ * allow-lists, because no deny-list could cover every identifier that some verifier honours.
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
@@ -40,7 +40,10 @@ export const KEY_USAGES = [
   'decipherOnly',
 ];
 
-/** Returns the bytes of a BIT STRING. An empty or malformed one counts as having every bit set. */
+/**
+ * Returns the bytes of a BIT STRING. An empty or malformed BIT STRING counts as having every bit
+ * set, so that no right is overlooked.
+ */
 function bitsOf(value: Uint8Array): Uint8Array {
   const reader = new DerReader(value);
   const bits = reader.content(TAG.bitString).subarray(1);
