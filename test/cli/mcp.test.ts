@@ -9,12 +9,13 @@ import { type Line, MAX_LINE_BYTES, readLines } from '../../src/cli/mcp/lines.ts
 import { McpServer } from '../../src/cli/mcp/protocol.ts';
 import { MAX_PENDING, SignRequests } from '../../src/cli/mcp/sign-requests.ts';
 import { TOOLS } from '../../src/cli/mcp/tools.ts';
-import type { ControlClient } from '../../src/cli/terminal/client.ts';
+import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { readLine } from '../../src/cli/terminal/input.ts';
 import { systemClock } from '../../src/system/system.ts';
 
 const calls: unknown[] = [];
 const client = {
+  invoke: ControlClient.prototype.invoke,
   async call(method: string, path: string, more: unknown) {
     calls.push([method, path, more]);
     if (path.endsWith('/lost/verify')) throw new BzzzError('NOT_FOUND', 'no key lost');
@@ -246,7 +247,7 @@ describe('a slow signature', () => {
     const fake = {
       call: async () => [],
       until: (signal: AbortSignal) => ({
-        call() {
+        invoke() {
           const request = { ...Promise.withResolvers<object>(), signal };
           requests.push(request);
           return request.promise;
