@@ -1,10 +1,11 @@
 /**
- * Validates the composition of a new key: its threshold and the number of parties in each role.
- * Runs before a session starts, both for key creation and for enrollment.
+ * Validates the composition of a new key: its threshold and the number of parties (hosts with a
+ * share) in each role. This runs before the key generation starts, also for a key that first waits
+ * for its parties to enroll.
  *
- * By default all parties are persistent. One role is never substituted for another, because only
- * persistent parties store their share on disk, and a substitution would silently make the key less
- * durable.
+ * By default all parties have the role `persistent`, the only role that stores its share on disk. A
+ * missing party is never replaced by one of another role, because that would silently make the key
+ * less durable.
  * @module
  */
 import { counted } from '../base/counted.ts';

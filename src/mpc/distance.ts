@@ -1,7 +1,8 @@
 /**
- * Latency-aware signer selection. Ranks the holders of a key by the round-trip time (RTT) that the
- * host already measures. A signature is as slow as its slowest signer, so nearby holders are
- * preferred, and session timeouts include the RTT to the signers.
+ * Latency-aware signer selection. Ranks the holders of a key (the hosts with a share) by the
+ * round-trip time (RTT) that the host already measures. A signature is as slow as its slowest
+ * signer, so nearby holders are preferred, and session timeouts include the RTT to the signers.
+ * Holders with a smaller distance are selected first:
  *
  * | holder                                    | distance                             |
  * | ----------------------------------------- | ------------------------------------ |

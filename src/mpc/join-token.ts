@@ -1,11 +1,12 @@
 /**
- * Join tokens. A join token is a list of a session's participants, each with its peer id and index,
- * signed by the proposer. It accompanies the proposal, and a party joins a session only with a
- * valid token.
+ * Join tokens. A session (one run of a threshold protocol) starts with a signed proposal. The join
+ * token accompanies the proposal. It lists the session's participants, each with its peer id and
+ * index, and is signed by the proposer. A participant joins a session only with a valid token.
  *
- * One token covers all participants. A session therefore costs one signature regardless of its
- * size, and any holder can relay the request after the proposer has crashed. A stolen token is
- * useless, because each entry is bound to a peer id that the Noise handshake authenticates.
+ * One token covers all participants. The proposer therefore signs only one token regardless of
+ * their number, and any participant can relay the proposal and the token after the proposer has
+ * crashed. A stolen token is useless, because each entry is bound to a peer id that the Noise
+ * handshake authenticates.
  * @module
  */
 
@@ -30,7 +31,10 @@ const tokenSchema = z.strictObject({
     .array(
       z.strictObject({
         peerId: field.peerId,
-        /** The witnesses of a reshare are numbered after the parties. */
+        /**
+         * In a reshare, the hosts that take part but get no new share are numbered after those that
+         * get one, so the limit is doubled.
+         */
         index: z
           .int()
           .min(1)

@@ -1,7 +1,8 @@
 /**
- * The key configuration: a key's holders, threshold, requesters, approval policy, limits and
- * allowed message formats. This file has the schema, which proposals, certificates and key changes
- * share, and the functions that compare, copy and hash configurations.
+ * The key configuration: a key's parties (the hosts that hold a share), threshold, requesters (the
+ * hosts that may request signatures), approval policy, limits and allowed message formats. This
+ * file has the schema that all messages and records use for a configuration, and the functions that
+ * compare, copy and hash configurations.
  *
  * Operators sign the hash of a configuration, so its fields and their encoding must never change
  * for existing keys.
@@ -67,7 +68,8 @@ export const requesters = z
   .refine(sortedUnique, 'requesters are not sorted and unique');
 
 /**
- * Checks that the parties are unique, in index order, not observers and enough for the threshold.
+ * Checks that the parties are unique, in index order and at least as many as the threshold, and
+ * that none has the role `observer`, which holds no shares.
  */
 export function checkParties(
   config: Pick<z.infer<typeof shape>, 'threshold' | 'parties'>,
@@ -95,7 +97,8 @@ const fields = {
 const shape = z.strictObject(fields);
 
 /**
- * Rejects unknown fields, because a configuration grants rights and is hashed again after decoding.
+ * Rejects unknown fields. A configuration grants rights and is hashed again after decoding, so no
+ * field may be silently dropped.
  */
 export const keyConfigSchema: z.ZodType<KeyConfig> = shape.superRefine(checkParties);
 
@@ -123,8 +126,9 @@ export function withKeyConfig(key: KeyInfo, config: KeyConfig): KeyInfo {
 }
 
 /**
- * Returns the hash by which a key change identifies the configuration that it replaces. The key's
- * epoch is not hashed, so a refresh in the meantime does not invalidate the operators' consents.
+ * Returns the hash by which a key change identifies the configuration that it replaces. The hash
+ * does not depend on the current shares, so a refresh does not invalidate the approvals that
+ * operators have already signed.
  * @param changeNumber the sequence number of that change, counted from the key's creation.
  */
 export const keyConfigHash = (changeNumber: number, config: KeyConfig): Uint8Array =>

@@ -1,28 +1,29 @@
 /**
  * The party pool: the cluster members that are currently eligible to hold a share of a new key. Key
- * creation and resharing select their parties from it.
+ * creation and resharing select their parties (share holders) from it.
  *
- * The pool is a filter over the status announcements that members gossip. It takes roles from the
- * roster, because an announcement is only its author's claim.
+ * The pool is a filter over the status announcements that members gossip. It takes each member's
+ * role from the roster (the signed member list), because an announcement is only its author's
+ * claim.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
 import type { Cancel } from '../base/ports.ts';
 import type { Role, RosterView } from '../roster/types.ts';
 
-/** A member's latest announcement. This node is included. */
+/** A member's latest announcement. This node has an entry too. */
 export interface AnnouncedParty {
   readonly peerId: PeerId;
   readonly role: Role;
-  /** True if its keystore is unlocked and it accepts sessions. */
+  /** True if the member's encrypted shares are unlocked and it accepts new protocol sessions. */
   readonly ready: boolean;
   readonly draining: boolean;
   readonly suites: readonly string[];
   /** Select this member only if there are too few others. @default false */
   readonly isLastChoice?: boolean;
   /**
-   * True if it announced itself within `LIMITS.announceAgeMs` on this node's clock. Always true for
-   * this node.
+   * True if the member's last announcement arrived within `LIMITS.announceAgeMs`, by this node's
+   * clock. Always true for this node.
    */
   readonly fresh: boolean;
 }
@@ -40,7 +41,8 @@ export interface PartyPool {
   /** Returns all announced members, in no particular order. */
   list(): readonly AnnouncedParty[];
   /**
-   * Returns the members of a role (by default persistent) that can take a share for `suite` now.
+   * Returns the members of a role that can take a share for `suite` now. The default role is
+   * `persistent`, which stores its share on disk.
    */
   eligible(suite: string, role?: Role): readonly AnnouncedParty[];
   watch(listener: () => void): Cancel;

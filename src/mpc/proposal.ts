@@ -3,9 +3,9 @@
  * key generation, signing, resharing or share repair. The proposer calls {@link signProposal}, and
  * every other node verifies it with {@link openProposal}.
  *
- * The session id is the hash of the signed payload, so it binds everything that the parties agreed
- * to: cluster, parties, threshold, suite, purpose and message hash (S2). Never exclude a field from
- * the hash.
+ * The session id is the hash of the signed payload, so it binds everything that the parties (the
+ * hosts with a share of the key) agreed to: cluster, parties, threshold, suite, purpose and message
+ * hash (invariant S2 in docs/invariants.md). Never exclude a field from the hash.
  * @module
  */
 
@@ -50,9 +50,9 @@ export const KEY_NAME = /^[a-z0-9][a-z0-9_.-]{0,62}$/;
 export const PROPOSAL_NONCE_BYTES = 16;
 
 /**
- * Length of the request tag, a prefix of the nonce. A client's signing request can outlive one
- * session, and all sessions started for it share the tag. Older releases use a new random prefix
- * for every session.
+ * Length of the request tag, a prefix of the proposal's random nonce. A client's signing request
+ * may need several sessions, and all sessions started for that request have the same tag. Older
+ * releases use a new random prefix for every session.
  */
 export const REQUEST_TAG_BYTES = 8;
 
@@ -87,8 +87,9 @@ export const proposalFields = {
 type Issues = Pick<z.RefinementCtx, 'addIssue'>;
 
 /**
- * Checks that no peer appears twice among parties, witnesses and removed holders, and that every
- * dealer is a party or a witness.
+ * Checks the three groups of a reshare: parties get a new share, witnesses are old parties that
+ * take part but get no share, and removed hosts are old parties that do not take part. No peer may
+ * appear twice, and every dealer must be a party or a witness.
  */
 function checkReshare(
   { parties: list, dealers, witnesses, removed }: Omit<ReshareProposal, 'requesters'>,
@@ -133,7 +134,10 @@ const keygenSchema = z
   .refine(hasOneSharePerParty, SHARE_COUNT_MISMATCH)
   .superRefine(checkParties);
 
-/** Version 2 is used only if a key needs its fields, because the first release cannot read it. */
+/**
+ * Version 2 is used only if a key needs the fields that this version adds, because the first
+ * release cannot read it.
+ */
 const keygenSchema2 = z
   .strictObject({
     ...keygen,
@@ -204,8 +208,8 @@ export interface ProposalType {
   readonly auditAction: string;
   /**
    * True if a session serves one client request, as signing does. Such sessions are frequent and
-   * involve only some holders, so they are not archived in the DHT and a holder may learn of their
-   * end from reports alone.
+   * involve only some of the key's parties. They are therefore not archived in the DHT, and a party
+   * that did not take part may take the participants' word that the session completed.
    */
   readonly perRequest?: true;
 }
@@ -307,19 +311,26 @@ export const isSigning = (signed: SignedProposal): signed is SignedProposal<Sign
 export const isReshare = (signed: SignedProposal): signed is SignedProposal<ReshareProposal> =>
   signed.proposal.kind === 'reshare';
 
-/** True if the session runs the DKG, which deals new shares and ends with a key certificate. */
+/**
+ * True if the session runs distributed key generation (DKG), which deals new shares. That includes
+ * imports, refreshes and reshares.
+ */
 export const isDkg = (signed: SignedProposal): signed is SignedProposal<DkgProposal> =>
   isKeygen(signed) || isReshare(signed);
 
 /**
- * Returns the peers that must attest the key certificate, in index order: parties, then witnesses.
+ * Returns the peers that must sign the result of a DKG, in index order: the parties, then the
+ * witnesses (old parties that take part in a reshare but get no new share).
  */
 export function dkgPeers(proposal: DkgProposal): readonly PeerId[] {
   const parties = proposal.parties.map(({ peerId }) => peerId);
   return proposal.kind === 'keygen' ? parties : [...parties, ...proposal.witnesses];
 }
 
-/** Returns the same peers as {@link dkgPeers} with their indices, for the join token. */
+/**
+ * Returns the same peers as {@link dkgPeers} with their indices, for the signed participant list
+ * (join token) that accompanies the proposal.
+ */
 export const dkgParticipants = (proposal: DkgProposal): readonly Party[] => [
   ...proposal.parties,
   ...dkgPeers(proposal)

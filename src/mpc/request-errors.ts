@@ -6,7 +6,10 @@ import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Proposal } from './types.ts';
 
-/** The number of holders that a request needs, and the number that are connected. */
+/**
+ * The number of holders (hosts with a share) that a request needs, and the number that are
+ * connected.
+ */
 interface Shortage {
   readonly why: string;
   readonly hint?: string;
@@ -65,8 +68,8 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
 export const NAME_TAKEN_HINT = 'choose another name; `bzzz key ls` lists those in use';
 
 /**
- * Hints for a party's CONFLICT response, keyed by proposal kind. Responses from peers carry no
- * hints of their own.
+ * Hints for a participant's CONFLICT response, keyed by the kind of operation. Responses from peers
+ * carry no hints of their own.
  */
 const CONFLICT_HINTS: Readonly<Record<string, (key: string) => string>> = {
   keygen: () => NAME_TAKEN_HINT,
@@ -75,7 +78,8 @@ const CONFLICT_HINTS: Readonly<Record<string, (key: string) => string>> = {
 };
 
 /**
- * Returns the `hint` error option for a proposal that a party refused, or `{}` if no hint applies.
+ * Returns the `hint` error option for an operation that a participant refused, or `{}` if no hint
+ * applies.
  * @param key the key's name.
  */
 export function proposalHint(

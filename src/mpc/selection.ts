@@ -1,10 +1,10 @@
 /**
- * Selects the parties of a new key, or validates the ones that the operator named. Runs on the host
- * that proposes the key.
+ * Selects the parties of a new key (the hosts that will hold a share), or validates the parties
+ * that the operator named. Runs on the host that proposes the key.
  *
  * Rendezvous hashing spreads keys evenly over the eligible members. The proposer is selected first,
  * because a key is usually used from the host that created it. The other parties validate the
- * proposal but do not repeat the selection.
+ * proposed list but do not repeat the selection.
  * @module
  */
 
@@ -105,10 +105,12 @@ const NO_COMPOSITION: ReadonlyMap<Role, number> = new Map();
 
 /**
  * Validates the parties that the operator named and assigns their indices.
- * @param isMember reports whether a peer is in the roster.
- * @param byRole the required number of parties in each role. By default all must be persistent.
+ * @param isMember reports whether a peer is a member of the cluster.
+ * @param byRole the required number of parties in each role. By default all must have the role
+ * `persistent`, which stores its share on disk.
  * @throws BAD_REQUEST if a peer is named twice; NOT_A_MEMBER; INVALID_COMPOSITION for an observer
- * or roles that differ from `byRole`; INSUFFICIENT_PERSISTENT_PARTIES if a member is unavailable.
+ * (a member that holds no shares) or roles that differ from `byRole`;
+ * INSUFFICIENT_PERSISTENT_PARTIES if a member is unavailable.
  */
 export function checkParticipants(
   participants: readonly string[],

@@ -6,8 +6,8 @@
 import type { SuiteName } from './types.ts';
 
 /**
- * Limit for points, scalars and proofs. It is generous so that malformed values can serve as
- * evidence.
+ * Limit for points, scalars and proofs. It is generous, so that a signed message with a value of
+ * the wrong length can still be decoded and used to blame its author.
  */
 export const ELEMENT_BYTES = 96;
 

@@ -1,6 +1,9 @@
 /**
- * Shared types of the threshold protocols: suites, parties, proposals, keys, and the contract
- * between a session's state machine and its shell.
+ * Shared types of the threshold protocols: ciphersuites, parties, proposals, keys, and the contract
+ * between a session's state machine and its shell. A party, or holder, is a host with a share of a
+ * key. A session is one run of a protocol, and starts with a signed request called a proposal. Each
+ * refresh or reshare starts a new epoch of a key's shares. A key's certificate is its public
+ * record, signed by the participants of the sessions that dealt its shares.
  *
  * A state machine is pure: `step(state, input) -> {state, effects}`. It has no clock and does no
  * I/O, though it may call the synchronous functions in {@link MachineDeps}. The shell is the code
@@ -21,7 +24,10 @@ export type SuiteName = (typeof SUITES)[number];
 export const POLICIES = ['auto', 'approve'] as const;
 export type PolicyMode = (typeof POLICIES)[number];
 
-/** Limits that apply to each requester of a key. Every holder counts the requests that it sees. */
+/**
+ * Limits that apply to each requester (a host that may request signatures) of a key. Every holder
+ * counts the requests that it sees.
+ */
 export interface SigningLimits {
   /** Maximum message size. */
   readonly messageBytes?: number;
@@ -78,7 +84,8 @@ export interface KeygenProposal extends ProposalBase {
   readonly policy: PolicyMode;
   readonly limits?: SigningLimits;
   /**
-   * Set if there are fewer persistent parties than the threshold, so a restart may destroy the key.
+   * Set if fewer parties than the threshold store their share on disk, so that a restart may
+   * destroy the key.
    */
   readonly ephemeral?: true;
   /** Set if the parties import shares of an existing key instead of generating a new one. */
@@ -112,14 +119,17 @@ export interface SignProposal extends ProposalBase {
 
 /**
  * Proposes new shares for a key, either for the same parties (refresh) or for different ones
- * (reshare). The group key does not change. The session's certificate starts the key's next epoch.
+ * (reshare). The group key does not change. The new shares belong to the key's next epoch.
  */
 export interface ReshareProposal extends ProposalBase {
   readonly kind: 'reshare';
   readonly keyId: KeyId;
   /** The epoch of the old shares. The new shares belong to `keyEpoch + 1`. */
   readonly keyEpoch: number;
-  /** Hash of the certificate of `keyEpoch` (`KeyEntry.linkHash`). */
+  /**
+   * Hash of the signed result of the session that dealt the shares of `keyEpoch`
+   * (`KeyEntry.linkHash`).
+   */
   readonly previous: Uint8Array;
   readonly suite: SuiteName;
   /** Threshold of the new epoch. */
@@ -129,7 +139,8 @@ export interface ReshareProposal extends ProposalBase {
   /** The old holders that deal the new shares, sorted. Their number equals the old threshold. */
   readonly dealers: readonly PeerId[];
   /**
-   * Old holders that get no new share but must agree to the change, sorted. They may be dealers.
+   * Old holders that get no new share but must sign the session's result, sorted. They may be
+   * dealers.
    */
   readonly witnesses: readonly PeerId[];
   /** Old holders that get no new share and do not take part, sorted. */
@@ -266,12 +277,18 @@ export type SessionInput =
 
 /** Effects common to all state machines. Each protocol adds its own `store` and `done`. */
 export type CommonEffect =
-  /** The shell skips this node. Retransmission is the stream's job, not the machine's. */
+  /**
+   * The shell does not send to this node, even if `to` lists it. The machine need not retransmit,
+   * because the stream does that.
+   */
   | { readonly type: 'send'; readonly to: readonly PeerId[]; readonly envelope: Uint8Array }
   /** Replaces any running timer with the same name. */
   | { readonly type: 'timer'; readonly name: string; readonly ms: number }
   | { readonly type: 'clearTimer'; readonly name: string }
-  /** Published as a session event and logged. The watchdog counts it as progress. */
+  /**
+   * Published as a progress report of the session, and logged. The timer that detects stalled
+   * sessions counts it as progress.
+   */
   | {
       readonly type: 'event';
       readonly kind: string;
@@ -284,6 +301,9 @@ export interface Failure {
   readonly error: ErrorShape;
   /** Parties whose own signed messages prove that they violated the protocol. */
   readonly culprits: readonly PeerId[];
-  /** Parties whose messages did not arrive. Silence alone never makes a party a culprit (S5). */
+  /**
+   * Parties whose messages did not arrive. Silence alone never makes a party a culprit (invariant
+   * S5 in docs/invariants.md).
+   */
   readonly silent: readonly PeerId[];
 }

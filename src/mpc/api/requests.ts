@@ -29,8 +29,8 @@ export const meta = z
   .meta({ description: `a note for operators: one line of at most ${LIMITS.metaBytes} bytes` });
 
 /**
- * The service validates the numbers and names, so that it can report a bad combination with a
- * specific error code.
+ * The schema checks little more than types. The service validates the numbers and names, so that it
+ * can report a bad combination with a specific error code.
  */
 export const createKeyRequest = z.strictObject({
   name: text(LIMITS.nameBytes),
@@ -82,7 +82,8 @@ export const rulesRequest = z.strictObject({
 export type KeyRulesRequest = WithKey<ViewOf<typeof rulesRequest>>;
 
 /**
- * A key package takes a few hundred bytes, and a public key package for 16 parties a few thousand.
+ * A key file in the format of the Zcash Foundation's FROST library. A key package (one share) takes
+ * a few hundred bytes, and a public key package for 16 parties a few thousand.
  */
 const keyPackage = text(16_384).meta({ description: 'JSON, or hex of the binary form' });
 
@@ -102,7 +103,7 @@ export const importKeyRequest = z.strictObject({
 });
 export type ImportKeyRequest = ViewOf<typeof importKeyRequest>;
 
-/** `peer` is the holder that lost its share. */
+/** `peer` is the host that lost its share. */
 export const repairRequest = z.strictObject({ peer: reference, timeoutMs: timeoutMs.optional() });
 export type RepairKeyRequest = WithKey<ViewOf<typeof repairRequest>>;
 
@@ -147,12 +148,18 @@ export const signRequest = z.strictObject({
   meta,
   /** Sign again even if a cached result exists. */
   fresh: z.boolean().default(false),
-  /** A delegate's share, as exported by `key share`. */
+  /**
+   * This host's share, if it was exported with `key share` and is now supplied for this one
+   * signature.
+   */
   share: keyPackage.optional(),
   /** Can be long, because operators may take a day to approve. */
   timeoutMs: z.int().min(1).max(LIMITS.signRequestMs).optional(),
 });
-/** A signing request whose message and preimage (`shown`) have been decoded to bytes. */
+/**
+ * A signing request whose message and `shown` have been decoded to bytes. `shown` is the content
+ * whose hash is in the message, sent along for review.
+ */
 export type SignRequest = Omit<ViewOf<typeof signRequest>, 'message' | 'encoding' | 'shown'> &
   Content;
 
@@ -167,7 +174,7 @@ export const settleShareRequest = z.strictObject({
   written: z.boolean(),
 });
 
-/** `reason` is passed on to the requester. */
+/** `reason` is passed on to the host that requested the signature. */
 export const denyRequest = z.strictObject({
   reason: z
     .string()

@@ -1,6 +1,10 @@
 /**
- * Response schemas of the control API for keys, signatures and sessions, with their TypeScript
- * types. The field names are public JSON names and must not change.
+ * Response schemas of the control API for keys, signatures and sessions (runs of a threshold
+ * protocol), with their TypeScript types. The field names are public JSON names and must not
+ * change.
+ *
+ * A key's holders, or parties, are the hosts with a share. Its requesters are the hosts that may
+ * request signatures. Its epoch increases with each refresh or reshare.
  * @module
  */
 import { z } from 'zod';
@@ -34,7 +38,7 @@ const pendingChange = z.strictObject({
   initiator: peerId,
   answer: vote,
   waitingFor: z.array(peerId),
-  /** Number of consents still needed. */
+  /** Number of operator approvals still needed. */
   needs: count,
   /** Why an agreed change has not taken effect yet. */
   reason: z.string().optional(),
@@ -56,7 +60,10 @@ const keyConfig = z.strictObject({
 const conflict = z.strictObject({
   peerId,
   configHash: hex,
-  /** This field, `epoch` and `terms` are absent if the holder's certificate does not prove them. */
+  /**
+   * This field, `epoch` and `terms` are absent if the holder sent no signed history of the key that
+   * proves them.
+   */
   configNumber: count.optional(),
   epoch: count.optional(),
   /** The key's configuration on that holder, or null if it is retired there. */
@@ -81,7 +88,7 @@ export const key = z.strictObject({
    * The status on this host:
    *
    * - `active`: it has a usable share.
-   * - `pending`: it has a share and is waiting for the certificate.
+   * - `pending`: it has a share, but not all participants have confirmed the key yet.
    * - `public`: it is not a holder.
    * - `stale`: its share is from an older epoch and cannot sign.
    * - `lost`: its share is missing.
@@ -90,7 +97,10 @@ export const key = z.strictObject({
    *   (see `waitingFor`).
    */
   status: z.enum(['active', 'pending', 'public', 'stale', 'lost', 'stopped', 'retired']),
-  /** Based on the age of the shares. Absent for a retired or pending key. */
+  /**
+   * Whether the shares are due for a refresh, judging by their age. Absent for a retired or pending
+   * key.
+   */
   validity: z.enum(VALIDITIES).optional(),
   /** Holders whose operators have not yet voted on the key's retirement. */
   waitingFor: z.array(peerId).optional(),
@@ -104,7 +114,10 @@ export const key = z.strictObject({
   creator: peerId.optional(),
   /** Absent if no holder has reported a different configuration. */
   conflicts: z.array(conflict).optional(),
-  /** Restored from a backup. Unusable until other holders confirm it or `key start` is run. */
+  /**
+   * The key was restored from a backup. It is unusable until other holders confirm that its
+   * configuration is current, or until `key start` is run.
+   */
   restored: z.literal(true).optional(),
   /** Another key had this name first, so this key can be addressed only by id. */
   shadowed: z.literal(true).optional(),
@@ -158,7 +171,10 @@ export const exported = z.strictObject({
 });
 export type ExportResponse = ViewOf<typeof exported>;
 export const exportedShare = z.strictObject({ format: z.literal('zf-json'), text: z.string() });
-/** A delegate's share, lent to its operator. The client confirms the export with the receipt. */
+/**
+ * A share that was held only in memory and is being exported to its operator. The client sends the
+ * receipt back to confirm that it has written the share to a file.
+ */
 export const lentShare = exportedShare.extend({ receipt: z.string() });
 export type LentShareResponse = ViewOf<typeof lentShare>;
 
@@ -191,7 +207,7 @@ const keyChange = z.strictObject({
   key: z.string(),
   answer: vote,
   waitingFor: z.array(peerId),
-  /** Number of consents still needed. */
+  /** Number of operator approvals still needed. */
   needs: count,
   before: keyConfig,
   /** Null if the change retires the key. */
@@ -236,7 +252,10 @@ const approval = z.strictObject({
 });
 export type ApprovalView = ViewOf<typeof approval>;
 
-/** The raw bytes of a signing request, for the approving operator. `shown` is the preimage. */
+/**
+ * The raw bytes of a signing request, for the approving operator. `shown` is the content whose hash
+ * is in the message.
+ */
 export const content = z.strictObject({
   message: hex,
   shown: hex.nullable().meta({ description: 'what the message has the hash of' }),
@@ -260,7 +279,9 @@ export const session = z.strictObject({
   state: z.string(),
   /** Set for a `reshare` that keeps the same holders. */
   refresh: z.literal(true).optional(),
-  /** Set if this host did not take part, and knows only from other hosts that it completed. */
+  /**
+   * Set if this host did not take part, and has only other hosts' word that the session completed.
+   */
   reported: z.literal(true).optional(),
   keyId: hex.optional(),
   /** Name of the key. Absent if this host does not know the key. */
@@ -310,7 +331,10 @@ export const session = z.strictObject({
       silent: z.array(peerId).optional().meta({ description: 'whom its author did not hear' }),
     }),
   ),
-  /** Record addresses of the session's proposal and of each host's event log. */
+  /**
+   * Record addresses of the session's proposal (the signed request that started it) and of each
+   * host's event log.
+   */
   addresses: z.strictObject({ proposal: z.string(), events: z.array(z.string()) }).optional(),
 });
 export type SessionResponse = ViewOf<typeof session>;

@@ -1,7 +1,9 @@
 /**
- * Key certificates. A certificate is the signed public record of a key: its public key, holders and
- * rules. It contains links (link.ts), each recording one key generation, refresh or reshare, and
- * the configuration changes that operators approved (consents.ts).
+ * Key certificates. A certificate is the signed public record of a key: its public key, holders
+ * (the hosts with a share) and rules. It contains links and configuration changes. A link (link.ts)
+ * records one key generation, refresh or reshare, with a statement of the result signed by every
+ * participant. Each link starts a new epoch. A change (consents.ts) carries the signed approvals,
+ * or consents, of the holders' operators.
  *
  * This file verifies a certificate on its own, checks that a change will not make it too large, and
  * defines how the record store handles it. Whether a host accepts a certificate as current is
@@ -67,7 +69,7 @@ export interface VerifiedCertificate {
   readonly chain: KeyHistory;
 }
 
-/** Returns the record address of a key's certificate. `clusterName` comes from the roster. */
+/** Returns the record address of a key's certificate. */
 export const certificateAddress = (keyId: KeyId, clusterName: string): string =>
   series(fixed.certificateAddress(clusterName, keyId));
 
@@ -87,7 +89,8 @@ export function verifyCertificate(
 }
 
 /**
- * Reads a certificate as hosts without the tag `keys/3` do. Returns undefined if they reject it.
+ * Reads a certificate as older releases do (those without the feature tag `keys/3`). Returns
+ * undefined if they would reject it.
  */
 function tryOpenChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHistory | undefined {
   try {
@@ -98,18 +101,16 @@ function tryOpenChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHistory |
   }
 }
 
-/**
- * Whether hosts without the tag `keys/3` would derive the same configuration from the certificate.
- */
+/** Whether releases without the tag `keys/3` would derive the same configuration as this host. */
 export function isPortable(history: KeyHistory, deps: HistoryDeps): boolean {
   const chain = tryOpenChain(history, deps);
   return chain !== undefined && configHash(chain) === configHash(history);
 }
 
 /**
- * Returns the state that a peer claims to have, so that an operator can review it. It is not
- * authoritative, because former holders can forge it.
- * @param hash the configuration hash that the peer reported. Older hosts do not report one.
+ * Returns the state of a key that a peer claims to have, so that an operator can review it. The
+ * state is not authoritative, because former holders can forge it.
+ * @param hash the configuration hash that the peer reported. Older releases do not report one.
  * @returns undefined if the certificate does not produce that hash.
  * @throws BAD_MESSAGE, TOO_LARGE.
  */
@@ -126,8 +127,8 @@ export function claimedHistory(
 
 /**
  * Checks that the certificate will still fit in a record after a reshare. Every participant checks
- * this before it joins. Otherwise it could sign its statement and then wait for a certificate that
- * can never be stored.
+ * this before it joins. Otherwise the participant could sign its statement and then wait for a
+ * certificate that can never be stored.
  * @throws TOO_LARGE.
  */
 export function checkReshareFits(
@@ -171,7 +172,8 @@ export function checkRulesFit(
 }
 
 /**
- * Checks that the changes that resolve a fork will fit and leave space for one reshare.
+ * Checks that the changes that merge two branches of a forked key history will fit in the
+ * certificate and leave space for one reshare.
  * @throws TOO_LARGE.
  */
 export function checkResolutionFits(branch: KeyHistory, changes: readonly DecodedChange[]): void {
@@ -199,9 +201,9 @@ interface CertifiedKey {
 const HASH_BITS = 40;
 
 /**
- * Returns the rank of a certificate in the record store. The higher epoch wins, then the higher
- * number of changes, then a retired key, then the smaller hash of the last change. Older hosts also
- * compare ranks to decide which certificates to request.
+ * Returns the rank that decides which of two certificates of a key the record store keeps. The
+ * higher epoch wins, then the higher number of changes, then a retired key, then the smaller hash
+ * of the last change. Older releases also compare ranks to decide which certificates to request.
  */
 export function certificateRank(history: KeyHistory): HeadOrder {
   const { changes, retired } = history;
@@ -215,8 +217,9 @@ export function certificateRank(history: KeyHistory): HeadOrder {
 
 /**
  * Defines certificates as a record kind whose replicas are ranked by {@link certificateRank}. The
- * rank does not prove that a certificate is current, because competing links and forks are valid
- * too. Clients are therefore given the result of `Keyring.accepted`.
+ * rank does not prove that a certificate is current, because competing links and forked histories
+ * are valid too. Clients therefore get the certificate that this host has accepted
+ * (`Keyring.accepted`), even if another has a higher rank.
  */
 export function certificateKind(
   clusterId: ClusterId,

@@ -1,12 +1,14 @@
 /**
- * Validates a certificate as a self-contained chain, as hosts without the tag `keys/3` do. A
- * certificate lists links (signed records of a key generation, refresh or reshare) and
- * configuration changes that operators approved. The two lists are matched as in the table below.
+ * Validates a key's certificate (its signed public record) as a self-contained chain, as older
+ * releases do (those without the feature tag `keys/3`). A certificate lists links (signed records
+ * of a key generation, refresh or reshare) and configuration changes with the operators' consents
+ * (signed approvals). A link also names the key's holders (hosts with a share) and requesters
+ * (hosts that may request signatures). The two lists are matched as in the table below.
  *
- * This accepts a reshare without operator consents, because the first release created those. It
- * therefore never decides what a host accepts from a peer (history.ts does). It is used to migrate
- * stored certificates, to predict what an older host will derive, to show a peer's state to the
- * operator, and to validate records.
+ * This validation accepts a reshare without consents, because the first release created such
+ * reshares. It therefore never decides what a host accepts from a peer (history.ts does). It is
+ * used to migrate stored certificates, to predict what an older release will derive, to show a
+ * peer's state to the operator, and to validate records.
  *
  * | the next link has           | the next changes          | result                      |
  * | --------------------------- | ------------------------- | --------------------------- |
@@ -52,7 +54,7 @@ export function openChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHisto
     if (agreed === undefined || retired !== undefined) return undefined;
     const change = decodeChange(agreed.body);
     if (!appliesTo(change, key.keyId, applied, config)) return undefined;
-    // Older hosts reject a change unless every one of its consents is valid.
+    // Older releases reject a change unless every one of its consents is valid.
     const threshold = Math.max(config.threshold, agreed.consents.length);
     const consents = selectQuorum(
       change,

@@ -1,16 +1,18 @@
 /**
- * Changes to a key's configuration, and the signed votes that operators cast on them: consents and
- * denials. `mpc/changes` collects the votes. An agreed change is stored in the key's certificate
- * together with its consents, so that any host can verify it.
+ * Changes to a key's configuration (its holders, threshold and rules), and the signed votes that
+ * operators cast on them: consents and denials. `mpc/changes` collects the votes. An agreed change
+ * is stored with its consents in the key's certificate (its signed public record), so that any host
+ * can verify the change.
  *
- * A change contains the hash of the old configuration and the new configuration, but not who asked
- * for it, so the same request made on two hosts is one change. It is agreed once the operators of
- * *t* persistent holders have consented, where *t* and the holders are those of the old
- * configuration. With a smaller quorum, fewer than *t* hosts could take over the key.
+ * A change contains the hash of the old configuration and the complete new configuration. It does
+ * not say who asked for it, so the same request made on two hosts is one change. It is agreed once
+ * the operators of *t* persistent holders (hosts that store a share on disk) have consented, where
+ * the threshold *t* and the holders are those of the old configuration. With a smaller quorum,
+ * fewer than *t* hosts could take over the key.
  *
- * A consent refers to the configuration and not to the epoch, so a refresh does not invalidate it.
- * The statements that dealers sign in a reshare cannot replace consents, because hosts of the first
- * release sign them without asking their operator.
+ * A consent refers to the configuration and not to the current shares, so a refresh does not
+ * invalidate it. A dealer's signature on the result of a reshare cannot replace a consent, because
+ * hosts that run the first release sign that result without asking their operator.
  * @module
  */
 import { z } from 'zod';
@@ -23,7 +25,10 @@ import type { Signer } from '../../base/ports.ts';
 import { keyConfigHash, keyConfigOf, keyConfigSchema } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 
-/** Maximum size of an encoded change. Enough for 16 parties and 64 requesters. */
+/**
+ * Maximum size of an encoded change. Enough for 16 holders and 64 requesters (hosts that may
+ * request signatures).
+ */
 export const MAX_CHANGE_BYTES = 16_384;
 /** Maximum size of a signed consent or denial. */
 export const MAX_VOTE_BYTES = 1_024;

@@ -1,7 +1,8 @@
 /**
  * Encodes and decodes key certificates, without verifying them. A certificate is a list of links
  * (signed records of a key generation, refresh or reshare; see link.ts) and a list of agreed
- * configuration changes (consents.ts). There are three format versions:
+ * configuration changes (consents.ts). There are three format versions. Only hosts that announce
+ * the feature tag `keys/2` can read the third.
  *
  * | version | content                                                   | readable by   |
  * | ------- | --------------------------------------------------------- | ------------- |

@@ -1,15 +1,18 @@
 /**
  * The key history rule, which decides what a host believes about a key. Each host keeps its own
- * state and treats a received certificate only as evidence. Every certificate, agreed change and
- * session result goes through {@link advance}. docs/key-history.md describes the guarantees.
+ * state of the key. It treats a received certificate (the key's signed public record) only as
+ * evidence. Every certificate, agreed change and session result goes through {@link advance}.
+ * docs/key-history.md describes the guarantees.
  *
  * The state has two parts:
  *
- * - The configuration (holders, threshold and rules) with the number of changes so far, or
- *   "retired". It advances only through a change that a threshold of its own holders consented to.
- *   Configurations are never ranked, so no certificate can roll one back or replace it.
+ * - The configuration (share holders, threshold and rules) with the number of changes so far, or
+ *   "retired". It advances only through a change with consents (signed operator approvals) from a
+ *   threshold of its own holders. Configurations are never ranked, so no certificate can roll one
+ *   back or replace it.
  * - The current link: the record of the key generation, refresh or reshare that produced the
- *   current shares, signed by all holders. Ranking links is safe, because they grant no authority.
+ *   current shares, signed by all holders. Each link has an epoch, and the highest epoch wins. That
+ *   is safe, because a link cannot change the configuration.
  * @module
  */
 import type { ClusterId, KeyId } from '../../base/brands.ts';
@@ -92,15 +95,18 @@ export const keyOf = (history: KeyHistory): KeyInfo =>
   );
 
 /**
- * Links with a higher epoch are ignored. Holders can sign any epoch number, but it has to fit in
- * messages.
+ * Links with a higher epoch than this are ignored. Holders can sign any epoch number, but the
+ * number has to fit in messages.
  */
 export const MAX_EPOCH = 2 ** 32;
 
 /** All retired states share one hash. No change can follow them, so they never conflict. */
 const RETIRED_HASH = toHex(taggedHash('bzzz/key/retired/1'));
 
-/** Identifies the configuration and its number of changes. The next change has it as `before`. */
+/**
+ * Identifies the configuration and its number of changes. The next change must carry this hash in
+ * its field `before`.
+ */
 export const configHash = ({ changes, config, retired }: KeyHistory): string =>
   retired === undefined ? toHex(keyConfigHash(changes.length + 1, config)) : RETIRED_HASH;
 
@@ -164,15 +170,15 @@ export function advance(
   );
   const usable = [current, ...offered].filter((link) => epochOf(link) >= epochOf(current));
   const steps = followChanges(known, evidence, deps);
-  // New holders can sign a link and further changes without the old holders. A handover (a change
-  // of holders) therefore counts only if its consents have not expired, or if the old holders dealt
-  // the new shares, in which case they checked the consents at that time.
+  // A change of holders (a handover) needs an extra check, because the new holders can sign a link
+  // and further changes without the old holders. A handover counts only if its consents have not
+  // expired, or if the old holders dealt the new shares and so checked the consents at that time.
   const expired = steps.findIndex(
     (step) => isHandover(step) && !wasDealtByOldHolders(step, usable) && !isCurrent(step),
   );
   if (expired >= 0) steps.length = expired;
-  // Back up to the latest configuration whose holders have a link, and therefore shares. The
-  // current configuration always has one, so the loop ends.
+  // Drop steps from the end until the configuration's holders have a link, and therefore shares.
+  // The current configuration always has a link, so the loop ends.
   for (; ; steps.pop()) {
     const step = steps.at(-1);
     const config = step === undefined ? known.config : configAfter(step);
@@ -181,8 +187,8 @@ export function advance(
       assert(step !== undefined, 'the link in force has the holders in force');
       continue;
     }
-    // Apart from handovers, only the last change needs unexpired consents. An honest holder
-    // consented to it, and so had accepted the earlier changes.
+    // Apart from handovers, only the last change needs unexpired consents. At least one honest
+    // holder consented to the last change, and that holder had accepted the earlier changes.
     if (step !== undefined && !isHandover(step) && !isCurrent(step)) continue;
     if (step === undefined && link === current) return known;
     const applied = steps.map(({ change, consents }) => ({
@@ -204,7 +210,10 @@ const configAfter = ({ change, before }: ChangeStep): KeyConfig =>
 
 const isHandover = (step: ChangeStep): boolean => !sameHolders(configAfter(step), step.before);
 
-/** Whether a threshold of the old holders signed one of these links for the new holders. */
+/**
+ * Whether one of `links` gives shares to the step's new holders and was signed by a threshold of
+ * its old holders.
+ */
 const wasDealtByOldHolders = (step: ChangeStep, links: readonly VerifiedLink[]): boolean =>
   linksOf(configAfter(step), links).some(({ signed }) => {
     const signers = dkgPeers(signed.proposal);
@@ -260,10 +269,10 @@ const highest = (links: readonly VerifiedLink[]): VerifiedLink | undefined =>
   links.toSorted((a, b) => compareLinks(b, a))[0];
 
 /**
- * Keeps at most the first and last link of each successive set of holders, so that a certificate
- * cannot grow without consents. {@link advance} does not need these older links. They are kept
- * because they identify the former holders, and because hosts without the tag `keys/3` cannot
- * follow a reshare without them.
+ * Keeps at most the first and last link of each successive set of holders, so that refreshes, which
+ * need no consents, cannot make a certificate grow. {@link advance} does not need these older
+ * links. They are kept because they identify the former holders, and because older releases
+ * (without the feature tag `keys/3`) cannot follow a reshare without them.
  */
 function linksToKeep(
   known: KeyHistory,

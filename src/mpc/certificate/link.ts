@@ -1,8 +1,9 @@
 /**
- * Certificate links. A link records one key generation, refresh or reshare: it contains the
- * session's signed proposal and an identical statement of the result signed by every participant.
- * Links form a hash chain that starts with the key generation. A single link is also a valid
- * version 1 certificate.
+ * Links, the entries of a key's certificate (its signed public record). A link records one key
+ * generation, refresh or reshare. It contains the signed proposal that started the session, and the
+ * same statement of the result signed by every participant. Links form a hash chain that starts
+ * with the key generation at epoch 0, and each later link starts a new epoch. A single link is also
+ * a valid version 1 certificate.
  *
  * {@link openLink} verifies a link on its own. {@link keyOfLink} checks that it may follow another.
  * @module
@@ -204,8 +205,8 @@ type Holders = Pick<KeyConfig, 'threshold' | 'parties'>;
 
 /**
  * Whether the middle of three successive links can be omitted from a certificate. It can if every
- * holder of the first link signed the last, and the middle link has the same holders as one of its
- * neighbours.
+ * share holder of the first link signed the last link, and the middle link has the same holders as
+ * one of its neighbours.
  */
 export function canOmitLink(
   first: Holders | undefined,

@@ -1,9 +1,9 @@
 /**
- * Plans the resolution of a fork in a key's history (`key resolve`). A fork arises when two
- * different changes to one configuration are both agreed, and hosts apply one or the other. The
- * plan consists of ordinary changes that bring every branch to the same configuration and the same
- * number of changes, and therefore to the same configuration hash. `advance` (history.ts) applies
- * them like any other change.
+ * Plans the resolution of a fork in a key's history (`key resolve`). A fork arises when operators
+ * agree to two different changes to the same key configuration, and some hosts apply the first
+ * while others apply the second. The plan consists of ordinary changes that bring every branch to
+ * the same configuration and the same number of changes, and therefore to the same configuration
+ * hash. `advance` (history.ts) applies them like any other change.
  * @module
  */
 import { sameHolders, sameKeyConfig, withKeyConfig } from '../key-config.ts';
@@ -12,7 +12,10 @@ import { createChange, type DecodedChange } from './consents.ts';
 import { currentLink, type KeyHistory, keyOf } from './history.ts';
 import { epochOf } from './link.ts';
 
-/** A change, with the configuration whose holders must consent to it. */
+/**
+ * A change, with the configuration that it replaces. The share holders of that configuration must
+ * approve the change.
+ */
 export interface PlannedChange {
   readonly change: DecodedChange;
   readonly before: KeyConfig;
@@ -44,8 +47,8 @@ export function planResolution(
       branch.retired ? [] : [planChange(branch, branch.config, 0, null)],
     );
   }
-  // A branch that already has the target configuration needs no extra change. Planning again after
-  // a partly applied plan therefore gives the same length.
+  // A branch that already has the target configuration needs no change to adopt it. Without this
+  // exception, planning again after a partly applied plan would lengthen every branch again.
   const lengths = branches.map(
     ({ changes, config }) => changes.length + (sameKeyConfig(config, target.config) ? 0 : 1),
   );

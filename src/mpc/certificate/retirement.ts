@@ -1,11 +1,12 @@
 /**
- * Key retirement, and the checks that refuse to use a retired or stopped key. Retirement is an
- * agreed change (consents.ts) in the key's certificate and is permanent. Every holder that learns
- * of it refuses to sign. Shares stay on disk until each operator wipes them.
+ * Key retirement, and the checks that refuse to use a retired or stopped key. Retirement is
+ * permanent. The operators of the hosts with a share agree to it (consents.ts), and it is recorded
+ * in the key's certificate, its signed public record. Every host that learns of it refuses to sign.
+ * Shares stay on disk until each operator wipes them.
  *
- * In the first release, a single requester could retire a key with one signed statement. Such
- * statements remain valid. They are still created for hosts of that release, which do not
- * understand agreed changes.
+ * In the first release, a single requester (a host that may request signatures) could retire a key
+ * with one signed message, the retirement statement. This file still verifies such statements, and
+ * creates them for hosts that run that release and cannot read a retirement from the certificate.
  * @module
  */
 import { z } from 'zod';
@@ -24,7 +25,10 @@ const schema = z.strictObject({
   v: z.literal(1),
   keyId: field.hash<KeyId>(),
   keyEpoch: field.uint,
-  /** Hash of that epoch's link. */
+  /**
+   * Hash of the certificate entry (link) for the key generation, refresh or reshare that started
+   * epoch `keyEpoch`.
+   */
   previous: field.bytes(32),
   /** The author's wall clock, for display only. */
   timeMs: field.uint,
@@ -50,13 +54,15 @@ export interface RetirableKey {
 const retirementDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/key/retire/1`;
 
 /**
- * Returns the key id in a statement. Only {@link openRetirement} checks the author's permission.
+ * Returns the key id in a statement, without checking that its author may retire the key.
+ * {@link openRetirement} checks that.
  */
 export const retirementKeyId = (envelope: Uint8Array, clusterId: ClusterId): KeyId =>
   openAndDecode(envelope, clusterId).payload.keyId;
 
 /**
- * Whether a peer may sign a retirement statement: the key's creator or a requester of any epoch.
+ * Whether a peer may sign a retirement statement: the key's creator, or a current or former
+ * requester.
  */
 export const mayRetire = ({ key, earlierEpochs, creator }: RetirableKey, peer: PeerId): boolean =>
   peer === creator || [key, ...earlierEpochs].some(({ requesters }) => requesters.includes(peer));
@@ -118,7 +124,10 @@ interface UsableKey {
   readonly isRestored: boolean;
 }
 
-/** @throws REFUSED_BY_POLICY if the key was restored from a backup and is not yet confirmed. */
+/**
+ * @throws REFUSED_BY_POLICY if the key was restored from a backup, and neither the other hosts with
+ * a share nor the operator have confirmed that its rules are current.
+ */
 export function checkConfirmed({ key: { name, threshold }, isRestored }: UsableKey): void {
   if (!isRestored) return;
   throw new BzzzError('REFUSED_BY_POLICY', `key ${name} was restored from a backup on this host`, {

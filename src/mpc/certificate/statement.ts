@@ -1,11 +1,12 @@
 /**
- * The statement that each participant signs at the end of a key generation, refresh or reshare,
- * once its new share is on disk. Identical statements from all participants make up a link of the
- * key's certificate. This file also has the schema fields and signature check that all distributed
- * key generation (DKG) messages share.
+ * The statement of the result that each participant signs at the end of a key generation, refresh
+ * or reshare, once its new share is on disk. Identical statements from all participants make up one
+ * entry of the key's certificate, its signed public record. This file also has the schema fields
+ * and signature check that all distributed key generation (DKG) messages share.
  *
- * The schemas check only the length of points and scalars. The suite validates them later, because
- * a message must be decodable to serve as evidence against its author.
+ * The schemas check only the length of points and scalars. The ciphersuite validates their values
+ * later, because an invalid message must still be decodable to serve as evidence against its
+ * author.
  * @module
  */
 
@@ -19,7 +20,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { ELEMENT_BYTES } from '../suite-sizes.ts';
 import type { DkgPublic } from '../suites/types.ts';
 
-/** A participant's attestation that it has stored its share of this key. */
+/** A participant's declaration that it has stored its share of this key. */
 export interface Statement extends DkgPublic {
   readonly v: 1;
   readonly sid: SessionId;
@@ -33,8 +34,8 @@ export const messageHeader = { v: z.literal(1), sid: field.hash<SessionId>() };
 /** An encoded point or scalar. */
 export const element = field.bytesUpTo(ELEMENT_BYTES);
 /**
- * Allows one more than the valid maximum, so that a commitment with a raised threshold can be
- * decoded and its sender blamed.
+ * Allows one element more than the valid maximum. A participant that tries to raise the threshold
+ * sends too many commitments, and its message must be decoded before it can be blamed.
  */
 export const elements = z.array(element).max(LIMITS.parties + 1);
 
@@ -112,6 +113,8 @@ export function transcriptOf(
   return taggedHash('bzzz/keygen/transcript/1', sidBytes, ...round1.map(({ hash }) => hash));
 }
 
-/** An import is the only session without first-round messages. */
+/**
+ * Whether a transcript hash is that of a key import, the only session without first-round messages.
+ */
 export const isImportTranscript = (sid: SessionId, transcript: Uint8Array): boolean =>
   equalBytes(transcript, transcriptOf(sid, []));

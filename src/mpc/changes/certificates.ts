@@ -1,7 +1,9 @@
 /**
- * Pull-based anti-entropy for the whole keyring, so that every host knows all keys. A host pulls
- * the key certificates that it lacks when a peer connects, and when a session refers to an unknown
- * key or epoch. The keyring validates each certificate itself, so the sender need not be trusted.
+ * Pull-based anti-entropy for the keyring (this host's list of keys), so that every host knows all
+ * keys. Each key has a certificate: the signed public record of its configuration and of each epoch
+ * (generation of shares). A host pulls the certificates that it lacks when a peer connects, and
+ * when a session refers to an unknown key or epoch. The keyring validates each certificate itself,
+ * so the sender need not be trusted.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -20,7 +22,7 @@ type ExchangeDeps = Pick<PartyDeps, 'direct' | 'keyring' | 'tags' | 'log' | 'emi
 
 export interface ExchangeHooks {
   readonly states: Pick<KeyStates, 'received'>;
-  /** Handles a retirement statement that a single host signed. */
+  /** Handles a message in which a single host retires a key, as the first release did. */
   readonly retired: (envelope: Uint8Array) => Promise<void>;
 }
 
@@ -37,8 +39,8 @@ const byId = (entries: readonly KeyEntry[]): readonly KeyEntry[] =>
   entries.toSorted((a, b) => compareText(a.key.keyId, b.key.keyId));
 
 /**
- * Identifies a key's configuration and current shares. At 128 bits, a full key list fits in a
- * frame.
+ * Identifies a key's configuration and current shares. The digest has only 128 bits, so that the
+ * list of all keys fits in one network frame.
  */
 const digestOf = ({ configHash, key }: KeyEntry): string =>
   configHash.slice(0, 16) + key.sid.slice(0, 16);
@@ -86,9 +88,10 @@ export class CertificateExchange {
   }
 
   /**
-   * Pulls again if the peer's feature tags changed since the last pull. A connection often opens
-   * before the peer's announcement arrives, and the older protocol used meanwhile misses competing
-   * reshares and changes.
+   * Pulls again if the peer has announced a different protocol version since the last pull. A
+   * connection often opens before the peer announces its feature tags (the features that it
+   * supports). The first pull then uses the oldest protocol, which misses competing reshares and
+   * changes.
    */
   announced(peer: PeerId): void {
     const last = this.#pulledWith.get(peer);
@@ -140,7 +143,10 @@ export class CertificateExchange {
     return wire.certsRequest(known, { after: after ?? null, upTo: upTo ?? null });
   }
 
-  /** Older hosts do not support a cursor, so list the keys that they already sent as up to date. */
+  /**
+   * Builds the request for an older release, which has no cursor. To get the next page, the request
+   * lists the keys that the peer has already sent as up to date.
+   */
   #olderRequest({ peer, seen }: Pull): Uint8Array {
     const { keyring, tags } = this.#deps;
     const seq = (rank: number) => (rank > 0 && tags.supports(peer, 'keys/2') ? { seq: rank } : {});
@@ -223,7 +229,10 @@ export class CertificateExchange {
 
 const FAULTY_MEMBER_HINT = 'if it happens again, remove that member: `bzzz roster remove PEER`';
 
-/** A key restored from a backup is left out of the request, so that every peer sends its state. */
+/**
+ * A key restored from a backup may be outdated. It is left out of the request, so that every peer
+ * sends its certificate for that key.
+ */
 const isListed = ({ isRestored }: KeyEntry): boolean => !isRestored;
 
 const knownKey = ({ key: { keyId, epoch }, retirement }: KeyEntry): KnownKey => ({
@@ -232,13 +241,16 @@ const knownKey = ({ key: { keyId, epoch }, retirement }: KeyEntry): KnownKey => 
   retired: retirement !== undefined,
 });
 
-/** Whether a host without the tag `keys/3` would rank this host's certificate above its own. */
+/**
+ * Whether an older release (without the tag `keys/3`) would consider this host's certificate newer
+ * than its own.
+ */
 const outranks = ({ order: [epoch, seq] }: KeyEntry, theirs: KnownKey | undefined): boolean =>
   (theirs?.epoch ?? -1) < epoch || (theirs?.seq ?? 0) < seq;
 
 /**
- * Whether the states differ. False if the requester is strictly ahead, because this host will pull
- * from it instead.
+ * Whether the requester lacks the key or has a different state of it. False if the requester is
+ * strictly ahead, because this host will then pull from the requester instead.
  */
 function shouldSend(entry: KeyEntry, theirs: KnownKey | undefined): boolean {
   if (theirs === undefined) return true;

@@ -1,7 +1,8 @@
 /**
  * Handles an operator's request to change a key's configuration (`key rules`, and the approval step
- * of `key reshare`). It proposes the change to the holders' operators, and waits for their votes
- * until the client's deadline. The change stays open if the client leaves.
+ * of `key reshare`). It proposes the change to the operators of the hosts that hold a share, and
+ * waits for their votes until the client's deadline. The change stays open if the client
+ * disconnects.
  * @module
  */
 

@@ -1,7 +1,8 @@
 /**
- * Tracks conflicts: holders whose configuration of a key still differs from this host's after they
- * have exchanged certificates. A conflict has no automatic effect, and is shown to the operator by
- * `key show`. The list is kept in memory and is rebuilt as peers connect.
+ * Tracks conflicts. A conflict exists when a holder of a key share still has a different
+ * configuration of that key than this host, after the two have exchanged certificates (their signed
+ * records of the key's history). A conflict has no automatic effect, and is shown to the operator
+ * by `key show`. The list is kept in memory and is rebuilt as peers connect.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -96,7 +97,8 @@ function isConflict(entry: KeyEntry, { peer, configHash, history }: Report): boo
   if (configHash === entry.configHash) return false;
   const holds =
     isHolder(entry.key, peer) || (history !== undefined && isHolder(history.config, peer));
-  // A peer that is only behind will catch up, unless its shares are newer than this host's.
+  // A peer that has one of our earlier configurations is only behind and will catch up. It is still
+  // a conflict if that peer's shares are newer than ours.
   const hasNewerShares = history !== undefined && epochOf(currentLink(history)) > entry.key.epoch;
   return holds && (hasNewerShares || !hasPassed(entry.state, configHash));
 }

@@ -1,13 +1,15 @@
 /**
- * Dealer rotation: decides which host starts the reshare for an agreed change of holders, and when.
+ * Dealer rotation: decides which host starts a reshare, and when, after operators have agreed to
+ * change the set of hosts that hold a key.
  *
- * Every host whose operator consented may start it, so the change does not depend on the host that
- * proposed it. They are staggered in the order of the key's parties: the first starts immediately,
- * and each further host waits one more turn (15 s) in case those before it fail. A host whose
- * attempt fails retries with exponential backoff.
+ * Every host whose operator consented may start the reshare, so the change does not depend on the
+ * host that proposed it. These hosts are staggered in the order in which the key lists them. The
+ * first starts immediately, and each further host waits one more turn (15 s) in case the earlier
+ * hosts fail. A host whose attempt fails retries with exponential backoff.
  *
- * If a dealer crashes, the other participants stay locked until its session expires. The first
- * session therefore lasts only one turn, and each retry doubles the timeout.
+ * A key has one reshare at a time, so if a dealer crashes, the other participants cannot join a new
+ * attempt until the dealer's session expires. The first session therefore lasts only one turn, and
+ * each retry doubles the timeout.
  * @module
  */
 import type { ChangeId, PeerId } from '../../base/brands.ts';
@@ -36,7 +38,7 @@ export class DealerRotation {
   /**
    * Starts an attempt if it is this host's turn. The attempt counts as running until {@link failed}
    * or {@link drop} is called.
-   * @param present the reachable hosts that consented, in the order of the key's parties.
+   * @param present the reachable hosts that consented, in the order in which the key lists them.
    * @returns the session's timeout in ms, or undefined if it is not this host's turn.
    */
   take(id: ChangeId, self: PeerId, present: readonly PeerId[], nowMs: number): number | undefined {

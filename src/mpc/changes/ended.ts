@@ -1,6 +1,7 @@
 /**
- * In-memory history of recent key changes that took effect or failed. It is used to show them to
- * clients, and to keep their votes in case the same change is proposed again.
+ * In-memory history of recent changes to key configurations that took effect or failed. It is used
+ * to show these changes to clients, and to keep the operators' votes in case the same change is
+ * proposed again.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -47,8 +48,8 @@ export class EndedChanges {
   }
 
   /**
-   * Whether the key already has these holders because of a change whose client timed out. Returns
-   * true only once per change.
+   * Whether the key already has the share holders and threshold of `target` because of a change
+   * whose client timed out. Returns true only once per change.
    */
   takeAbandoned(key: KeyInfo, target: Pick<KeyConfig, 'threshold' | 'parties'>): boolean {
     for (const id of this.#abandoned) {

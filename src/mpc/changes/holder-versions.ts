@@ -1,6 +1,6 @@
 /**
- * Checks that a key's holders run a version that supports a request. Hosts announce the features
- * that they support as tags, such as `keys/2`.
+ * Checks that a key's holders (the hosts with a share) run a version that supports a request. Hosts
+ * announce the features that they support as tags, such as `keys/2`.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -13,7 +13,7 @@ import type { PartyPool } from '../pool.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
 import type { FormatRule, KeyConfig } from '../types.ts';
 
-/** The feature that a host without each tag lacks, for error messages. */
+/** The feature that each tag stands for, as error messages name it. */
 const FEATURES = {
   'keys/2': 'consents',
   'forms/1': 'rules about what is signed, and messages above 1 MiB',
@@ -45,7 +45,10 @@ export const outdatedHolders = (old: readonly PeerId[], feature: string): BzzzEr
     },
   );
 
-/** Whether enforcing this configuration requires the tag `forms/1`. */
+/**
+ * Whether enforcing this configuration requires the tag `forms/1` (message format rules and large
+ * messages).
+ */
 export const needsFormatSupport = ({
   allow,
   limits,
@@ -80,7 +83,10 @@ export function requireKeyMeta(peers: readonly PeerId[], { tags }: Pick<PartyDep
   if (old.length > 0) throw outdatedHolders(old, '`meta`');
 }
 
-/** Wraps a pool of candidates so that hosts that cannot enforce the rules are chosen last. */
+/**
+ * Wraps the pool from which a new key's holders are chosen, so that hosts that cannot enforce the
+ * rules are chosen last.
+ */
 export const preferRuleSupport = (
   pool: PartyPool,
   rules: readonly FormatRule[],

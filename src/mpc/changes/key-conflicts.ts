@@ -19,7 +19,10 @@ export type ConflictServices = Pick<
   'deps' | 'self' | 'clusterId' | 'states' | 'shares' | 'changes' | 'certificates'
 >;
 
-/** Compares a key's state with every connected member that supports it. Omits members that fail. */
+/**
+ * Compares this host's state of a key with that of every connected member whose version supports
+ * the comparison. Omits members for which the comparison fails.
+ */
 export async function compareWithAll(
   keyId: KeyId,
   { deps, states }: ConflictServices,
@@ -38,8 +41,8 @@ export async function compareWithAll(
 }
 
 /**
- * Adopts a peer's state of a key without checking consents. This is the only way to bypass the
- * validation in certificate/history.ts.
+ * Adopts a peer's state of a key without checking that operators approved the changes in it. This
+ * is the only way to bypass the validation in certificate/history.ts.
  * @throws NOT_FOUND if no member reports a state with that hash; DISK_FAILED.
  */
 export async function trustKey(
@@ -65,7 +68,7 @@ export async function trustKey(
     );
   }
   await services.shares.update(await deps.keyring.trust(newest));
-  // Compare again, which also clears the conflict on the other hosts.
+  // Compare again, so that the other hosts also see that the conflict is gone.
   await compareWithAll(keyId, services);
   deps.log.warn(
     {
@@ -81,9 +84,10 @@ export async function trustKey(
 }
 
 /**
- * Deletes one key or all keys of one creator, and blocks them from returning. Keys of which this
- * host holds a share are kept.
- * @throws NOT_FOUND; BAD_REQUEST; REFUSED_BY_POLICY if a single named key is held; DISK_FAILED.
+ * Deletes one key or all keys of one creator, and blocks them from being learned from peers again.
+ * Keys of which this host holds a share are kept.
+ * @throws NOT_FOUND; BAD_REQUEST; REFUSED_BY_POLICY if the request names one key and this host
+ * holds a share of it; DISK_FAILED.
  */
 export async function forgetKeys(
   request: ForgetKeysRequest,

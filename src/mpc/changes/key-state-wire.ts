@@ -1,6 +1,7 @@
 /**
- * Wire format of the topic `mpc/key-state`, on which two hosts compare their state of one key. It
- * is used only with hosts that have the tag `keys/3`.
+ * Wire format of the topic `mpc/key-state`, on which two hosts compare their state of one key. If
+ * the states differ, the hosts exchange certificates (their signed records of the key's history).
+ * The topic is used only with hosts that announce the feature tag `keys/3`.
  * @module
  */
 import { z } from 'zod';
@@ -10,7 +11,10 @@ import { LIMITS } from '../../base/limits.ts';
 import { MAX_VOTE_BYTES } from '../certificate/consents.ts';
 import { MAX_CHANGES } from '../certificate/encoding.ts';
 
-/** Maximum number of consents that one host contributes to resolving one fork. */
+/**
+ * Maximum number of consents (signed operator approvals of a change) that one host contributes to
+ * merging two branches of a forked key history.
+ */
 const RESOLUTION_CONSENTS = MAX_CHANGES + 1;
 
 /** A host's configuration hash, and the id of the session that created the current shares. */

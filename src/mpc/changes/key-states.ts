@@ -1,10 +1,13 @@
 /**
- * Anti-entropy for a single key. Two hosts compare their configuration hash and current link (the
- * signed record of the latest key generation, refresh or reshare), and exchange certificates if
- * these differ. Any difference that remains is recorded as a conflict (conflicts.ts).
+ * Anti-entropy for a single key. Two hosts compare the hash of the key's configuration (share
+ * holders, threshold and rules) and its current link (the signed record of the latest key
+ * generation, refresh or reshare). If these differ, the hosts exchange certificates, which contain
+ * the key's links and configuration changes. Any difference that remains is recorded as a conflict
+ * (conflicts.ts).
  *
- * Holders compare shortly after a key changes, so that competing links converge and forks are
- * noticed quickly. The participants of a refresh or reshare also compare before they attest.
+ * Holders compare shortly after a key changes, so that they settle on the same link and quickly
+ * notice a fork (two different changes to one configuration). The participants of a refresh or
+ * reshare also compare before they sign its result.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -35,7 +38,10 @@ type KeyStateDeps = Pick<
 
 /** The outcome of a comparison with one peer. */
 export interface Comparison extends Report {
-  /** The peer's consents for resolving a fork, if they were requested. */
+  /**
+   * The peer's consents, if they were requested. These are its operator's signed approvals of the
+   * changes that resolve a fork.
+   */
   readonly consents: readonly Uint8Array[];
 }
 
@@ -91,7 +97,8 @@ export class KeyStates {
   }
 
   /**
-   * Compares a key with a peer that has the tag `keys/3`, exchanging certificates if they differ.
+   * Compares a key with a peer, exchanging certificates if the states differ. The peer must have
+   * announced the feature tag `keys/3`.
    * @returns undefined if the peer does not know the key.
    * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE; NOT_FOUND if this host does not know the key.
    */
@@ -127,9 +134,9 @@ export class KeyStates {
 
   /**
    * Checks that every participant of a refresh, reshare or repair has this host's configuration. A
-   * host that accepted a forged history therefore gets no share, and a completed refresh proves
-   * that all holders have the current rules. Each pair compares directly, so no third host can
-   * interfere.
+   * host that was tricked into accepting another configuration therefore gets no share, and a
+   * completed refresh proves that all holders have the same configuration. Each pair of hosts
+   * compares directly, so no third host can interfere.
    * @param ttlMs the session's lifetime.
    * @throws CONFLICT; the errors of {@link compare}.
    */
@@ -162,28 +169,32 @@ export class KeyStates {
   }
 
   /**
-   * Re-checks the keys on which a peer was in conflict. A pull cannot clear a conflict, because the
-   * peer sends no certificate if the states are equal.
+   * Re-checks the keys on which a peer was in conflict. The bulk exchange of certificates between
+   * newly connected hosts (certificates.ts) cannot clear a conflict, because the peer sends nothing
+   * for a key on which the two hosts agree.
    */
   recheck(peer: PeerId): void {
     for (const keyId of this.conflicts.keysOf(peer)) {
-      // An older host resends its certificate in the pull if it still ranks it higher.
+      // An older release cannot compare, so forget the conflict. The bulk exchange reports it again
+      // if the peer still considers its own certificate newer than ours.
       if (this.canCompare(peer)) this.#schedule(keyId, peer);
       else this.conflicts.clear(keyId, peer);
     }
   }
 
   /**
-   * Handles a pulled certificate that differs from this host's, or that may confirm a restored key.
+   * Handles a certificate from the bulk exchange that differs from this host's certificate, or that
+   * is for a key restored from a backup.
    */
   async received(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
     if (this.canCompare(peer)) {
       this.#schedule(keyId, peer);
-      // A restored key cannot sign until it is confirmed, so skip the delay.
+      // A restored key cannot sign until other holders confirm its configuration, so skip the
+      // delay.
       if (this.#deps.keyring.get(keyId).isRestored) void this.#compareDue(peer);
       return;
     }
-    // An older host reports no hash, so derive it from the certificate.
+    // An older release reports no configuration hash, so derive the hash from the certificate.
     const history = this.#deps.keyring.claimed(certificate, undefined);
     if (history !== undefined)
       await this.#record(keyId, { peer, configHash: configHash(history), history });
@@ -208,7 +219,8 @@ export class KeyStates {
     const { keyId, state, certificate, wantsConsents } = request;
     if (certificate !== undefined) await this.#apply(keyId, from, certificate);
     if (keyring.byId(keyId) === undefined) return { state: null };
-    // The first request has no certificate. If the hashes differ, wait for the second, which does.
+    // The peer's first request has no certificate. If the hashes differ, record nothing until its
+    // second request brings the certificate.
     if (certificate !== undefined || state.config === keyring.get(keyId).configHash) {
       await this.#recordReport(keyId, from, state.config, certificate);
     }
@@ -252,8 +264,8 @@ export class KeyStates {
 
   /**
    * A host restored from a backup could enforce outdated rules. It resumes using the key once a
-   * threshold of other holders report the same configuration, because at least one of them is
-   * honest.
+   * threshold of other holders report the same configuration as its own, because at least one of
+   * those holders is honest.
    */
   async #confirm({ key, configHash: own }: KeyEntry, report: Report): Promise<void> {
     const { keyring, log } = this.#deps;

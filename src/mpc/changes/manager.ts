@@ -1,11 +1,12 @@
 /**
- * Manages changes to a key's configuration: new holders, new rules or retirement. It stores each
- * proposed change, gossips the operators' signed votes (consents and denials) to other hosts, and
- * applies a change once the operators of a threshold of holders have consented.
+ * Manages changes to a key's configuration: new holders (hosts with a share), new rules or
+ * retirement. It stores each proposed change, gossips the operators' signed votes (consents and
+ * denials) to other hosts, and applies a change once the operators of a threshold of holders have
+ * consented. An applied change becomes part of the key's certificate, its signed public record.
  *
- * A change of rules or a retirement is applied directly to the keyring. A change of holders also
- * needs a reshare, which the consenting hosts take turns to start (dealer-rotation.ts). The states
- * of a change are defined in pending-change.ts.
+ * A change of rules or a retirement is applied directly to the keyring, this host's list of keys. A
+ * change of holders also needs a reshare, which the consenting hosts take turns to start
+ * (dealer-rotation.ts). The states of a change are defined in pending-change.ts.
  * @module
  */
 
@@ -63,8 +64,8 @@ import {
 } from './wire.ts';
 
 /**
- * How long after its proposal a change can still be completed by a late reshare certificate. A host
- * may have been offline meanwhile.
+ * How long after its proposal a change of holders can still take effect. The certificate that
+ * proves the reshare may arrive late, because the host that has it may have been offline.
  */
 const LATE_CERTIFICATE_MS = 30 * 86_400_000;
 /** How often the open changes are re-evaluated. */
@@ -81,7 +82,7 @@ export interface KeyChangeManagerDeps {
   readonly signer: Signer;
   readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
-  /** Pulls the key certificates that this host lacks from a peer. */
+  /** Fetches from a peer the key certificates that this host lacks. */
   readonly learnKeys: (from: PeerId) => Promise<void>;
   /**
    * Runs the reshare for a new configuration.
@@ -151,11 +152,12 @@ export class KeyChangeManager {
   }
 
   /**
-   * Proposes a new configuration for a key. On a persistent holder this also counts as its
-   * operator's consent. Identical proposals, even from two hosts, are one change.
+   * Proposes a new configuration for a key. If this host stores a share on disk, proposing also
+   * counts as its operator's consent. Identical proposals, even from two hosts, are one change.
    * @param config null to retire the key.
-   * @param author set if a signed statement from the network triggered the proposal. That never
-   * counts as a consent, even if it is a replay of this host's own statement.
+   * @param author set if the proposal comes from a signed retirement message of the first release
+   * instead of the operator. Such a message never counts as a consent, even if this host signed it
+   * and a peer replays it.
    * @throws REFUSED_BY_POLICY if the host may not propose changes; BUSY; DISK_FAILED.
    */
   async propose(entry: KeyEntry, config: KeyConfig | null, author?: PeerId): Promise<ChangeId> {
@@ -302,7 +304,8 @@ export class KeyChangeManager {
 
   #withOwnConsent(pending: PendingChange): PendingChange {
     checkConfirmed(this.#deps.keyring.get(pending.change.keyId));
-    // Validate again, because a change that an earlier version stored was never validated.
+    // Validate the rules here too, because an older release may have stored the change without
+    // validating them.
     validateRules(pending.change.terms?.allow, pending.before.allow);
     const { clock, clusterId, signer } = this.#deps;
     const timeMs = nextVoteTime(pending, signer.peerId, clock.wallMs());
@@ -339,7 +342,10 @@ export class KeyChangeManager {
 
   // -- gossip
 
-  /** Handles a peer's changes, and responds with ours, starting with the ones that it sent. */
+  /**
+   * Merges a peer's changes and responds with all of ours. The changes that the peer sent come
+   * first in the response.
+   */
   async #respond(from: PeerId, received: readonly ChangeMessage[]): Promise<Uint8Array> {
     await this.#receive(from, received);
     const ids = received.map(({ body }) => decodeChange(body).id);
@@ -351,7 +357,8 @@ export class KeyChangeManager {
   async #receive(from: PeerId, all: readonly ChangeMessage[]): Promise<void> {
     const { keyring, learnKeys, log } = this.#deps;
     const changes = all.map((received) => [decodeChange(received.body), received] as const);
-    // A change that skips a number means that the sender has a newer certificate, so pull it first.
+    // Changes are numbered consecutively. A gap means that the sender has a newer certificate, so
+    // fetch that first.
     const isNew = ([{ keyId, number }]: (typeof changes)[number]): boolean =>
       (keyring.byId(keyId)?.changeCount ?? -1) + 1 < number;
     if (changes.some(isNew)) await learnKeys(from);
@@ -378,8 +385,9 @@ export class KeyChangeManager {
     // Only a new consent reopens an ended change. Any other vote on it is stale.
     const freshConsents = ended === undefined ? votes.consents : newConsents(ended, votes.consents);
     if (known === undefined && ended !== undefined && freshConsents.length === 0) return;
-    // Charge the quota of a member that consented, or of the sender if the change has no votes.
-    // Never charge a host that only relays it.
+    // Each host may open only a limited number of changes (quota.ts). Count this change against a
+    // member that consented, or against the sender if the change has no votes. Never count it
+    // against a host that only relays it.
     const { members } = this.#deps.roster();
     const isBare = received.consents.length + received.denials.length === 0;
     const initiator =
@@ -387,8 +395,8 @@ export class KeyChangeManager {
       (isBare && mayProposeChange(key, from) ? from : undefined);
     if (known === undefined && initiator === undefined) return;
     const pending = withVotes(known ?? this.#create(change, entry, initiator ?? from), votes);
-    // Do not store a change that has already ended on arrival. Other hosts may have learned of it
-    // late.
+    // Do not store a change that is already over when it arrives. A peer that learned of the change
+    // late may still be sending it.
     const isPast =
       freshConsents.length > 0 &&
       freshConsents.every((one) => one.untilMs <= this.#deps.clock.wallMs());
@@ -398,8 +406,8 @@ export class KeyChangeManager {
   }
 
   /**
-   * Builds the messages for these changes. A change without votes is charged to its sender's quota,
-   * so only its initiator sends it.
+   * Builds the messages for these changes. A change without votes counts against its sender's
+   * quota, so only the host that proposed it sends it in that form.
    */
   #messagesFor(changes: readonly PendingChange[]): readonly ChangeMessage[] {
     const { peerId: self } = this.#deps.signer;

@@ -1,7 +1,8 @@
 /**
  * The state machine of a proposed change to a key's configuration, as one host sees it. The
- * operators of the key's holders vote on the change with signed consents and denials. These
- * functions are pure, and manager.ts acts on their results.
+ * operators of the key's holders (the hosts with a share) vote on the change with signed consents
+ * and denials. An agreed change takes effect when it enters the key's certificate, its signed
+ * public record. These functions are pure, and manager.ts acts on their results.
  *
  * | state  | event                                                   | next   |
  * | ------ | ------------------------------------------------------- | ------ |
@@ -12,7 +13,7 @@
  * | any    | another change takes effect                             | over   |
  *
  * Only `done` and `over` are final. The state is never stored. It is derived from the votes, this
- * host's state of the key, the roster and the clock.
+ * host's state of the key, the roster (the member list) and the clock.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -35,11 +36,16 @@ export interface PendingChange {
   readonly change: DecodedChange;
   /** The configuration that the change replaces. */
   readonly before: KeyConfig;
-  /** When this host learned of it, by its wall clock. */
+  /** When this host learned of the change, by its wall clock. */
   readonly sinceMs: number;
-  /** The host whose quota the change counts against: the first to consent, or else its sender. */
+  /**
+   * The host that first consented, or else the host that sent the change. The change counts against
+   * that host's limit of open changes.
+   */
   readonly initiator: PeerId;
-  /** The times of denials from before the change was proposed again. They no longer count. */
+  /**
+   * The times of denials from before the change was proposed again. Those denials no longer count.
+   */
   readonly pastDenials: ReadonlyMap<PeerId, number>;
   readonly consents: ReadonlyMap<PeerId, Consent>;
   /**
@@ -63,7 +69,7 @@ export const noVotes = (): Omit<PendingChange, 'change' | 'before' | 'sinceMs' |
 export type Progress =
   /** @property needs the number of consents still needed. */
   | { readonly state: 'open'; readonly waitingFor: readonly PeerId[]; readonly needs: number }
-  /** @property consents exactly a threshold of them, chosen the same way on every host. */
+  /** @property consents exactly a threshold of consents, chosen the same way on every host. */
   | { readonly state: 'agreed'; readonly consents: readonly Consent[] }
   | { readonly state: 'done' }
   | { readonly state: 'over'; readonly reason: string };
@@ -88,7 +94,7 @@ const isInEffect = ({ terms: config, number }: DecodedChange, now: CurrentKey): 
     ? now.retirement !== undefined
     : now.changeCount >= number && sameKeyConfig(config, now.key);
 
-/** Returns the unexpired consents of current members, in the order of the key's parties. */
+/** Returns the unexpired consents of current members, in the order of the key's holders. */
 function validConsents(
   { change, consents }: Pick<PendingChange, 'change' | 'consents'>,
   { key }: CurrentKey,
@@ -145,7 +151,8 @@ function denialsText({ denials }: PendingChange): string {
 /** Minimum interval between one host's votes on one change, because each vote is broadcast. */
 const MIN_VOTE_INTERVAL_MS = 10_000;
 /**
- * Maximum number of votes per host. The interval is not enough, because a host dates its own votes.
+ * Maximum number of votes per host. The minimum interval alone limits nothing, because a host
+ * chooses the timestamps of its own votes.
  */
 const MAX_VOTES_PER_HOST = 64;
 
@@ -240,9 +247,9 @@ export function handsOverTo(
 }
 
 /**
- * Returns the consents on which shares may already have been dealt. They remain valid for the
- * certificate even if they have since expired or been withdrawn, or their authors have left,
- * because every participant checked them before it took part.
+ * Returns the consents under which a reshare may already have run. They can still go into the
+ * certificate if they have since expired or been withdrawn, or if their authors have left, because
+ * every participant of the reshare checked them before it took part.
  * @returns undefined if the consents never formed a quorum.
  */
 export function lastQuorumOf({

@@ -1,6 +1,7 @@
 /**
- * Quotas on open key changes. Each proposed change prompts operators and takes a row on every
- * host's disk, so one host may propose only a limited number.
+ * Limits the number of proposed changes to key configurations that wait for the operators' votes.
+ * Each open change prompts operators and takes a database row on every host, so one host may
+ * propose only a limited number.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';

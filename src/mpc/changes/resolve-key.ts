@@ -1,11 +1,14 @@
 /**
- * `key resolve`: merges two branches of a fork in a key's history. It uses ordinary changes, with
- * operator consents, that bring both branches to the same configuration.
+ * `key resolve`: merges two branches of a fork, which arises when hosts have applied different
+ * changes to the same key configuration. It uses ordinary changes that bring both branches to the
+ * same configuration and the same number of changes. Each change needs consents (signed operator
+ * approvals) from a threshold of holders (hosts with a share).
  *
  * Former holders can forge a branch, so a peer's claim must not decide what this host signs. The
- * operator names the host that has the target configuration. The other branch can cause only a few
- * no-op changes ("padding") to be added to the target. This host consents to a change on that
- * branch only if the consent could not later be used to undo one of its own changes.
+ * operator therefore names the host that has the target configuration. All that the other branch
+ * can do to the target is to lengthen it by a few no-op changes ("padding"). This host consents to
+ * a change on the other branch only if nobody could later use that consent to undo a change on this
+ * host's branch.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -46,7 +49,8 @@ interface Fork {
 /**
  * Consents to the changes that resolve a fork, and applies those that have a quorum.
  * @throws NOT_FOUND, PEER_UNREACHABLE; CONFLICT if the named host's branch cannot be the target;
- * TOO_LARGE; REFUSED_BY_POLICY if the key was restored from a backup and is unconfirmed.
+ * TOO_LARGE; REFUSED_BY_POLICY if the key was restored from a backup and its configuration has not
+ * been confirmed since.
  */
 export async function resolveKey(
   request: ResolveKeyRequest,
@@ -55,7 +59,8 @@ export async function resolveKey(
   const { keyId } = services.deps.keyring.get(request.key).key;
   let fork = await findFork(keyId, request, services);
   let waitingFor: readonly PeerId[] = [];
-  // Two rounds: the first may pad this host's branch, which lets it consent for the other branch.
+  // This host may have to pad its own branch before it can safely consent to the other branch's
+  // changes (see `isSafe`), so run two rounds.
   for (let round = 0; round < 2 && fork !== undefined; round++) {
     const { target } = fork;
     waitingFor = await consentAndApply(fork, services);
@@ -74,7 +79,8 @@ const sameOutcome = (a: KeyHistory, b: KeyHistory): boolean =>
   sameKeyConfig(a.config, b.config) && (a.retired === undefined) === (b.retired === undefined);
 
 /**
- * Compares the key with all members.
+ * Compares this host's state of the key with that of all connected members, and returns the two
+ * branches to merge.
  * @returns undefined if there is nothing to resolve.
  */
 async function findFork(
@@ -202,8 +208,9 @@ async function consentAndApply(
 }
 
 /**
- * Whether consenting to a step cannot undo a change that this host makes later. That holds if the
- * step is a no-op, or if it replaces a configuration whose number this host has already reached.
+ * Whether a consent to this step is harmless. A consent to a change with a future number could be
+ * replayed to undo a change that this host applies in the meantime. A step is therefore safe only
+ * if its number is at most this host's next one, if it is a no-op, or if the key is retired here.
  */
 const isSafe = ({ change, before }: PlannedChange, { changeCount, state }: KeyEntry): boolean =>
   state.retired !== undefined ||
@@ -235,8 +242,8 @@ const votesFor = (
   );
 
 /**
- * Applies a certificate locally and pushes it to the peers. A peer that misses it learns it when it
- * next connects.
+ * Applies a certificate (the key's signed history) locally and pushes it to the peers. A peer that
+ * misses the push fetches the certificate when it next connects.
  */
 async function distribute(
   keyId: KeyId,

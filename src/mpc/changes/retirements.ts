@@ -1,7 +1,8 @@
 /**
- * Key retirement for compatibility with the first release. A retirement is normally an agreed
- * change in the key's certificate (manager.ts). Hosts of the first release cannot read that, and
- * instead exchange a retirement statement that one authorized host signs.
+ * Key retirement for compatibility with the first release. Normally the operators agree to retire a
+ * key, and the retirement is recorded in the key's certificate, its signed public record
+ * (manager.ts). Hosts that run the first release cannot read it there. They instead exchange a
+ * retirement statement, a message that one authorized host signs.
  *
  * We send such statements to those hosts. A statement that we receive does not retire the key, and
  * only proposes the retirement to this host's operator.
@@ -35,8 +36,8 @@ export class Retirements {
   readonly #propose: (entry: KeyEntry, by: PeerId) => Promise<unknown>;
   readonly #reported = new Set<KeyId>();
   /**
-   * The latest statement's time, per key and author. Hosts of the first release resend
-   * indefinitely.
+   * The time of the latest statement, per key and author. It is used to ignore duplicates, which
+   * hosts of the first release resend indefinitely.
    */
   readonly #received = new BoundedMap<string, number>(MAX_STATEMENTS);
 
@@ -64,7 +65,8 @@ export class Retirements {
    */
   async receive(envelope: Uint8Array): Promise<void> {
     const entry = this.#deps.keyring.byId(retirementKeyId(envelope, this.#clusterId));
-    // If the key is unknown, the next pull of certificates delivers both the key and the statement.
+    // If the key is unknown, the next exchange of certificates with a peer delivers both the key
+    // and the statement.
     if (entry === undefined || entry.retirement !== undefined) return;
     const { by, timeMs } = openRetirement(envelope, entry, this.#clusterId);
     if (!this.#deps.roster().members.has(by)) {

@@ -1,6 +1,6 @@
 /**
- * Validates the rules that a request gives a key: message formats, limits and requesters. Key
- * creation, import and `key rules` share these checks.
+ * Validates the rules that a request gives a key: message formats, limits and requesters (the hosts
+ * that may request signatures). Key creation, import and `key rules` share these checks.
  * @module
  */
 
@@ -59,7 +59,7 @@ export function checkLimits(
   };
 }
 
-/** Returns the sorted requesters of a key. The default is its holders. */
+/** Returns the sorted requesters of a key. The default is the hosts that hold a share. */
 export function requestersOf(
   requested: readonly string[] | undefined,
   parties: readonly Party[],
@@ -71,7 +71,10 @@ export function requestersOf(
   return ([...all] as PeerId[]).sort(compareText);
 }
 
-/** Call this early, so that a request with invalid requesters fails without waiting for parties. */
+/**
+ * Checks that the requesters are members and not too many. Call this early, so that an invalid
+ * request fails before it waits for participants to become available.
+ */
 export function checkRequesters(
   requested: readonly string[] | undefined,
   roster: RosterView,

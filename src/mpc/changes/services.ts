@@ -1,6 +1,7 @@
 /**
  * Constructs and owns the key management services of one host: its shares, the exchange of key
- * certificates with peers, and the key changes that wait for operators. Every protocol uses them.
+ * certificates (the signed public records of keys) with peers, and the key changes that wait for
+ * operators' votes. Every threshold protocol uses these services.
  * @module
  */
 
@@ -69,7 +70,10 @@ export class KeyServices implements Services {
     return this.changes.timers + this.states.timers;
   }
 
-  /** Starts serving peers. The caller starts `changes` later, after sessions have recovered. */
+  /**
+   * Starts serving peers. The caller starts `changes` later, after it has recovered the sessions
+   * that a restart interrupted.
+   */
   start(): void {
     this.certificates.start();
     this.states.start();
@@ -90,8 +94,8 @@ export class KeyServices implements Services {
   /** Publishes a key's certificate to the record store, in the background. */
   readonly publish = (entry: KeyEntry, role: 'author' | 'witness'): void => {
     const { key, certificate, isPortable } = entry;
-    // Every release validates a record as a self-contained chain, and would reject this
-    // certificate.
+    // The record store accepts only a certificate that older releases can verify too. Skip any
+    // other certificate, because it would be rejected.
     if (!isPortable) return;
     const address = certificateAddress(key.keyId, this.deps.roster().clusterName);
     this.background(

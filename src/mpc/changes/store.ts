@@ -53,8 +53,8 @@ export class ChangeStore {
   readonly #deps: ChangeStoreDeps;
   readonly #pending = new Map<ChangeId, PendingChange>();
   /**
-   * Agreed changes whose consents expired before the reshare was certified. They are kept because a
-   * host may still deliver the certificate for shares that were already dealt.
+   * Agreed changes of a key's holders that ended before this host saw proof of the reshare. The
+   * reshare may have completed anyway, and its proof may still arrive, so their consents are kept.
    */
   readonly #late = new BoundedMap<ChangeId, PendingChange>(MAX_LATE_CHANGES);
 
@@ -118,8 +118,8 @@ export class ChangeStore {
   }
 
   /**
-   * Verifies and decodes votes. Drops those that are for another change or from a host without a
-   * vote.
+   * Verifies and decodes votes. Drops those that are for another change, or from a host that may
+   * not vote on this change.
    * @throws BAD_MESSAGE for an invalid signature.
    */
   openVotes(
@@ -128,7 +128,8 @@ export class ChangeStore {
   ): { readonly consents: readonly Consent[]; readonly denials: readonly Denial[] } {
     const { clusterId, clock } = this.#deps;
     const holders = persistentHolders(before);
-    // Ignore a vote dated in the future, because no later vote could replace it.
+    // Ignore a vote dated in the future. The newest vote of a host wins, so its author could not
+    // replace it.
     const latest = clock.wallMs() + CLOCK_TOLERANCE_MS;
     const isValid = (vote: Pick<Consent, 'by' | 'change' | 'timeMs'>): boolean =>
       vote.change === change.id && holders.includes(vote.by) && vote.timeMs <= latest;

@@ -1,6 +1,7 @@
 /**
- * Converts a proposed key change to the API's session format, because clients list and approve key
- * changes alongside sessions.
+ * Converts a proposed change to a key's configuration into the format in which the API shows
+ * sessions (runs of a threshold protocol). Clients list and approve key changes with the same
+ * commands as sessions.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -34,8 +35,8 @@ export function changeSession(
   const holder = before.parties.find(({ peerId }) => peerId === self)?.role === 'persistent';
   const reason = progress.state === 'over' ? progress.reason : lastError?.message;
   return {
-    // Rule changes and retirements also use the kind `reshare`, because clients know no other for
-    // them.
+    // Rule changes and retirements are also reported with the kind `reshare`, because clients know
+    // no kind that fits them.
     sessionId: change.id,
     kind: 'reshare',
     state: STATES[progress.state],

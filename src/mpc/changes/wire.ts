@@ -1,7 +1,8 @@
 /**
- * Wire format of the topic `mpc/change`, on which hosts gossip proposed key changes and the
- * operators' votes. The request and the response both list the changes that their sender knows. It
- * is used only with hosts that have the tag `keys/2`.
+ * Wire format of the topic `mpc/change`, on which hosts gossip proposed changes to key
+ * configurations and the operators' votes on them. The request and the response both list the
+ * changes that their sender knows. The topic is used only with hosts that announce the feature tag
+ * `keys/2`.
  * @module
  */
 import { z } from 'zod';
@@ -16,7 +17,7 @@ export const CHANGES_PER_MESSAGE = 16;
 
 const votes = z.array(field.bytesUpTo(MAX_VOTE_BYTES)).max(LIMITS.parties);
 
-/** One change, with all known signed consents and denials. */
+/** One change, with all known signed votes for it (consents) and against it (denials). */
 const changeSchema = wireObject({
   body: field.bytesUpTo(MAX_CHANGE_BYTES),
   consents: votes,

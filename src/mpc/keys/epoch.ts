@@ -1,6 +1,7 @@
 /**
- * Checks that a proposal refers to the shares that this host has. Each refresh or reshare starts
- * a new epoch. A link is the certificate of the session that dealt an epoch's shares.
+ * Checks that a request refers to the shares that this host has. Each refresh or reshare deals new
+ * shares and starts a new epoch of the key. Its signed result is called a link, and is identified
+ * by the id of the session that dealt the shares.
  * @module
  */
 
@@ -8,15 +9,20 @@ import type { SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyInfo } from '../types.ts';
 
-/** Two links of one epoch can exist until their hosts have compared them; nobody is to blame. */
+/**
+ * The error for a request that names another link of the same epoch. Two sessions can both complete
+ * an epoch, and their hosts use different shares until they have compared their links. Neither host
+ * is at fault.
+ */
 export const rivalLink = ({ keyId, name, epoch }: KeyInfo): BzzzError =>
   new BzzzError('STALE_EPOCH', `key ${name} has other shares in epoch ${epoch}`, {
     details: { keyId, epoch },
   });
 
 /**
- * @param link the session that dealt the shares, if the sender names it.
- * @throws STALE_EPOCH for an older epoch or a rival link; NOT_FOUND for a newer epoch.
+ * @param link the id of the session that dealt the shares, if the sender names it.
+ * @throws STALE_EPOCH for an older epoch or another link of the same epoch; NOT_FOUND for a newer
+ * epoch.
  */
 export function checkEpoch(key: KeyInfo, epoch: number, link: SessionId = key.sid): void {
   if (epoch === key.epoch && link === key.sid) return;

@@ -22,12 +22,17 @@ export const SWEEP_MARKER_VALUE = Uint8Array.of(1);
 export class Erasure {
   readonly #kv: KeyValue;
   readonly #sweep: (() => Promise<void>) | undefined;
-  /** Number of writes in progress. A running sweep may miss them, so the marker must stay. */
+  /**
+   * Number of share deletions in progress. A running sweep may miss them, so the marker stays while
+   * there are any.
+   */
   #activeWrites = 0;
   readonly #sweeps = new SerialQueue();
   /** The most recently requested sweep. */
   #lastSweep: Promise<void> = Promise.resolve();
-  /** Whether that sweep is still queued. If so, further requests share it. */
+  /**
+   * Whether the most recently requested sweep has yet to start. If so, further requests share it.
+   */
   #isSweepQueued = false;
 
   private constructor(kv: KeyValue, sweep: (() => Promise<void>) | undefined) {

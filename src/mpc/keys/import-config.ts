@@ -2,8 +2,8 @@
  * Input for `key import`: parses key files from the Zcash Foundation's FROST library, and defines
  * the configuration (name, rules and parties) that a key is imported with.
  *
- * Each holder's operator enters the configuration on their own host. The hosts compare digests to
- * check that all operators entered the same one.
+ * The operator of each party (a host that gets a share) enters the configuration on that host. The
+ * hosts compare digests to check that all operators entered the same configuration.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -24,7 +24,10 @@ import {
   publicFromJson,
 } from './key-package.ts';
 
-/** The part of an import proposal that does not depend on the proposer or the time. */
+/**
+ * The part of an import proposal (the signed request that starts the import) that does not depend
+ * on the proposer or the time.
+ */
 export type ImportConfig = Pick<
   KeygenProposal,
   'name' | 'suite' | 'threshold' | 'purpose' | 'requesters' | 'policy' | 'limits'
@@ -137,7 +140,7 @@ function parseJsonOrHex<T>(
 
 /** A share that an operator imported, checked against the public half of its key. */
 export interface ImportedShare {
-  /** The code that takes it wipes it after use. */
+  /** The code that consumes the share wipes it after use. */
   readonly share: KeyShare;
   readonly public: DkgPublic;
 }

@@ -86,8 +86,8 @@ export async function unlockKek(
 export const kekSourceKind = (row: Uint8Array): KeySource['kind'] => decodeRow(row).kind;
 
 /**
- * Derives a key from each candidate secret until `isCorrect` accepts one. Each passphrase takes
- * about half a second. Wipes all candidates.
+ * Derives a key from each candidate (a possible encoding of the secret) until `isCorrect` accepts
+ * the key. Each derivation from a passphrase takes about half a second. Wipes all candidates.
  */
 async function findKek(
   source: KeySource,

@@ -1,7 +1,8 @@
 /**
- * Admission control for keys that this host has not seen before. Anyone can sign a certificate with
- * made-up identities, so a key enters the keyring only if its creator and first holders are in the
- * roster (the cluster's member list). Each creator also has a quota.
+ * Admission control for keys that this host has not seen before. Anyone can sign the record of a
+ * key with made-up identities. A key therefore enters the keyring (this host's list of keys) only
+ * if its creator and the first holders of its shares are in the roster (the cluster's member list).
+ * Each creator also has a limit on its number of keys.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -39,9 +40,10 @@ export class KeyAdmission {
   }
 
   /**
-   * Checks that an unknown key may be stored. The second argument is its key generation proposal.
-   * @param isUsed whether that proposal has already produced a key. Its participants could
-   * otherwise create any number of keys from it and exhaust the proposer's quota.
+   * Checks that an unknown key may be stored. The second argument is the request that started its
+   * key generation.
+   * @param isUsed whether that request has already produced a key. Without this check, the
+   * participants could create any number of keys from one request and use up its proposer's limit.
    * @throws REFUSED_BY_POLICY, NOT_A_MEMBER, CONFLICT or TOO_LARGE, with `details.keyId`.
    */
   check(keyId: KeyId, { proposer, parties }: DkgProposal, isUsed: boolean): void {

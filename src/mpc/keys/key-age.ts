@@ -1,6 +1,7 @@
 /**
  * Finds keys that need maintenance: the shares are due for a refresh, this host's share is missing,
- * or a holder has left the cluster. Used by the refresh job, status warnings and the backup check.
+ * or a holder (a host with a share) has left the cluster. Used by the refresh job, status warnings
+ * and the backup check.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -25,13 +26,13 @@ export interface KeyAge {
   readonly missingHolders: number;
   /** Whether enough other holders are still members to repair this host's share. */
   readonly repairable: boolean;
-  /** Whether all parties are persistent. Otherwise the key cannot be refreshed. */
+  /** Whether all holders store their share on disk. Otherwise the key cannot be refreshed. */
   readonly isRefreshable: boolean;
 }
 
 /**
  * Computes the maintenance facts for one key.
- * @param isMember tests against the current roster.
+ * @param isMember whether a peer is currently a member of the cluster.
  */
 export const keyAge = (
   { key: { keyId, name, epoch, parties, threshold }, sinceMs }: KeyEntry,

@@ -1,7 +1,10 @@
 /**
- * The keyring's entry for one key. It combines this host's state of the key
- * (certificate/history.ts), values derived from that state, and local metadata. A "link" is the
- * signed record of the key generation, refresh or reshare that created one epoch of shares.
+ * This host's entry for one key. It combines the host's state of the key (certificate/history.ts),
+ * values derived from that state, and local metadata.
+ *
+ * The state is encoded as a certificate, which lists the key's links and its configuration changes.
+ * A link is the signed record of the key generation, refresh or reshare that created one epoch
+ * (generation) of shares.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -28,16 +31,26 @@ export interface KeyMetadata {
   readonly sinceMs: number;
   /** When the key was created, or null if this host did not take part. */
   readonly createdAtMs: number | null;
-  /** Another key had this name first, so this key can be addressed only by id. */
+  /** True if another key had this name first, so that this key can be addressed only by id. */
   readonly isShadowed: boolean;
-  /** The state was restored from a backup, and too few holders have confirmed it since. */
+  /**
+   * True if the state was restored from a backup, and too few other hosts with a share have
+   * confirmed since that it is current.
+   */
   readonly isRestored: boolean;
-  /** Epoch of the first reshare that this host attested since the holders last changed, if any. */
+  /**
+   * The new epoch of the first reshare whose result this host has signed since the set of hosts
+   * with a share last changed. Null if there is no such reshare.
+   */
   readonly reshareEpoch: number | null;
-  /** Whether hosts without the tag `keys/3` derive the same state from the certificate. */
+  /**
+   * Whether older releases (without the feature tag `keys/3`) derive the same state from the
+   * certificate.
+   */
   readonly isPortable: boolean;
   /**
-   * Set if the key is retired, either by an agreed change or by a statement of the first release.
+   * Set if the key is retired, either by agreement of the operators or by a single host's signed
+   * message, as in the first release.
    */
   readonly retirement: Retirement | undefined;
 }
@@ -46,7 +59,7 @@ export interface KeyMetadata {
 export interface KeyEntry extends KeyMetadata {
   readonly state: KeyHistory;
   readonly key: KeyInfo;
-  /** The encoded state, which is sent to other hosts as evidence. */
+  /** The encoded state, which is sent to other hosts. */
   readonly certificate: Uint8Array;
   readonly configHash: string;
   /** Hash of the current link. The proposal for the next epoch carries it as `previous`. */
@@ -59,7 +72,9 @@ export interface KeyEntry extends KeyMetadata {
   readonly creator: PeerId;
   /** Number of agreed changes to the configuration. */
   readonly changeCount: number;
-  /** The certificate's rank, which hosts without the tag `keys/3` compare. */
+  /**
+   * The rank by which releases without the tag `keys/3` decide which of two certificates is newer.
+   */
   readonly order: HeadOrder;
   /** Whether only hosts with the tag `keys/2` can decode the certificate. */
   readonly isVersion3: boolean;
@@ -68,7 +83,8 @@ export interface KeyEntry extends KeyMetadata {
 export function createEntry(state: KeyHistory, metadata: KeyMetadata): KeyEntry {
   const key = keyOf(state);
   const link = currentLink(state);
-  // The first consent supplies the author and time that operators see for a retirement.
+  // A retirement has several signed approvals. The first supplies the author and time that
+  // operators see.
   const [first] = state.retired ?? [];
   const retired = first && {
     by: first.by,
@@ -95,6 +111,9 @@ export function createEntry(state: KeyHistory, metadata: KeyMetadata): KeyEntry 
 export const isHolder = ({ parties }: Pick<KeyInfo, 'parties'>, peer: PeerId): boolean =>
   parties.some(({ peerId }) => peerId === peer);
 
-/** Returns the metadata for a key's next state. A change of holders resets `reshareEpoch`. */
+/**
+ * Returns the metadata for a key's next state. `reshareEpoch` is reset if the threshold or the
+ * hosts with a share have changed.
+ */
 export const nextMetadata = (state: KeyHistory, known: KeyEntry): KeyMetadata =>
   sameHolders(state.config, known.key) ? known : { ...known, reshareEpoch: null };

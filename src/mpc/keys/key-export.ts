@@ -21,7 +21,10 @@ export const keyPackageOf = (key: KeyInfo, { index, signingShare }: KeyShare): K
 
 export type KeyExportFormat = KeyFormat | 'zf-json' | 'minisign' | 'signify';
 
-/** For each export format, the name prefix of the message formats that its tool verifies. */
+/**
+ * For each export format, the kinds of signed message that its tool can verify, as a prefix of the
+ * names used in a key's rules.
+ */
 const MESSAGE_FORMAT_PREFIXES: Readonly<Partial<Record<KeyExportFormat, string>>> = {
   ssh: 'ssh',
   minisign: 'minisign',

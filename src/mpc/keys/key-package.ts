@@ -68,7 +68,8 @@ const SCALAR_BYTES = 32;
 const EXPORT_AGAIN = 'export it again where it comes from, and bring it unchanged';
 
 /**
- * Overrides the default hint of BAD_MESSAGE, which blames a peer. This file came from the operator.
+ * Builds a BAD_MESSAGE error for a file from the operator. The code's default hint would blame a
+ * peer.
  */
 const invalidFile = (message: string): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, {

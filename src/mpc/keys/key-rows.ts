@@ -1,5 +1,6 @@
 /**
- * Database layout of the keyring, and migration from earlier releases.
+ * Database layout of the keyring (this host's list of keys), and migration from earlier releases.
+ * Those releases stored only a key's certificate, its signed public record.
  *
  * | row            | content                                                               |
  * | -------------- | --------------------------------------------------------------------- |
@@ -8,9 +9,9 @@
  * | `f/<id>`       | a key or key creator that the operator blocked with `key forget`      |
  * | `restored`     | set by a restore; the next startup marks the held keys and clears it  |
  *
- * A certificate row becomes the key's state only if there is no state row. Otherwise it is treated
- * like a certificate from a peer, because after a downgrade an earlier release may have changed it
- * under weaker rules.
+ * A certificate row becomes the key's state only if there is no state row. Otherwise the
+ * certificate is validated as if it came from a peer, because after a downgrade an earlier release
+ * may have updated it with weaker checks.
  * @module
  */
 import { z } from 'zod';
@@ -36,7 +37,10 @@ import { keyConfigSchema } from '../key-config.ts';
 import { createEntry, isHolder, type KeyEntry, nextMetadata } from './key-entry.ts';
 
 const STATE = 'h/';
-/** Version 3 has its own prefix, because the first release would treat such a row as corrupt. */
+/**
+ * Certificates of format version 3 have their own prefix, because the first release would treat
+ * such a row as corrupt.
+ */
 const CERTIFICATE = { first: 'c/', version3: 'd/' } as const;
 const FORGOTTEN = 'f/';
 const RESTORED = 'restored';
@@ -78,7 +82,8 @@ export const markKeysRestored = (kv: KeyValue): Promise<void> =>
   kv.put(RESTORED, new Uint8Array(1));
 
 /**
- * Returns the writes that store an entry. Omits a certificate that older releases would misread.
+ * Returns the writes that store an entry. Omits the certificate row if older releases would misread
+ * the certificate.
  */
 export function putEntry(entry: KeyEntry): Writes {
   const { key, state, certificate, createdAtMs, sinceMs } = entry;
@@ -97,7 +102,8 @@ export function putEntry(entry: KeyEntry): Writes {
   const value = encode({ body, sha256: sha256(body) });
   const put = { type: 'put', key: STATE + key.keyId, value } as const;
   const { first, version3 } = CERTIFICATE;
-  // Delete the previous certificate too, or a downgrade would bring back the earlier rules.
+  // Delete the previous certificate row too, or a downgrade would bring back the key's earlier
+  // rules.
   if (!isPortable) {
     return [
       put,
@@ -142,8 +148,8 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
     else stored.set(entry.key.keyId, entry);
   }
   const entries = new Map(stored);
-  // Read version 3 first. If both rows exist, the other one was written later, by a release that
-  // does not support consents.
+  // Read `d/` before `c/`. If both rows exist, the `c/` row is newer, because only a downgraded
+  // release writes it without deleting the `d/` row.
   for (const prefix of [CERTIFICATE.version3, CERTIFICATE.first]) {
     for await (const [row, bytes] of kv.entries(prefix)) {
       const known = entries.get(row.slice(prefix.length));
@@ -241,7 +247,10 @@ function readCertificate(
   return withRetirementStatement(entry, row.retirement, deps);
 }
 
-/** Adds a stored retirement statement, which is how the first release retired keys. */
+/**
+ * Adds a stored retirement statement: the signed message with which a single host retired a key in
+ * the first release.
+ */
 function withRetirementStatement(
   entry: KeyEntry,
   envelope: Uint8Array | null,

@@ -35,7 +35,8 @@ export interface KeySource {
 
 /**
  * Reads a passphrase file of at most 4,096 bytes.
- * @returns the result of {@link passphraseCandidates}, which the caller wipes.
+ * @returns the possible encodings of the passphrase ({@link passphraseCandidates}), which the
+ * caller wipes.
  * @throws KEYSTORE_LOCKED if the file is missing, empty or unusable; LOOSE_PERMISSIONS.
  */
 export async function readPassphrase(path: string): Promise<readonly Uint8Array[]> {
@@ -56,8 +57,9 @@ export async function readPassphrase(path: string): Promise<readonly Uint8Array[
 }
 
 /**
- * A KEK source backed by a passphrase file. The file's raw bytes are the first candidate, because
- * the first release tries no others and an operator may downgrade to it with this data directory.
+ * A KEK source backed by a passphrase file. The file's raw bytes come first, so new shares are
+ * encrypted under them. The first release tries no other encoding, and an operator may downgrade to
+ * that release with this data directory.
  */
 export const passphraseFile = (path: string): KeySource => ({
   kind: 'passphrase',
@@ -133,7 +135,8 @@ async function readPrivate(path: string, maxBytes: number): Promise<Uint8Array |
 
 /**
  * Whether root granted this user access through an ACL, as systemd does for `LoadCredential=`. The
- * ACL's permissions then appear in the mode as permissions of the group root.
+ * ACL's permissions then appear in the mode as group permissions, although the file's group is
+ * `root`.
  */
 const isCredential = ({ mode, uid, gid }: Stats): boolean =>
   (mode & 0o077) === 0o040 && uid === 0 && gid === 0 && process.getuid?.() !== 0;

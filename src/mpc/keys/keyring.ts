@@ -1,12 +1,15 @@
 /**
- * The keyring: this host's view of every key in the cluster (public data only). Certificates from
- * peers and results of sessions are only evidence, which `advance` (certificate/history.ts)
- * validates against the state that this host already has. The one exception is
- * {@link Keyring.trust}, an operator's override. A "link" is the signed record of a key generation,
- * refresh or reshare.
+ * The keyring: this host's view of every key in the cluster (public data only). Hosts exchange keys
+ * as certificates. A certificate lists links and configuration changes. A link is the signed record
+ * of a key generation, refresh or reshare, and starts a new epoch of shares. A change carries
+ * consents, the signed approvals of the operators of the key's holders (the hosts with a share).
  *
- * A new state is written to disk before listeners are notified, because they then erase the old
- * share (K2).
+ * Certificates from peers and results of sessions are only evidence, which `advance`
+ * (certificate/history.ts) validates against the state that this host already has. The one
+ * exception is {@link Keyring.trust}, an operator's override.
+ *
+ * A new state is written to disk before listeners are notified, because a listener then erases the
+ * old share (invariant K2 in docs/invariants.md).
  * @module
  */
 
@@ -130,7 +133,10 @@ export class Keyring {
     return ring;
   }
 
-  /** Returns the unconfirmed state that a peer's certificate claims. See {@link claimedHistory}. */
+  /**
+   * Returns the state of a key according to a peer's certificate alone, without accepting that
+   * state. See {@link claimedHistory}.
+   */
   claimed(certificate: Uint8Array, hash: string | undefined): KeyHistory | undefined {
     return claimedHistory(openEvidence(certificate, this.#historyDeps), hash, this.#historyDeps);
   }
@@ -152,7 +158,7 @@ export class Keyring {
   /**
    * Returns the certificate to give a client that looked up a key in the record store. Former
    * holders could have stored a forged history there, so `found` is returned only if it matches
-   * this host's state.
+   * this host's state. Otherwise this host's own certificate is returned.
    * @throws the same errors as {@link add}.
    */
   async accepted(found: Uint8Array): Promise<Uint8Array> {
@@ -215,7 +221,8 @@ export class Keyring {
       const state = advance(known.state, evidence, this.#historyDeps, (step) =>
         this.#isCurrent(step, source.from),
       );
-      // A peer may have sent the certificate before this host's own session finished.
+      // Fill in the creation time late if a peer sent the certificate before this host's own key
+      // generation session finished.
       const createdAtMs = known.createdAtMs ?? source.createdAtMs ?? null;
       if (state !== known.state) {
         return { entry: await this.#replace(state, { ...known, createdAtMs }), added: true };
@@ -234,15 +241,15 @@ export class Keyring {
     const { signed, statement } = first;
     const { keyId } = statement;
     const createdAtMs = source.createdAtMs ?? null;
-    // A participant already ran these checks before the session, and its share needs this
-    // certificate.
+    // Skip the admission checks if this host took part in the key generation. It ran them before
+    // the session, and its share is unusable without this certificate.
     if (createdAtMs === null) {
       this.#admission.check(keyId, signed.proposal, this.#bySession.has(signed.sid));
     }
     const evidence = this.#open(parts, [first]);
-    // Check consent expiry only for configurations in which this host is a holder. Elsewhere it has
-    // no share at risk, and a new member could otherwise never learn the final state of a key whose
-    // holders have left.
+    // Check consent expiry only for configurations in which this host is a holder. In other
+    // configurations it has no share at risk. Checking those too would keep a new member from ever
+    // learning the final state of a key whose holders have left.
     const state = advance(
       initialHistory(evidence),
       evidence,
@@ -258,12 +265,14 @@ export class Keyring {
       createdAtMs,
       reshareEpoch: null,
       isShadowed: this.byName(keyOf(state).name).some(isSettled),
-      // A holder whose state was corrupt may be as outdated as one restored from a backup.
+      // If this holder's stored state was corrupt, the state rebuilt from a peer may be outdated.
+      // Treat it like a state restored from a backup.
       isRestored: this.#damaged.has(keyId) && isHolder(state.config, self),
       isPortable: isPortable(state, this.#historyDeps),
       retirement: undefined,
     });
-    // Index before writing, so that keys that arrive concurrently count against the quota.
+    // Index before writing, so that keys that arrive concurrently count against their creator's
+    // limit.
     this.#index(entry);
     try {
       await this.#deps.kv.batch(putEntry(entry), { sync: true });
@@ -310,7 +319,7 @@ export class Keyring {
   }
 
   /**
-   * Durably records that this host is about to attest a reshare.
+   * Durably records that this host is about to sign the result of a reshare.
    * @throws NOT_FOUND; DISK_FAILED.
    */
   recordReshare({ key }: KeyEntry): Promise<void> {
@@ -365,7 +374,7 @@ export class Keyring {
   }
 
   /**
-   * Stores the retirement statement of a retired key. Only hosts of the first release need it.
+   * Stores the signed message that tells hosts of the first release that a key is retired.
    * @throws NOT_FOUND for an unknown key; BAD_MESSAGE if its author may not retire the key.
    */
   async addRetirementStatement(keyId: KeyId, envelope: Uint8Array): Promise<void> {

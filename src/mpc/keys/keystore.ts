@@ -1,13 +1,15 @@
 /**
- * Encrypted on-disk storage for this host's secret shares.
+ * Encrypted on-disk storage for this host's secret shares. Each key generation, refresh or reshare
+ * is a session that deals a new epoch (generation) of shares.
  *
  * A new share is `pending`, and stored under its session id, until all participants have signed the
- * certificate for its epoch. It then becomes `active` under the key id, and the same atomic write
- * replaces the previous epoch's share. A participant attests to its share only after the pending
- * share has been written, read back, decrypted and verified (K1).
+ * session's result. The share then becomes `active` under the key id, and the same atomic write
+ * replaces the previous epoch's share. A participant signs the result only after its pending share
+ * has been written, read back, decrypted and verified (invariant K1 in docs/invariants.md).
  *
- * An active share becomes pending again if a competing session for the same epoch wins
- * (pending-shares.ts). Deleted shares are also purged from the database files (erasure.ts).
+ * Two sessions can compete for the same epoch. If this host's active share came from the session
+ * that loses, the share becomes pending again (pending-shares.ts). Deleted shares are also purged
+ * from the database files (erasure.ts).
  * @module
  */
 
@@ -86,8 +88,8 @@ export class Keystore {
   }
 
   /**
-   * Stores a pending share, then reads it back, decrypts it and verifies it (K1). If any step
-   * fails, the share is deleted.
+   * Stores a pending share, then reads it back, decrypts it and verifies it (invariant K1). If any
+   * step fails, the share is deleted.
    * @param verify checks the share against its verifying share.
    * @throws CONFLICT if the session already has a pending share; DISK_FAILED; SHARE_CORRUPT.
    */
@@ -98,7 +100,8 @@ export class Keystore {
   ): Promise<void> {
     const { kv } = this.#deps;
     const header = this.#header('pending', sid, stored.epoch);
-    // Never overwrite: if the write failed, the cleanup below would delete an attested share.
+    // Never overwrite a pending share. This host may already have signed the session's result, and
+    // if the write failed, the cleanup below would delete the share.
     if (await this.hasPending(sid)) {
       throw new BzzzError('CONFLICT', `session ${sid} has made a share already`, {
         hint: `nothing to do; \`bzzz session show ${sid}\` tells how it ends`,
@@ -113,8 +116,8 @@ export class Keystore {
       if (!isValid) throw corrupt(header, 'what was read back is not the share of this party');
     } catch (thrown) {
       await kv.del(pendingRow(sid), { sync: true }).catch(() => {
-        // Report only the original failure. A leftover share is useless, because it was not
-        // attested.
+        // Report only the original failure. A leftover share is useless, because this host will not
+        // sign the session's result.
       });
       throw toBzzzError(thrown, 'DISK_FAILED');
     }

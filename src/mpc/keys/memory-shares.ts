@@ -1,6 +1,7 @@
 /**
- * Shares that are kept only in memory, and so are lost on restart. Parties with two roles have
- * them:
+ * Shares that are kept only in memory, and so are lost on restart. Hosts with the role `delegate`
+ * or `temporary` keep their shares this way. A key is certified once all participants of its key
+ * generation have signed the result.
  *
  * | role      | once the key is certified | `key share` | after 15 minutes | on exit |
  * | --------- | ------------------------- | ----------- | ---------------- | ------- |
@@ -19,8 +20,11 @@
  * complete file. Only the latest borrower can end the loan, so two concurrent commands produce one
  * file.
  *
- * The operator can supply the file for a single signature with `sign --share`. The fact that this
- * party attested its share is stored on disk, so a restart loses only the share itself (K4).
+ * The operator can supply the file for a single signature with `sign --share`.
+ *
+ * This host records on disk that it signed the result of the key generation. A restart therefore
+ * loses only the share. The host still knows that it signed, and never reports the opposite to the
+ * other participants (invariant K4 in docs/invariants.md).
  * @module
  */
 import type { KeyId, SessionId } from '../../base/brands.ts';
@@ -49,7 +53,10 @@ export class MemoryShares {
     { readonly share: KeyShare; readonly imported?: Uint8Array | undefined }
   >();
   readonly #active = new Map<KeyId, ActiveShare>();
-  /** The receipt of each open loan. A receipt remains valid after its share has expired. */
+  /**
+   * The receipt (an id) of each open loan. The loan can still be ended with it after the share has
+   * expired.
+   */
   readonly #lent = new Map<KeyId, string>();
 
   /** @param delegateMs how long a delegate's share is kept. */
@@ -59,9 +66,9 @@ export class MemoryShares {
   }
 
   /**
-   * Keeps a copy of a new share until its certificate arrives.
+   * Keeps a copy of a new share until its key is certified.
    * @param imported the public key, if the session is an import.
-   * @returns the stored copy, which the caller verifies (K1).
+   * @returns the stored copy, which the caller verifies (invariant K1).
    */
   putPending(sid: SessionId, share: KeyShare, imported?: Uint8Array): KeyShare {
     this.dropPending(sid);

@@ -23,8 +23,7 @@ const BYTE_ORDER_MARKS = [
 
 /**
  * Returns the distinct byte strings that a passphrase file could mean. The first is the text in
- * UTF-8, without byte order mark or line ending, and is used to encrypt new data. Existing data may
- * need any of them.
+ * UTF-8, without byte order mark or line ending. Existing data may be encrypted under any of them.
  * @param file the content of the passphrase file.
  * @returns an empty list for an empty file. The caller wipes the candidates and `file`.
  */
@@ -44,7 +43,8 @@ function withoutLineEnd(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Converts text with a byte order mark to UTF-8. Returns undefined without a mark or valid text.
+ * Converts text with a byte order mark to UTF-8. Returns undefined if there is no mark or the text
+ * is invalid.
  */
 function decodeWithBom(file: Uint8Array): Uint8Array | undefined {
   const found = BYTE_ORDER_MARKS.find(({ mark }) =>

@@ -1,12 +1,14 @@
 /**
- * Manages the shares on disk that are not in use. They come from unfinished sessions, or were
- * displaced when a competing session for the same epoch won. (A "link" is the signed result of such
- * a session.) Their link may still become current, so they are erased only when the key reaches a
- * later epoch, or on `key retire --wipe`.
+ * Manages pending shares: the shares on disk that are not in use. Each key generation, refresh or
+ * reshare is a session that deals a new epoch (generation) of shares, and its signed result is
+ * called a link. A pending share comes from an unfinished session, or was displaced when a
+ * competing session for the same epoch won. Its link may still become current, so the share is
+ * erased only when the key reaches a later epoch, or on `key retire --wipe`.
  *
- * Imports are an exception. Every attempt has its own key id but the same private key, so an
- * attempt that completed late would create a second key that bypasses the rules of the first. Its
- * share is therefore erased as soon as the operator imports the key again.
+ * Imports of an existing key are an exception. Every attempt has its own key id but the same
+ * private key, so an attempt that completed late would create a second key that bypasses the rules
+ * of the first. The share of an unfinished attempt is therefore erased as soon as the operator
+ * imports the key again.
  * @module
  */
 import { z } from 'zod';
@@ -23,7 +25,10 @@ import type { KeyInfo } from '../types.ts';
 import type { Keystore, StoredShare } from './keystore.ts';
 import { wipe } from './sharefile.ts';
 
-/** The fields of a pending share's attached data that identify its key. */
+/**
+ * The keystore stores public data with each pending share. These are the fields that identify the
+ * share's key.
+ */
 const attachedSchema = z.looseObject({
   keyId: field.hash<KeyId>(),
   groupKey: field.bytesUpTo(ELEMENT_BYTES).optional(),

@@ -13,9 +13,10 @@ import { keyFromJson } from './key-package.ts';
 import { wipe } from './sharefile.ts';
 
 /**
- * Parses a key package and verifies its share. The caller wipes the result.
+ * Parses a key package (a share file in the format of the Zcash Foundation's FROST library) and
+ * verifies its share. The caller wipes the returned share.
  * @throws BAD_MESSAGE if it is malformed; BAD_REQUEST if it belongs to another key or party;
- * SHARE_CORRUPT if it was modified or is from another epoch.
+ * SHARE_CORRUPT if it was modified, or predates a refresh or reshare.
  */
 export function readReturnedShare(
   text: string,

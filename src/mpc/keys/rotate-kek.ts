@@ -1,6 +1,8 @@
 /**
  * Rotates the key-encryption key (KEK): re-encrypts a host's shares under a new passphrase or key
- * file. No daemon may be using the data directory.
+ * file. No daemon may be using the data directory. Each share is encrypted under its own data key,
+ * which the KEK wraps. The keystore's header row holds the parameters for deriving and checking the
+ * KEK.
  *
  * | step                                            | after a crash during this step |
  * | ----------------------------------------------- | ------------------------------ |
@@ -36,14 +38,15 @@ export interface RotationResult {
 
 const STATES: ReadonlyMap<string, ShareHeader['state']> = new Map([
   ['a/', 'active'],
-  // A disabled share is encrypted as an active one. See stopped-keys.ts.
+  // The share of a stopped key has its own prefix, but is encrypted with the state `active`. See
+  // stopped-keys.ts.
   ['s/', 'active'],
   ['p/', 'pending'],
 ]);
 
 export interface KekSources {
   /**
-   * Returns the old source.
+   * Returns the source (passphrase file or key file) of the old KEK.
    * @param kind the kind of source that currently protects the shares.
    */
   readonly from: (kind: KeySource['kind']) => KeySource;
@@ -91,7 +94,7 @@ async function unlocks(row: Uint8Array, source: KeySource, owner: Owner): Promis
 }
 
 /**
- * Deletes the header row if the keystore has no shares and uses another kind of source than `kind`.
+ * Deletes the header row if the keystore has no shares and its kind of source differs from `kind`.
  * This lets the operator switch between a passphrase and a key file until the first share exists.
  * @throws KEYSTORE_LOCKED if the row is corrupt.
  */

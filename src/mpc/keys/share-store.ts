@@ -1,8 +1,12 @@
 /**
  * Tracks this host's secret share of every key, decrypts shares for signing, and keeps the share on
  * disk in step with the key's current link (the signed record of its latest key generation, refresh
- * or reshare). A share is erased only after a later epoch is on disk (K2). The share of a competing
- * link for the same epoch is kept as a pending share (pending-shares.ts).
+ * or reshare). Each link starts an epoch (generation) of shares, and its parties are the hosts that
+ * hold them.
+ *
+ * A share is erased only after the link of a later epoch is on disk (invariant K2 in
+ * docs/invariants.md). Two links can compete for the same epoch. The share of the losing link is
+ * kept as a pending share, one that is on disk but not in use (pending-shares.ts).
  *
  * | this host is a party | share on disk                | status  | consequence            |
  * | -------------------- | ---------------------------- | ------- | ---------------------- |
@@ -15,7 +19,8 @@
  * | yes, from a backup   | any                          | stopped | waits for confirmation |
  * | no                   | of an older epoch            | none    | the share is wiped     |
  *
- * Delegates and temporary parties keep their shares in memory instead (memory-shares.ts).
+ * Parties with the role `delegate` or `temporary` keep their shares in memory instead
+ * (memory-shares.ts). A delegate keeps its share only briefly, so that its operator can export it.
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
@@ -123,7 +128,10 @@ export class ShareStore {
     return this.#statuses.get(keyId) ?? 'none';
   }
 
-  /** The keys for which this host still has the share of a competing link. A refresh erases it. */
+  /**
+   * The keys for which this host still has the share of a competing link. A refresh erases that
+   * share.
+   */
   get withRivalShares(): ReadonlySet<KeyId> {
     return this.#rivals;
   }
@@ -181,8 +189,9 @@ export class ShareStore {
   }
 
   /**
-   * Whether this host attested the import itself. Only that proves that the key is genuine, because
-   * any two members can certify an import of any public key and reshare it to this host.
+   * Whether this host took part in the import itself. Nothing else proves that the key is genuine,
+   * because any two members can claim to have imported any public key and then reshare it to this
+   * host.
    */
   #wasImportedHere(entry: KeyEntry): boolean {
     if (entry.key.imported !== true) return false;
@@ -246,8 +255,8 @@ export class ShareStore {
   }
 
   /**
-   * Lends a delegate's share to its operator. This host does not sign with it until
-   * {@link endLoan}. The caller wipes the copy.
+   * Lends a delegate's share to its operator, who exports it to a file. This host does not sign
+   * with the share until {@link endLoan}. The caller wipes the copy.
    * @throws NOT_FOUND if the share is gone; REFUSED_BY_POLICY if this host is not a delegate.
    */
   lend({ keyId, name, parties }: KeyInfo, receipt: string): KeyShare {
@@ -303,7 +312,8 @@ export class ShareStore {
   }
 
   /**
-   * Returns those of the given keys for which this host has a share on disk or is an active holder.
+   * Returns the ids of the given keys for which this host has a share on disk, or is a party while
+   * the key is neither retired nor stopped.
    */
   async heldAmong(entries: readonly KeyEntry[]): Promise<ReadonlySet<KeyId>> {
     const { self, keystore } = this.#deps;

@@ -1,8 +1,8 @@
 /**
  * Envelope encryption of shares. Each share is encrypted under its own random data key, which is
- * wrapped by the key-encryption key (KEK). The cluster, key, epoch, party and state of the share
- * are authenticated as associated data, so a record that is copied to another row or host fails to
- * decrypt.
+ * wrapped by the key-encryption key (KEK). The cluster, key, epoch (generation), host and state of
+ * the share are authenticated as associated data, so a record that is copied to another row or host
+ * fails to decrypt.
  *
  * The cipher is AES-256-GCM (NIST SP 800-38D) from `node:crypto`. A data key encrypts one message,
  * so its nonce never repeats. The KEK wraps only a small number of data keys, with random 96-bit
@@ -141,7 +141,8 @@ export function encryptShare(
 }
 
 /**
- * Returns a record's epoch, which only {@link openShare} authenticates.
+ * Returns the epoch (the generation of shares) that a record claims. The value is unauthenticated
+ * until {@link openShare} succeeds.
  * @throws SHARE_CORRUPT.
  */
 export const claimedEpoch = (record: Uint8Array, label: string): number =>

@@ -67,9 +67,9 @@ export class StoppedKeys {
   }
 
   /**
-   * Durably stops a key. If it is already stopped, only the reason changes. `stopped` never
-   * overwrites another reason, because it is the only one that clients other than the owner may
-   * undo.
+   * Durably stops a key. If it is already stopped, only the reason changes. The reason `stopped`
+   * never overwrites `retired`. Any client that may start keys can undo `stopped`, but only the
+   * node's owner can undo `retired`.
    */
   async stop(keyId: KeyId, given: StopReason, atMs: number): Promise<void> {
     const reason = given === 'stopped' ? (this.reason(keyId) ?? given) : given;

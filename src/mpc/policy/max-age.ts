@@ -2,7 +2,8 @@
  * Enforces `sessions.key_max_age`: a host refuses to sign with a key whose shares are older than
  * this limit. Only signing is blocked, so a refresh or reshare can make the key usable again.
  *
- * Each host measures the age on its own clock, from when it stored the current epoch.
+ * Each host measures the age on its own clock, from when it stored the result of the latest key
+ * generation, refresh or reshare.
  * @module
  */
 import { counted } from '../../base/counted.ts';

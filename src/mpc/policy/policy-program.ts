@@ -35,7 +35,7 @@ export interface PolicyInput {
   readonly message: string | null;
   /** The message as this host parsed it. */
   readonly what: ParsedMessage;
-  /** The requester's note, if any. It is not verified. */
+  /** The free-text note that came with the request, if any. It is not verified. */
   readonly meta?: string;
 }
 

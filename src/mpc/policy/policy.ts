@@ -1,7 +1,8 @@
 /**
- * Admission checks for session proposals: membership, capacity, and the key's requesters and rules.
- * Every participant runs them itself and does not trust the proposer's checks. The functions are
- * pure, and get the host's state as a {@link PolicyContext}.
+ * Admission checks for proposals, the signed requests that start a session (one run of a threshold
+ * protocol). The checks cover membership, capacity, and the key's rules and requesters (the hosts
+ * that may request signatures). Every participant runs them itself and does not trust the
+ * proposer's checks. The functions are pure, and get the host's state as a {@link PolicyContext}.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -42,7 +43,7 @@ export interface PolicyContext {
   readonly draining: boolean;
   readonly running: readonly RunningSession[];
   readonly suites: { has(suite: Proposal['suite']): boolean };
-  /** Whether this creator's quota allows another key. */
+  /** Whether this member is below its limit on the number of keys that it may create. */
   readonly hasKeyCapacity: (creator: PeerId) => boolean;
   /** Unix time in ms. */
   readonly wallMs: number;
@@ -61,9 +62,9 @@ const refuse = (
 };
 
 /**
- * Fair-share admission. A peer may not have more sessions than there are free slots, nor more
- * message bytes than are free. A peer that floods this host therefore gets half of the capacity,
- * and the next peer still finds some.
+ * Fair-share admission. A peer may start a session only while it has fewer running here than this
+ * host still has capacity for. The same rule applies to the bytes of its messages. A peer that
+ * floods this host therefore gets half of the capacity, and the next peer still finds some.
  */
 function checkCapacity(proposer: PeerId, { self, running }: PolicyContext, bytes: number): void {
   const own = running.filter((one) => proposer !== self && one.proposer === proposer);
@@ -100,9 +101,10 @@ export function checkCommon(proposal: Proposal, context: PolicyContext, bytes = 
 /**
  * Checks a key generation proposal.
  * @param nameTaken whether a key or an active session on this host has the name.
- * @throws the errors of {@link checkCommon}; NOT_A_MEMBER if a party is not in the roster;
- * REFUSED_BY_POLICY if a role differs from the roster's; CONFLICT if the name is in use; TOO_LARGE
- * if the creator's key quota is exhausted; BAD_REQUEST for invalid rules.
+ * @throws the errors of {@link checkCommon}; NOT_A_MEMBER if a party (a host that is to get a
+ * share) is not in the roster (the member list); REFUSED_BY_POLICY if a role differs from the
+ * roster's; CONFLICT if the name is in use; TOO_LARGE if the proposer has created too many keys;
+ * BAD_REQUEST for invalid rules.
  */
 export function checkKeygen(
   proposal: KeygenProposal,
@@ -140,17 +142,18 @@ export function checkKeygen(
       hint: NAME_TAKEN_HINT,
     });
   }
-  // Check the quota up front. After the session, all parties would have attested and would be
-  // waiting for a certificate that cannot be stored.
+  // Check the proposer's limit before the session. Otherwise all parties would complete the key
+  // generation and then be unable to store the key.
   if (!context.hasKeyCapacity(proposal.proposer)) throw keyQuotaExceeded(proposal.proposer);
 }
 
 /**
- * A holder's full check of a signing proposal.
- * @param content the message and preimage that came with the proposal.
+ * The full check of a signing proposal on a host with a share.
+ * @param content the message that came with the proposal, and the content whose hash it contains,
+ * if any.
  * @returns the hashed request, for all further processing on this host.
  * @throws the errors of {@link checkCommon}; REFUSED_BY_POLICY if the key does not allow the
- * requester, purpose or message; BAD_MESSAGE if the proposal contradicts the key's certificate or
+ * requester, purpose or message; BAD_MESSAGE if the proposal contradicts the key's public data or
  * the message; TOO_LARGE.
  */
 export function checkSigning(

@@ -1,8 +1,8 @@
 /**
  * Token bucket rate limits for signing requests, refreshes and reshares. Signing has one bucket per
- * key and requester, with a burst of one minute's allowance. Refreshes, which any member may
- * request, have one bucket per key. Every holder counts the requests that it admits, so spreading
- * requests over holders does not raise the limit.
+ * key and requesting host, with a burst of one minute's allowance. Refreshes, which any member may
+ * request, have one bucket per key. Every holder (host with a share) counts the requests that it
+ * admits, so spreading requests over holders does not raise the limit.
  *
  * Buckets use the holder's monotonic clock, and are full after a restart.
  * @module
@@ -38,7 +38,10 @@ export class RateLimiter {
     return this.#buckets.take(keyId, REFRESH_RATE, now);
   }
 
-  /** Like {@link take}, for one proposer's reshare attempts within one epoch. */
+  /**
+   * Like {@link take}, for one host's attempts to reshare a key. The bucket is replaced when the
+   * key gets new shares (a new epoch).
+   */
   takeReshare({ keyId, epoch }: KeyInfo, proposer: PeerId, now: Millis): number {
     return this.#buckets.take(`${keyId}@${epoch}/${proposer}`, REFRESH_RATE, now);
   }
@@ -75,8 +78,8 @@ export function checkRefreshRate({ keyId, name }: KeyInfo, rates: RateLimiter, n
 }
 
 /**
- * Charges an attempt at an agreed reshare. Attempts are limited because each can leave a pending
- * share on disk.
+ * Charges an attempt at a reshare that operators have agreed to. Attempts are limited because each
+ * failed attempt can leave an unused share on disk.
  * @throws BUSY.
  */
 export function checkReshareRate(

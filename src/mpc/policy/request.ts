@@ -25,8 +25,8 @@ export interface Content {
 }
 
 /**
- * Space for the message in a frame that also carries the largest preimage. A message that contains
- * a hash takes a few hundred bytes.
+ * A message and its preimage are sent together, and may exceed the size limit for one of them by
+ * this much. A message that contains a hash takes a few hundred bytes.
  */
 const MESSAGE_HEADROOM_BYTES = 4_096;
 
@@ -93,7 +93,12 @@ function checkPreimageSize(message: Message, preimage: Uint8Array | undefined): 
   );
 }
 
-/** @throws BAD_MESSAGE if a proposal contradicts its key's certificate or itself (S2). */
+/**
+ * Checks a proposal (the signed request that starts a signing session) against the key's public
+ * data.
+ * @throws BAD_MESSAGE if the proposal contradicts the key or itself (invariant S2 in
+ * docs/invariants.md).
+ */
 export function checkProposalMatchesKey(proposal: SignProposal, key: KeyInfo): void {
   const same: readonly (readonly [string, unknown, unknown])[] = [
     ['purpose', proposal.purpose, key.purpose],
@@ -113,7 +118,9 @@ export function checkProposalMatchesKey(proposal: SignProposal, key: KeyInfo): v
   }
 }
 
-/** @throws BAD_MESSAGE if the proposal's hash does not match the request's message (S2). */
+/**
+ * @throws BAD_MESSAGE if the proposal's hash does not match the request's message (invariant S2).
+ */
 export function checkMessageHash(
   { messageHash }: SignProposal,
   request: Pick<SigningRequest, 'messageHash'>,

@@ -89,7 +89,10 @@ const amount =
 
 type LimitName = keyof NonNullable<ConfigView['limits']> | keyof NonNullable<KeyConfig['limits']>;
 
-/** The type requires a row for every limit, so that a new limit cannot be approved unseen. */
+/**
+ * The type requires a row for every limit. A limit that is added to the code later therefore cannot
+ * be missing from the diff.
+ */
 const LIMIT_ROWS: Readonly<Record<LimitName, readonly [string, ReturnType<typeof amount>]>> = {
   messageBytes: ['longest message', amount('byte')],
   perMinute: ['rate', amount('request', ' a minute, each requester')],
@@ -140,7 +143,10 @@ const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
   return edits.length === 0 ? [summary] : [summary, listRow('rule limits', edits)];
 };
 
-/** The type requires every configuration field, so that a new field cannot be approved unseen. */
+/**
+ * The type requires every configuration field. A field that is added to the code later therefore
+ * cannot be missing from the diff.
+ */
 const COMPARISONS: Readonly<Record<keyof ConfigView | keyof KeyConfig, Comparison>> = {
   threshold: holders,
   parties: holders,

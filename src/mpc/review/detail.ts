@@ -2,10 +2,11 @@
  * The labelled rows ("details") that an operator reviews before approving a request, and helpers to
  * build them.
  *
- * Unlike the summary and fields of a `ParsedMessage`, which are shortened for logs and rules,
- * details are complete and losslessly escaped. Only long content is truncated, with a warning.
+ * Logs and signing rules use a shortened form of a message (`ParsedMessage`). Details, in contrast,
+ * are complete and losslessly escaped. Only long content is truncated, with a warning.
  *
- * The CLI loads this module at startup, so it must not import a library.
+ * The CLI loads this module at startup, so the module must not import a third-party library, which
+ * would slow down every command.
  * @module
  */
 import { isUtf8 } from 'node:buffer';
@@ -21,7 +22,10 @@ export interface Detail {
 
 export const row = (name: string, value: string): Detail => ({ name, values: [value] });
 
-/** A row with a list. An empty list is stated explicitly, because a missing limit grants rights. */
+/**
+ * A row with a list. An empty list is shown explicitly, because the operator must notice it: a
+ * certificate without restrictions grants more rights.
+ */
 export const listRow = (name: string, values: readonly string[], none = '(none)'): Detail => ({
   name,
   values: values.length === 0 ? [none] : values,
@@ -68,9 +72,9 @@ export function contentRows(content: Uint8Array): readonly Detail[] {
 }
 
 /**
- * Shows the content behind a signed hash, or a warning if it is missing or does not match.
- * @param content the preimage that the requester sent, if any.
- * @param matches whether this host verified it against the hash.
+ * Shows the content behind a signed hash, or a warning if the content is missing or does not match.
+ * @param content the content that came with the request, if any.
+ * @param matches whether this host verified the content against the hash.
  * @param tool the command with which the operator can compute the hash.
  */
 export function preimageRows(

@@ -35,8 +35,8 @@ function memberLines(json: string): readonly string[] {
 }
 
 /**
- * The strict parser has accepted the message, so a part that starts with `{` is a valid JSON
- * object.
+ * Returns the rows for a message that has already been parsed as a JWS. That parser is strict, so a
+ * header or payload that starts with `{` is a valid JSON object.
  */
 export function jwsDetails({ message }: MessageInput): readonly Detail[] {
   const [header = '', payload = ''] = Buffer.from(message)

@@ -13,7 +13,7 @@ import { openPgpDetails } from './openpgp.ts';
 import { sshCertificateDetails, sshLoginDetails, sshSignatureDetails } from './ssh.ts';
 import { x509Details } from './x509.ts';
 
-/** Returns undefined if the message does not have the format. */
+/** Decodes one message format. Returns undefined if the message is not in that format. */
 type Decoder = (input: MessageInput, parsed: ParsedMessage) => readonly Detail[] | undefined;
 
 const DECODERS: Readonly<Record<MessageFormat, Decoder>> = {

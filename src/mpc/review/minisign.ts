@@ -26,7 +26,8 @@ export function minisignDetails(
     ];
   }
   if (preimage === undefined) return undefined;
-  // The parser has verified the first signature. The preimage is either the file or its hash.
+  // This is the second request, and the message parser has already verified the first signature in
+  // it. `preimage` is the data that the requester sent along: either the file or its hash.
   const hash = minisignHash(preimage);
   const isFile = ed25519Suite.verify(groupKey, hash, message.subarray(0, SIGNATURE_BYTES));
   const comment = Buffer.from(message.subarray(SIGNATURE_BYTES)).toString();

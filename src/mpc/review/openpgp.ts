@@ -33,7 +33,10 @@ function valueText(type: number, body: Uint8Array): string {
   return seconds === 0 ? '(never)' : `${seconds} seconds`;
 }
 
-/** Unlike a verifier's parser, this keeps duplicate and unknown subpackets, in their order. */
+/**
+ * Formats each subpacket as a line. Unlike the parser used for verification, this keeps duplicate
+ * and unknown subpackets, in their order.
+ */
 function subpacketLines(area: Uint8Array): readonly string[] {
   const reader = new SshReader(area);
   const lines: string[] = [];
@@ -64,7 +67,11 @@ function userIdRows(content: Uint8Array, isOwn: boolean): readonly Detail[] {
   ];
 }
 
-/** The parser has already checked the preimage against the signed digest. */
+/**
+ * Returns the rows for a request. The message to sign is only a digest, so the rows come from
+ * `preimage`, the hashed data that the requester sent along. The message parser has already checked
+ * that data against the digest.
+ */
 export function openPgpDetails(
   { preimage }: MessageInput,
   { fields: { kind, userId } }: ParsedMessage,

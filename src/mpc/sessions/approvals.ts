@@ -1,7 +1,7 @@
 /**
  * Persistent store of the operator's approval decisions on signing requests for keys with the
- * `approve` policy. A client request can span several sessions and a restart of either host, and
- * the operator should have to decide only once.
+ * `approve` policy. A client request can span several sessions (runs of the signing protocol) and a
+ * restart of this host or the requesting host, and the operator should have to decide only once.
  *
  * | decision | the request's next session | the client repeats it | once signed, or after a day |
  * | --- | --- | --- | --- |
@@ -12,13 +12,15 @@
  * (1) Except with `--fresh`. Each such request produces a new signature and needs its own approval.
  *
  * A decision has a fixed scope ({@link isSameApprovalScope}): the request id (which covers cluster,
- * key, purpose and message), the key epoch and the requester. An approval never applies outside its
- * scope, and it is deleted when a key change removes the requester.
+ * key, purpose and message), the key's epoch (generation of shares) and the requester (the
+ * requesting host). An approval never applies outside its scope, and it is deleted when its host is
+ * removed from the key's list of requesters.
  *
  * A denial overrides every approval in the same scope until a signature share has left this host.
- * That includes the stored approval and those in running sessions, whichever session id the
- * operator named. Code that relies on a stored approval must therefore read it again after its last
- * await before starting the session. From then on, a denial finds the running session.
+ * That includes the stored approval and the approvals of running sessions, whichever session id the
+ * operator named. Code that starts a session on a stored approval must therefore read the approval
+ * again, with no `await` between that read and the start. An earlier denial is then seen by the
+ * read, and a later denial finds the running session.
  *
  * Rows are stored as DAG-CBOR under `a/<request id>/<requester>`.
  * @module
@@ -41,7 +43,10 @@ const ROW_BYTES = 2_048;
 const rowSchema = z.strictObject({
   v: z.literal(1),
   keyId: field.hash<KeyId>(),
-  /** The request tag, see `requestTagOf`. `asking` is the stored name. */
+  /**
+   * The request tag, a random value that all sessions of one client request share (`requestTagOf`).
+   * `asking` is the stored name.
+   */
   asking: field.text(32),
   keyEpoch: field.uint,
   fresh: z.boolean(),
@@ -88,7 +93,8 @@ export class ApprovalStore {
   }
 
   /**
-   * Returns the decision that applies to a proposal, or undefined if the operator must be asked.
+   * Returns the decision that applies to a proposal (the signed request that starts a session), or
+   * undefined if the operator must be asked.
    */
   find(proposal: SignProposal, wallMs: number): ApprovalDecision | undefined {
     const row = this.#rows.get(keyOf(proposal));

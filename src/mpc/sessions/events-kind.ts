@@ -1,5 +1,5 @@
 /**
- * The DHT record type that publishes one participant's signed, hash-chained events for a key
+ * The DHT record type that publishes one participant's events (signed progress reports) for a key
  * generation, reshare or repair session, at `…/events/<author>`. The record is self-certifying,
  * because every event is signed and contains the hash of the previous one. Events hold only names
  * and numbers, never a share, nonce or token.

@@ -1,9 +1,11 @@
 /**
- * Session events: the progress reports that each participant publishes about a session, shown by
- * `bzzz session`. Every event is signed, and one author's events in one session form a hash chain.
+ * Session events: the progress reports that each participant publishes about a session (one run of
+ * a threshold protocol), shown by `bzzz session`. Every event is signed, and one author's events in
+ * one session form a hash chain.
  *
- * An event proves only what its author said about itself. Proof that a session completed requires a
- * key certificate or a valid signature. fold.ts derives the session's state from all the chains.
+ * An event proves only what its author said about itself. Only the session's result (a key signed
+ * by all participants, or a valid signature) proves that the session completed. fold.ts derives the
+ * session's state from all the chains.
  * @module
  */
 import { z } from 'zod';
@@ -16,7 +18,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
 
 export const EVENT_KINDS = [
-  /** Only the proposer emits this event. */
+  /** Only the host that started the session emits this event. */
   'proposed',
   'joined',
   /** The author declined to take part, or withdrew. */
@@ -73,7 +75,7 @@ export const eventDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/
 
 /**
  * Signs the next event in this node's chain.
- * @param previous the current head of that chain.
+ * @param previous the last event of that chain.
  */
 export function signEvent(
   clusterId: ClusterId,
@@ -157,9 +159,10 @@ export function chainPrefix(chain: Chain): readonly OpenedEvent[] {
 export const isForked = (chain: Chain): boolean => [...chain.values()].some((e) => e.length > 1);
 
 /**
- * Returns the event that the author's next event must follow. In a forked chain this is the event
- * with the highest number rather than the end of the valid prefix. The number after the prefix may
- * already have two events, so a late final event with that number would be dropped.
+ * Returns the event that the author's next event must follow. Normally that is the end of the valid
+ * prefix. In a forked chain it is the event with the highest number, because the number after the
+ * prefix may already have two events. {@link addToChain} would drop a third, even if it ended the
+ * session.
  */
 export function chainHead(chain: Chain): OpenedEvent | undefined {
   return isForked(chain) ? chain.get(Math.max(...chain.keys()))?.[0] : chainPrefix(chain).at(-1);

@@ -1,7 +1,7 @@
 /**
- * Derives the state of a session by folding over the signed event chains of its participants (event
- * sourcing). The result does not depend on the order in which events arrive. The session store
- * calls this after every change.
+ * Derives the state of a session (one run of a threshold protocol) by folding over the signed event
+ * chains of its participants (event sourcing). The result does not depend on the order in which
+ * events arrive. The session store calls this after every change.
  *
  * | event                      | author's state before    | author's state after             |
  * | -------------------------- | ------------------------ | -------------------------------- |
@@ -16,8 +16,9 @@
  *
  * Any other transition is invalid, and the rest of that chain is ignored.
  *
- * After a session has ended, only evidence (a verified key certificate or signature) can change its
- * state, and only to `completed` (S1).
+ * After a session has ended, only evidence can change its state, and only to `completed` (invariant
+ * S1 in docs/invariants.md). Evidence is the session's verified result: a signature, or the record
+ * of new shares that all participants signed.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -76,7 +77,7 @@ const isFailure = (kind: EventKind): kind is FailureKind =>
 
 const isEnd = (kind: EventKind): boolean => isFailure(kind) || kind === 'completed';
 
-/** True if the session has ended, so that only evidence can change its state (S1). */
+/** True if the session has ended, so that only evidence can change its state (invariant S1). */
 export const isTerminal = (state: SessionState): boolean =>
   state === 'completed' || state === 'failed' || state === 'expired' || state === 'cancelled';
 
@@ -85,13 +86,16 @@ export interface SessionFacts {
   readonly self: PeerId;
   readonly proposer: PeerId;
   readonly parties: readonly PeerId[];
-  /** True for a signing session, which may skip some holders or not send them the message. */
+  /**
+   * True for a signing session. It may leave out some of the key's parties, or not send them the
+   * message to sign.
+   */
   readonly perRequest: boolean;
   /** Number of parties that must join: all of them for a key, the threshold for a signature. */
   readonly needed: number;
   /** True if this node participates. Other nodes' events then cannot end the session here. */
   readonly participating: boolean;
-  /** True if this node has verified the session's key certificate or signature. */
+  /** True if this node has verified the session's result. */
   readonly evidence: boolean;
 }
 
@@ -140,13 +144,13 @@ export function foldAuthor(chain: Chain): AuthorView {
 /**
  * Derives the state of a session from this node's point of view.
  *
- * If this node participates, only its own events can end the session. Otherwise its own event (an
- * expired deadline) takes precedence, followed by the proposer's. An ending reported by any other
- * party affects only that party's state.
+ * If this node participates, only its own events can end the session. If it does not participate,
+ * its own event (an expired deadline) comes first, and then the events of the proposer, the host
+ * that started the session. An ending reported by any other party affects only that party's state.
  *
- * An ending is final until this node has evidence of completion (S1). A party that reports
- * `completed` after its own `expired` has such evidence, but a node without the evidence keeps the
- * ending.
+ * An ending is final until this node has evidence of completion (invariant S1). Another party may
+ * report `completed` after `expired`, because it has found evidence. That report does not change
+ * the ending on a node that lacks the evidence.
  *
  * A node that does not participate in a signing session may never get evidence, because verifying
  * the signature requires the message. Such a node treats the session as completed once the proposer
@@ -154,7 +158,7 @@ export function foldAuthor(chain: Chain): AuthorView {
  */
 export function foldSession(facts: SessionFacts, chains: ReadonlyMap<PeerId, Chain>): SessionView {
   const authors = new Map([...chains].map(([peer, chain]) => [peer, foldAuthor(chain)]));
-  // Evidence completes this node's part even before it has emitted the event.
+  // With evidence, this node counts as completed even before it has emitted its `completed` event.
   const hasEvidence = (peer: PeerId): boolean => facts.evidence && peer === facts.self;
   const stateOf = (peer: PeerId): PartyState =>
     hasEvidence(peer) ? 'completed' : (authors.get(peer)?.state ?? 'invited');
@@ -184,8 +188,8 @@ export function foldSession(facts: SessionFacts, chains: ReadonlyMap<PeerId, Cha
 }
 
 /**
- * Returns the earliest unsuccessful ending in a forked chain. It counts because endings are final
- * (S1).
+ * Returns the earliest unsuccessful ending in a forked chain (one with two events of the same
+ * number). The ending counts despite the fork, because endings are final (invariant S1).
  */
 function forkedEnd(chain: Chain | undefined): SessionEvent | undefined {
   if (chain === undefined || !isForked(chain)) return undefined;

@@ -1,10 +1,11 @@
 /**
  * Signs and verifies the `meta` of a signing session, which is the requester's free-text note.
  *
- * Older releases reject signing proposals with unknown fields, so the note is sent next to the
- * proposal in an envelope of its own. The proposer signs it together with the session id. A holder
- * that relays the proposal can therefore drop the note, but cannot alter or forge one. Key
- * generation proposals carry `meta` as an ordinary field.
+ * A session starts with a proposal, a signed request. Older releases reject signing proposals with
+ * unknown fields, so the note is sent next to the proposal in an envelope of its own. The proposer
+ * signs the note together with the session id. A host that relays the proposal can therefore drop
+ * the note, but cannot alter or forge it. Key generation proposals carry `meta` as an ordinary
+ * field.
  * @module
  */
 import type { SessionId } from '../../base/brands.ts';
@@ -27,7 +28,7 @@ export const signMeta = (meta: string, session: SignedProposal, signer: Signer):
 
 /**
  * Returns the note, or undefined if it is missing or invalid. An invalid note is logged and
- * ignored, so that a relaying holder cannot use one to get the request rejected.
+ * ignored. Otherwise a relaying host could get the request rejected by attaching an invalid note.
  */
 export function openMeta(
   envelope: Uint8Array | undefined,

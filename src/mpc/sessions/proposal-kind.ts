@@ -1,7 +1,7 @@
 /**
- * The DHT record type that publishes the signed proposals of key generation, reshare and repair
- * sessions. Signing proposals are not published: there can be hundreds per second, and a
- * signature's result record already lists the signers.
+ * The DHT record type that publishes proposals, the signed requests that start key generation,
+ * reshare and repair sessions. The proposals of signing sessions are not published: there can be
+ * hundreds per second, and the record that stores a signature already lists the signers.
  * @module
  */
 import type { ClusterId } from '../../base/brands.ts';

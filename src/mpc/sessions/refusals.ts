@@ -1,10 +1,12 @@
 /**
- * Persistent store of this node's refusals. A refusal is a signed promise never to attest the key
- * of a DKG session. Refusals must outlive the session record, because another party may ask for one
- * much later (K4).
+ * Persistent store of this node's refusals. A distributed key generation (DKG) session completes
+ * only when all participants have signed its result. A refusal is a participant's signed promise
+ * never to sign that result. Refusals must outlive the session record, because another participant
+ * may ask for the refusal much later (invariant K4 in docs/invariants.md).
  *
- * Refusals do not expire. Two rules bound their number: each proposer has a quota, and a refusal to
- * reshare an epoch is deleted once the key has moved past that epoch.
+ * Refusals do not expire. Two rules bound their number: only a limited number is stored for each
+ * proposer (the host that started the session), and the refusal of a refresh or reshare is deleted
+ * once the key has a later epoch (generation of shares).
  *
  * | key          | value                                                              |
  * | ------------ | ------------------------------------------------------------------ |
@@ -25,7 +27,7 @@ import type { DkgProposal, SignedProposal } from '../types.ts';
 const infoSchema = z.strictObject({
   v: z.literal(1),
   proposer: field.peerId,
-  /** The key and epoch that the session would have replaced, or null for a new key. */
+  /** The key and epoch whose shares the session would have replaced, or null for a new key. */
   change: z.strictObject({ keyId: field.hash<KeyId>(), epoch: field.uint }).nullable(),
 });
 type RefusalInfo = Readonly<z.infer<typeof infoSchema>>;

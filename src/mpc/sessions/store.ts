@@ -1,16 +1,20 @@
 /**
- * Stores every session that this node participates in or has heard of, together with the
- * participants' signed event chains. Reads are served from memory, and writes also go to disk so
- * that the history survives a restart.
+ * Stores every session (run of a threshold protocol) that this node participates in or has heard
+ * of, together with the participants' signed event chains (their progress reports). Reads are
+ * served from memory, and writes also go to disk so that the history survives a restart.
  *
  * | key                             | value                                                    |
  * | ------------------------------- | -------------------------------------------------------- |
  * | `s/<sid>`                       | the session record                                       |
  * | `e/<sid>/<author>/<seq>/<hash>` | an event                                                 |
- * | `k/<sid>`                       | this node's attestation as a witness, which has no share |
+ * | `k/<sid>`                       | this node's attestation, if it has no share on disk      |
  * | `m/<sid>`                       | the `meta` of a signing session                          |
  * | `r/…`                           | refusals, see {@link RefusalStore}                       |
  * | `a/…`                           | approval decisions, see {@link ApprovalStore}            |
+ *
+ * An attestation is a participant's signed statement of the result of a key generation or reshare.
+ * It is normally stored with the new share. It is stored here if this node keeps its share only in
+ * memory, or takes part in a reshare without getting a share.
  *
  * A node must never join a session twice, so the session record is synced to disk before it joins.
  * @module
@@ -71,22 +75,25 @@ interface Entry {
   readonly signed: SignedProposal;
   readonly record: SessionRecord;
   /**
-   * The note of a signing session. It has its own row, because older releases reject new fields.
+   * The requester's note (`meta`) on a signing session. It has its own row, because older releases
+   * reject new fields.
    */
   readonly meta?: string | undefined;
   readonly chains: ReadonlyMap<PeerId, Chain>;
   readonly view: SessionView;
 }
 
-/** Notes are dropped once a chain has this length, which reserves the rest for state changes. */
+/**
+ * Informational events (kind `note`) are dropped once a chain has this length, which reserves the
+ * rest for state changes.
+ */
 const NOTES_PER_AUTHOR = LIMITS.sessionEventsPerAuthor - 8;
 
 /**
- * Options for {@link SessionStore.register}.
- * @property participating whether this node participates.
- * @property sync sync the record to disk, so that this node cannot join again after a crash.
- * @property evidence the session is already completed; see {@link SessionStore.markCompleted}.
- * @property meta the note that accompanied a signing proposal.
+ * Options for {@link SessionStore.register}. @property participating whether this node
+ * participates. @property sync sync the record to disk, so that this node cannot join again after a
+ * crash. @property evidence this node has already verified the session's result; see
+ * {@link SessionStore.markCompleted}. @property meta the requester's note on a signing session.
  */
 export interface RegisterOptions {
   readonly participating: boolean;
@@ -224,8 +231,9 @@ export class SessionStore {
   }
 
   /**
-   * Rolls back {@link register} after a disk error. The session will not run, so nothing would ever
-   * end it. A session that has ended in the meantime is kept, because endings are final (S1).
+   * Rolls back {@link register} after a disk error. The session will not run, so without the
+   * rollback it would stay open forever. A session that has ended in the meantime is kept, because
+   * endings are final (invariant S1 in docs/invariants.md).
    * @param participating the previous value, or undefined if the session was new.
    */
   #undoRegister(sid: SessionId, participating: boolean | undefined): void {
@@ -252,7 +260,7 @@ export class SessionStore {
     const last = chainHead(chain);
     const length = last?.event.seq ?? 0;
     if (PARTY_TRANSITIONS[state][kind] === undefined) return undefined;
-    // A later local timeout must not replace an ending that another node reported (S1).
+    // A later local timeout must not replace an ending that another node reported (invariant S1).
     if (kind !== 'note' && kind !== 'completed' && isTerminal(entry.view.state)) return undefined;
     if (kind === 'note' && length >= NOTES_PER_AUTHOR) return undefined;
     if (length >= LIMITS.sessionEventsPerAuthor) return undefined;
@@ -275,9 +283,10 @@ export class SessionStore {
   }
 
   /**
-   * Adds an event received from another node. If the event is this node's own, its disk was
-   * restored from a backup or the host was cloned. Its own `completed` event then proves
-   * completion, because a node signs that event only when it has evidence.
+   * Adds an event received from another node. An unknown event signed by this node means that its
+   * disk was restored from a backup or the host was cloned. If that event is `completed`, the
+   * session counts as completed, because this node signs such an event only after verifying the
+   * result.
    * @returns true if the event is new and its session is known.
    */
   async addEvent(opened: OpenedEvent): Promise<boolean> {
@@ -293,8 +302,8 @@ export class SessionStore {
   }
 
   /**
-   * Marks a session completed, whatever its state, because this node has verified its key
-   * certificate or signature (S1).
+   * Marks a session completed, whatever its state, because this node has verified the resulting key
+   * or signature (invariant S1).
    */
   async markCompleted(sid: SessionId): Promise<void> {
     const entry = this.#entries.get(sid);
@@ -304,9 +313,7 @@ export class SessionStore {
     await this.#deps.kv.put(`s/${sid}`, encode(record));
   }
 
-  /**
-   * Durably stores the attestation that this node signed as a witness, without a share of its own.
-   */
+  /** Durably stores this node's attestation for a session that leaves it no share on disk. */
   async putConsent(sid: SessionId, attestation: Uint8Array): Promise<void> {
     await this.#deps.kv.put(`k/${sid}`, attestation, { sync: true });
   }
@@ -315,7 +322,7 @@ export class SessionStore {
     return this.#deps.kv.get(`k/${sid}`);
   }
 
-  /** Returns the unfinished sessions that this node attested as a witness. */
+  /** Returns the unfinished sessions for which an attestation is stored here. */
   async consents(): Promise<readonly SessionId[]> {
     const sids: SessionId[] = [];
     for await (const [key] of this.#deps.kv.entries('k/')) sids.push(key.slice(2) as SessionId);
@@ -351,7 +358,8 @@ export class SessionStore {
   }
 
   /**
-   * Loads the notes. Also deletes orphaned notes, which older releases leave behind on eviction.
+   * Loads the `meta` rows. Also deletes orphaned rows, which older releases leave behind when they
+   * evict a session.
    */
   async #loadMeta(): Promise<void> {
     const { kv } = this.#deps;
@@ -426,8 +434,8 @@ export class SessionStore {
   }
 
   /**
-   * Returns the latest session of each approved request. The operator needs that session's id to
-   * revoke the approval.
+   * Returns the latest session of each signing request that the operator has approved. The operator
+   * needs that session's id to revoke the approval.
    */
   #approved(): ReadonlySet<SessionId> {
     const last = new Map<string, SessionId>();

@@ -47,7 +47,10 @@ export const rng =
   (length = 32): Uint8Array<ArrayBuffer> =>
     new Uint8Array(random.bytes(length));
 
-/** Runs library code on validated input, so any exception is reported as an internal error. */
+/**
+ * Runs library code. The input has already been validated, so any exception is reported as an
+ * internal error.
+ */
 export function internal<T>(run: () => T): T {
   try {
     return run();

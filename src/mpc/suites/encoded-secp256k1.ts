@@ -1,7 +1,7 @@
 /**
- * secp256k1 arithmetic on encoded points, using libsecp256k1 compiled to WebAssembly. Also verifies
- * BIP 340 signatures with that library, so that the verifier shares no code with the arithmetic
- * that produced the signature shares.
+ * secp256k1 arithmetic on encoded points, using libsecp256k1 compiled to WebAssembly. This file
+ * also verifies BIP 340 signatures with that library. Signature shares are computed with the scalar
+ * arithmetic of noble-curves, so the verifier is independent of that code.
  * @module
  */
 import * as secp256k1 from 'tiny-secp256k1';

@@ -1,7 +1,8 @@
 /**
  * The interface for fast group arithmetic on encoded points, used on the signing hot path. The
  * implementations are C libraries compiled to WebAssembly. They are four to eight times as fast as
- * JavaScript's bigint arithmetic, and unlike it they run in constant time for secret scalars.
+ * JavaScript's bigint arithmetic, and they run in constant time for secret scalars, which bigint
+ * arithmetic does not.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';

@@ -33,7 +33,7 @@ export interface Group<P extends FROSTPoint<P>> {
   readonly encoded?: EncodedGroup;
   /** Returns the group key as it is hashed: with even y for BIP 340, otherwise unchanged. */
   normalise(groupKey: P): P;
-  /** True if an encoded element is already normalised. */
+  /** True if `normalise` would leave this encoded element unchanged. */
   isNormal(element: Uint8Array): boolean;
 }
 

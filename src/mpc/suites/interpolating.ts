@@ -28,7 +28,8 @@ export function interpolating<P extends FROSTPoint<P>>({
       const coefficients = Array.from({ length: threshold }, (_, k) => {
         const column = bases.map((basis) => basis[k] ?? 0n);
         const point = mulAddUnsafe(group.Point, first, column);
-        // A zero coefficient means that the real threshold is lower.
+        // A zero coefficient has no valid commitment. If it is the highest coefficient, the key's
+        // real threshold is lower.
         if (point.is0()) throw bad('they are those of a lower threshold');
         return point;
       });

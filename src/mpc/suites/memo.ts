@@ -14,10 +14,10 @@ export interface MemoPoint {
   toBytes(compressed?: boolean): Uint8Array;
 }
 
-/** Enough for a few dozen keys and all active sessions. */
+/** Capacity of the point cache. Enough for a few dozen keys and all active sessions. */
 const MEMO_POINTS = 2_048;
 
-/** More than the number of signatures in progress at any time. */
+/** Capacity of the signature cache. More than the number of signatures in progress at any time. */
 const MEMO_SIGNATURES = 256;
 
 /**
@@ -61,7 +61,7 @@ function withCachedResults<P extends MemoPoint>(point: P, torsionFree: boolean):
 
 /**
  * Wraps `verify` with a cache of valid signatures. The aggregating host verifies each signature
- * twice: after aggregation, and again inside the result record that it signs.
+ * twice: after aggregation, and again when it checks the record in which it stores the signature.
  */
 export function memoiseVerify(
   verify: (groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array) => boolean,

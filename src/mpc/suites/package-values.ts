@@ -34,7 +34,7 @@ interface OwnNonces {
 /** Suffix of H4's domain separation tag. */
 export const H4_TAG = 'msg';
 
-/** More than the number of packages in progress at any time. */
+/** Capacity of the cache. More than the number of packages in progress at any time. */
 const CACHED_PACKAGES = 64;
 
 /** A cache entry. The challenge is added once it is known. */

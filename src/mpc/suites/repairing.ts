@@ -1,7 +1,8 @@
 /**
  * The arithmetic of share repair: the repairable threshold scheme of Laing and Stinson
- * (https://eprint.iacr.org/2017/1155), as in frost-core's `repairable` module. Other holders
- * reconstruct a lost share without any of them learning it.
+ * (https://eprint.iacr.org/2017/1155), as in frost-core's `repairable` module. A threshold of
+ * parties that still have their shares (the helpers) reconstruct a lost share without any of them
+ * learning it.
  *
  * 1. Each helper multiplies its share by its Lagrange coefficient at the lost index, and splits the
  *    result into one random part (delta) per helper.

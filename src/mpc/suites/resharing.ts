@@ -3,7 +3,7 @@
  * 1997; Wong, Wang and Wing, https://doi.org/10.1109/SISW.2002.1183515). It gives a key new shares,
  * for any parties and threshold, without ever reconstructing the private key.
  *
- * A threshold of the old holders act as dealers. Each multiplies its share by its Lagrange
+ * A threshold of the old parties act as dealers. Each multiplies its share by its Lagrange
  * coefficient at 0 and shares the product using a random polynomial. The products sum to the
  * private key, so each receiver's sum of subshares is a new share of it. The new polynomial is
  * independent of the old one except for its constant term.

@@ -3,9 +3,9 @@
  * under the x-only key.
  *
  * Key generation tweaks the key with an empty Merkle root (BIP 341), like the Zcash Foundation's
- * `frost-secp256k1-tr`, so that no participant can hide a script path in it. Tweaking at signing
- * time instead would require sending the tweak to every holder and binding every signature share to
- * it.
+ * `frost-secp256k1-tr`, so that no participant can hide a script path in the key. Tweaking at
+ * signing time instead would require sending the tweak to every signer and binding every signature
+ * share to the tweak.
  * @module
  */
 import { createHash } from 'node:crypto';

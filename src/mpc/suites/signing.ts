@@ -5,7 +5,8 @@
  * used to identify the sender of a bad share. The code is tested against the vectors of the RFC and
  * the Zcash Foundation.
  *
- * Nonces stay in a private WeakMap, and are removed from it before they are used (N2).
+ * Nonces stay in a private WeakMap, and are removed from it before they are used, so that none can
+ * be used twice (invariant N2 in docs/invariants.md).
  * @module
  */
 import type { FROST, FROSTPoint, FrostPublic } from '@noble/curves/abstract/frost.js';

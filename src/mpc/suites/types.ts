@@ -80,13 +80,13 @@ export interface HashedMessage {
   /** Length of the message in bytes. */
   readonly length: number;
   readonly sha256: Uint8Array;
-  /** The first bytes of the message, which holders use to detect its format. */
+  /** The first bytes of the message, from which signers detect its format. */
   readonly head: Uint8Array;
   /** H4 of the message, an input of the binding factors (RFC 9591 §4.4). */
   readonly h4: Uint8Array;
   /**
    * Digests from `StreamingHashes.challenge`, keyed by group commitment in hex. Suite functions
-   * throw INTERNAL if the one that they need is missing.
+   * throw INTERNAL if the digest that they need is missing.
    */
   readonly challenges: ReadonlyMap<string, Uint8Array>;
 }
@@ -104,8 +104,8 @@ export interface StreamingHashes {
   /** Starts H4. The caller feeds it the message. */
   h4(): IncrementalHash;
   /**
-   * Starts a challenge hash. The group commitment precedes the message, so each one needs its own
-   * pass.
+   * Starts a challenge hash. The group commitment is hashed before the message, so each group
+   * commitment needs its own pass over the message.
    */
   challenge(groupCommitment: Uint8Array, groupKey: Uint8Array): IncrementalHash;
   /**
@@ -208,7 +208,7 @@ export interface Suite {
   wipeNonces(nonces: SigningNonces): void;
   /**
    * Computes a signature share (RFC 9591 §5.2). The nonces are consumed even if the call fails
-   * (N2).
+   * (invariant N2 in docs/invariants.md).
    * @param commitments one for each signer, including this one, in any order.
    * @throws INTERNAL if the nonces were already used or do not match this signer's commitment.
    */
@@ -289,7 +289,9 @@ export interface Suite {
   // Share repair (repairing.ts)
 
   /**
-   * Splits this helper's weighted share into one delta per helper. Send each only to its receiver.
+   * Step 1 of rebuilding a lost share, for each helper (a party that still has its share). Weights
+   * the helper's share by its Lagrange coefficient, and splits the product into one random part
+   * (delta) per helper. Send each delta only to its receiver.
    * @param helpers the indices of all `threshold` helpers, including this one.
    * @throws SHARE_CORRUPT.
    */
@@ -300,13 +302,13 @@ export interface Suite {
     random: Random,
   ): ReadonlyMap<number, Uint8Array>;
   /**
-   * Sums the deltas that a helper received.
-   * @throws BAD_MESSAGE if one is not a valid scalar.
+   * Step 2: sums the deltas that a helper received. The sum is called its sigma.
+   * @throws BAD_MESSAGE if a delta is not a valid scalar.
    */
   repairSigma(deltas: ReadonlyMap<number, Uint8Array>): Uint8Array;
   /**
-   * Sums the helpers' sigmas into the lost share.
-   * @throws BAD_MESSAGE if the result is not that share.
+   * Step 3: sums the helpers' sigmas into the lost share.
+   * @throws BAD_MESSAGE if the sum is not that share.
    */
   repairFinish(key: SigningKey, lost: number, sigmas: ReadonlyMap<number, Uint8Array>): KeyShare;
 

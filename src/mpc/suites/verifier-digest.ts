@@ -15,7 +15,7 @@ await sodium.ready;
 const { Point } = ed25519;
 
 /**
- * Checks zB - cA = R (RFC 8032 §5.1.7), without the cofactor like OpenSSL.
+ * Checks zB - cA = R (RFC 8032 §5.1.7). Like OpenSSL, it does not multiply by the cofactor.
  * @param digest SHA-512 of R, the public key and the message.
  * @returns false for malformed input.
  */

@@ -49,7 +49,7 @@ export function ristrettoVerifier(context: string) {
     if (key === undefined || nonce === undefined || response >= ORDER) return false;
     const hash = createHash('sha512').update(tag).update(nonceBytes).update(groupKey);
     const challenge = littleEndian(hash.update(message).digest()) % ORDER;
-    // Check z G - c P = R, so that one pass computes both products.
+    // Check the equation as z G - c P = R, so that one pass computes both products.
     return isSame(sumOfTwo(GROUP, [GENERATOR, key], [response, ORDER - challenge]), nonce);
   };
 }

@@ -40,7 +40,7 @@ export function weierstrassVerifier(curve: WeierstrassCurve, context: string) {
     const response = bigEndian(signature.subarray(POINT_BYTES));
     if (key === undefined || nonce === undefined || response >= order) return false;
     const challenge = hashToScalar(order, tag, Buffer.concat([nonceBytes, groupKey, message]));
-    // Check z G - c P = R, so that one pass computes both products.
+    // Check the equation as z G - c P = R, so that one pass computes both products.
     return isSame(p, sumOfTwo(group, [generator, key], [response, order - challenge]), nonce);
   };
 }

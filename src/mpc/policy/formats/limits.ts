@@ -11,12 +11,13 @@ import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from '../../formats/x5
 import type { FormatRule } from '../../types.ts';
 
 /**
- * The input for checking one limit. `values` are the rule's values for it, any of which may match.
+ * The input for checking one limit. `values` are the values that the rule gives for this limit, any
+ * of which may match.
  */
 interface LimitInput {
   readonly fields: ParsedMessage['fields'];
   readonly values: readonly string[];
-  /** Unix time in ms, by the holder's clock. */
+  /** Unix time in ms, by this host's clock. */
   readonly now: number;
 }
 
@@ -29,7 +30,10 @@ export interface Limit {
   readonly expects: string;
   /** If set, `violation` is also called, with no values, for rules that omit this limit. */
   readonly hasDefault?: true;
-  /** The feature tag that a host needs to enforce this limit, if `forms/1` is not enough. */
+  /**
+   * The feature tag (a capability that hosts announce) that a host needs to enforce this limit. The
+   * default is `forms/1`.
+   */
   readonly tag?: FormatsTag;
   /**
    * Returns why the message violates the limit, such as `for root; the key signs for deploy only`,
@@ -90,7 +94,10 @@ function durationOf(text: string): number | undefined {
   return ((days * 24 + hours) * 60 + minutes) * 60_000 || undefined;
 }
 
-/** Allows for clock skew, and for a request that waits for an operator. */
+/**
+ * Extra validity that is accepted beyond `max`. It allows for clock skew, and for a request that
+ * waits for an operator.
+ */
 const TOLERANCE_MS = 10 * 60_000;
 
 /** Revocation lists may be valid this long, even if the key's `max` is shorter. */
@@ -113,7 +120,10 @@ const max: Limit = {
   },
 };
 
-/** A DNS label. This keeps `*.lab` from matching `email:root@shelf.lab`. */
+/**
+ * A DNS label. A wildcard must match this, which keeps `*.lab` from matching
+ * `email:root@shelf.lab`.
+ */
 const LABEL = /^[\w-]+$/;
 
 /** Matches a host name. As in certificates, `*.lab` matches exactly one label before `.lab`. */
@@ -129,8 +139,9 @@ const isHost: Matches = (found, value) => {
 };
 
 /**
- * Whether the message is this key's own root certificate, which grants nobody else any rights. It
- * must be self-issued, or it would let this key impersonate the subject.
+ * Whether the message is this key's own root certificate, which grants nobody else any rights. The
+ * certificate must be self-issued. With another subject, it would let this key impersonate that
+ * subject.
  */
 const isOwnAuthority = ({ fields }: LimitInput): boolean =>
   fields.authority === 'own' && fields.selfIssued === true;
@@ -180,9 +191,9 @@ const NAMED_PURPOSE = allowList({
 });
 
 /**
- * If a rule lists purposes, the certificate must have an extended key usage. By default a
- * certificate without one is allowed, because common tools omit it, and verifiers do not treat its
- * absence as permission to sign OCSP responses or timestamps.
+ * If a rule lists purposes, the certificate must have an extended key usage (EKU) extension. If the
+ * rule lists none, a certificate without EKU is allowed. Common tools omit EKU, and verifiers do
+ * not treat its absence as permission to sign OCSP responses or timestamps.
  */
 const PURPOSE: Limit = {
   isValid: (value) => isOid(value) || [...PURPOSES.values()].includes(value),
@@ -197,7 +208,10 @@ const PURPOSE: Limit = {
   },
 };
 
-/** Every extension must be listed in the rule or in `always`. A message may have no extensions. */
+/**
+ * Every extension in the message must be listed in the rule or in `always`. A message without
+ * extensions passes.
+ */
 const extensions = (always: readonly string[]): Limit => ({
   isValid: isName,
   expects: 'the name of an extension, such as permit-pty',
@@ -275,7 +289,8 @@ export const FORMAT_LIMITS: Readonly<Record<MessageFormat, ReadonlyMap<string, L
 };
 
 /**
- * Returns the newest feature tag that a holder needs to enforce these rules. It implies older tags.
+ * Returns the newest feature tag that a host needs to enforce these rules. A host with that tag
+ * also has the older tags.
  */
 export function tagForRules(rules: readonly FormatRule[]): FormatsTag {
   const tags = MESSAGE_FORMATS.flatMap((format) =>

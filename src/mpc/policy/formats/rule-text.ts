@@ -1,5 +1,6 @@
 /**
- * Parses, validates and formats key rules, such as `ssh-cert:principal=deploy,max=8h`.
+ * Parses, validates and formats key rules, such as `ssh-cert:principal=deploy,max=8h`. A rule
+ * allows a key to sign one message format, within optional limits.
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
@@ -82,9 +83,9 @@ function validateLimit(format: string, name: string, value: string): void {
 }
 
 /**
- * Validates the rules of a new key or a key change. Every holder repeats the check, because the
- * requester may be compromised. Well-formed formats and limits that this version does not know are
- * valid, but allow nothing.
+ * Validates the rules of a new key or a key change. Every host with a share repeats the check,
+ * because the host that sent the rules may be compromised. Well-formed formats and limits that this
+ * version does not know are valid, but allow nothing.
  * @param current the key's existing rules. Keeping them is always valid, so that a key with
  * malformed stored rules can still be reshared.
  * @throws BAD_REQUEST

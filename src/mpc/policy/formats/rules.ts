@@ -13,7 +13,10 @@ import { FORMAT_LIMITS, opaqueFormats, textsOf } from './limits.ts';
 const covers = (rule: FormatRule, format: MessageFormat): boolean =>
   rule.form === format || (rule.form === 'ssh' && format.startsWith('ssh-'));
 
-/** Safe to suggest, because that output is never mistaken for a structured format. */
+/**
+ * Advice for a refused raw message. The output of `sha256sum` is never mistaken for a structured
+ * format.
+ */
 const SIGN_CHECKSUM = 'sign the output of `sha256sum < FILE` instead';
 
 /**
@@ -28,8 +31,9 @@ function whyForbidden(
   if (lookalikes !== '') {
     return `it resembles ${lookalikes}, and a lenient verifier could accept it as such; use the standard encoding, or ${SIGN_CHECKSUM}`;
   }
-  // Consider only formats that the rules name. Many large files, such as disk images, cannot be
-  // classified by their first bytes.
+  // `undecided` lists the formats that the first bytes of a large message cannot rule out. Refuse
+  // only if the rules name one of them. Otherwise many harmless large files, such as disk images,
+  // would be refused.
   const undecided = textsOf(fields.undecided).find((one) =>
     rules.some((rule) => rule.form === one),
   );
@@ -79,9 +83,9 @@ function whyRuleRejects(
 
 /**
  * Returns why no rule allows a message, such as `for root; the key signs for deploy only`, or
- * undefined if one does. Formats and limits that this version does not know allow nothing.
- * @param now Unix time in ms, by the holder's clock.
- * @param userId the key's OpenPGP user id. If given, the key may certify no other.
+ * undefined if a rule allows it. Formats and limits that this version does not know allow nothing.
+ * @param now Unix time in ms, by this host's clock.
+ * @param userId the key's OpenPGP user id. If given, the key may certify no other user id.
  */
 export function whyNotAllowed(
   rules: readonly FormatRule[],
