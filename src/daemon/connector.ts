@@ -26,8 +26,8 @@ type Settings = Pick<
 
 /**
  * Converts settings to client options: `connect(await fromSettings())`.
- * @param settings defaults to this process's `RUSTLE_...` variables and the file's `connector`
- * keys.
+ * @param settings defaults to the values from this process's `RUSTLE_...` environment variables and
+ * from the `connector` section of the configuration file.
  * @throws BAD_CONFIG for bad settings, or for the mock backend when `NODE_ENV=production`;
  * LOOSE_PERMISSIONS if other users can read the token file.
  */

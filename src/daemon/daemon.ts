@@ -44,11 +44,11 @@ const STOP_MS = 4_800;
 /**
  * Runs the daemon until a signal or an API call stops it.
  * @param reload reloads the configuration, for SIGHUP and `bzzz config set`.
- * @param wait whether to wait, instead of failing, if `init` or `join` has not run yet or a listen
- * address is not assigned yet.
- * @param party options of the party service that have no setting.
- * @throws NOT_INITIALISED if there is no node and `wait` is false; BAD_CONFIG if the port is in
- * use; any error of {@link loadStartFiles} or {@link Node.open}.
+ * @param wait whether to wait, instead of failing, if `bzzz init` or `bzzz join` has not run yet or
+ * no interface has a listen address yet.
+ * @param party options of the threshold-signing service that cannot be set in the configuration.
+ * @throws NOT_INITIALISED if the data directory is not set up and `wait` is false; BAD_CONFIG if
+ * the port is in use; any error of {@link loadStartFiles} or {@link Node.open}.
  */
 export async function runDaemon(
   effective: EffectiveConfig,
@@ -81,8 +81,8 @@ async function run(
   // Log rotation scripts often send SIGUSR1, which would otherwise end the process.
   process.on('SIGUSR1', () => undefined);
   const found = await loadFiles(effective, wait);
-  // A reload needs the YAML parser, and by then an upgrade may have removed this release's files.
-  // So load everything that the daemon will ever need before it waits or reports ready.
+  // Import the YAML parser now, although only a configuration reload may need it. A package upgrade
+  // can delete this release's files while the daemon runs, and a later import would fail.
   await import('yaml');
   const events = new EventLog(clock);
   const recorder = new Recorder(events, clock, log.child({ component: 'audit' }));
@@ -129,7 +129,8 @@ async function run(
   let node: Node | undefined;
   let isWaiting = host instanceof WaitingHost;
   void joinFromFile(config.invitationFile, {
-    // A removed host must not rejoin automatically.
+    // Join only if this host has no cluster yet or its request to join was refused. A host that was
+    // removed from the cluster must not rejoin automatically.
     isNeeded: () => isWaiting || node?.joinRefusal !== undefined,
     join: async (invitation) => (await context()).setup.join(invitation),
     log,
@@ -185,14 +186,14 @@ async function start(node: Node, effective: EffectiveConfig): Promise<void> {
   await clearFailure(effective.config.dataDir);
 }
 
-/** The configured control sockets. */
 const controlSockets = ({ controlSocket, groupSocket }: Config): readonly SocketAddress[] => [
   { path: controlSocket, access: 'owner' },
   ...(groupSocket === 'off' ? [] : [{ path: groupSocket, access: 'group' as const }]),
 ];
 
 /**
- * Waits until the host has all listen addresses. Meanwhile the node reports why it is not ready.
+ * Waits until every listen address is assigned to an interface. Meanwhile the node reports the
+ * missing addresses as the reason that it is not ready.
  */
 const waitToListen = (node: Node, listen: readonly string[], stop: AbortSignal): Promise<void> =>
   waitForAddresses(
@@ -208,7 +209,10 @@ const waitToListen = (node: Node, listen: readonly string[], stop: AbortSignal):
     stop,
   );
 
-/** Creates the data directory if needed, so that an error names a path that exists. */
+/**
+ * Loads the node's files. Creates the data directory first if needed, so that an error message
+ * names a path that exists.
+ */
 async function loadFiles(effective: EffectiveConfig): Promise<NodeFiles>;
 async function loadFiles(effective: EffectiveConfig, wait: boolean): Promise<NodeFiles | undefined>;
 async function loadFiles(effective: EffectiveConfig, wait = false): Promise<NodeFiles | undefined> {
@@ -264,7 +268,7 @@ class HangupHandler {
     process.on('SIGHUP', () => this.#handler());
   }
 
-  /** Calls `handler` on every SIGHUP from now on, and at once if one has already arrived. */
+  /** Calls `act` on every SIGHUP from now on, and at once if a SIGHUP has already arrived. */
   handle(act: () => void): void {
     this.#handler = act;
     if (this.#isMissed) act();
@@ -279,7 +283,10 @@ class HangupHandler {
 const isLateWrite = (thrown: unknown): boolean =>
   thrown instanceof Error && thrown.name === 'StreamStateError';
 
-/** Exits on an unhandled error, because the node's state is unknown after one (P4). */
+/**
+ * Exits on an unhandled error, because the node's state is then unknown (invariant P4 in
+ * docs/invariants.md).
+ */
 function dieOnUnhandled(log: Logger): void {
   const die = (thrown: unknown): void => {
     const stack = thrown instanceof Error ? thrown.stack : undefined;

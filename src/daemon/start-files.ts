@@ -19,7 +19,8 @@ import { checkPolicyProgram } from '../system/policy-program-check.ts';
 
 /**
  * Loads the node's files and checks the paths in the settings.
- * @param notSetUp called if neither `init` nor `join` has run. Its result is returned.
+ * @param notSetUp called if neither `bzzz init` nor `bzzz join` has run. Its result is returned in
+ * place of the files.
  * @throws BAD_CONFIG, LOOSE_PERMISSIONS, DISK_FAILED, BAD_MESSAGE, INVALID_INVITATION;
  * KEYSTORE_LOCKED for the passphrase file; PATH_TOO_LONG and CONFLICT for the control sockets.
  */

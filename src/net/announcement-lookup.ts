@@ -1,9 +1,10 @@
 /**
- * Looks up a member's latest announcement, to resolve the address `…:node@<cluster>:registry/self`.
+ * Looks up a member's latest announcement, the signed message in which it periodically publishes
+ * its addresses and state. Clients read it as the record `…:node@<cluster>:registry/self`.
  *
- * Announcements are not written to the record store, because each would be replaced every 10 s and
- * every host already caches them from gossip. If the cached one is stale, this host asks the member
- * itself and a few others for the latest one they have.
+ * Unlike other records, announcements are not stored in the DHT, because each would be replaced
+ * every 10 s and every host already caches them from gossip. If the cached announcement is stale,
+ * this host asks the member itself and a few other members for their latest copy.
  * @module
  */
 
@@ -33,7 +34,10 @@ export const responseSchema = wireObject({
     sealed: field.bytesUpTo(LIMITS.announcementBytes),
   }).nullable(),
 });
-/** The request names a member, and the response has the latest known announcement of it. */
+/**
+ * The request names a member. The response has that member's latest signed announcement, as far as
+ * the responder knows, and its age in ms.
+ */
 const LOOKUP = rpc(
   'announce/ask',
   messageCodec('question about a member', requestSchema, 256),
@@ -43,9 +47,9 @@ const LOOKUP = rpc(
 /** The latest announcement found. */
 export interface LookupResult {
   readonly entry: AnnouncementEntry;
-  /** Whether it has expired, so that the member counts as offline. */
+  /** Whether the announcement has expired, so that the member counts as offline. */
   readonly isExpired: boolean;
-  /** The host that supplied it: this one, the member itself or a third member. */
+  /** The host that supplied the announcement: this host, the member itself or a third member. */
   readonly holder: PeerId;
 }
 
@@ -137,7 +141,8 @@ export class AnnouncementLookup {
   }
 
   /**
-   * Returns undefined if `holder` does not respond, or sends an invalid or unrelated announcement.
+   * Asks `holder` for its copy of `peer`'s announcement. Returns undefined if `holder` does not
+   * respond, or sends an announcement that is invalid or describes another member.
    */
   async #request(
     holder: PeerId,
@@ -169,7 +174,8 @@ export class AnnouncementLookup {
 }
 
 /**
- * Compares the signed counters, so that a peer cannot pass off an old announcement as the latest.
+ * Whether the first announcement is later than the second. Compares their signed counters, not
+ * their reported ages, so that a peer cannot pass off an old announcement as the latest.
  */
 function isLater({ entry: a }: LookupResult, { entry: b }: LookupResult): boolean {
   const [one, other] = [a.announcement, b.announcement];

@@ -20,8 +20,9 @@ import type { Resources } from '../election/machine/score.ts';
 import { ROLES, type Role } from '../roster/types.ts';
 
 /**
- * Progress of a host restored from a backup. `voter`: it has yet to be demoted. `demoted`: it only
- * needs a restart.
+ * The state of a host that was restored from a backup and must not vote, because it may have lost a
+ * vote that it cast. `voter`: it is still listed as a voter and has yet to be demoted. `demoted`:
+ * it has been demoted and only needs a restart.
  */
 export type RestoreStage = 'voter' | 'demoted';
 
@@ -36,9 +37,9 @@ export interface Announcement {
   readonly run: Uint8Array;
   /** Multiaddrs without a peer id. */
   readonly addrs: readonly string[];
-  /** null until the node is admitted. */
+  /** null until the node has been admitted to the cluster. */
   readonly role: Role | null;
-  /** Whether the node accepts new sessions. */
+  /** Whether the node accepts new sessions (runs of a threshold protocol, such as signing). */
   readonly partyReady: boolean;
   readonly draining: boolean;
   readonly capabilities: {
@@ -49,7 +50,10 @@ export interface Announcement {
   readonly load: number;
   /** The highest election term that the node has seen. */
   readonly term?: Term;
-  /** Free memory and CPU load, used in the leader score. Older releases omit it. */
+  /**
+   * Free memory and CPU load, by which voters rank the candidates for leader. Older releases omit
+   * this field.
+   */
   readonly resources?: Resources;
   readonly rosterEpoch: Epoch;
   /** Hex hash of the settings that all hosts should share, or empty. */
@@ -57,14 +61,18 @@ export interface Announcement {
   readonly version: string;
   readonly name?: string;
   /**
-   * The shared settings that have non-default values. Sent only if all members support `wire/2`.
+   * Those of the settings above that have non-default values. Sent only if all members support the
+   * protocol feature `wire/2`, because older releases reject unknown fields.
    */
   readonly settings?: readonly SharedSetting[];
-  /** The member that should acknowledge this announcement, as a gossip probe. Needs `wire/2`. */
+  /**
+   * The member that should acknowledge this announcement, which tests that the sender's gossip
+   * arrives. Needs `wire/2`.
+   */
   readonly echo?: PeerId;
-  /** The host has shares that are newer than its last backup. Needs `wire/2`. */
+  /** The host has key shares that are newer than its last backup. Needs `wire/2`. */
   readonly backupOutdated?: true;
-  /** The host has shares but has never made a backup. Needs `wire/2`. */
+  /** The host has key shares but has never made a backup. Needs `wire/2`. */
   readonly backupMissing?: true;
   /** The host abstains from elections because it was restored from a backup. Needs `wire/2`. */
   readonly restored?: RestoreStage;
@@ -174,8 +182,8 @@ export interface AddResult {
   /** Whether this became the peer's latest announcement. */
   readonly isNew: boolean;
   /**
-   * Whether a different run with the same or a higher boot counter has announced before. If so, two
-   * processes share the identity, or the peer runs on an old copy of its data directory.
+   * Whether another run of the peer, with the same or a higher boot counter, has announced before.
+   * If so, two processes share the identity, or the peer runs on an old copy of its data directory.
    */
   readonly isDuplicate: boolean;
 }

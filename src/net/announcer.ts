@@ -38,10 +38,10 @@ export interface SelfState {
   readonly suites: readonly string[];
   readonly protocols: readonly string[];
   readonly load: number;
-  /** The highest election term seen. Absent if elections are disabled. */
+  /** The highest Raft term that this node has seen. Absent if elections are disabled. */
   readonly term?: Term;
   readonly configHash: string;
-  /** The shared settings that have non-default values. */
+  /** The settings that should be equal on all hosts, where they differ from their defaults. */
   readonly settings?: readonly SharedSetting[];
   /** @default false */
   readonly backupOutdated?: boolean;
@@ -68,9 +68,12 @@ export interface AnnouncerDeps extends NetEnv {
   readonly addrs: () => readonly string[];
   /** Samples memory and CPU load for each announcement. If absent, they are not announced. */
   readonly resources?: () => Resources;
-  /** Whether all members accept the fields added after release 0.1.0. */
+  /** Whether all members accept the announcement fields that were added after release 0.1.0. */
   readonly supportsNewFields: () => boolean;
-  /** Whether a member acknowledges gossip probes. If absent, no probes are sent. */
+  /**
+   * Whether a member supports gossip probes: announcements that ask it for an acknowledgement. If
+   * this function is absent, no probes are sent.
+   */
   readonly supportsProbe?: (peer: PeerId) => boolean;
   /** Called for each new announcement from a member. */
   readonly onAnnouncement: (announcement: Announcement) => void;
@@ -85,7 +88,8 @@ export interface AnnouncerCounters {
 }
 
 /**
- * Settings are announced only if the addresses are shorter than this in total, to fit the limit.
+ * Settings are announced only if the addresses total fewer characters than this. Otherwise the
+ * announcement could exceed its size limit.
  */
 const MAX_ADDRESS_CHARS = 2_048;
 /** Changes within this window go out in one announcement. */
@@ -108,8 +112,9 @@ export const syncSchema = z
 /** Acknowledges a gossip probe with the announcement's sequence number. */
 export const ackSchema = wireObject({ seq: field.uint });
 /**
- * Time to live of a probe acknowledgement. A late one is useless. This is also shorter than a
- * restart, so a host that is downgraded never receives a queued one, which it would reject.
+ * How long a probe acknowledgement may wait to be sent. A late acknowledgement is useless. The time
+ * is also shorter than a restart, so a queued acknowledgement cannot reach a host that has since
+ * been downgraded to a release that would reject it.
  */
 const ACK_TTL_MS = 500;
 
@@ -120,7 +125,7 @@ export class Announcer {
   readonly #table = new AnnouncementTable();
   readonly #listeners = new Listeners<Announcement>();
   readonly #warned = new Set<PeerId>();
-  /** Per member, the number of duplicates received since its last new announcement. */
+  /** Per member, how many already known announcements it has sent since its last new one. */
   readonly #duplicates = new Map<PeerId, number>();
   readonly counters: AnnouncerCounters = { forged: 0, old: 0 };
   /** Checks that this node's gossip reaches other members. */
@@ -188,7 +193,10 @@ export class Announcer {
     this.announceSoon();
   }
 
-  /** Schedules an announcement. Call it when this node's addresses, role or roster change. */
+  /**
+   * Schedules an announcement. Call it when this node's addresses or role, or the roster (the list
+   * of members), change.
+   */
   announceSoon(): void {
     if (this.#stopped || this.#soon.isPending) return;
     this.#soon.set(COALESCE_MS, () => {
@@ -302,7 +310,10 @@ export class Announcer {
     });
   }
 
-  /** Also sends a change over the direct streams, because gossip may not reach every member yet. */
+  /**
+   * Sends this node's announcement directly to each connected member, because gossip may not reach
+   * every member yet.
+   */
   #sendDirectly(): void {
     const { direct, log } = this.#deps;
     const body = encode([{ age: 0, sealed: (this.#own ?? this.#sign()).signed }]);
@@ -341,7 +352,7 @@ export class Announcer {
         await direct.send(peer, SYNC, encode(all.slice(at, at + BATCH_SIZE)), ttlMs);
       }
     } catch (thrown) {
-      // They are sent again when the stream to this member reopens.
+      // No retry is needed: all announcements are sent again when the member's stream reopens.
       log.debug({ peer, error: errorText(thrown) }, 'could not greet a member');
     }
   }
@@ -360,7 +371,7 @@ export class Announcer {
 
   /**
    * Handles a batch of announcements.
-   * @throws BAD_MESSAGE for a forged one or a flood of duplicates.
+   * @throws BAD_MESSAGE for a forged announcement or a flood of duplicates.
    */
   #sync(from: PeerId, body: Uint8Array): void {
     const maxBytes = BATCH_SIZE * (LIMITS.announcementBytes + 64);
@@ -379,7 +390,7 @@ export class Announcer {
     throw new BzzzError('BAD_MESSAGE', `${from} sent ${MAX_DUPLICATES} old announcements in a row`);
   }
 
-  /** Acknowledges a gossiped announcement if its probe names this node. */
+  /** Acknowledges a gossiped announcement if its `echo` field asks this node to. */
   #acknowledge({ peerId, seq, echo }: Announcement): void {
     const { direct, signer, log } = this.#deps;
     if (echo !== signer.peerId || !this.#isMember(peerId)) return;

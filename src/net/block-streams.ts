@@ -1,6 +1,7 @@
 /**
- * The libp2p transport for block transfers (the chunks of large content), with one stream per
- * request. Streams are for members only and use existing connections: this file never dials.
+ * Carries transfers of blocks (the chunks of large content) over libp2p, with one stream per
+ * request. Streams are for cluster members only and use existing connections: this file never
+ * dials.
  * @module
  */
 
@@ -24,7 +25,10 @@ export interface BlockStreamsDeps {
   readonly gate: Pick<MemberGate, 'guard'>;
 }
 
-/** Stream limit per connection and direction. The block store's own limit is lower. */
+/**
+ * Stream limit per connection and direction. The block store, which makes and serves the requests,
+ * has a lower limit of its own.
+ */
 const STREAMS = 32;
 const STEP_MS = 5_000;
 

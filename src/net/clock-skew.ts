@@ -3,8 +3,9 @@
  * far from the majority's is reported as wrong. Release 0.1.0 neither sends nor reads these
  * messages.
  *
- * Safety never depends on clocks. A wrong clock does, however, make invitations expire early, get
- * key change approvals rejected, and put wrong timestamps on records and events.
+ * Safety never depends on clocks, but a wrong clock is still harmful. Invitations to join expire
+ * early, operators' approvals of key changes are rejected, and records and events get wrong
+ * timestamps.
  * @module
  */
 
@@ -14,7 +15,10 @@ import type { Cancel, Direct } from '../base/ports.ts';
 import { every } from '../base/task.ts';
 import type { NetEnv } from './common/env.ts';
 
-/** Clocks may differ by ten minutes, and an invitation lasts an hour by default. */
+/**
+ * A clock further than this from the majority's is wrong. The value lies between the supported skew
+ * (ten minutes) and the default lifetime of an invitation (one hour).
+ */
 const TOLERANCE_MS = 15 * 60_000;
 const INTERVAL_MS = 60_000;
 const TOPIC = 'clock';
@@ -90,7 +94,10 @@ export class ClockSkew {
     return new Map([...offsets].map(([peer, offset]) => [peer, errorOf(offset, majority)]));
   }
 
-  /** If there is no majority: the members whose clocks are far from this host's, with offsets. */
+  /**
+   * The offsets of the members whose clocks are far from this host's. Empty if a majority of the
+   * clocks agree, because it is then known which clocks are wrong.
+   */
   disputed(): ReadonlyMap<PeerId, number> {
     const offsets = this.offsetsMs();
     if (majorityOffset([0, ...offsets.values()]) !== undefined) return new Map();

@@ -2,10 +2,11 @@
  * The connection monitor: pings connected members, measures round-trip times and disconnects
  * unresponsive peers. A killed process closes its sockets, but an unplugged host does not.
  *
- * It replaces libp2p's monitor, which opens a stream for each ping. The negotiation and peer store
- * write for that stream would be most of an idle node's work. Here a ping is a five-byte
- * best-effort message on the existing direct stream. A received ping also proves liveness, so
- * usually only one of two hosts pings.
+ * It replaces libp2p's monitor, which opens a stream for each ping. Negotiating that stream and
+ * updating the peer store would be most of an idle node's work. Here a ping is a five-byte
+ * best-effort message on the direct stream, the long-lived stream that carries all point-to-point
+ * messages between two members. A received ping also proves liveness, so usually only one of the
+ * two hosts pings.
  *
  * | Peer | Checked | Action |
  * | --- | --- | --- |
@@ -42,13 +43,13 @@ export interface ConnectionMonitorDeps extends NetEnv {
 
 /** The state of one connected peer. Times are monotonic, in ms. */
 interface PeerState {
-  /** When the last ping or pong arrived, or else when the stream opened. */
+  /** When the last ping or pong arrived. Before the first, when the stream opened. */
   lastSeenAt: number;
-  /** The send time of each outstanding ping. A slow link may have several. */
+  /** The send time of each unanswered ping, by sequence number. A slow link may have several. */
   readonly pending: Map<number, number>;
   /** Recent round-trip times in ms, newest first. */
   rtts: readonly number[];
-  /** When the newest one was measured. */
+  /** When the newest round-trip time was measured. */
   measuredAt: number;
 }
 
@@ -114,8 +115,7 @@ export class ConnectionMonitor {
   tick(): void {
     const { direct, clock, connectedMembers } = this.#deps;
     const now = clock.now();
-    // If this process was paused, the peers were not silent: their pongs are waiting in the
-    // sockets.
+    // If this process was paused, peers only seem silent: their pongs are unread in the sockets.
     const paused = now - this.#lastTick > this.#options.deadMs;
     this.#lastTick = now;
     const live = new Set(direct.connected());

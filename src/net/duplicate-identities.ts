@@ -14,7 +14,7 @@ export interface DuplicateIdentitiesDeps extends NetEnv {
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }
 
-/** Logs and emits an event only once per identity. */
+/** Logs an error and emits an event the first time that each identity is reported. */
 export class DuplicateIdentities {
   readonly #deps: DuplicateIdentitiesDeps;
   /** Time of the last sighting of each identity. */

@@ -1,7 +1,8 @@
 /**
- * Checks that this node's gossip reaches other members. Each announcement that it gossips names one
- * member, which acknowledges receipt directly. The target rotates round-robin, so one unreachable
- * member is not mistaken for a broken network.
+ * Checks that this node's gossip reaches other members. The node periodically gossips an
+ * announcement of its state. A probe is an announcement that names one member, the target, which
+ * acknowledges it in a direct message. The target rotates round-robin, so one unreachable member is
+ * not mistaken for a broken network.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -52,8 +53,8 @@ export class GossipProbe {
   }
 
   /**
-   * Starts a probe with announcement `seq`.
-   * @returns its target; undefined if a probe is outstanding.
+   * Starts a probe with the announcement whose sequence number is `seq`.
+   * @returns the probe's target; undefined if a probe is outstanding or there is no candidate.
    */
   begin(seq: number): PeerId | undefined {
     this.#expire();
@@ -94,7 +95,7 @@ export class GossipProbe {
     const pending = this.#pending;
     if (pending === undefined || this.#deps.clock.now() - pending.sentAt < TIMEOUT_MS) return;
     this.#pending = undefined;
-    // A target that disconnected says nothing about gossip.
+    // Do not count a failure if the target has disconnected, because gossip is not to blame.
     if (!this.#deps.candidates().includes(pending.peer)) return;
     const silent = [...this.#state.silent, pending.peer].slice(-MAX_SILENT);
     this.#state = { ...this.#state, silent, missed: this.#state.missed + 1 };

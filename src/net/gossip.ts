@@ -1,7 +1,8 @@
 /**
  * Broadcasts short signed messages to all members over gossipsub. Delivery is best effort, so
- * messages carry only hints. This wrapper drops messages from non-members, and rate-limits each
- * peer before verifying signatures, so that a flood costs the sender more than the receiver.
+ * nothing may depend on a message arriving. This wrapper drops messages from non-members, and
+ * rate-limits each peer before verifying signatures, so that a flood costs the sender more than the
+ * receiver.
  * @module
  */
 
@@ -136,7 +137,10 @@ export class GossipService implements Gossip {
     if (this.#started) pubsub.subscribe(name);
   }
 
-  /** When the peer's last complete frame arrived. Used to detect streams that nobody reads. */
+  /**
+   * When the peer's last complete gossipsub frame arrived. The caller uses this to detect an
+   * inbound stream that gossipsub has stopped reading.
+   */
   lastFrame(peer: string): number | undefined {
     return this.#frames.get(peer);
   }
@@ -149,8 +153,9 @@ export class GossipService implements Gossip {
   }
 
   /**
-   * Removes streams that were reset before gossipsub attached its close listener. Gossipsub would
-   * keep writing to them forever. The member gate's next sweep makes it open new ones.
+   * Removes outbound streams that were reset before gossipsub attached its close listener.
+   * Gossipsub would otherwise keep writing to them forever. It opens new streams when it is next
+   * notified of the connected members, which happens periodically.
    */
   dropDeadStreams(): void {
     const { streamsOutbound } = internalsOf(this.#deps.pubsub);
@@ -181,7 +186,8 @@ export class GossipService implements Gossip {
       return TopicValidatorResult.Reject;
     }
     const from = authorOf(message);
-    // Do not penalize the forwarder: its roster may be newer than ours.
+    // The author is not a member as far as we know. Ignore the message without penalizing the
+    // forwarder, whose list of members may be newer than ours.
     if (!this.#deps.isMember(from)) {
       this.counters.ignored++;
       return TopicValidatorResult.Ignore;
@@ -196,7 +202,7 @@ export class GossipService implements Gossip {
       // An oversized message is rejected below, like any other invalid one.
       if (!isBadMessage(thrown)) throw thrown;
     }
-    // Blame the author: forwarders on another release may have accepted it in good faith.
+    // Blame the author, not the forwarder, whose release may consider the message valid.
     this.#reject(from, `gossip of wrong form: ${message.topic}`);
     return TopicValidatorResult.Reject;
   }

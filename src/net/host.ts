@@ -1,7 +1,8 @@
 /**
  * Creates the libp2p node. TCP, Noise, yamux and identify are open to any peer, while kad-dht and
- * gossipsub are for members only. A connection gater stops libp2p's services from dialling on their
- * own.
+ * gossipsub are for cluster members only. All dials come from peering, the component that keeps
+ * this host connected to the members. A connection gater stops libp2p's services from dialling on
+ * their own.
  *
  * Limits and timeouts are tuned for a LAN. libp2p's defaults assume the internet, where a dial may
  * take 10 s and five connections per second from one host count as an attack.
@@ -59,8 +60,8 @@ export interface HostDeps extends NetEnv {
   /** The DHT's protocol id, validators and timeouts. */
   readonly kad: KadDHTInit;
   /**
-   * The validating datastore for DHT records. libp2p's peer store stays in memory, because our
-   * address book persists the members' addresses.
+   * The datastore for DHT records, which validates them. libp2p's peer store does not use it and
+   * stays in memory, because peering persists the members' addresses itself.
    */
   readonly datastore: NonNullable<Libp2pOptions['datastore']>;
   /** Called whenever mDNS or the DHT reports a peer. */
@@ -132,7 +133,7 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
     // the DHT then omits it from responses.
     peerStore: { maxAddressAge: Number.POSITIVE_INFINITY },
     connectionManager: {
-      // Keep these high, because libp2p's own limits would reject members too.
+      // Keep these limits high, because libp2p applies them to members and non-members alike.
       maxConnections: maxConnections + CONNECTION_HEADROOM,
       inboundConnectionThreshold: 100,
       maxIncomingPendingConnections: CONNECTION_HEADROOM,
@@ -145,7 +146,7 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
       outboundStreamProtocolNegotiationTimeout: 3_000,
       inboundStreamProtocolNegotiationTimeout: 3_000,
     },
-    // Our own connection monitor pings over the direct streams, which is much cheaper.
+    // Our own connection monitor pings over streams that are already open, which is much cheaper.
     connectionMonitor: { enabled: false },
     services: services(options, deps),
   });
@@ -251,7 +252,9 @@ const pubsub = gossipsub({
   },
 });
 
-/** Replaces gossipsub's protocol ids with a cluster-specific one. It has no option for this. */
+/**
+ * Replaces gossipsub's protocol ids with a cluster-specific id. Gossipsub has no option for this.
+ */
 function withProtocolId(service: GossipSub, protocol: string): GossipSub {
   Reflect.set(service, 'protocols', [protocol]);
   return service;
@@ -288,8 +291,9 @@ interface OpenConnection extends StreamOpener {
 }
 
 /**
- * Adds the listen addresses that libp2p withholds. It announces a public address only after an
- * internet host has confirmed it, which never happens on a LAN that uses public addresses.
+ * Adds the listen addresses that libp2p withholds. libp2p announces a public IP address only after
+ * a host on the internet has confirmed it. On a LAN that uses public addresses, that confirmation
+ * never comes.
  */
 function withListenAddresses(
   listeners: ReadonlySet<Listener>,

@@ -1,7 +1,14 @@
 /**
- * Assembles a node's network layer: the libp2p host, member admission, direct streams, gossip,
- * announcements, discovery and peering. Register all handlers between `create` and `start`, so that
- * no message arrives before its handler.
+ * Assembles a node's network layer from these parts:
+ *
+ * - the libp2p host and gossip
+ * - admission, which checks peers against the roster (the signed member list)
+ * - direct streams, which carry point-to-point messages between members
+ * - announcements, in which members publish their addresses and state
+ * - discovery, which finds addresses, and peering, which dials them
+ *
+ * Register all handlers between `create` and `start`, so that no message arrives before its
+ * handler.
  * @module
  */
 
@@ -54,14 +61,17 @@ import { relayAddressesOf } from './relay.ts';
 import { protocolNames } from './wire/protocols.ts';
 import { UnreadStreams } from './wire/unread-streams.ts';
 
-/** Delay before a removed member's streams are closed, so that it still gets its last response. */
+/**
+ * Delay before a removed member's streams are closed, so that a host that asked to leave still gets
+ * the response.
+ */
 const REMOVAL_GRACE_MS = 300;
 /** `deadMs` is long enough for a busy host, and short enough to notice an unplugged one. */
 const MONITOR_OPTIONS = { everyMs: 1_000, deadMs: 5_000, noStreamMs: 10_000, measureMs: 10_000 };
 
 export interface NetworkOptions {
   readonly key: Ed25519PrivateKey;
-  /** The durable boot counter of this run. */
+  /** The boot counter, which is stored on disk and incremented on every start. */
   readonly boot: number;
   readonly version: string;
   readonly name: string | undefined;
@@ -73,7 +83,7 @@ export interface NetworkOptions {
 
   /** The state to put in the first announcement. */
   readonly state: SelfState;
-  /** Present until this node is admitted. */
+  /** The invitation to join the cluster. Present until this node is admitted. */
   readonly invitation: Invitation | undefined;
   /** Shorter timeouts and lower limits, for tests. */
   readonly timing?: {
@@ -92,7 +102,8 @@ export interface NetworkDeps extends NetEnv {
   /** A storage namespace reserved for the network layer. */
   readonly store: KeyValue;
   /**
-   * Locates the leader, which decides on joins and departures. Absent if elections are disabled.
+   * Locates the leader, which decides on requests to join or leave the cluster. Absent if elections
+   * are disabled.
    */
   readonly election?: Pick<JoinDeps, 'leader' | 'handOver'>;
   /** The configuration of kad-dht. `datastore` holds its records. */
@@ -221,8 +232,9 @@ export class Network implements Service {
         jitter,
         isMember,
         serveJoin: port.serveJoin,
-        // A host that was removed while offline still believes that it is a member, until it has
-        // synced the roster up to the checkpoint in its invitation.
+        // A host that was removed while offline is still a member in its own stale roster. If it
+        // has a new invitation, it must ask to join unless its roster also has the entry that the
+        // invitation names (the checkpoint).
         own:
           options.invitation === undefined || (isMember(self) && roster.checkpointReached)
             ? undefined
@@ -443,7 +455,8 @@ export class Network implements Service {
   }
 
   /**
-   * Tells mDNS whom to look for. A joining host lists itself as missing, to keep the queries going.
+   * Tells mDNS which members to look for. mDNS queries only while someone is missing, so a joining
+   * host that knows of no missing member lists itself.
    */
   connectivity(): MemberConnectivity {
     const { roster, signer } = this.#deps;
@@ -478,7 +491,8 @@ export class Network implements Service {
   }
 
   #rosterChanged(): void {
-    // Delayed, so that a leaving host gets its response. Removed hosts are disconnected within 2 s.
+    // Close removed members' streams after a delay, so that a host that asked to leave gets the
+    // response. The delay is well within the 2 s in which a removed host must be disconnected.
     this.#closing.set(REMOVAL_GRACE_MS, () => this.direct.membersChanged());
     this.announcer.membersChanged();
     const isMember = (peer: PeerId) => this.#isMember(peer);

@@ -1,7 +1,7 @@
 /**
  * Reads this host's own addresses and resource usage, which it announces to other members. Free
- * memory and CPU load feed into its leader score. Peering uses the addresses to avoid dialling
- * itself.
+ * memory and CPU load help to rank the candidates in a leader election. The addresses also keep the
+ * host from dialling itself.
  * @module
  */
 import { availableParallelism, loadavg, totalmem } from 'node:os';
@@ -14,7 +14,10 @@ import { isLoopback } from './peering/dial-order.ts';
 export const ownAddresses = (host: Host): readonly string[] =>
   host.getMultiaddrs().flatMap((addr) => normalise(addr.toString()) ?? []);
 
-/** Whether `addr` reaches this node. That includes any loopback address with one of its ports. */
+/**
+ * Whether `addr` reaches this node. That includes any loopback address with a port that this node
+ * listens on.
+ */
 export function isOwnAddress(host: Host, listen: readonly string[], addr: string): boolean {
   const own = ownAddresses(host);
   const ports = new Set([...own, ...listen].map(portOf));

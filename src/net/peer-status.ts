@@ -1,6 +1,7 @@
 /**
- * The status of another member as the network layer sees it, for `bzzz peers` and for ranking
- * voters.
+ * The status of another member as the network layer sees it. It is shown by `bzzz peers`, and used
+ * to choose which members vote in elections. Members periodically send each other an announcement
+ * of their state, and keep a direct stream open for point-to-point messages.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -24,7 +25,7 @@ export interface PeerStatus {
   readonly announcement: Announcement | undefined;
   /** Whether the announcement is at most 30 s old. */
   readonly fresh: boolean;
-  /** How far its clock is ahead of the majority's, in ms; 0 if within the tolerance. */
+  /** How far the member's clock is ahead of the majority's, in ms; 0 if the skew is tolerable. */
   readonly clockErrorMs: number;
 }
 

@@ -129,8 +129,8 @@ function readEcho(stream: Stream, signal: AbortSignal): Promise<Uint8Array> {
 }
 
 /**
- * Echoes every byte until the peer closes. It pauses reading while it cannot send, so a peer that
- * never reads only fills its own flow-control window and uses no memory here.
+ * Echoes every byte until the peer closes the stream. Reading pauses while the send buffer is full,
+ * so flow control stops a peer that sends but never reads, and its data does not pile up here.
  */
 function echoPings(stream: Stream): void {
   let idle = setTimeout(onIdle, IDLE_MS).unref();

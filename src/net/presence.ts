@@ -1,7 +1,7 @@
 /**
- * Tracks how long each member has been connected or disconnected. This feeds into voters' leader
- * scores and into decisions about absent hosts. It relies only on what this node has observed since
- * it started, never on what a peer claims.
+ * Tracks how long each member has been connected or disconnected. These durations help to rank
+ * members as leader or voter, and to decide when an absent host should be replaced. They rest only
+ * on what this node has observed since it started, never on what a peer claims.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';

@@ -55,11 +55,17 @@ type Header = z.infer<typeof headerSchema>;
 const HEADER_BYTES = 256;
 const OK = new Uint8Array([1]);
 const STEP_MS = 3_000;
-/** The most relayed connections per direct connection and direction. */
+/** The most relayed connections (circuits) over one direct connection, in each direction. */
 const STREAMS = 64;
-/** The limit per pair of members. The old circuit may still be open when a new one arrives. */
+/**
+ * The most circuits per pair of members. It is two because the old circuit may still be open when
+ * its replacement arrives.
+ */
 const STREAMS_PER_PAIR = 2;
-/** Flow-control window of a circuit. yamux allows 16 MiB, but libp2p buffers at most 4 MiB. */
+/**
+ * Flow-control window of a circuit. yamux would let the window grow to 16 MiB, which exceeds the 4
+ * MiB that libp2p buffers for a stream.
+ */
 const WINDOW_BYTES = 1_048_576;
 
 /** The multiaddr of `target` through `relay`. */
@@ -74,7 +80,10 @@ interface RelaySources {
   readonly peering: Pick<Peering, 'relayed'>;
 }
 
-/** Relay addresses for an online member. Both it and the relay must support `relay/1`. */
+/**
+ * The addresses of `target` through each possible relay. Empty unless `target` has recently
+ * announced that it is online. Both the target and the relay must support the feature `relay/1`.
+ */
 export function relayAddressesOf(
   target: PeerId,
   connected: readonly PeerId[],
@@ -172,9 +181,9 @@ class Relay {
   }
 
   /**
-   * Opens the second hop.
-   * @throws BUSY at the per-pair limit, which stops one member from using up all streams to
-   * another.
+   * Opens the second hop, from this relay to the target.
+   * @throws BUSY at the per-pair limit, which stops one sender from using up all streams to the
+   * target.
    */
   #forward(stream: Stream, sender: PeerId, target: PeerId): Promise<Stream> {
     const way = `${sender} ${target}`;
@@ -238,7 +247,8 @@ function endsOf(addr: Multiaddr): { readonly relay: PeerId; readonly target: Pee
 }
 
 /**
- * Presents a stream as a connection. Connections cannot half-close, so a remote close ends both.
+ * Presents a stream as a connection. A connection cannot be half-closed, so when the remote side
+ * closes its direction of the stream, this side closes the other direction too.
  */
 function asConnection(stream: Stream, remoteAddr: Multiaddr): MultiaddrConnection {
   stream.addEventListener('remoteCloseWrite', () => close(stream));
@@ -252,7 +262,9 @@ function pipe(one: Stream, other: Stream): void {
     [other, one],
   ] as const) {
     Reflect.set(from, 'maxStreamWindowSize', WINDOW_BYTES);
-    // Deferred, because `resume` first flushes buffered data and then requests more.
+    // Pauses or resumes `from` to match the space in `to`. This runs in a microtask because it can
+    // be triggered from within `resume`, which delivers buffered data and then requests more. A
+    // pause between those two steps would be undone.
     const adjust = (): void =>
       queueMicrotask(() => {
         const isFull = to.writableNeedsDrain || to.writeBufferLength > 0;

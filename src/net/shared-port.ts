@@ -1,7 +1,7 @@
 /**
  * Port sharing between libp2p and the control API. The first bytes of each connection show whether
- * it is libp2p, HTTP or TLS. libp2p's TCP transport has no hook for this, so we take its server
- * from a private field.
+ * it is libp2p, HTTP or TLS. libp2p's TCP transport has no hook for this, so we take the
+ * transport's `net.Server` from a private field.
  * @module
  */
 import { Server, type Socket } from 'node:net';
@@ -29,7 +29,8 @@ export const sharedPort =
       const others = demultiplex(serverOf(listener), onHttp);
       const close = listener.close.bind(listener);
       listener.close = async () => {
-        // The server closes only once all connections have, and the transport ends only its own.
+        // The server finishes closing only when all its connections have ended. The transport ends
+        // only the libp2p connections, so end the others here.
         const timer = setTimeout(() => {
           for (const connection of others) connection.destroy();
         }, GRACE_MS);

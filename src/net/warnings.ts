@@ -22,7 +22,8 @@ export interface WarningSources {
 }
 
 /**
- * Warn from this round-trip time on. A signature takes two round trips, and an election several.
+ * Warn at or above this round-trip time. A signature takes up to two round trips, and an election
+ * several.
  */
 const SLOW_RTT_MS = 250;
 

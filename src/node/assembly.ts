@@ -58,7 +58,7 @@ export interface NodeDeps {
   readonly recorder: Recorder;
   /** The HTTP listener of the control API; undefined if it is disabled. */
   readonly access?: NetworkAccess | undefined;
-  /** Options of the party service that have no setting. */
+  /** Options of the threshold-signing service (`Party`) that cannot be set in the configuration. */
   readonly party?: Pick<PartyOptions, 'longestSigningMs'>;
 }
 
@@ -86,7 +86,7 @@ interface Assembled extends OwnStatus, Pick<NodeComponents, 'leadership'> {
 
 /**
  * Opens all components.
- * @param make builds the node from them, before any of them runs.
+ * @param make builds the node from the components, before any of them runs.
  */
 export async function assemble<N extends Assembled>(
   store: Store,
@@ -223,11 +223,11 @@ export async function assemble<N extends Assembled>(
   });
   const facts = sessionMetadata({ sessions, keyring, self });
   recorder.attach({ log: audit.log, sessionMetadata: facts, keys: auditedKeys });
-  // Subscribe before the network starts, because it may deliver roster entries at once.
+  // Subscribe before the network starts, because peers may send membership changes at once.
   roster.onChange((_view, added) => recorder.rosterChanged(added));
   const party = new Party(
     {
-      // These settings are live, so they are read on every use.
+      // These settings can change while the node runs, so they are read on every use.
       get sessionTimeoutMs() {
         return settings.current.sessionTimeout;
       },
@@ -325,7 +325,10 @@ export async function assemble<N extends Assembled>(
   return node;
 }
 
-/** The operator's policy program, if one is configured. The startup preflight has checked it. */
+/**
+ * The operator's program that approves or refuses signing requests, if one is configured. The
+ * daemon has already checked its path at startup.
+ */
 function policyProgramOf(
   { policyProgram: path }: Config,
   clock: Clock,
@@ -337,7 +340,7 @@ function policyProgramOf(
   };
 }
 
-/** The network is created before the election, so it reaches the election lazily. */
+/** Gives the network access to the election, which is created later and so is looked up on use. */
 const lateElection = (node: () => Assembled | undefined) => ({
   leader: () => node()?.leadership.election.leader()?.peerId,
   handOver: async () => node()?.leadership.handOver(),

@@ -32,8 +32,8 @@ import { cacheOptions, hybridOptions } from './records/options.ts';
 import type { SettingChangeResponse } from './schemas/setting-schemas.ts';
 
 /**
- * The settings that this host announces for drift detection. Older releases read only `configHash`,
- * which covers three settings.
+ * The settings that this host announces to other members, so that they can detect configuration
+ * drift. Older releases read only `configHash`, which covers three settings.
  */
 export const announcedSettings = (config: Config): Pick<SelfState, 'configHash' | 'settings'> => {
   const { replication, sessionTimeout, signPolicy } = config;
@@ -84,7 +84,7 @@ export class ConfigReloader {
 
   /**
    * Reloads the configuration.
-   * @returns the changes, or undefined if it is invalid.
+   * @returns the changes, or undefined if the new configuration is invalid.
    */
   reload(): Promise<Changes | undefined> {
     return this.#queue.run(() => this.#reload());
@@ -95,7 +95,7 @@ export class ConfigReloader {
    * the change is `temporary`, in which case it lasts until the next reload. Nothing changes on
    * error.
    * @throws BAD_CONFIG for an unknown setting or a bad value; CONFLICT if the setting needs a
-   * restart and `afterRestart` is not set, or if a flag or variable overrides the file;
+   * restart and `afterRestart` is not set, or if a flag or environment variable overrides the file;
    * UNAUTHORISED or DISK_FAILED if the file cannot be written.
    */
   set(change: SettingChange): Promise<SettingChangeResponse> {
@@ -166,7 +166,10 @@ export class ConfigReloader {
     return changes;
   }
 
-  /** Updates the components. A backend switched at run time stays, unless its setting changed. */
+  /**
+   * Passes the new settings to the components. If an operator has switched a component's backend
+   * (its implementation) at run time, that choice is kept unless the backend's setting changed.
+   */
   #apply(before: Config, now: Config): void {
     const { node, setLogLevel } = this.#deps;
     const { backends, liveSettings, records, network } = node;

@@ -1,6 +1,6 @@
 /**
- * Key availability: whether each threshold key can sign with the holders that are online now, and
- * how many more failures it can tolerate. Pure.
+ * Key availability: whether each threshold key can sign with the holders (the hosts that have a
+ * share of it) that are online now, and how many more failures it can tolerate. Pure.
  * @module
  */
 import { memoizeLast } from '../base/memoize.ts';

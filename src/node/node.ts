@@ -1,7 +1,8 @@
 /**
  * The lifecycle of one node: open, start and stop its components, and announce its readiness to the
  * cluster. All handlers are registered before the first connection can arrive. A graceful stop
- * hands over leadership and drains running sessions first.
+ * first hands over leadership and waits for running sessions (runs of a threshold protocol, such as
+ * signing).
  * @module
  */
 
@@ -31,16 +32,20 @@ import { ReadinessMonitor } from './readiness/monitor.ts';
 import type { Backends } from './records/backends.ts';
 import { publishRoster, type Records } from './records/records.ts';
 
-/** How long a stop waits for running sessions. The whole stop may take 5 s (P1). */
+/**
+ * How long a stop waits for running sessions. The whole stop may take 5 s (invariant P1 in
+ * docs/invariants.md).
+ */
 const DRAIN_MS = 2_500;
-/** Delay before the record store is probed after a peer connects or disconnects. */
+/**
+ * Delay before the health check of the record store that follows a peer's connect or disconnect.
+ */
 const PROBE_SOON_MS = 400;
-/** Probe interval while the record store is unhealthy. */
+/** Interval between health checks while the record store is unhealthy. */
 const PROBE_AGAIN_MS = 2_000;
-/** Delay before a new term is announced, because a new leader has more urgent work. */
+/** Delay before this node tells its peers of a new Raft term. A new leader has more urgent work. */
 const ANNOUNCE_TERM_MS = 300;
 
-/** A node and its components. */
 export class Node {
   readonly deps: NodeDeps;
   readonly startedAt: number;
@@ -51,7 +56,7 @@ export class Node {
   readonly party: Party;
   readonly network: Network;
   readonly leadership: Leadership;
-  /** Lists and switches the components' backends. */
+  /** Lists and switches the components' backends (local, networked or hybrid). */
   readonly backends: Backends;
   readonly liveSettings: LiveSettings;
   readonly backups: BackupMaker;
@@ -108,7 +113,7 @@ export class Node {
   /**
    * Opens and wires all components without starting them. Closes the store again on failure.
    * @throws WRONG_PASSPHRASE, KEYSTORE_LOCKED, DISK_FAILED, LOOSE_PERMISSIONS; BAD_MESSAGE for a
-   * corrupt roster; any error of {@link openNodeStore}.
+   * corrupt roster (membership log); any error of {@link openNodeStore}.
    */
   static async open(files: NodeFiles, deps: NodeDeps): Promise<Node> {
     const store = await openNodeStore(files, deps.effective.config.keyPassphraseFile !== undefined);
@@ -131,7 +136,8 @@ export class Node {
   }
 
   /**
-   * Whether this node accepts new sessions. It does with a wrong clock, although it is not ready.
+   * Whether this node accepts new sessions. A wrong clock or a slow disk makes the node unready,
+   * but does not stop it from accepting sessions.
    */
   acceptsSessions(): boolean {
     return this.readiness.failedChecks().every(isSoftFailure) && this.#refusals().length === 0;
@@ -220,7 +226,7 @@ export class Node {
   async stop(force: () => boolean): Promise<void> {
     this.#draining = true;
     if (!force()) {
-      // Hand over first, because roster changes stall while there is no leader.
+      // Hand over first, because membership changes stall while there is no leader.
       await this.leadership.handOver();
       await this.network.announcer.flush({ partyReady: false, draining: true });
       await this.party.drain(DRAIN_MS);
@@ -243,7 +249,8 @@ export class Node {
   }
 
   /**
-   * Publishes roster entries to the DHT. The leader does this, or every voter if elections are off.
+   * Publishes the entries of the roster (the membership log) to the DHT. The leader does this, or
+   * every voter if elections are disabled.
    */
   #publishRoster(): Cancel {
     const { roster, records, leadership, deps } = this;

@@ -1,8 +1,10 @@
 /**
- * Chooses the name that this host announces. An explicit `node.name` setting wins. Otherwise the
- * name in the roster applies, because `bzzz init --node-name` records a name there without changing
- * any setting. If the system's host name has changed since the first start, the new host name is
- * used.
+ * Chooses the name that this host announces to other members. The first of these that applies wins:
+ *
+ * 1. An explicit `node.name` setting.
+ * 2. The system's host name, if it has changed since the first start.
+ * 3. The name in the roster (the member list), which `bzzz init --node-name` may have set.
+ * 4. The system's host name.
  * @module
  */
 import { equalBytes, utf8Bytes } from '../base/bytes.ts';

@@ -1,6 +1,7 @@
 /**
  * Adapters that give the party service (which runs the threshold protocols) its view of the
- * network: which members can take part in a session, and how to reach them.
+ * network: which members can take part in a protocol session, and how to reach them. Members report
+ * their state to each other in periodic announcements.
  * @module
  */
 
@@ -13,8 +14,9 @@ import { isSoftFailure } from './readiness/checks.ts';
 import type { ReadinessMonitor } from './readiness/monitor.ts';
 
 /**
- * A connected host pings every second. After this much silence it may be unplugged, which takes 5 s
- * to confirm. It then becomes a last choice, because key generation needs every participant.
+ * A member that has been silent this long is chosen for a session only as a last resort. Connected
+ * hosts ping every second, so it may be unplugged, which takes 5 s to confirm. Key generation would
+ * fail if it were chosen, because every participant must finish.
  */
 const SILENT_MS = 2_500;
 
@@ -23,7 +25,7 @@ export interface OwnStatus {
   readonly roster: Pick<RosterService, 'self' | 'view'>;
   readonly draining: boolean;
   readonly readiness: Pick<ReadinessMonitor, 'failedChecks'>;
-  /** Whether it accepts new sessions. */
+  /** Whether this node accepts new sessions. */
   acceptsSessions(): boolean;
 }
 
@@ -63,7 +65,10 @@ function ownParty(node: OwnStatus | undefined): AnnouncedParty | undefined {
   };
 }
 
-/** Disconnected members are marked as not `fresh`, because they would only delay a session. */
+/**
+ * Lists the other members. A disconnected member is marked as not `fresh` even if its announcement
+ * is recent, because choosing it would only delay a session.
+ */
 function announcedParties(network: Network): readonly AnnouncedParty[] {
   return network.peers().flatMap((peer) => {
     const { peerId, announcement, clockErrorMs } = peer;

@@ -1,6 +1,6 @@
 /**
- * Unattended join: polls a file for an invitation and joins with it. This is for container
- * replicas, which start before the invitation exists.
+ * Unattended join: polls a file for an invitation (the token that admits a host to a cluster) and
+ * joins with it. This is for container replicas, which start before the invitation exists.
  * @module
  */
 import { open } from 'node:fs/promises';
@@ -23,8 +23,8 @@ interface FileDeps {
 }
 
 /**
- * Polls the file while an invitation is needed. Each distinct content is tried once, unless the
- * failure was not the invitation's fault (a full disk, say), in which case it is retried.
+ * Polls the file while an invitation is needed. An invitation that was accepted or is invalid is
+ * not tried again. After any other failure, such as a full disk, the next poll retries it.
  */
 export async function joinFromFile(
   path: string | undefined,

@@ -1,6 +1,7 @@
 /**
- * Detects that `bzzz join` has stored a new invitation while the daemon is running. This is how a
- * refused or removed host joins again without a restart.
+ * Detects that `bzzz join` has stored a new invitation (the token that admits a host to a cluster)
+ * while the daemon is running. This lets a host that was refused or removed join again without a
+ * restart.
  * @module
  */
 import { stat } from 'node:fs/promises';
@@ -12,7 +13,8 @@ import { loadInvitation, type NodeFiles } from '../../storage/cluster.ts';
 const POLL_MS = 1_000;
 
 /**
- * Polls until a non-member's invitation differs from the one that the node started with.
+ * Polls until this host is not a member and its invitation file holds a different invitation than
+ * when the node started.
  * @returns false if `signal` aborts first.
  */
 export async function hasNewInvitation(
@@ -24,7 +26,8 @@ export async function hasNewInvitation(
   while (!signal.aborted) {
     await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
     if (signal.aborted || roster.status === 'member') continue;
-    // Check the metadata first, because parsing a multi-host invitation takes 60 ms of CPU.
+    // Parse the file only if it has changed. Parsing an invitation that names several hosts takes
+    // 60 ms of CPU time.
     const now = await versionOf(paths.invitation);
     if (now === seen) continue;
     seen = now;

@@ -15,11 +15,12 @@
  * | setting up | stop | stopping | refuse the queued requests |
  * | stopping | request | stopping | refuse it |
  * | stopping | done | ended | end |
- * | set up | request | set up | execute it; it finds the node and keeps its identity |
+ * | set up | request | set up | execute it; the existing identity key is kept |
  * | ended | request | ended | refuse it |
  *
- * All other inputs are ignored. Whether a node exists is read from the data directory, not from the
- * request's result, because a request can fail after it has written the identity.
+ * All other inputs are ignored. A node exists once the data directory has an identity key and the
+ * cluster's genesis record. The caller checks the directory instead of the request's result,
+ * because a request can fail after it has written these files.
  * @module
  */
 
@@ -34,7 +35,7 @@ export type Input =
   | { readonly type: 'request'; readonly id: RequestId }
   /** A request finished, successfully or not. */
   | { readonly type: 'done'; readonly hasNode: boolean }
-  /** An offline command, such as `restore`, has written a node to the data directory. */
+  /** A command that runs without the daemon, such as `bzzz restore`, has written a node. */
   | { readonly type: 'found' }
   | { readonly type: 'stop' };
 

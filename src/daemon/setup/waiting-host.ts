@@ -1,7 +1,8 @@
 /**
  * The I/O shell around the state machine of `bzzz daemon --wait`. Until the host belongs to a
- * cluster, it executes setup requests (`init` and `join`) one at a time and polls the data
- * directory for a node.
+ * cluster, this shell executes setup requests (`init` and `join`) one at a time. It also polls the
+ * data directory, in case another command writes a node there. A node exists once the directory has
+ * an identity key and the cluster's genesis record.
  * @module
  */
 
@@ -24,7 +25,7 @@ import {
   step,
 } from './states.ts';
 
-/** How often to check for a node that an offline command has written. */
+/** How often to check whether another command, such as `bzzz restore`, has written a node. */
 const POLL_MS = 1_000;
 
 /** A queued setup request. `run` executes it and returns a callback that responds to the client. */
@@ -46,7 +47,7 @@ export class WaitingHost {
 
   /**
    * @param hasNode whether the data directory contains a complete node.
-   * @param before creates the API context to use until then.
+   * @param before creates the context that API calls use until a node exists.
    */
   constructor(hasNode: () => Promise<boolean>, before: (host: WaitingHost) => SetupContext) {
     this.#hasNode = () => hasNode().catch(() => false);
@@ -62,7 +63,8 @@ export class WaitingHost {
     let hadNode = false;
     const poll = async (): Promise<void> => {
       const hasNode = this.#state.type === 'waiting' && (await this.#hasNode());
-      // Require two polls in a row, because the writing command may still have the store open.
+      // Require the node in two polls in a row. At the first, the command that wrote it may still
+      // have the database open.
       if (hasNode && hadNode) this.#apply({ type: 'found' });
       hadNode = hasNode;
     };

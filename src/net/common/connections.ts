@@ -12,7 +12,7 @@ export type ProtocolHost = Pick<
   'handle' | 'unhandle' | 'getConnections' | 'addEventListener' | 'removeEventListener'
 >;
 
-/** Converts libp2p's peer id object to our string form. */
+/** Converts libp2p's peer id object to a string. */
 export const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
 
 /** The connections to a peer, excluding those that are closing. */

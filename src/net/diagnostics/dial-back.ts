@@ -1,8 +1,8 @@
 /**
  * Reachability check in the style of libp2p's AutoNAT. This host asks a member to dial it back,
- * which shows whether a firewall blocks inbound connections. The member dials only announced
- * addresses whose IP matches the requester's connection, so it cannot be made to dial a third
- * party.
+ * which shows whether a firewall blocks inbound connections. The member dials only addresses that
+ * the requester has announced, and only those with the IP address that the requester is connected
+ * from. It therefore cannot be made to dial a third party.
  *
  * ```
  * request   {v}
@@ -69,7 +69,8 @@ export class DialBack {
 
   /**
    * Asks a member to dial this host.
-   * @returns null if it cannot, or does not respond.
+   * @returns null if the member does not support the request, has no address to dial, or does not
+   * respond.
    */
   async request(peer: PeerId): Promise<DialResult | null> {
     const { network, log } = this.#deps;
@@ -96,7 +97,7 @@ export class DialBack {
     const open = network.host.getConnections(peerIdFromString(peer));
     const hosts = new Set(open.filter((c) => c.direct).map((c) => hostOf(c.remoteAddr.toString())));
     const announced = network.announcer.latest(peer)?.announcement.addrs ?? [];
-    // Skip DNS names, because their owner can point them at any host.
+    // Skip DNS names, because the owner of a name can point it at any host.
     const numeric = announced.filter((addr) => /^\/ip[46]\//.test(addr));
     const own = numeric.filter((addr) => hosts.has(hostOf(addr))).slice(0, MAX_ADDRESSES);
     return bestOf(await Promise.all(own.map((addr) => reach(addr, DIAL_MS))));

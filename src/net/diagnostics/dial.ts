@@ -21,7 +21,10 @@ const NAME = Buffer.concat([
   Buffer.from(`/${'x'.repeat(NAME_BYTES - 2)}\n`),
 ]);
 const LARGE = Buffer.concat([NAME, NAME, NAME]);
-/** A daemon sends less than this. The bound matters because each chunk rescans the buffer. */
+/**
+ * The most bytes read from the peer. A daemon sends fewer. Without a bound, a long response would
+ * be expensive, because the whole buffer is searched again for each received chunk.
+ */
 const MAX_RESPONSE_BYTES = 4_096;
 
 /** Maps socket errors to results. Any other error, such as EHOSTUNREACH, counts as `silent`. */

@@ -33,7 +33,7 @@ export interface DialResult {
   readonly reach: Reach;
 }
 
-/** The result of probing a bootstrap peer, and where its address was configured. */
+/** The result of probing a bootstrap peer, and where the peer's address was configured. */
 export interface BootstrapPeerFacts extends DialResult {
   readonly from: 'settings' | 'invitation';
 }
@@ -83,8 +83,9 @@ export interface HostFacts {
 /** Why the daemon could not be queried. */
 export interface DaemonFacts {
   /**
-   * `none`: there is no socket. `stale`: a dead daemon left the socket behind. `closed`: this user
-   * lacks permission. `mute`: the daemon is busy or too slow. `old`: its release lacks the route.
+   * `none`: there is no control socket. `stale`: a dead daemon left the socket behind. `closed`:
+   * this user lacks permission. `mute`: the daemon is busy or too slow. `old`: the daemon runs an
+   * older release that lacks the API route for these facts.
    */
   readonly is: 'none' | 'stale' | 'closed' | 'mute' | 'old';
   readonly socket: string;
@@ -92,9 +93,9 @@ export interface DaemonFacts {
   readonly group?: string;
   /** A socket where a daemon does respond, although the settings name a different one. */
   readonly other?: string;
-  /** The limit that a `mute` daemon has hit, if known. */
+  /** The error from a `mute` daemon that names the limit it has reached, if it sent one. */
   readonly busy?: ErrorShape;
-  /** Whether the data directory contains a node. */
+  /** Whether the data directory has been set up for a cluster. */
   readonly hasNode: boolean;
   /** The error that would stop a daemon from starting now. */
   readonly obstacle?: ErrorShape;
@@ -118,7 +119,7 @@ export interface MemberFacts {
   readonly aheadMs: number | null;
   /** The best result of probing its addresses; null if none is known. */
   readonly there: DialResult | null;
-  /** The result of its dial-back to this host; null if unavailable. */
+  /** The result of the member's attempt to dial this host; null if unavailable. */
   readonly back: DialResult | null;
 }
 
@@ -129,20 +130,20 @@ export interface NodeFacts {
   readonly version: string;
   readonly isVoter: boolean;
   readonly standing: 'member' | 'stranger' | 'removed';
-  /** Why the request to join was permanently refused. */
+  /** Why this host's request to join the cluster was permanently refused. */
   readonly refusal?: ErrorShape;
   /** Configured listen addresses that no interface has yet. */
   readonly missingAddresses: readonly string[];
   /** Peer ids that are in use by two processes. */
   readonly copies: readonly string[];
-  /** Why the store rejects writes. `slowDisk` says why they are slow. */
+  /** Why the database rejects writes. `slowDisk` says why writes are slow. */
   readonly disk?: string;
   readonly slowDisk?: string;
   /** Why elections are halted on this host until its next restart. */
   readonly electionStop?: string;
   readonly members: readonly MemberFacts[];
   readonly risks: readonly Risk[];
-  /** The remaining warnings of `bzzz status`, each ending in a remedy. */
+  /** The warnings of `bzzz status` that the other fields do not cover, each ending in a remedy. */
   readonly warnings?: readonly string[];
 }
 
@@ -178,7 +179,9 @@ export interface Finding extends Advice {
 export interface Rule {
   readonly id: string;
   readonly level: Level;
-  /** Ids of findings that are symptoms of this one, and are hidden when it is reported. */
+  /**
+   * Ids of findings that are symptoms of this rule's problem, and are hidden when it is reported.
+   */
   readonly explains?: readonly string[];
   readonly find: (facts: Facts) => readonly Advice[];
 }

@@ -2,11 +2,12 @@
  * A reliable message channel to one member, on top of libp2p streams that may break. It sends
  * messages and requests, reopens lost streams with exponential back-off, and dispatches received
  * frames to handlers. `DirectSession` does the numbering and deduplication that give exactly-once
- * delivery.
+ * delivery. A link wraps one stream. A note is a best-effort message that is never retransmitted.
  *
- * Either side may open a stream, and both read from all streams. Each writes to the newest stream
- * opened by the smaller peer id, or to any stream if there is none, so they need not negotiate. The
- * larger id closes its own stream once it has the other's.
+ * Either side may open a stream, and both sides read from all streams. Both write to the newest
+ * stream that the side with the smaller peer id opened, so they need not negotiate. Until such a
+ * stream exists, they write to any stream. Once it exists, the side with the larger id closes the
+ * stream that it opened itself.
  * @module
  */
 
@@ -68,7 +69,7 @@ interface Call {
 
 /** A stream that stayed open this long resets the back-off. */
 const STABLE_MS = 2_000;
-/** The larger peer id waits this long for the smaller one to open the first stream. */
+/** The side with the larger peer id waits this long for the other side to open the first stream. */
 const YIELD_MS = 300;
 /** The most streams open at once. */
 const MAX_LINKS = 4;
@@ -202,7 +203,8 @@ export class DirectChannel {
       };
       const call: Call = { accepted: false, finish };
       this.#calls.set(id, call);
-      // Expire 1 ms before the request does, to tell "not delivered" from "no response".
+      // The queued frame expires 1 ms before the request times out, so that the caller gets
+      // different errors for "not delivered" and "no response".
       this.#enqueue(payload, timeoutMs - 1, (error) => {
         if (error === undefined) call.accepted = true;
         else finish(error);
@@ -253,8 +255,8 @@ export class DirectChannel {
 
   /**
    * Defers the write to the end of this event-loop turn, to batch frames. Pending promise callbacks
-   * run first, so a disk write that accompanies a message starts before the cost of sending is
-   * paid.
+   * run first. If the caller also writes to disk, that write therefore starts first, and runs while
+   * the frames are being sent.
    */
   #flushSoon(): void {
     if (this.#isFlushScheduled) return;
@@ -394,7 +396,8 @@ export class DirectChannel {
   }
 
   /**
-   * Handles a peer restart: aborts streams to the old process and fails the calls it had accepted.
+   * Handles a peer restart: aborts the streams to the old process, and fails the requests that it
+   * had received but not answered.
    */
   #onRestart(instance: Uint8Array): void {
     for (const other of [...this.#links]) {

@@ -38,7 +38,7 @@ export interface DirectOptions {
 export interface DirectDeps extends NetEnv {
   readonly host: ProtocolHost;
   readonly gate: MemberGate;
-  /** Membership according to the roster, whether or not the peer is connected. */
+  /** Whether the peer is a member of the cluster, connected or not. */
   readonly isMember: (peer: PeerId) => boolean;
   readonly anomaly: (peer: PeerId, kind: 'two-runs' | 'boot-not-higher') => void;
   readonly violations: Pick<ProtocolViolations, 'recordFault' | 'recordInvalid'>;
@@ -227,7 +227,8 @@ export class DirectService implements Direct {
 
   async #open(peer: PeerId): Promise<Stream> {
     const connections = openConnections(this.#deps.host, peer);
-    // Of two connections, peering keeps the one that the smaller id dialled, so prefer that one.
+    // If both hosts dialled, only the connection from the smaller peer id will stay open. Prefer
+    // it.
     const preferred = this.#options.self < peer ? 'outbound' : 'inbound';
     const open = connections.find((c) => c.direction === preferred) ?? connections[0];
     if (open === undefined) throw new BzzzError('PEER_UNREACHABLE', `no connection to ${peer}`);

@@ -1,8 +1,8 @@
 /**
- * Runs the handlers for one member's messages, requests and notes (best-effort messages), and
- * contains their errors so that they never end the stream or the process. A message that is invalid
- * regardless of this node's state, such as one with an unknown topic, counts as a protocol
- * violation by the sender.
+ * Runs the handlers for one member's messages, requests and notes (best-effort messages). It
+ * catches the handlers' errors, so that a failing handler does not end the stream or the process. A
+ * message that is invalid regardless of this node's state, such as one with an unknown topic,
+ * counts as a protocol violation by the sender.
  * @module
  */
 
@@ -53,8 +53,8 @@ export class HandlerCalls {
       const error = toBzzzError(thrown);
       const { code, message, hint } = error;
       const fields = { peer: this.#peer, topic: received.topic, code, message };
-      // A restored voter, or a host with elections disabled, has no handlers for the leader's
-      // topics.
+      // A known topic without a handler is normal. For example, a host has no election handlers if
+      // elections are disabled, or if it is a voter that was restored from a backup.
       if (isTopic(received.topic) && !this.#deps.handlers.has(received.topic)) {
         this.#deps.log.debug(fields, 'ignored a message for a service that is off');
       } else this.#deps.log.warn({ ...fields, hint }, 'a request of another host was refused');

@@ -1,7 +1,7 @@
 /**
  * A link is one libp2p stream of the message channel to a member. Both sides send a hello frame,
- * then exchange length-prefixed frames. Timeouts stop a peer from pinning memory by sending partial
- * frames or by not reading.
+ * then exchange length-prefixed frames. Timeouts stop a peer from tying up memory by sending
+ * partial frames or by not reading.
  * @module
  */
 
@@ -99,7 +99,7 @@ export class DirectLink {
     return this.#instance;
   }
 
-  /** Sends the frames in a single write, because the write dominates the cost of small frames. */
+  /** Sends the frames in a single write, because a write costs more than a small frame's bytes. */
   write(...frames: readonly Frame[]): void {
     if (this.#state === 'live' && frames.length > 0) this.#send(...frames);
   }
@@ -115,7 +115,9 @@ export class DirectLink {
     return this.live;
   }
 
-  /** Closes the stream gracefully. Unacknowledged frames are retransmitted on the next one. */
+  /**
+   * Closes the stream gracefully. The channel retransmits unacknowledged frames on its next stream.
+   */
   close(): void {
     if (this.#state === 'closed') return;
     this.#end(undefined);
@@ -178,7 +180,9 @@ export class DirectLink {
     });
   }
 
-  /** Resets the stream if the peer stops reading, which would otherwise pin the buffer forever. */
+  /**
+   * Resets the stream if the peer stops reading. Otherwise the send buffer would never be freed.
+   */
   #setWriteTimeout(): void {
     if (this.#writeTimeout.isPending) return;
     this.#writeTimeout.set(this.#options.frameMs, () => {

@@ -22,19 +22,22 @@ export interface Run {
   readonly instance: Uint8Array;
 }
 
-/** Capacity of the outbox. */
+/** Capacity of the outbox, the queue of frames that the peer has not acknowledged yet. */
 export interface SessionOptions {
   readonly frames: number;
   readonly bytes: number;
 }
 
-/** What a peer's hello revealed. */
+/** The result of processing a hello, the first frame that the peer sends on each stream. */
 export interface HelloResult {
   /** Sequence numbers that the hello acknowledged. */
   readonly acked: readonly number[];
   /** Whether the peer restarted. If so, requests to its previous run will never get a response. */
   readonly restarted: boolean;
-  /** Evidence that two processes share the peer's identity, or that its data was rolled back. */
+  /**
+   * Evidence that two processes share the peer's identity, or that the peer's data directory was
+   * rolled back.
+   */
   readonly anomaly?: 'two-runs' | 'boot-not-higher';
 }
 

@@ -7,7 +7,7 @@
 import { channel } from 'node:diagnostics_channel';
 import type { PeerId } from '../../base/brands.ts';
 
-/** The published event. The body may contain a message that is being signed. */
+/** The published event. `body` may contain data that a user submitted for signing. */
 export interface TracedFrame {
   readonly to: PeerId;
   readonly topic: string;

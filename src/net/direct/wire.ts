@@ -11,7 +11,7 @@ import { LIMITS } from '../../base/limits.ts';
 
 /** For example `announce/sync`. */
 const topic = z.string().min(1).max(64);
-/** Not copied: it is a view into the decoded frame, which is already a private copy. */
+/** The body is not copied. It is a view into the decoded frame, which nothing else refers to. */
 const body = z.instanceof(Uint8Array);
 const seq = z.int().min(1);
 const instance = field.bytes(16);
@@ -23,7 +23,10 @@ const helloSchema = wireObject({
   boot: field.uint,
   /** Random id of the sender's process. Distinguishes two processes that share an identity. */
   instance,
-  /** Acknowledges the last sequence number received from the given process of the recipient. */
+  /**
+   * An acknowledgement: `seq` is the last sequence number that the sender of this hello has
+   * received from the other side's process `instance`.
+   */
   got: wireObject({ instance, seq: field.uint }).nullable(),
 });
 

@@ -1,6 +1,8 @@
 /**
- * A pure state machine that schedules mDNS queries and responses. A link is one interface and
- * address family, and has its own timers. Numbers in brackets are sections of RFC 6762.
+ * A pure state machine that schedules mDNS queries and responses. This host queries while a cluster
+ * member is missing (not connected), and each query lists the connected members as known answers. A
+ * link is one interface and address family, and has its own timers. Numbers in brackets are
+ * sections of RFC 6762.
  *
  * | Input | Queries | Responses |
  * | --- | --- | --- |
@@ -51,7 +53,7 @@ export type MdnsEvent =
       /** All current links, each with its initial delay in ms. */
       readonly links: ReadonlyMap<LinkId, number>;
     }
-  /** The complete set of members that this host is looking for. */
+  /** The complete set of missing members: those that this host is looking for. */
   | { readonly type: 'missing'; readonly peers: readonly string[] }
   | {
       readonly type: 'query';
@@ -59,7 +61,7 @@ export type MdnsEvent =
       readonly from: string;
       /** Whether the query lists this host as a known answer. */
       readonly listsSelf: boolean;
-      /** Whether it duplicates our own query: we would list all of its known answers too. */
+      /** Whether the query duplicates our own: we would list all of its known answers too. */
       readonly isDuplicate: boolean;
       /** Whether the known-answer list continues in further packets. */
       readonly truncated: boolean;
@@ -90,8 +92,8 @@ const DELAY_MS = { min: 20, spread: 100 } as const;
 /** Response delay when the known-answer list continues in another packet [7.2]. */
 const TRUNCATED_MS = { min: 400, spread: 100 } as const;
 /**
- * The probability that another host's duplicate query suppresses ours. It is below 1 because our
- * queries may reach hosts that theirs do not.
+ * The probability that this host skips its query after another host has sent the same one. It is
+ * below 1 because our queries may reach hosts that the other host's queries do not.
  */
 const SUPPRESSION_PROBABILITY = 0.75;
 /** The most queriers tracked per link. Any others share a single entry. */
@@ -178,7 +180,8 @@ function onQuery(
   const queriers = listsSelf
     ? link.queriers
     : new Map(link.queriers).set(querier, Math.min(due, link.queriers.get(querier) ?? NEVER));
-  // Suppress only a query that is nearly due, or the interval would grow without any being sent.
+  // Suppress our query only if it is nearly due. Each suppression doubles the interval, so frequent
+  // duplicates would otherwise inflate it although hardly any time has passed.
   const isNearlyDue = link.queryAt < NEVER && now - link.queriedAt >= link.queryAt - now;
   const isSuppressed = isDuplicate && isNearlyDue && deps.jitter() < SUPPRESSION_PROBABILITY;
   return { ...link, queriers, ...(isSuppressed ? afterQuery(link, now, deps) : {}) };

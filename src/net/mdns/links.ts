@@ -4,10 +4,10 @@
  * table.
  *
  * The kernel delivers an IPv4 multicast packet to every socket bound to the group, whichever
- * interface it arrived on. A packet from another link's subnet is therefore left to that link. A
- * packet from an unknown subnet counts on every link, because the group address proves that it is
- * link-local (RFC 6762, section 11). IPv6 sockets are bound to their interface and need no such
- * rule.
+ * interface it arrived on. The caller therefore uses `isInSubnet` to ignore a packet whose sender
+ * is in another link's subnet. A packet from an unknown subnet is accepted on every link, because
+ * the group address proves that it is link-local (RFC 6762, section 11). IPv6 sockets are bound to
+ * their interface and need no such rule.
  * @module
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
@@ -110,7 +110,8 @@ export class LinkSocket {
     };
     this.#socket.on('error', fail);
     this.#socket.on('message', (bytes, sender) => {
-      // RFC 6762, sections 6 and 6.7. We could not respond to port 0.
+      // Any other source port marks a one-shot query (RFC 6762, sections 6 and 6.7). A query from
+      // port 0 is dropped, because no response can be sent there.
       if (sender.port === port) events.onPacket(bytes, sender.address);
       else if (sender.port !== 0) events.onOneShotQuery?.(bytes, sender);
     });
@@ -139,8 +140,7 @@ export class LinkSocket {
   send(packet: Uint8Array, to?: Sender): void {
     if (!this.#open) return;
     this.#socket.send(packet, to?.port ?? this.#port, to?.address ?? this.#link.group, () => {
-      // Ignore errors: the interface may just have lost its address, and later packets use new
-      // links.
+      // Ignore errors. The interface may just have lost its address, and the link is then replaced.
     });
   }
 

@@ -1,8 +1,8 @@
 /**
  * Peer discovery by multicast DNS on every interface. This is the I/O shell around the `stepMdns`
- * state machine. Responses are unauthenticated, so they are only passed to discovery and never
- * enter libp2p's peer store. At worst, a forged one causes a dial that fails in the Noise
- * handshake.
+ * state machine. A link is one interface and address family. Responses are unauthenticated, so
+ * their addresses are only reported through `onPeerFound` and never enter libp2p's peer store. At
+ * worst, a forged response causes a dial that fails in the Noise handshake.
  * @module
  */
 
@@ -32,7 +32,7 @@ import {
 
 export interface MdnsOptions {
   readonly self: PeerId;
-  /** For example `_bzzz-TAG._udp.local`. */
+  /** For example `_bzzz-TAG._udp.local`, where TAG identifies the cluster. */
   readonly service: string;
   /** @default 5353 */
   readonly port?: number;
@@ -54,15 +54,20 @@ export interface MdnsServiceDeps extends NetEnv {
   readonly interfaces?: () => Interfaces;
 }
 
-/** How often to rescan the interfaces and the roster. */
+/** How often to rescan the interfaces and check which members are missing. */
 const SCAN_MS = 5_000;
-/** IPv6 starts this much later on an interface with IPv4, which may find everyone first. */
+/**
+ * On an interface that also has IPv4, mDNS over IPv6 starts this much later. IPv4 may have found
+ * all members by then, which saves the IPv6 queries.
+ */
 const IPV6_DELAY_MS = 1_000;
 /** How long to wait before retrying a link whose socket failed. The port may be free by then. */
 const RETRY_MS = 60_000;
 /** How long multicast loopback may take to return our own query. */
 const LOOPBACK_MS = 1_000;
-/** Rate limit for unicast responses. It is global because source addresses can be spoofed. */
+/**
+ * Rate limit for unicast responses. All senders share it, because source addresses can be spoofed.
+ */
 const UNICAST_RATE: Rate = { burst: 8, everyMs: 1_000 };
 
 /** Runs the effects of `stepMdns`, with one socket per link. */
@@ -173,7 +178,8 @@ export class MdnsService {
       return;
     }
     const { asksForService, truncated, known } = packet;
-    // A known PTR answer does not suppress queries for this host's other records.
+    // A query for this host's own records gets a response even if it lists this host as a known
+    // answer, because a known answer covers only the PTR record.
     const isDirect = asksForHost(service, self, packet);
     const listsSelf = !isDirect && known.includes(instanceOf(self));
     if (asksForService || isDirect) {
@@ -209,7 +215,8 @@ export class MdnsService {
   }
 
   /**
-   * Whether this is our own query, looped back. Another local daemon may send the same one later.
+   * Whether this is our own query, looped back. Only a recent query counts, because another daemon
+   * on this machine may send identical bytes later.
    */
   #isOwnQuery(bytes: Buffer, from: string): boolean {
     const sentAt = this.#sent.get(bytes.toString('base64'));
@@ -255,7 +262,10 @@ export class MdnsService {
     if (packet !== undefined) socket.send(packet);
   }
 
-  /** This host's addresses on the link, or all of them if it has none there, as behind a NAT. */
+  /**
+   * This host's announced addresses that belong to the link. If none does, as behind a NAT, all of
+   * its announced addresses.
+   */
   #advertised(link: Link): Advertised {
     const all = this.#deps.addrs();
     const near = all.filter((addr) => link.addresses.includes(addr.split('/')[2] ?? ''));

@@ -14,9 +14,9 @@
  * releases up to 0.2.0 neither send nor read them.
  *
  * Instance names derive from peer ids. They are therefore unique without probing [8.1], and a host
- * can list a member as a known answer without having seen it on mDNS. Only members with an
- * authenticated connection are listed. If mDNS responses counted too, a forged one could silence
- * the real host.
+ * can list a member as a known answer without having seen it on mDNS. A query lists only members to
+ * which this host has an authenticated connection. If it also listed hosts seen in mDNS responses,
+ * a forged response could get a member listed, and the real member would then not respond.
  * @module
  */
 import {
@@ -39,7 +39,10 @@ const UNICAST_BYTES = 512;
 const MAX_RECEIVED_BYTES = 9_000;
 const TEXT_BYTES = 255;
 const TTL_S = 120;
-/** A one-shot client sees no later updates, so it may cache only briefly [6.7]. */
+/**
+ * The TTL in unicast responses. A one-shot client (one that queries once from another port) sees no
+ * later updates, so it may cache only briefly [6.7].
+ */
 const UNICAST_TTL_S = 10;
 /** The header bits of the opcode and the response code. Both must be zero [18.3, 18.11]. */
 const OPCODE_AND_RCODE = 0x780f;
@@ -152,7 +155,10 @@ export function asksForHost(service: string, peer: PeerId, { questions }: Query)
   return questions.some((question) => own.some((record) => matches(record, question)));
 }
 
-/** Candidate record sets in decreasing size: all addresses in TXT, then one fewer, and so on. */
+/**
+ * The record sets that a response may use, largest first: with all addresses in TXT, then with one
+ * address fewer, and so on.
+ */
 function recordSets(service: string, { peer, addrs }: Advertised): readonly Answer[][] {
   const name = instanceName(service, peer);
   const texts = addrs

@@ -50,7 +50,7 @@ export interface AdmissionDeps extends NetEnv {
 /** The state of a connected peer. Times are monotonic, in ms. */
 interface PeerState {
   readonly peer: PeerId;
-  /** The number of exchanges in progress, started by either side. */
+  /** The number of roster exchanges in progress, started by either side. */
   running: number;
   /** The exchange that this node started. There is at most one. */
   own: Promise<void> | undefined;
@@ -63,11 +63,11 @@ interface PeerState {
   removed: number | undefined;
   /** Cancels the scheduled disconnect. */
   expiry: Cancel | undefined;
-  /** Wakes the streams that are waiting for a decision. */
+  /** Callbacks that wake the inbound streams waiting to learn whether the peer is a member. */
   readonly waiting: Set<() => void>;
 }
 
-/** How long a removed peer may stay connected. Must be below 2 s. */
+/** How long a removed peer may stay connected. A removal must take effect within 2 s. */
 const REMOVED_MS = 1_000;
 /** Timeout for one roster exchange. */
 const EXCHANGE_MS = 5_000;
@@ -75,9 +75,12 @@ const EXCHANGE_MS = 5_000;
 const SETTLE_MS = 3_000;
 /** Roster changes within this window are pushed in one exchange. */
 const PUSH_MS = 20;
-/** A new stream triggers no exchange if the last one ended this recently. */
+/** A new stream from a non-member triggers a roster exchange, unless one ended this recently. */
 const FRESH_MS = 1_000;
-/** The dialler starts the exchange. If it has not after this long, the listener does. */
+/**
+ * The side that dialled starts the exchange. If it has not done so after this long, the side that
+ * accepted the connection starts it.
+ */
 const DIALLER_MS = 2_000;
 
 /** Connection limit per peer. A well-behaved peer needs at most two. */
@@ -89,7 +92,9 @@ export class Admission implements MembershipCheck {
   readonly #peers = new Map<PeerId, PeerState>();
   /** Inbound connections from non-members. Outbound connections are not limited. */
   readonly #nonMembers: ConnectionLimit<Connection>;
-  /** The last roster fork that was logged for each peer. */
+  /**
+   * The last roster fork (two rosters with conflicting histories) that was logged for each peer.
+   */
   readonly #forks = new BoundedMap<PeerId, string>(LIMITS.rosterMembers);
   readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
   readonly #onClose = (event: CustomEvent<Connection>): void => this.#closed(event.detail);
@@ -150,7 +155,8 @@ export class Admission implements MembershipCheck {
       const state = this.#peers.get(peer);
       const left = deadline - clock.now();
       if (status === 'member' || state === undefined || left <= 0) return status;
-      // The member that admitted this node may open streams before the new roster entry gets here.
+      // Start an exchange, unless this node is still joining. In that case, wait: the member that
+      // admitted this node may open streams before the roster entry that admits it arrives.
       if (state.running === 0 && !this.#awaitsAdmission(peer)) {
         const recent = state.last !== undefined && clock.now() - state.last < FRESH_MS;
         if (recent || this.#stopped) return status;
@@ -375,7 +381,8 @@ export class Admission implements MembershipCheck {
     state.expiry?.();
     state.expiry = undefined;
     const { roster, clock } = this.#deps;
-    // Ask the roster directly: a joining node trusts nobody yet, but must not disconnect members.
+    // Do not use `this.status`, which reports every peer as a non-member while this node is still
+    // joining. The node would then disconnect the members.
     const status = roster.view().statusOf(state.peer);
     // Keep the first timestamp, or a peer could postpone the disconnect by repeating exchanges.
     state.removed = status === 'removed' ? (state.removed ?? clock.now()) : undefined;

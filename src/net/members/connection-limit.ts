@@ -1,7 +1,8 @@
 /**
- * A fair limit on connections from non-members. At capacity, a new connection evicts the oldest one
- * from the IP address that has the most. Idle connections therefore cannot lock anyone out, and one
- * host cannot displace all others. Pure: the caller closes the evicted connection.
+ * A fair limit on connections from non-members. At capacity, a new connection evicts the oldest
+ * connection of the IP address that has the most connections. Idle connections therefore cannot
+ * lock anyone out, and one host cannot displace all others. This class does no I/O: the caller
+ * closes the evicted connection.
  * @module
  */
 import type { Multiaddr } from '@multiformats/multiaddr';

@@ -1,12 +1,15 @@
 /**
  * Restricts kad-dht, gossipsub and our own protocols to cluster members. The gate resets streams
  * from non-members and reports only members to the services' topologies. `Admission` decides who is
- * a member.
+ * a member, after the two peers have exchanged their rosters (signed member lists). A periodic
+ * sweep reports the connected members to the topologies again, so that the services replace broken
+ * streams.
  *
  * Each restricted service gets a proxy of libp2p's registrar that wraps its stream handlers and
- * topologies. Identify, ping, roster exchange and join use the real registrar. libp2p's own hooks
- * do not fit: a connection gater must decide before the rosters are synced, and stream middleware
- * (`use`) re-adds its handler for every inbound stream (see libp2p's connection.js).
+ * topologies. Identify, ping, the roster exchange and the join protocol are open to any peer and
+ * use the real registrar. libp2p's own hooks do not fit: a connection gater must decide before the
+ * rosters are exchanged, and stream middleware (`use`) re-adds its handler for every inbound stream
+ * (see libp2p's connection.js).
  * @module
  */
 
@@ -53,7 +56,10 @@ const SWEEP_MS = 2_000;
 /** Delays in ms of the extra sweeps that follow when one of two connections to a peer closes. */
 const EXTRA_SWEEP_MS = [100, 500];
 
-/** libp2p's services need the gate, so it is created first and `bind` completes it later. */
+/**
+ * libp2p's services need the gate, and the membership check needs libp2p. The gate is therefore
+ * created first, and gets the check later through `bind`.
+ */
 export class MemberGate {
   readonly #deps: MemberGateDeps;
   readonly #guarded = new Set<GuardedTopology>();
@@ -96,7 +102,8 @@ export class MemberGate {
   }
 
   /**
-   * Wraps a stream handler so that it runs only for members. Waits for a pending roster exchange.
+   * Wraps a stream handler so that it runs only for members. If a roster exchange with the peer is
+   * in progress, the stream waits for its result.
    */
   guard(handler: StreamHandler): StreamHandler {
     return async (stream: Stream, connection: Connection): Promise<void> => {
@@ -151,8 +158,8 @@ export class MemberGate {
 
   /**
    * Wraps a topology so that it sees only members.
-   * @param immediate if true, the gate reports connections itself as soon as they open. Otherwise,
-   * pass the result to the registrar, which reports them after identify.
+   * @param immediate if true, the gate itself reports connections as soon as they open. Otherwise,
+   * the caller must register the returned topology with libp2p, which reports them after identify.
    */
   topology(inner: Topology, immediate = false): Topology {
     const guarded: GuardedTopology = {
@@ -201,8 +208,8 @@ export class MemberGate {
 
   /**
    * Call when a connection closes. If another connection to the peer remains, libp2p notifies no
-   * topology, and gossipsub would keep using the dead streams. The gate reconnects the topologies
-   * itself.
+   * topology, and gossipsub would keep using the dead streams. The gate therefore reports the
+   * remaining connection to the topologies itself.
    */
   closed(closed: Connection, remaining: readonly Connection[]): void {
     const peer = idOf(closed.remotePeer);
@@ -214,12 +221,16 @@ export class MemberGate {
       guarded.candidates.set(peer, next);
       if (this.isMember(peer)) this.#reportConnect(guarded, peer);
     }
-    // When its old stream ends, gossipsub drops the peer's new one too, so sweep again shortly.
+    // When gossipsub sees a peer's old stream end, it drops the peer's new stream too. Sweep again
+    // shortly, so that it opens another.
     if (next === undefined) return;
     for (const ms of EXTRA_SWEEP_MS) this.#sweepAfter(ms);
   }
 
-  /** Handles the loss of a peer's last connection. libp2p notifies the non-immediate topologies. */
+  /**
+   * Handles the loss of a peer's last connection. Notifies only the `immediate` topologies, because
+   * libp2p notifies the others.
+   */
   #lost(peer: PeerId, closed: Connection): void {
     this.#connections.delete(peer);
     this.#swept.delete(peer);
@@ -245,10 +256,10 @@ export class MemberGate {
   }
 
   /**
-   * Reports every connected member to every topology again. Gossipsub and kad-dht ignore peers that
-   * they know, but they do replace streams that a peer reset before it recognized this node as a
-   * member. The sweep also covers members whose identify never finished, which happens on busy
-   * hosts.
+   * Reports every connected member to every topology again. Gossipsub and kad-dht ignore the report
+   * if they have a working stream to the peer, and otherwise open a new one. A stream breaks, for
+   * example, if the peer resets it because it does not know yet that this node is a member. The
+   * sweep also reports members whose identify never finished, which happens on busy hosts.
    */
   sweep(): void {
     this.#deps.beforeSweep?.();

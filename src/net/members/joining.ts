@@ -1,11 +1,12 @@
 /**
  * Client and server of the join protocol, by which a host with an invitation becomes a member. The
  * joining node retries its request with exponential back-off until it is admitted or a member
- * refuses it permanently. A non-member's refusal is never final. The server passes requests on to
- * the roster.
+ * refuses it permanently. A non-member's refusal is never final. The server only passes requests to
+ * `serveJoin`, which decides on them.
  *
- * Known members and peers that this node dialled are asked at once. Other peers may be members that
- * this node does not know yet, so they are asked a few at a time, least recently asked first.
+ * The joining node asks known members, and peers that it dialled, all at once. Other connected
+ * peers may be members that it does not know yet, so it asks them a few at a time, least recently
+ * asked first.
  * @module
  */
 
@@ -41,7 +42,10 @@ export interface JoiningDeps extends NetEnv {
   readonly onRefused: (reason: BzzzError) => void;
 }
 
-/** Response timeout. It allows for forwarding to the leader, and for the leader's disk write. */
+/**
+ * Response timeout. It leaves the member time to forward the request to the cluster's leader, and
+ * the leader time to write to disk.
+ */
 const RESPONSE_MS = 8_000;
 /** The most concurrent requests to unknown inbound peers, which may never respond. */
 const MAX_UNKNOWN_PEERS = 4;
@@ -146,7 +150,8 @@ export class Joining {
   }
 
   /**
-   * Warns if the invitation has expired. It is still tried, because members use their own clocks.
+   * Warns if the invitation has expired by this host's clock. The request is sent anyway, because
+   * members check the expiry by their own clocks.
    */
   #checkClock({ expiresAt }: JoinPort): void {
     if (this.#warned || this.#deps.clock.wallMs() <= expiresAt) return;

@@ -1,7 +1,8 @@
 /**
- * Tracks the members' display names. The roster records the name that a host joined with, but an
- * operator can rename it with `BZZZ_NODE_NAME`. Hosts announce their current names, which are also
- * stored on disk so that offline hosts keep theirs.
+ * Tracks the members' display names. The roster (the signed member list) records the name that a
+ * host joined with, but an operator can rename the host with `BZZZ_NODE_NAME`. Hosts announce their
+ * current names to each other. Announced names are stored on disk, so that they are known after a
+ * restart even if their hosts are offline.
  *
  * Names are self-asserted and need not be unique. Use them only in commands and operator-facing
  * text, never for authorization.

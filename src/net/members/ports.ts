@@ -1,6 +1,7 @@
 /**
- * The interfaces through which the network layer uses the roster (the cluster's signed,
- * hash-chained member list), and adapters that implement them with the roster service.
+ * The interfaces through which the network layer uses the roster, and adapters that implement them
+ * with the roster service. The roster is the cluster's member list, kept as a chain of signed,
+ * hash-linked entries.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -16,7 +17,10 @@ import type { FrameStream, MemberStatus, RosterView } from '../../roster/types.t
 
 export interface RosterPort {
   view(): RosterView;
-  /** False until a joining node's chain has reached the checkpoint in its invitation. */
+  /**
+   * False while a joining node's chain lacks the entry that its invitation names. Until then, the
+   * node's member list may be too old to trust.
+   */
   ready(): boolean;
   /**
    * Calls `listener` whenever the chain grows.
@@ -32,10 +36,14 @@ export interface RosterPort {
   serveJoin(request: Uint8Array, from: PeerId): Promise<Uint8Array>;
 }
 
-/** This node's own request to join. An invitation holds one or more single-use tickets. */
+/**
+ * This node's own request to join. An invitation holds one or more tickets, each of which admits
+ * one host.
+ */
 export interface JoinPort {
   /**
-   * Encodes the request. Call it for each attempt, because it includes the current roster epoch.
+   * Encodes the request. Call it for each attempt, because the request says how far this node's
+   * chain reaches.
    */
   request(): Uint8Array;
   /**
@@ -47,7 +55,7 @@ export interface JoinPort {
   /** The index of the ticket in use, counted from the first one tried. */
   readonly ticket: number;
   /**
-   * Moves to the next ticket, after another host turned out to have used ticket `index`.
+   * Moves to the next ticket, after another host turned out to have used `ticket`.
    * @returns false if no tickets are left.
    */
   skip(ticket: number): boolean;

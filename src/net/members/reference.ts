@@ -1,8 +1,9 @@
 /**
  * Resolves the member that a user refers to by peer id, name or abbreviated id. Pure.
  *
- * Hosts choose their own names and can change them at any time. A name therefore never takes
- * precedence over another member's former name or id: an ambiguous reference is an error.
+ * Hosts choose their own names and can change them at any time, so a host could take a name that
+ * users know as another member's former name or abbreviated id. A reference that matches several
+ * members is therefore an error, and no kind of match takes precedence.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -26,8 +27,7 @@ const ABBREVIATED_ID = /^((?:[1-9A-HJ-NP-Za-km-z]{8})?)\.\.([1-9A-HJ-NP-Za-km-z]
 /**
  * Finds a member by id, current or former name, id prefix or abbreviated id. Names must match
  * exactly, so that `node-1` never means `node-10`.
- * @returns the peer id. A full peer id is returned unchecked, because this node's roster may be out
- * of date.
+ * @returns the peer id. A full peer id is returned unchecked, because `members` may be out of date.
  * @throws NOT_FOUND; CONFLICT if several members match.
  */
 export function resolveMember(members: readonly Named[], reference: string): string {

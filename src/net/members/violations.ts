@@ -1,7 +1,7 @@
 /**
  * Counts each member's protocol violations in sliding windows, and disconnects repeat offenders.
- * `bzzz status` then lists them for an hour. A few invalid messages are tolerated, because hosts on
- * another release or with an older roster send them in good faith.
+ * `bzzz status` then lists the offenders for an hour. A few invalid messages are tolerated, because
+ * hosts on another release or with an outdated member list send them in good faith.
  *
  * | Event | Consequence |
  * | --- | --- |
@@ -16,7 +16,7 @@ import type { BzzzError } from '../../base/errors.ts';
 import type { NetEnv } from '../common/env.ts';
 
 export interface ProtocolViolationsDeps extends NetEnv {
-  /** Resets the direct streams to a peer. */
+  /** Resets the streams that carry point-to-point messages to a peer. */
   readonly reset: (peer: PeerId, reason: BzzzError) => void;
   /** Closes all connections to a peer. */
   readonly disconnect: (peer: PeerId, reason: string) => void;
@@ -49,7 +49,6 @@ interface PeerRecord {
   reason: string;
 }
 
-/** Keeps one record per misbehaving member. */
 export class ProtocolViolations {
   readonly #deps: ProtocolViolationsDeps;
   readonly #records = new Map<PeerId, PeerRecord>();
@@ -79,7 +78,10 @@ export class ProtocolViolations {
     this.#deps.disconnect(peer, record.reason);
   }
 
-  /** Records an invalid message. Do not call it for rejections that depend on this node's state. */
+  /**
+   * Records an invalid message. Do not call it if the message was rejected only because of this
+   * node's own state, since the sender is then not at fault.
+   */
   recordInvalid(peer: PeerId, reason: BzzzError): void {
     this.#watch(peer, 'messages', reason.message);
     const now = this.#deps.clock.now();

@@ -1,6 +1,6 @@
 /**
- * The address book: known multiaddrs of each peer and the sources that reported them. Discovery
- * writes it and peering dials from it. Pure: the caller passes the time.
+ * The address book: known multiaddrs of each peer and the sources that reported them. Peer
+ * discovery fills it, and dials use its addresses. Pure: the caller passes the time.
  *
  * - A *proven* address worked before, or came from the peer itself or an operator. The newest 16
  *   are kept.
@@ -16,7 +16,10 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';
 
-/** The address sources, as named in `bzzz peers`. */
+/**
+ * The address sources, as named in `bzzz peers`. `announce` is the peer's own signed announcement.
+ * `token` is a token in which the peer invites other members to a key generation.
+ */
 export const SOURCES = ['mdns', 'dht', 'bootstrap', 'announce', 'token'] as const;
 export type Source = (typeof SOURCES)[number];
 
@@ -44,7 +47,8 @@ export interface Addresses {
 }
 
 /**
- * The most non-members remembered. A joining node needs them, as it does not know the members yet.
+ * The most non-members remembered. A joining node needs their addresses, because it does not know
+ * yet which peers are members.
  */
 const MAX_NON_MEMBERS = 256;
 /** The most claimed addresses per peer and source. */

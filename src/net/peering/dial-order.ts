@@ -1,10 +1,11 @@
 /**
- * Chooses which of a peer's addresses to try in each dial attempt. Pure.
+ * Chooses which of a peer's addresses to try in each dial attempt. Pure. An address is *proven* if
+ * it worked before, or came from the peer itself or an operator. It is *claimed* if only mDNS or
+ * the DHT reported it.
  *
- * A dead address costs seconds, so an attempt tries only a few: always the best proven (trusted)
- * address, then one claimed by mDNS or the DHT, then others in rotation. Every second attempt tries
- * the claimed address first, because it is the only way to find a host whose address changed while
- * it was offline.
+ * A dead address costs seconds, so an attempt tries only a few: always the best proven address,
+ * then a claimed one, then others in rotation. Every second attempt tries the claimed address
+ * first, because only mDNS and the DHT know a host whose address changed while it was offline.
  *
  * A remote peer's loopback address would lead to this machine, often to this very node. Loopback
  * addresses are therefore tried only if the peer has no others, or if an operator configured them,
@@ -49,7 +50,9 @@ export function addressesToDial(
   return [...first, ...further, ...more];
 }
 
-/** Round-robin selection: returns `count` addresses, and the next ones on the next attempt. */
+/**
+ * Round-robin selection: returns `count` addresses, starting where the previous attempt stopped.
+ */
 export function rotate(
   addrs: readonly string[],
   attempt: number,

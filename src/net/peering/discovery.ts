@@ -1,7 +1,7 @@
 /**
- * Peer discovery. Collects addresses from mDNS, bootstrap peers, the DHT and announcements, and
- * keeps searching for members that are not connected. Peering dials what it finds. Any one source
- * is enough.
+ * Peer discovery. Collects addresses from mDNS, bootstrap peers, the DHT and the announcements that
+ * members gossip about themselves, and keeps searching for members that are not connected. Any one
+ * source is enough. This class never dials: it reports what it finds through `onPeerFound`.
  *
  * mDNS, announcements and the DHT are the *live sources*. The backend setting selects the sources:
  *
@@ -70,7 +70,10 @@ const isLive = (source: Source | undefined): boolean =>
 
 const KEY = 'addresses';
 const SAVE_MS = 1_000;
-/** Delay before the first search. It is short because the DHT may be a member's only source. */
+/**
+ * Delay before the first search. It is short because the DHT may be the only source of a member's
+ * address.
+ */
 const FIRST_SEARCH_MS = 1_500;
 const LOOKUP_MS = 3_000;
 const CONCURRENT_LOOKUPS = 4;
@@ -167,12 +170,13 @@ export class Discovery {
       this.#deps.log.debug({ peer, source, addrs: fresh }, 'new addresses of a peer');
       this.#saveSoon();
     }
-    // `fresh` makes peering dial at once, which a host joining with an invitation is waiting for.
-    // Unauthenticated addresses are never fresh, or anyone could make this node dial nonstop.
+    // The second argument requests a dial without back-off. Addresses from a token (an invitation
+    // to a key generation) always get one, because a user is waiting. Unauthenticated addresses
+    // never do, or anyone could make this node dial nonstop.
     this.#deps.onPeerFound(peer, source === 'token' || (fresh.length > 0 && !isClaim(source)));
   }
 
-  /** Schedules an early search. Call when the roster changes. */
+  /** Schedules an early search. Call when the membership changes. */
   searchSoon(): void {
     if (!this.#isSearching) this.#scheduleSearch(FIRST_SEARCH_MS);
   }
@@ -210,7 +214,7 @@ export class Discovery {
     );
   }
 
-  /** Makes peering dial the known addresses at once, bypassing its back-off. */
+  /** Has the known addresses of the missing members dialled at once, without back-off. */
   #dialKnown(missing: readonly PeerId[]): void {
     const known = missing.filter((peer) => this.addressBook.addrs(peer).length > 0);
     for (const peer of known) this.#deps.onPeerFound(peer, true);
@@ -298,7 +302,8 @@ export class Discovery {
   }
 
   /**
-   * Records a DHT result even after a backend switch: a search finishes on its original backend.
+   * Records a DHT result. Unlike `record`, it does so even if the backend has since been switched
+   * to `mock`, because a search finishes on the backend on which it started.
    */
   #recordDhtResult(info: PeerInfo): boolean {
     const peer = info.id.toString() as PeerId;

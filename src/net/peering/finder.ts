@@ -1,5 +1,5 @@
 /**
- * Adapts kad-dht to the queries that discovery needs: find a peer, provide a CID and find its
+ * Adapts kad-dht to the queries that peer discovery needs: find a peer, provide a CID and find its
  * providers. Every query needs an abort signal, because kad-dht may otherwise hang.
  * @module
  */
@@ -31,7 +31,8 @@ export function finderOf(dht: KadDHT): Finder {
     },
     async provide(cid, options) {
       for await (const event of dht.provide(cid, options)) {
-        // One peer failed to respond. It gets another chance when the record is reprovided.
+        // Ignore a peer that failed to respond. It gets the provider record when kad-dht reprovides
+        // it.
         if (event.name === 'QUERY_ERROR') continue;
       }
     },

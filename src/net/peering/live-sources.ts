@@ -1,9 +1,10 @@
 /**
- * A failure detector for discovery's live sources: mDNS, announcements and the DHT. Pure.
+ * A failure detector for the live sources of peer addresses: mDNS, the members' own announcements
+ * and the DHT. Pure.
  *
- * They count as failed after `threshold` consecutive searches in which members were missing and no
- * source reported anything. They recover as soon as any source reports a peer, or no member is
- * missing.
+ * Peer discovery periodically searches for members that are not connected. The sources count as
+ * failed after `threshold` consecutive searches in which members were missing and no source
+ * reported anything. They recover as soon as any source reports a peer, or no member is missing.
  * @module
  */
 import { type FallbackChange, FallbackState } from '../../base/backend-meter.ts';
@@ -29,7 +30,10 @@ export class LiveSources {
   #errors = 0;
   #last: SearchResult | undefined;
 
-  /** @param threshold returns the number of consecutive failed searches to allow, at least 1. */
+  /**
+   * @param threshold returns the number of consecutive failed searches, at least 1, after which the
+   * sources count as failed.
+   */
   constructor(threshold: () => number) {
     this.#threshold = threshold;
   }

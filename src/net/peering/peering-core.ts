@@ -1,6 +1,7 @@
 /**
- * A pure state machine that decides when to dial each peer, using exponential back-off with jitter.
- * It never gives up, because an offline member may return at any time.
+ * A pure state machine that decides when to dial each target (a peer or a bootstrap address), using
+ * exponential back-off with jitter. It never gives up, because an offline member may return at any
+ * time. The input `want` lists all targets, and `hint` says that peer discovery has seen one.
  *
  * | Target state | Input | Effect |
  * | --- | --- | --- |
@@ -77,7 +78,10 @@ export const DIAL_TIMEOUT_MS = { first: 1_000, longest: 10_000 } as const;
 /** Minimum interval between dials of one target, however often discovery reports it. */
 export const HINT_GAP_MS = 500;
 const JITTER_MS = 50;
-/** The larger peer id waits this long, so that mutual discovery yields only one connection. */
+/**
+ * The side with the larger peer id waits this long before it dials. If two hosts discover each
+ * other at once, they then open only one connection.
+ */
 const YIELD_MS = 400;
 /** The most concurrent dials. */
 const MAX_DIALS = 8;

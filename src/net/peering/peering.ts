@@ -1,8 +1,8 @@
 /**
  * Keeps this node connected to every member, and a joining node to the hosts that can admit it.
- * This is the I/O shell around the `stepPeering` state machine, and the only code in the daemon
- * that dials: the connection gater denies every dial that `mayDial` does not allow. Bootstrap peers
- * are dialled here too, and retried indefinitely, so `@libp2p/bootstrap` is not used.
+ * This is the I/O shell around the `stepPeering` state machine. No other code may open libp2p
+ * connections: the connection gater denies every dial that `mayDial` does not allow. Bootstrap
+ * peers are dialled here too, and retried indefinitely, so `@libp2p/bootstrap` is not used.
  * @module
  */
 
@@ -64,7 +64,9 @@ const DUPLICATE_MS = 500;
 const SIMULTANEOUS_MS = 3_000;
 /** The most relays tried in one attempt. */
 const MAX_RELAYS = 2;
-/** Report a peer after this many slow handshakes in a row. One can happen on any busy host. */
+/**
+ * Report a peer after this many slow handshakes in a row. A single one is normal on a busy host.
+ */
 const SLOW_DIALS = 3;
 
 /** Runs the effects of `stepPeering`. */
@@ -74,7 +76,10 @@ export class Peering {
   readonly #dialling = new Set<PeerId>();
   /** Bootstrap peers discovered at run time, from DNS SRV records. */
   #found: readonly BootstrapPeer[] = [];
-  /** The peer found at each address that was configured without a peer id. May be this node. */
+  /**
+   * For each bootstrap address without a peer id, the peer that was found there. This may be the
+   * node itself.
+   */
   readonly #owners = new Map<TargetKey, PeerId>();
   readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
   readonly #onClose = (event: CustomEvent<Connection>): void => this.#closed(event.detail);
@@ -102,12 +107,14 @@ export class Peering {
     this.#deps.host.removeEventListener('connection:close', this.#onClose);
   }
 
-  /** Whether peering is dialling this peer. The connection gater denies all other dials. */
+  /**
+   * Whether a dial to this peer is in progress here. The connection gater denies all other dials.
+   */
   mayDial(peer: PeerId): boolean {
     return this.#dialling.has(peer);
   }
 
-  /** Recomputes the dial targets. Call when the roster or the connections change. */
+  /** Recomputes the dial targets. Call when the membership or the connections change. */
   refresh(): void {
     if (this.#stopped) return;
     const { self } = this.#options;
@@ -156,7 +163,9 @@ export class Peering {
     return this.#open(peer).length > 0;
   }
 
-  /** Relayed connections do not count, so that peering keeps trying for a direct one. */
+  /**
+   * Whether a direct connection is open. A peer with only a relayed connection is still dialled.
+   */
   #isDirect(peer: PeerId): boolean {
     return this.#open(peer).some(({ direct }) => direct);
   }
@@ -207,10 +216,13 @@ export class Peering {
   }
 
   /**
-   * Closes all but one connection to a peer, for example after a simultaneous dial. It prefers
-   * direct over relayed, then new over old (a peer redials when it has lost the old one), then the
-   * one that the smaller peer id dialled. Only the smaller id closes duplicates, and only after
-   * both sides have had time to see them. Otherwise each side might close a different one.
+   * Closes all but one connection to a peer, for example after a simultaneous dial. It prefers a
+   * direct connection to a relayed one. Next it prefers the newest, because a peer that redials has
+   * lost its old connection. Among connections of about the same age, it keeps the one that this
+   * side dialled.
+   *
+   * Only the side with the smaller peer id closes duplicates, and only after both sides have had
+   * time to see them. Otherwise each side might close a different connection.
    */
   #dropDuplicates(peer: PeerId): void {
     if (this.#stopped) return;
@@ -288,7 +300,8 @@ export class Peering {
   }
 
   /**
-   * Tries the addresses in order. `slow` means that one accepted but timed out in the handshake.
+   * Tries the addresses in order. `slow` means that an address accepted the connection but the
+   * handshake timed out.
    */
   async #dialOne(
     addrs: readonly Multiaddr[],
@@ -298,7 +311,8 @@ export class Peering {
     let slow = false;
     for (const addr of addrs) {
       const signal = AbortSignal.timeout(timeoutMs);
-      // Treat a relayed dial as accepted: a relay refuses quickly, so a timeout means slowness.
+      // A relayed dial counts as accepted from the start. A relay that cannot reach the peer
+      // refuses quickly, so a timeout means that the peer is slow.
       let isAccepted = addr.toString().includes('/p2p-circuit/');
       const onProgress = ({ type }: { readonly type: string }): void => {
         isAccepted ||= type === ACCEPTED;
@@ -311,7 +325,8 @@ export class Peering {
           { key, addr: addr.toString(), attempt, patienceMs: timeoutMs, error },
           'a dial failed',
         );
-        // A dead host never accepts, and the wrong peer fails the handshake at once.
+        // Only an overloaded host accepts and then times out. A dead host never accepts, and a
+        // different peer at this address fails the handshake at once.
         slow ||= isAccepted && signal.aborted;
       }
     }

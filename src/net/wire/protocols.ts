@@ -1,6 +1,6 @@
 /**
- * The libp2p protocol ids and gossip topic names. Each contains the cluster's tag, so that two
- * clusters on one LAN never talk to each other.
+ * The libp2p protocol ids and gossip topic names. Each contains the cluster's tag (a short form of
+ * its id), so that two clusters on one LAN never talk to each other.
  * @module
  */
 import type { CID } from 'multiformats/cid';
@@ -9,7 +9,7 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import { contentCid } from '../../base/codec.ts';
 
 export interface ProtocolNames {
-  /** Open to any peer: roster exchange. */
+  /** Open to any peer: the exchange of rosters (signed member lists). */
   readonly roster: string;
   /** Open to any peer: join requests. */
   readonly join: string;
@@ -20,15 +20,16 @@ export interface ProtocolNames {
   /** Members only: circuit relay. */
   readonly relay: string;
   /**
-   * Members only: gossipsub. The library enables its 1.1 and 1.2 features only for its own protocol
-   * ids, so this id does not get them. It cannot change, because release 0.1.0 speaks no other.
+   * Members only: gossipsub. The library enables its 1.1 and 1.2 features only for its standard
+   * protocol ids, so they are off under this id. The id cannot change, because release 0.1.0 knows
+   * no other.
    */
   readonly gossip: string;
   /** The prefix of identify and ping, which are open to any peer. */
   readonly prefix: string;
   /**
-   * The DNS-SD service name. Its first label has 30 bytes, more than RFC 6335 allows. It cannot
-   * change, because release 0.1.0 queries for it.
+   * The DNS-SD service name. Its first label has 30 bytes, more than RFC 6335 allows. The name
+   * cannot change, because release 0.1.0 queries for it.
    */
   readonly mdns: string;
   topic(name: string): string;
@@ -50,6 +51,9 @@ export function protocolNames(tag: string): ProtocolNames {
   };
 }
 
-/** The rendezvous key. Every member provides this CID in the DHT, so that others can find it. */
+/**
+ * The rendezvous key. Every member registers in the DHT as a provider of this CID, so a query for
+ * its providers finds the members.
+ */
 export const rendezvousCid = (clusterId: ClusterId): CID =>
   contentCid(utf8Bytes(`bzzz/rendezvous/1/${clusterId}`));

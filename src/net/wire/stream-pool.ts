@@ -71,8 +71,8 @@ export class StreamPool {
     return new Proxy(stream, {
       get(target, key) {
         const value: unknown = Reflect.get(own, key) ?? Reflect.get(target, key);
-        // Bind methods only. The stream's logger is an own function with properties, which `bind`
-        // drops.
+        // Bind only the prototype's methods. The stream's logger is a function too, but it has
+        // properties that `bind` would drop.
         const isMethod = typeof value === 'function' && !Object.hasOwn(target, key);
         return isMethod ? value.bind(target) : value;
       },

@@ -1,7 +1,7 @@
 /**
  * Resets inbound streams that a library has stopped reading, so that a peer cannot make them pile
- * up. Identify leaves a stream open for as long as the peer does. Gossipsub stops reading after an
- * undecodable frame, but does not reset the stream. The network calls `sweep` every few seconds.
+ * up. libp2p's identify leaves a stream open until the peer closes it. Gossipsub stops reading
+ * after an undecodable frame, but does not reset the stream. Call `sweep` every few seconds.
  * @module
  */
 
@@ -21,15 +21,18 @@ export interface UnreadDeps extends NetEnv {
 
 /** Timeout for identify to finish, and for the first frame on a gossip stream. */
 const TIMEOUT_MS = 10_000;
-/** A sweep may first see a stream up to this long after its first frame. */
+/**
+ * Sweeps are periodic, so a stream's first frame may arrive up to this long before a sweep first
+ * sees the stream.
+ */
 const SWEEP_MARGIN_MS = 4_000;
 
-/** A private member of gossipsub. */
+/** A private field of gossipsub. */
 interface GossipInternals {
   readonly streamsInbound: Map<string, { readonly rawStream: Stream }>;
 }
 
-/** Tracks when it first saw each stream. */
+/** A stream's timeout runs from the first sweep that sees it. */
 export class UnreadStreams {
   readonly #deps: UnreadDeps;
   readonly #seen = new WeakMap<Stream, number>();

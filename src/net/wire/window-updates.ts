@@ -10,7 +10,7 @@
 import { StreamState, YamuxStream } from '@libp2p/yamux/stream';
 import { assert } from '../../base/errors.ts';
 
-/** Private members of a yamux stream. The version is pinned. */
+/** Private fields of a yamux stream. package.json fixes the exact yamux version. */
 interface Window {
   readonly state: StreamState;
   readonly recvWindow: number;

@@ -12,7 +12,8 @@ import type { ConnectionEncrypter } from '@libp2p/interface';
 import { assert } from '../../base/errors.ts';
 
 /**
- * Private members of js-libp2p's connection. The version is pinned, and we check them at run time.
+ * Private fields of js-libp2p's connection. package.json fixes the exact version, and
+ * `coalesceWrites` checks the fields at run time.
  */
 interface Connection {
   readonly socket: Socket;

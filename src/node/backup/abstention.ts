@@ -2,14 +2,17 @@
  * Stops a restored node from contradicting messages that it sent after the backup was made. The
  * restore leaves a marker in the store, which the node reads at startup.
  *
- * - The boot counter jumps far ahead. Peers therefore cannot confuse the new run's nonce
- *   commitments, announcements or signing attempts with those of a run that the backup missed.
- * - A restored voter abstains from elections and roster changes, because it has forgotten its votes
- *   and acceptances and could cast conflicting ones (E3, E8). Other hosts cannot reconstruct them.
- *   Demotion ends the abstention, and a later promotion starts with a clean record.
+ * - The boot counter, which numbers the node's runs, jumps far ahead. Peers therefore cannot
+ *   confuse the new run's messages, such as nonce commitments, with those of a run after the
+ *   backup.
+ * - A restored voter abstains. Voters elect the leader, and accept changes to the roster (the
+ *   member list) by Paxos. A restored voter has forgotten its votes and acceptances, and could
+ *   contradict them (invariants E3 and E8 in docs/invariants.md). No other host can reconstruct
+ *   them. The abstention ends when the node is demoted to a non-voter, after which it can safely be
+ *   promoted again.
  *
- * Backing up votes would not help, because stale votes are as bad as none. Starting in a much
- * higher term would protect votes, but not acceptances of roster entries.
+ * Backing up the votes would not help, because the backup would still lack the later ones. Starting
+ * in a much higher term would prevent conflicting votes, but not conflicting acceptances.
  * @module
  */
 
@@ -22,7 +25,10 @@ import type { RestoreStage } from '../../net/announcement.ts';
 import type { RosterService } from '../../roster/service.ts';
 
 const MARKER = 'restored';
-/** Larger than any plausible number of restarts since the last backup. */
+/**
+ * How far a restore advances the boot counter: more than any plausible number of restarts since the
+ * backup.
+ */
 export const BOOT_JUMP = 1_000_000;
 
 const schema = z.strictObject({ v: z.literal(1), createdAtMs: field.uint });

@@ -65,7 +65,8 @@ async function* wiped(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Arr
 }
 
 /**
- * Decrypts the output of {@link encryptChunks}. Each part is wiped when the next is requested.
+ * Decrypts the output of {@link encryptChunks}. Each plaintext chunk is wiped when the next is
+ * requested.
  * @throws WRONG_PASSPHRASE if the first chunk fails authentication; BAD_MESSAGE if a later one
  * does.
  */

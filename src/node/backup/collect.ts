@@ -1,15 +1,17 @@
 /**
- * Reads the contents of a backup from a running node. A backup must never contain nonces or votes.
+ * Reads the contents of a backup from a running node. A backup must never contain signing nonces or
+ * election votes. A key's certificate is the signed record of its current holders and public
+ * shares. A key change, such as a refresh or reshare, produces a new certificate and new shares,
+ * which are pending until the change completes.
  *
- * There is no snapshot, and a key may be refreshed or reshared meanwhile, so the read order
- * matters:
+ * There is no snapshot, and a key may change during the backup, so the read order matters:
  *
- * 1. Promises to take part in a key change come before key certificates, so that at least one of
- *    the two is included.
- * 2. Certificates come before shares. At worst a share is newer than its certificate, which the
- *    other holders can supply.
- * 3. Pending shares come before active ones, so that a share that is activated meanwhile is not
- *    missed.
+ * 1. This host's promises to take part in a key change are read before the certificates. If the
+ *    change completes in between, the backup still has the promise or the new certificate.
+ * 2. Certificates are read before shares. At worst a share is newer than its certificate, and the
+ *    other holders can supply the newer certificate.
+ * 3. Pending shares are read before active ones, so that a share that is activated in between is
+ *    not missed.
  * @module
  */
 import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
@@ -39,13 +41,15 @@ export interface CollectDeps {
  * is anything that other hosts can send again.
  */
 const ROWS: readonly (readonly [table: string, prefix: string])[] = [
-  // Promises to agree to only one change of a key, and not to attest in a refused session.
+  // This host's promises: to take part in only one change of a key (`k/`), and never to sign the
+  // result of a session that it has refused (`r/`).
   ['sessions', 'k/'],
   ['sessions', 'r/'],
   ['roster', ''],
   // Key certificates.
   ['keys', ''],
-  // Keys disabled on this host. They precede the shares, which the next start disables again.
+  // Keys disabled on this host. Their shares are backed up as active, and the first start after a
+  // restore uses these rows to disable them again.
   [STOPPED, ''],
   // Operators' decisions on key changes.
   ['changes', ''],
@@ -79,7 +83,7 @@ async function* itemsOf({ store, keystore }: CollectDeps): AsyncGenerator<Backup
   for (const [table, prefix] of ROWS) {
     for await (const [key, value] of store.sub(table).entries(prefix)) {
       yield { table, row: [key, new Uint8Array(value)] };
-      // A promise is useless without the proposal that it refers to.
+      // Add the session record that the promise refers to, without which the promise is useless.
       if (table === 'sessions' && prefix === 'k/') yield* sessionOf(sessions, key.slice(2));
     }
   }

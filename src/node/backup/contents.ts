@@ -1,7 +1,8 @@
 /**
  * The types and schemas of a backup's contents: the node's identity, rows from its store and its
- * key shares. Both file format versions use them. Nonces and votes are deliberately absent. Nonces
- * exist only in memory, and a restored node would treat a stale set of votes as complete.
+ * key shares. Both file format versions use them. Signing nonces and election votes are
+ * deliberately absent. Nonces exist only in memory. Backed-up votes would mislead a restored node,
+ * which may have voted again after the backup.
  * @module
  */
 import { z } from 'zod';
@@ -15,7 +16,8 @@ import type { BackupResponse } from '../schemas/schemas.ts';
 const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 
 /**
- * For contents that decrypt but do not parse. They are authentic, so a newer release wrote them.
+ * The error for contents that decrypt but do not parse. Decryption proves that they are not
+ * corrupt, so a newer release must have written them.
  */
 export const unsupportedVersion = (cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'this version cannot read what is in the backup', {
@@ -62,7 +64,10 @@ export const tableName = z.string().max(64);
 
 export const shareSchema = z.strictObject({
   state: z.enum(['active', 'pending']),
-  /** The key id in hex, or the session id for a pending share. */
+  /**
+   * The key id in hex. A pending share, whose key generation or reshare has not completed, has the
+   * id of that session instead.
+   */
   id: z.string().regex(/^[0-9a-f]{64}$/),
   epoch: field.uint,
   index: z.int().min(1).max(LIMITS.parties),
@@ -71,8 +76,8 @@ export const shareSchema = z.strictObject({
 });
 
 /**
- * The namespace of disabled keys. A backup with such rows must use format version 2, because a
- * release that knows only version 1 would re-enable those keys.
+ * The store namespace that lists the keys disabled on this host. A backup with rows in it must use
+ * format version 2, because a release that knows only version 1 would re-enable those keys.
  */
 export const STOPPED = 'stopped';
 

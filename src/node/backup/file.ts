@@ -1,7 +1,7 @@
 /**
  * Encrypts and decrypts backup files in either format version. Version 1 is a single encrypted
- * value, and is preferred if the backup fits because release 0.1.0 can restore it. Version 2 is a
- * stream of any size.
+ * value of limited size. It is used whenever the backup fits, because release 0.1.0 can restore
+ * only that version. Version 2 is a stream of any size.
  * @module
  */
 import { LIMITS } from '../../base/limits.ts';

@@ -64,7 +64,7 @@ const associatedData = ({ name, salt, memoryKiB, passes }: KdfParameters): Uint8
 
 /**
  * Encrypts a backup.
- * @returns the file, or undefined if this version cannot hold the contents.
+ * @returns the file, or undefined if the contents need format version 2.
  */
 export function encryptV1(
   head: BackupHead,

@@ -182,7 +182,7 @@ async function verified(
 }
 
 async function* itemsIn(entries: AsyncGenerator<Uint8Array>): AsyncGenerator<BackupItem> {
-  // Skip the head.
+  // Skip the first entry, which is the head.
   await entries.next();
   for await (const bytes of entries) {
     const item = decodePart(itemSchema, bytes, ENTRY_BYTES);

@@ -13,7 +13,7 @@ import type { KeyAge } from '../../mpc/keys/key-age.ts';
 
 export interface BackupRecord {
   readonly createdAtMs: number;
-  /** The epoch of each backed-up share, by key id. */
+  /** The epoch of each backed-up share, by key id. Each refresh or reshare starts a new epoch. */
   readonly epochs: ReadonlyMap<string, number>;
 }
 
@@ -48,7 +48,9 @@ export const rememberBackup = (
 ): Promise<void> =>
   node.put(ROW, encode({ v: 1, createdAtMs, epochs: [...epochs] }), { sync: true });
 
-/** The keys whose local share is missing from the last backup, or has a newer epoch. */
+/**
+ * The keys whose local share is missing from the last backup, or is newer than the backed-up one.
+ */
 export const keysWithoutBackup = (
   keys: readonly KeyAge[],
   last: BackupRecord | undefined,
@@ -63,7 +65,7 @@ const GRACE_MS = 3_600_000;
  */
 export type BackupGap = 'missing' | 'outdated';
 
-/** Returns the gap if any share has gone without a backup for at least an hour. */
+/** Returns the kind of gap if any share has gone without a backup for at least an hour. */
 export function overdueBackup(
   keys: readonly KeyAge[],
   last: BackupRecord | undefined,
@@ -81,7 +83,7 @@ export interface WatchDeps {
   };
   /** The value of `node.ignore_warnings`. An ignored gap is not announced. */
   readonly ignored: () => readonly string[];
-  /** Called when the gap changes. Its initial value is undefined. */
+  /** Called when the gap changes. It is not called at the start if there is no gap. */
   readonly onChange: (gap: BackupGap | undefined) => void;
 }
 

@@ -46,7 +46,8 @@ export class BackupMaker {
     const last = await lastBackup(node).catch((thrown: unknown) => {
       const { code, message } = toBzzzError(thrown);
       if (code !== 'BAD_MESSAGE') throw thrown;
-      // A newer release may have written the record. It is only a reminder, so start without it.
+      // The record of the last backup is unreadable, perhaps because a newer release wrote it. It
+      // only serves to remind the operator, so start without it.
       deps.log.warn(
         { code, hint: 'make a new one: `bzzz backup FILE --passphrase-file F`' },
         `the time of the last backup cannot be read: ${message}`,

@@ -71,7 +71,8 @@ async function moveExistingAside(paths: DataDirPaths, force: boolean): Promise<s
   const aside = join(paths.dir, `replaced-${n}`);
   try {
     await mkdir(aside, { mode: 0o700 });
-    // The identity key is moved first and written last, so no daemon can start in between.
+    // The identity key is moved first, and the restore writes the new one last. No daemon can start
+    // in between.
     for (const path of existing) await rename(path, join(aside, basename(path)));
   } catch (thrown) {
     throw toBzzzError(thrown, 'DISK_FAILED');

@@ -1,6 +1,6 @@
 /**
  * Builds the `backup` field of `bzzz status`: this host's last backup, the keys that it does not
- * cover, and the members whose backups are outdated.
+ * cover, and the members whose backups are older than their key shares.
  * @module
  */
 import type { Party } from '../../mpc/service/party.ts';

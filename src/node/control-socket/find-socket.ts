@@ -1,6 +1,7 @@
 /**
- * Finds the daemon's control socket for the command line. It prefers the owner's socket, and falls
- * back to the group's socket if this user may not open that.
+ * Finds the daemon's control socket for the command line. A daemon has one socket for the Unix user
+ * that owns it, and may have a second for a Unix group. The owner's socket is preferred, and the
+ * group's is used if this user may not open the owner's.
  * @module
  */
 import { constants, readFileSync, statSync } from 'node:fs';
@@ -20,9 +21,9 @@ export const SYSTEM = {
 } as const;
 
 /**
- * Lists the candidate sockets in the order in which to try them. If the settings name a node, or
- * the user's data directory has one, no other node's socket is listed: a command such as `leave`
- * must not reach the wrong daemon. Pure.
+ * Lists the candidate sockets in the order in which to try them. If the settings select a node, or
+ * the user's data directory contains one, no other node's socket is listed. A command such as `bzzz
+ * leave` could otherwise reach the wrong daemon. Pure.
  * @param isOwnNode whether the data directory contains a node.
  */
 export function candidateSockets(
@@ -102,7 +103,7 @@ function groupOf(dir: string): string {
     const row = rows.map((text) => text.split(':')).find(([, , id]) => id === String(gid));
     return row?.[0] ?? 'bzzz';
   } catch {
-    // Groups may not be in /etc/group. Assume the one that the package creates.
+    // The group is unknown, so assume the one that the package creates.
     return 'bzzz';
   }
 }

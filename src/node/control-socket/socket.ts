@@ -1,6 +1,6 @@
 /**
- * Listens on the daemon's unix sockets. A stale socket is replaced, but that of a running daemon
- * never is. A directory that other users can enter is refused.
+ * Listens on the daemon's Unix sockets. A socket file left by a dead daemon is replaced, but that
+ * of a running daemon never is. A socket is refused if unauthorized users can enter its directory.
  * @module
  */
 import type { Stats } from 'node:fs';
@@ -13,7 +13,10 @@ import { makeDirs } from '../../client/node/make-dirs.ts';
 import { checkPrivateDir, exists } from '../../storage/datadir.ts';
 import { LISTEN_BACKLOG } from '../../system/open-files.ts';
 
-/** If a probe neither connects nor fails within this time, the daemon is assumed to be running. */
+/**
+ * Timeout for the test connection to an existing socket. On timeout, a daemon is assumed to be
+ * listening there.
+ */
 const PROBE_MS = 1_000;
 
 /** A socket's path, and who may connect to it. */

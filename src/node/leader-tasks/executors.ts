@@ -1,14 +1,15 @@
 /**
- * The executors for each kind of background job. A job may run twice, so executors must be
- * idempotent. The one exception is a refresh without an epoch, which then refreshes twice.
+ * The executors for each kind of background job. The subject is the job's argument. A job may run
+ * twice, so executors must be idempotent. The one exception is a `refresh` job that names no epoch
+ * (the version number of a key's shares): if it runs twice, it refreshes the key twice.
  *
  * | kind    | subject          | action                                                        |
  * | ------- | ---------------- | ------------------------------------------------------------- |
  * | repair  | an address       | read the record and write it back; for large content, also    |
- * |         |                  | send missing blocks to their holders                          |
+ * |         |                  | send missing blocks to the hosts that should store them       |
  * | repair  | holders:PEER,... | make every member repair the replicas of its records          |
- * | index   | key name or id   | repair the record that holds the key's certificate            |
- * | refresh | key or key@epoch | give the key's holders new shares (refreshes.ts)              |
+ * | index   | key name or id   | repair the DHT record of the key's public data (certificate)  |
+ * | refresh | key or key@epoch | replace all shares of the key with new ones (refreshes.ts)    |
  * @module
  */
 import { counted } from '../../base/counted.ts';
@@ -18,7 +19,10 @@ import type { Records } from '../records/records.ts';
 import { refreshByJob } from './refreshes.ts';
 import { Repairs } from './repairs.ts';
 
-/** `party` and `repairs` are getters because both are created after the job service. */
+/**
+ * `party` (the threshold-signing service) and `repairs` are getters, because they may not exist yet
+ * when the executors are created.
+ */
 export function executorsOf(
   records: Pick<Records, 'resolver'>,
   party: () => Party,

@@ -1,8 +1,11 @@
 /**
- * Assembles the election and everything that depends on a leader: background jobs, the leader tasks
- * (loops that run only on the leader), and the DHT record that names the leader. If elections are
- * disabled, only roster recovery remains. Keys, signatures and records must never depend on any of
- * this.
+ * Assembles the Raft election and everything that depends on a leader: background jobs, the leader
+ * tasks (loops that run only on the leader), and the DHT record that names the leader. Keys,
+ * signatures and other records must never depend on any of this.
+ *
+ * The voters are the members that elect the leader. They are listed in the roster, the cluster's
+ * signed membership log. If elections are disabled, the only part that runs is roster recovery, by
+ * which operators replace the voters after a majority of them is lost.
  * @module
  */
 
@@ -38,7 +41,7 @@ export interface LeadershipDeps {
   readonly roster: RosterService;
   readonly network: Network;
   readonly records: Records;
-  /** A getter, because the party service is created later. */
+  /** The threshold-signing service. It is a getter so that the service can be created later. */
   readonly party: () => Party;
   /** The root store. Each component uses its own namespace in it. */
   readonly store: KeyValue;
@@ -56,12 +59,15 @@ interface Elected {
   readonly ranking: VoterRanking;
 }
 
-/** The announced protocols that count as capabilities in a voter's score. Feature tags do not. */
+/**
+ * The protocols that count towards a voter's score, which ranks the candidates for leader. Hosts
+ * also announce minor protocol features, which do not count.
+ */
 export const PROTOCOLS: readonly string[] = ['mpc/1', 'election/1'];
 
 /**
- * Delay between the campaigns of adjacent ranks, and before retrying a refused pre-vote. One vote
- * takes about this long on a busy LAN.
+ * Voters campaign in the order of their scores, each this long after the previous one. It is also
+ * the delay before a refused pre-vote is retried. One vote takes about this long on a busy LAN.
  */
 const STAGGER_MS = 20;
 /** Timeout for the leadership transfer at shutdown. The whole shutdown may take 5 s. */
@@ -71,12 +77,15 @@ const HAND_OVER_MS = 1_000;
  */
 const TASKS_DELAY_MS = 300;
 /**
- * A former leader delays its shutdown, so that closing its connections does not slow its successor.
+ * After handing over, the former leader waits this long before it shuts down. Closing its
+ * connections at once would slow the new leader.
  */
 const SUCCESSION_MS = 150;
 /** Delay from startup to the JIT warm-up of the election code. */
 const WARM_UP_AFTER_MS = 2_000;
-/** Number of simulated failovers. Together they take a third of a second on one core. */
+/**
+ * Number of simulated failovers in the warm-up. Together they take a third of a second on one core.
+ */
 const WARM_UP_RUNS = 12;
 /** A leader that is disconnected for this long counts as lost, even before the election timeout. */
 const LEADER_LOST_MS = 2_000;
@@ -329,7 +338,8 @@ function jobsOf(election: ElectionService, deps: LeadershipDeps): JobService {
     log: logOf('dht'),
     async ownsJob(from, subject) {
       const leader = election.leader()?.peerId;
-      // A leader running an older version cannot say who owns the job.
+      // A leader on an older release cannot say which member the job is assigned to, so assume
+      // `from`.
       if (leader !== undefined && !network.tags.supports(leader, 'jobs/2')) return true;
       return jobs.isOwner(from, 'repair', subject);
     },

@@ -1,10 +1,12 @@
 /**
- * Scheduled proactive refresh of key shares. The leader task `keys` submits a `refresh` job for
- * each key whose shares are older than `BZZZ_KEY_REFRESH`. This file also holds the executor for
- * these jobs and the check of who may submit one.
+ * Scheduled proactive refresh of key shares. The task `keys`, a loop that runs only on the leader,
+ * submits a background job of kind `refresh` for each key whose shares are older than
+ * `BZZZ_KEY_REFRESH`. This file also holds the executor for these jobs and the check of who may
+ * submit one.
  *
- * The job id is derived from the key, its epoch and a time slot. A new leader therefore never
- * duplicates a refresh, and a failed one is retried in the next slot.
+ * The job id is derived from the key, its epoch (the version number of its shares) and a time slot.
+ * A new leader therefore never duplicates a refresh, and a failed refresh is retried in the next
+ * slot.
  *
  * | job subject    | executor's action                              |
  * | -------------- | ---------------------------------------------- |
@@ -24,7 +26,7 @@ import type { Party } from '../../mpc/service/party.ts';
 
 export interface RefreshDeps extends Pick<Env, 'clock' | 'log'> {
   readonly keys: () => readonly KeyAge[];
-  /** Submits a `refresh` job. Resubmitting an id has no effect. */
+  /** Submits a `refresh` job. Submitting the same id again has no effect. */
   readonly submit: (subject: string, id: string) => Promise<unknown>;
 }
 
@@ -89,7 +91,8 @@ async function submitRefresh(key: KeyAge, everyMs: number, deps: RefreshDeps): P
 }
 
 /**
- * A refresh puts load on all holders, so only the key's holders and requesters may request one.
+ * Checks that `requester` may ask for a refresh. A refresh puts load on all hosts that hold a share
+ * of the key, so only those hosts, and the members that may sign with the key, can ask for one.
  * @throws REFUSED_BY_POLICY; NOT_FOUND or CONFLICT if the subject names no single key.
  */
 export function checkRefresher(

@@ -1,7 +1,8 @@
 /**
  * Coordinates the repair of DHT replicas after hosts leave or return. The leader submits one
- * `repair` job that lists those hosts. The job's owner then sends a repair order on the topic
- * `records/repair` to every member, which checks its affected records and responds with a report.
+ * background job of kind `repair`, whose subject (its argument) lists those hosts. The job is
+ * assigned to one member, its owner. The owner sends a repair order on the topic `records/repair`
+ * to every member, which checks its affected records and responds with a report.
  *
  * A member obeys an order only after the leader confirms that the sender owns the job. Without a
  * leader, each member starts the repair on its own.
@@ -17,7 +18,7 @@ import type { Cancel, Direct, Env } from '../../base/ports.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
 import { REPAIR_TOPIC, type Repairer, type RepairReport } from '../../dht/anti-entropy/repair.ts';
 
-/** Prefix of a job subject that lists hosts rather than naming an address. */
+/** Prefix of a job subject that lists hosts. Other `repair` jobs name the address of one record. */
 const SUBJECT = 'holders:';
 /** Maximum number of peer ids in one subject. Each takes 52 bytes plus a comma. */
 const MAX_CHANGED = Math.floor((LIMITS.jobSubjectBytes - SUBJECT.length) / 53);
@@ -66,7 +67,6 @@ export interface RepairsDeps extends Pick<Env, 'clock' | 'log'> {
 export class Repairs {
   readonly #deps: RepairsDeps;
 
-  /** Registers the handlers. */
   constructor(deps: RepairsDeps) {
     this.#deps = deps;
     const { self, direct, repairer, leader } = deps;
@@ -135,7 +135,10 @@ export class Repairs {
     }
   }
 
-  /** If the job cannot be submitted, each member starts the repair on its own a little later. */
+  /**
+   * Submits the repair jobs. If that fails, each member starts the repair on its own a little
+   * later.
+   */
   #order(changed: readonly PeerId[]): void {
     for (let i = 0; i < changed.length; i += MAX_CHANGED) {
       const subject = subjectOf(changed.slice(i, i + MAX_CHANGED));

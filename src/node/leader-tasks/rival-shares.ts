@@ -1,11 +1,14 @@
 /**
- * Refreshes keys for which this host still stores a rival share: one from a competing session for
- * the key's current epoch. The host cannot erase that share within the epoch. Yet it could be
- * combined with the share that a faulty participant of the same session has kept, even if that
- * participant is no longer a holder. Advancing the key to its next epoch removes the risk.
+ * Refreshes keys for which this host still stores a rival share. Each refresh or reshare of a key
+ * starts a new epoch. If two sessions compete for the same epoch, only one wins, and the shares
+ * from the other session are rival shares.
  *
- * Every holder runs this loop, not only the leader, because no other host knows which shares it
- * still stores.
+ * The host cannot erase a rival share while that epoch lasts. The share is a risk, because it could
+ * be combined with one that a faulty participant of the same session has kept, even if that
+ * participant no longer holds the key. Advancing the key to its next epoch lets the host erase it.
+ *
+ * Every host runs this loop, not only the leader, because no other host knows which shares it still
+ * stores.
  * @module
  */
 import { toBzzzError } from '../../base/errors.ts';
@@ -14,7 +17,8 @@ import type { Env } from '../../base/ports.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
 
 /**
- * How long the holders get to agree on one outcome, and the delay before the first retry, in ms.
+ * Interval between checks, in ms. It gives the key's holders time to agree on the winning session,
+ * and is also the delay before the first retry.
  */
 const INTERVAL_MS = 600_000;
 
@@ -24,7 +28,8 @@ export interface RivalShareDeps extends Pick<Env, 'clock' | 'log'> {
 }
 
 /**
- * Runs until `signal` aborts. Retries back off exponentially, since failed sessions use disk too.
+ * Runs until `signal` aborts. Retries back off exponentially, because every failed refresh leaves
+ * data on disk.
  */
 export async function refreshRivalShares(deps: RivalShareDeps, signal: AbortSignal): Promise<void> {
   /** For each due key, the number of consecutive checks at which it was due. */

@@ -26,13 +26,13 @@ export interface VoterRankingDeps {
   readonly roster: () => RosterView;
   readonly clock: Clock;
   readonly weights: Weights;
-  /** The suites and protocols that this version supports. */
+  /** The ciphersuites and protocols that this release supports. */
   readonly known: Capabilities;
   readonly term: () => Term;
   readonly history: () => readonly TermRecord[];
 }
 
-/** How long a ranking is cached. Every heartbeat reads it, but it changes slowly. */
+/** How long a ranking is cached. Every Raft heartbeat reads the ranking, but it changes slowly. */
 const CACHE_MS = 2_000;
 
 /** Computes scores on demand, and caches the resulting order for {@link CACHE_MS}. */
@@ -54,8 +54,8 @@ export class VoterRanking {
   }
 
   /**
-   * Returns the round-trip time to a quorum in ms, assuming one near voter has failed. 0 if
-   * unknown.
+   * Returns the round-trip time to a quorum in ms, or 0 if it is unknown. It allows for the failure
+   * of one of the nearest voters.
    */
   roundTripMs(): number {
     this.#refresh();
@@ -74,8 +74,9 @@ export class VoterRanking {
   }
 
   /**
-   * Returns the scores of all connected voters, including this node if it is one. An unready voter
-   * scores 0, so it campaigns last, and transfers leadership if it leads.
+   * Returns the scores of all connected voters, including this node if it is a voter. A voter that
+   * is not ready for work scores 0. It therefore campaigns last, and transfers leadership if it
+   * leads.
    */
   scores(): ReadonlyMap<PeerId, number> {
     const { self, network, roster, known, weights } = this.#deps;
@@ -104,8 +105,9 @@ export class VoterRanking {
   #self(peers: readonly PeerStatus[]): Omit<Observation, 'termsLed'> {
     const { roster, known } = this.#deps;
     const rtts = peers.flatMap(({ rttMs }) => rttMs ?? []).sort(ascending);
-    // Measure uptime by connection age, as peers do, and not from process start. Otherwise two
-    // hosts that were briefly disconnected would each rank itself above the other.
+    // Peers measure this node's uptime by the age of their connection to it, so use connection age
+    // here too. With the age of the process, two hosts that were briefly disconnected would each
+    // rank itself above the other.
     const { voters } = roster();
     const others = peers.filter(({ peerId, connected }) => connected && voters.includes(peerId));
     const connectedMs = others.map((peer) => this.#connectedMs(peer)).sort(ascending);
@@ -129,7 +131,8 @@ function quorumRoundTrip(voters: readonly PeerId[], peers: readonly PeerStatus[]
     .filter(({ peerId, connected }) => connected && voters.includes(peerId))
     .flatMap(({ rttMs }) => rttMs ?? [])
     .sort(ascending);
-  // A majority, minus one for this node, plus one for the failed leader.
+  // A quorum needs responses from a majority minus this node. Count one more peer, because one of
+  // the nearest may be the leader that failed.
   return rtts[Math.min(majority(voters.length), rtts.length) - 1] ?? 0;
 }
 

@@ -1,7 +1,8 @@
 /**
- * The leader task `voters`, a loop that runs only on the leader. It promotes and demotes members to
- * maintain the desired number of voters. It also transfers leadership to a voter that has clearly
- * outscored the leader for long enough.
+ * The leader task `voters`, a loop that runs only on the Raft leader. It promotes and demotes
+ * members to maintain the desired number of voters. Voters are also scored by their suitability as
+ * leader, and this task transfers leadership to a voter that has clearly outscored the leader for
+ * long enough.
  * @module
  */
 import { millis, type Term } from '../../base/brands.ts';
@@ -25,13 +26,19 @@ export interface VotersTaskDeps extends Pick<Env, 'clock' | 'log'> {
   readonly network: Network;
   readonly election: ElectionService;
   readonly ranking: VoterRanking;
-  /** Whether a majority of the current voters has the job table. Voters may change only then. */
+  /**
+   * Whether a majority of the current voters has the latest table of background jobs. The voters
+   * may change only then, or jobs could be lost.
+   */
   readonly jobsReplicated: () => boolean;
 }
 
 /** Interval between checks. */
 const INTERVAL_MS = 500;
-/** A shorter interval right after a change, so that an even number of voters lasts only briefly. */
+/**
+ * A shorter interval right after a change. Voters change one at a time, and this keeps the time
+ * with an even number of voters short.
+ */
 const FAST_INTERVAL_MS = 25;
 /** How long the shorter interval applies. */
 const FAST_PERIOD_MS = 2_000;

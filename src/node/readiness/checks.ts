@@ -1,6 +1,7 @@
 /**
  * Readiness checks: pure functions that decide whether a host's disk, clock and network are healthy
- * enough for other members to select it for work. A party is another persistent member.
+ * enough for other members to select it for work. In this file, a party is any other member with
+ * the role `persistent`, and it is live if it is known to be running.
  *
  * | condition                                                | check   | other members      |
  * | -------------------------------------------------------- | ------- | ------------------ |
@@ -12,12 +13,14 @@
  * | connected to under half of the live parties for 45 s     | network | never select it    |
  * | its clock disagrees with most members' clocks            | clock   | select it last     |
  *
- * A host with a wrong clock can still sign and hold a share, and many small boards have a wrong
- * clock after a power cut. Slow disks usually affect all hosts of a cluster, which can still create
+ * A wrong clock or a slow disk does not exclude a host. A host with a wrong clock can still sign
+ * and hold a share, and many single-board computers have a wrong clock after a power cut. Slow
+ * disks usually affect all hosts of a cluster, so excluding them would leave no host to create
  * keys.
  *
  * Parties that are down do not count against this host, since the rest can still work. But a host
- * with no connection at all cannot tell that case from an unplugged cable.
+ * with no connection at all fails the check, because it cannot tell whether all others are down or
+ * its own cable is unplugged.
  * @module
  */
 import { clockOffsetText, durationText } from '../../base/duration-text.ts';
@@ -38,12 +41,15 @@ export interface Measurements {
 
 /** This host's connections to the other parties. */
 export interface Links {
-  /** Number of other persistent members in the roster. */
+  /** Number of other members with the role `persistent`. */
   readonly parties: number;
   readonly connected: number;
-  /** Whether any other member is connected, including observers. */
+  /** Whether any other member is connected, whatever its role. */
   readonly isLinked: boolean;
-  /** Number of parties that are connected or whose announcement has recently arrived via others. */
+  /**
+   * Number of live parties: those that are connected, or whose periodic announcement has recently
+   * arrived through other hosts.
+   */
   readonly live: number;
   /** How long {@link isIsolated} has been true, in ms. */
   readonly isolatedMs: number;
@@ -62,7 +68,10 @@ export const isSoftFailure = ({ with: what }: FailedCheck): boolean =>
 const MIB = 1_048_576;
 const HANGING_MS = 10_000;
 const SLOW_MS = 3_000;
-/** Longer than the time for which a dead host's last announcement still counts as recent. */
+/**
+ * How long a host must be isolated to fail the check. This exceeds the lifetime of an announcement,
+ * so that parties that have died no longer count as live.
+ */
 const ISOLATED_MS = LIMITS.announceAgeMs + 15_000;
 
 /** Whether the last write was slow enough that the disk should be probed again soon. */

@@ -12,7 +12,10 @@ import type { Store } from '../../storage/store.ts';
 import { type FailedCheck, failedChecks, isIsolated, isSlow, type Links } from './checks.ts';
 
 const TICK_MS = 1_000;
-/** If the process was suspended for longer than this, its connections get time to reopen. */
+/**
+ * A longer gap between ticks means that the process was suspended. The time without connections
+ * then starts over, so that they can reopen.
+ */
 const SUSPENDED_MS = 5_000;
 
 export interface ReadinessDeps extends Pick<Env, 'clock' | 'log'> {
@@ -26,7 +29,7 @@ export interface ReadinessDeps extends Pick<Env, 'clock' | 'log'> {
 export class ReadinessMonitor {
   readonly #deps: ReadinessDeps;
   readonly #disk: DiskProbe;
-  /** The last time at which this host was not isolated, or resumed from a suspension. */
+  /** The last time at which this host had enough connections, or resumed from a suspension. */
   #linkedAt: number;
   #tickedAt: number;
   #lastFailed = '';

@@ -1,6 +1,8 @@
 /**
- * Implements the API operations on UCXL addresses: reading, writing, history, discovery and
- * watching. It connects them to the resolver, the version store and the block store.
+ * Implements the API operations on `ucxl://` addresses, which name records and versioned content:
+ * reading, writing, history, search and watching. They use the resolver (which looks up an
+ * address), the version store and the block store (which holds large content). A pin is the hash of
+ * a content, as a CID.
  * @module
  */
 
@@ -33,8 +35,8 @@ import type { Records } from './records.ts';
 import { writeVersion } from './sync-backends.ts';
 
 /**
- * @param cluster returns the cluster name with which a bare pin (CID) is expanded into an address.
- * @param identity decrypts content that was encrypted for this host.
+ * @param cluster returns the cluster's name, which is needed to expand a bare pin into an address.
+ * @param identity unwraps the keys of content that was encrypted for this host.
  */
 export function addressServices(
   records: Records,
@@ -177,6 +179,9 @@ const tooLargeForJson = (size: number): BzzzError =>
     hint: 'leave --json away, or GET /v1/records/content',
   });
 
-/** By default, mutable records are read from a majority of their holders. `fast` skips that. */
+/**
+ * By default, a mutable record is read from a majority of its replicas. With `fast`, the first
+ * valid replica is enough.
+ */
 const readOptions = ({ fast = false }: ReadRequest = {}): ReadOptions =>
   fast ? { merge: false } : {};

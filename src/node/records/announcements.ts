@@ -1,7 +1,8 @@
 /**
- * Exposes each member's latest signed announcement as a read-only record at
- * `ucxl://n-…:node@<cluster>:registry/self`. Announcements are not stored in the DHT. They are
- * looked up on the hosts that received them by gossip.
+ * Exposes each member's latest announcement as a read-only record at
+ * `ucxl://n-…:node@<cluster>:registry/self`. An announcement is the signed message in which a
+ * member periodically gossips its addresses and state. Announcements are not stored in the DHT, but
+ * looked up on the hosts that received them.
  * @module
  */
 import type { ClusterId } from '../../base/brands.ts';
@@ -30,8 +31,8 @@ import { notFound, selectReplica } from '../../ucxl/select.ts';
 const ANNOUNCEMENT_TYPE = 'application/vnd.bzzz.announcement+cbor';
 
 /**
- * The record kind for announcements. It is self-certifying: the agent in the address is a hash of
- * the signing key.
+ * The record kind for announcements. It is self-certifying: the address's first part (`agent`,
+ * written `n-…`) is a hash of the signing key.
  */
 export function announcementKind(clusterId: ClusterId, cluster: string): HeadKind {
   return {
@@ -59,7 +60,7 @@ export function announcementKind(clusterId: ClusterId, cluster: string): HeadKin
   };
 }
 
-/** One result of `discover`. */
+/** An announcement that matches a search pattern. `pin` is the hash of its bytes. */
 export interface FoundAnnouncement {
   readonly address: string;
   readonly pin: string;
@@ -88,16 +89,16 @@ export class Announcements {
   }
 
   /**
-   * Whether the address refers to an announcement. An address with a pin can refer to any content,
-   * so it does not count.
+   * Whether the address refers to an announcement. An address that selects content by its hash (a
+   * pin) does not count, because that content can be anything.
    */
   has(address: ConcreteAddress): boolean {
     return address.temporal.form !== 'pin' && this.#deps.kind.matches(address);
   }
 
   /**
-   * Looks up an announcement. In the result, `time` is when it was made, by this host's clock, and
-   * `stale` means that the member has been silent since.
+   * Looks up an announcement. In the result, `time` is when the announcement was made, by this
+   * host's clock. `stale` means that it has expired and no newer one was found.
    * @throws NOT_FOUND if none of the queried hosts has it; TEMPORAL_OUT_OF_RANGE; NO_QUORUM.
    */
   async open(address: ConcreteAddress, backend: Backend): Promise<Opened> {

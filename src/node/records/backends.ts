@@ -1,8 +1,10 @@
 /**
  * Lists and switches the backends of all components that have them, such as the record store and
- * discovery. It serves `bzzz backend`, `bzzz isolate` and configuration reloads. Each change emits
- * an event and a log line. Changes are not persisted, so a restart returns to the configured
- * backends.
+ * peer discovery. The backend `mock` works from local data, `real` uses the network, and `hybrid`
+ * uses the network but falls back to local data. Isolating a component forces it to `mock`.
+ *
+ * This class serves `bzzz backend`, `bzzz isolate` and configuration reloads. Each change emits an
+ * event and a log line. Changes are not persisted, so a restart returns to the configured backends.
  * @module
  */
 import type { BackendMeter, BackendMetrics, ServingBackend } from '../../base/backend-meter.ts';
@@ -34,7 +36,7 @@ export interface BackendsDeps {
   readonly log: Logger;
 }
 
-/** Names the state for events. */
+/** The name that events use for a component's state. */
 const stateName = (state: SwitchChange['after']): string =>
   state.isolated ? 'isolated' : state.chosen.backend;
 
@@ -113,7 +115,8 @@ export class Backends {
       by: this.#by,
     };
     this.#deps.emit('backend.switched', { component, ...data });
-    // The log field `component` already names the part of the daemon that is logging.
+    // Log the switched component as `switched`, because the log field `component` already names the
+    // part of the daemon that is logging.
     this.#deps.log.info({ switched: component, ...data }, 'switched a backend');
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Connects the block store to the network, and lists and removes large content for operators.
- * Content over 32 KiB is too large for a record, so it is split into blocks and stored separately.
+ * Content over 32 KiB is too large for a DHT record, so it is split into blocks and stored
+ * separately. A pin is the hash of a content, as a CID.
  * @module
  */
 
@@ -22,14 +23,17 @@ export interface ContentDeps extends Omit<BlocksDeps, 'net' | 'loadFor'> {
   readonly openSpoolFile: SpoolDeps['open'];
   /** Shared with the record store, because a DHT has one set of provider records. */
   readonly providers: Providers;
-  /** The record store's repairer, which detects lost members. */
+  /** Repairs the record store's replicas. A repair starts when a member is lost. */
   readonly repairer: Pick<Repairer, 'onStart'>;
   readonly streams: BlockStreamsDeps;
   /** The block protocol's name, from `protocolNames`. */
   readonly protocol: string;
 }
 
-/** Start this before the network, so that it is ready for the first inbound stream. */
+/**
+ * The block store and its transport. Start this before the network, so that it is ready for the
+ * first inbound stream.
+ */
 export class Content implements Service {
   readonly name = 'content';
   readonly blocks: Blocks;
@@ -45,8 +49,8 @@ export class Content implements Service {
     this.blocks = new Blocks(options, { ...deps, net, loadFor });
     const { counters } = this.blocks;
     this.spool = new Spool({ open, fetch: blockFetcher({ net, clock, random, counters }) });
-    // A lost member needs replacing as a holder of blocks as well as of records. This works without
-    // a leader.
+    // A lost member held replicas of blocks as well as of records, so repair the blocks whenever
+    // the records are repaired. This works without a leader.
     deps.repairer.onStart(() => this.blocks.membersChanged());
   }
 
@@ -61,7 +65,9 @@ export class Content implements Service {
     await this.blocks.stop();
   }
 
-  /** Call when the roster changes, or when the record store starts or stops using the network. */
+  /**
+   * Call when the membership changes, or when the record store starts or stops using the network.
+   */
   membersChanged(): void {
     this.blocks.membersChanged();
   }
@@ -77,8 +83,8 @@ export const contentsOf = ({ blocks }: Pick<Content, 'blocks'>): readonly Conten
     });
 
 /**
- * Unpins large content.
- * @param target a pin (CID), or an address that contains one.
+ * Releases large content, so that its blocks can be deleted.
+ * @param target a pin, or an address that contains one.
  * @throws BAD_REQUEST if it is neither; the errors of `Blocks.unpin`.
  */
 export async function removeContent(

@@ -1,6 +1,7 @@
 /**
- * Answers operators' queries about the link graph of the cluster's decision records. It updates the
- * link index on demand, from the newest version of each decision, and then traverses it.
+ * Answers operators' queries about the links between decision records. These are JSON documents
+ * that state a decision and link to the decisions that it builds on. Each query first updates the
+ * index of links from the newest version of each record, and then traverses the index.
  * @module
  */
 import { toBzzzError } from '../../base/errors.ts';
@@ -17,7 +18,7 @@ import type { Versions } from '../../ucxl/versions/versions.ts';
 import type { LinksResponse } from '../schemas/record-link-schemas.ts';
 
 export interface DecisionLinksDeps {
-  /** A namespace that nothing else uses. */
+  /** A storage namespace that nothing else uses. */
   readonly kv: KeyValue;
   readonly store: VersionStore;
   readonly versions: Pick<Versions, 'find' | 'isStale'>;
@@ -41,7 +42,8 @@ export class DecisionLinks {
         try {
           return (await resolver.resolve(address, { localOnly: where === 'here' })).bytes;
         } catch (thrown) {
-          // For any other error, report a partial result. The next query tries again.
+          // Only a disk failure fails the query. After any other error the result is marked as
+          // partial, and the next query tries to read this record again.
           if (toBzzzError(thrown).code === 'DISK_FAILED') throw thrown;
           return undefined;
         }

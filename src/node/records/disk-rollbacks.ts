@@ -1,8 +1,10 @@
 /**
- * Tracks members whose disk was rolled back to an older or empty copy. Version replication detects
- * this when a member's feed is shorter than the part that others have already replicated. No
- * versions are lost, because the other hosts send them back. But a voter may have forgotten its
- * votes, so it is reported until it has been demoted once.
+ * Tracks members whose disk was rolled back to an older or empty copy. Each member keeps a log of
+ * the content versions that it stores, which the other members replicate. A rollback shows when
+ * that log is shorter than the part already replicated.
+ *
+ * No versions are lost, because the other members send them back. But a Raft voter may have
+ * forgotten its votes, so it is reported to operators until it has been demoted to a non-voter.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -38,7 +40,8 @@ export class DiskRollbacks {
     const { clock, emit } = this.#deps;
     if (this.#since(this.#noticed, peerId) < SAME_ROLLBACK_MS) return;
     this.#noticed.set(peerId, clock.now());
-    // A host that was offline can learn of the rollback and the demotion in either order.
+    // A voter that was just demoted needs no report. If this host was offline, it can learn of the
+    // demotion before it notices the rollback that caused it.
     const wasDemoted = this.#since(this.#demoted, peerId) < SAME_ROLLBACK_MS;
     if (this.#canBeDemoted(peerId) && !wasDemoted) this.#voters.add(peerId);
     emit('disk.older', { peerId });

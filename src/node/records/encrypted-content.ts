@@ -3,8 +3,10 @@
  * determines whether content is encrypted, and unwraps the content key if this host is one of the
  * readers. The CLI encrypts and decrypts, so plaintext never passes through the daemon.
  *
- * Encrypted content begins with a *preamble* that names its address and readers. A *series* is an
- * address without a version selector, and a *pin* is the CID of a version's content.
+ * Each write to an address creates a *version*, a signed record of the content's hash and media
+ * type. A *pin* is that hash, as a CID, and can be used to request the content. A *series* is an
+ * address without a version selector. Encrypted content begins with a *preamble* that names its
+ * series and readers.
  * @module
  */
 import type { ClusterId } from '../../base/brands.ts';
@@ -42,11 +44,11 @@ export class EncryptedContent {
 
   /**
    * Returns the media type of content that was requested by pin. Content that starts with a
-   * preamble counts as encrypted only if a version says so, because anyone can store a file that
-   * looks like one.
+   * preamble counts as encrypted only if a version's media type says so, because anyone can store a
+   * file that starts with the same bytes.
    * @param address an address with the pin.
-   * @param content is only peeked at.
-   * @returns undefined if no version gives the type.
+   * @param content is peeked at, not consumed.
+   * @returns undefined if there is no preamble, or no version has this content.
    * @throws any error of `content`.
    */
   async typeOf(address: string, content: ChunkReader): Promise<string | undefined> {
@@ -60,7 +62,9 @@ export class EncryptedContent {
   /**
    * Returns the content key.
    * @param address the address that the user requested. Content that was encrypted for another
-   * address is rejected, because a program might disclose whatever it finds at this one.
+   * address is rejected. Otherwise an attacker could copy secret content to an address whose
+   * content some program decrypts and discloses.
+   * @param bytes the content's preamble.
    * @throws NOT_A_READER; BAD_MESSAGE; INVALID_ADDRESS.
    */
   async unseal(address: string, bytes: Uint8Array): Promise<Uint8Array> {
@@ -92,7 +96,8 @@ export class EncryptedContent {
 
   /**
    * Finds the version that an address refers to, and the series that its content must be encrypted
-   * for. The series in the preamble is accepted only for a bare pin, which names no address.
+   * for. That is normally the requested series. If the user gave only a pin, there is no requested
+   * series, so the one in the preamble is used.
    */
   async #locate(target: ConcreteAddress, { at }: Preamble): Promise<LocatedVersion> {
     const { versions } = this.#deps;

@@ -1,8 +1,9 @@
 /**
- * The backend switch, health and metrics of a component that can work from this host's disk or with
- * the other members. The components `resolver` and `sync` (version replication) each have one. The
- * network counts as available while this host reaches a majority of the members; otherwise `hybrid`
- * falls back to the disk.
+ * The backend switch, health and metrics of a component that can work from this host's disk
+ * (backend `mock`) or with the other members (backend `real`). The backend `hybrid` works with the
+ * members while this host reaches a majority of them, and otherwise falls back to the disk. Two
+ * components use this class: `resolver`, which reads addresses, and `sync`, which replicates
+ * writes.
  * @module
  */
 import { BackendMeter, FallbackState, type ServingBackend } from '../../base/backend-meter.ts';
@@ -18,7 +19,7 @@ export interface MemberBackendsOptions {
   readonly component: 'resolver' | 'sync';
   /** The initial backend. */
   readonly backend: Backend;
-  /** Returns any other reason why the component is degraded. */
+  /** Returns why the component is degraded, if there is a reason other than too few connections. */
   readonly degradedReason?: () => string | undefined;
   /**
    * For each backend, the consequence of having too few members connected. It appears in the health
@@ -41,8 +42,8 @@ export class MemberBackends implements SwitchedComponent {
   readonly #options: MemberBackendsOptions;
   readonly #deps: MemberBackendsDeps;
   /**
-   * Whether a majority has been reachable since the start. A host that is still starting has not
-   * fallen back.
+   * Whether a majority has been reachable at any time since the start. Until then, the lack of one
+   * is not reported as a fallback, because the host is still connecting.
    */
   #hadMajority = false;
   readonly #fallback = new FallbackState();
@@ -132,7 +133,8 @@ export class MemberBackends implements SwitchedComponent {
       count(isLocal(result) ? 'mock' : 'real', true);
       return result;
     } catch (thrown) {
-      // Errors below 500 are the caller's mistakes or valid results such as NOT_FOUND.
+      // Do not count errors with an HTTP status below 500 as failures. They are the caller's
+      // mistakes, or valid results such as NOT_FOUND.
       count(this.hybridBackend, toBzzzError(thrown).http < 500);
       throw thrown;
     }

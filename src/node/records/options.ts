@@ -1,6 +1,7 @@
 /**
- * Maps settings to the options of the DHT and the resolver, which sit below `src/config` and cannot
- * import it. These options are applied at startup and again on every reload.
+ * Maps settings to the options of the DHT and of the resolver, which looks up `ucxl://` addresses.
+ * Both are in lower layers than `src/config` and may not import it. These options are applied at
+ * startup and again on every configuration reload.
  * @module
  */
 import type { Config } from '../../config/config.ts';
@@ -17,7 +18,7 @@ export const cacheOptions = (config: Config): ResolverOptions => ({
   cacheTtlMs: config.cacheTtl,
 });
 
-/** The options of the record store's hybrid backend. */
+/** The options of the record store's `hybrid` backend: the DHT behind a circuit breaker. */
 export const hybridOptions = (config: Config): HybridOptions => ({
   thresholdErrors: config.fallbackThresholdErrors,
   backoffMs: config.fallbackBackoff,

@@ -3,9 +3,10 @@
  * `hybrid` (the DHT behind a circuit breaker). It starts and stops the selected backend's
  * background work, and reports health and events.
  *
- * All three backends share one journal. While no record uses the network, the DHT backend sees this
- * node as the only member, so it serves peers' requests but replicates nothing. When the network is
- * used again, it replicates everything that was written in the meantime.
+ * All three backends share one journal, the on-disk log of this host's own writes. While all
+ * requests go to `mock`, the DHT backend is told that this node is the only member. It then still
+ * serves peers' requests, but replicates nothing. When the network is used again, it replicates
+ * everything that was written in the meantime.
  * @module
  */
 
@@ -41,9 +42,7 @@ export interface RecordBackendsDeps extends Env {
   readonly journal: Journal;
   readonly counters: Counters;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
-  /**
-   * Creates the DHT backend, which must take its members from the argument instead of the roster.
-   */
+  /** Creates the DHT backend, which must get the list of members from `members` only. */
   readonly dht: (members: () => readonly PeerId[]) => DhtStore;
 }
 
@@ -89,7 +88,7 @@ export class RecordBackends implements Service, SwitchedComponent {
     });
   }
 
-  /** Returns the roster's members, or only this node while no record uses the network. */
+  /** Returns the cluster's members, or only this node while all requests go to `mock`. */
   members(): readonly PeerId[] {
     const { members, self } = this.#deps;
     return this.store.usesNetwork ? members() : [self];
@@ -114,7 +113,7 @@ export class RecordBackends implements Service, SwitchedComponent {
     await this.dht.stop();
   }
 
-  /** Call after each roster change. */
+  /** Call after each membership change. */
   membersChanged(): void {
     this.dht.membersChanged();
   }
@@ -150,7 +149,8 @@ export class RecordBackends implements Service, SwitchedComponent {
       try {
         await (wanted ? this.hybrid.start() : this.hybrid.stop());
       } catch (thrown) {
-        // The next switch retries. Until then the backend works without probes.
+        // The next backend switch tries again. Until then, `hybrid` works without its health
+        // probes.
         this.#isHybridStarted = !wanted;
         const { code, message } = toBzzzError(thrown);
         this.#deps.log.error(

@@ -1,7 +1,12 @@
 /**
- * Assembles a node's data layer: the record store, the block store, version replication and the
- * UCXL resolver, together with the record kinds that they accept. It also publishes roster entries
- * as records.
+ * Assembles a node's data layer from these parts:
+ *
+ * - the record store, a DHT of signed records, and the kinds of record that it accepts
+ * - the block store, for large content
+ * - the version store, which keeps and replicates the history of each writable address
+ * - the resolver, which looks up `ucxl://` addresses in these stores
+ *
+ * This file also publishes the entries of the roster (the signed membership log) as records.
  *
  * libp2p and the record store depend on each other, so assembly has two phases. `planRecords`
  * creates what libp2p needs to start, and the plan's `open` creates the rest once the DHT exists.
@@ -53,10 +58,13 @@ import { ResolverBackends } from './resolver-backends.ts';
 import { createVersions, type VersionStorage } from './versions.ts';
 
 export interface RecordsDeps extends Env {
-  /** Checks a key certificate that a read found against the key ring; see `HeadKind.accepted`. */
+  /**
+   * Given a threshold key's certificate that was read from the DHT, returns the certificate that
+   * this host accepts for that key.
+   */
   readonly acceptedCertificate?: (found: Uint8Array) => Promise<Uint8Array>;
   readonly store: Store;
-  /** A namespace that nothing else uses. */
+  /** The storage namespace for the log of this host's own writes. Nothing else may use it. */
   readonly journal: KeyValue;
   readonly roster: RosterService;
   readonly signer: Signer;
@@ -66,11 +74,11 @@ export interface RecordsDeps extends Env {
   /** Called when a peer sends an invalid record. */
   readonly refused: (by: PeerId, why: string) => void;
   readonly openSpoolFile: ContentDeps['openSpoolFile'];
-  /** Whether this host was restored from a backup and must not act as a voter. */
+  /** Whether this host was restored from a backup and must not vote. */
   readonly isRestored: boolean;
   /**
-   * Looks up a signing result that is not published yet, so that peers can already read it.
-   * @param seriesId the `seriesId` of its address.
+   * Looks up a signing result that is not in the DHT yet, so that peers can already read it.
+   * @param seriesId identifies the result's address.
    */
   readonly unpublished: (seriesId: string) => Unpublished | undefined;
 }
@@ -102,19 +110,24 @@ export interface Records {
   readonly content: Content;
   readonly versions: Versions;
   readonly announcements: Announcements;
-  /** The links between decision records. */
+  /**
+   * The index of links between decision records (documents that state a decision and its reasons).
+   */
   readonly links: DecisionLinks;
   /** Replicates versions with the other members while it is running. */
   readonly exchange: Pick<Exchange, 'start' | 'stop'>;
   readonly sync: MemberBackends;
   readonly diskRollbacks: DiskRollbacks;
-  /** The backend switches of the components `resolver` and `sync`. */
+  /** The backend switches of the components `resolver` (reads) and `sync` (version replication). */
   readonly switched: readonly MemberBackends[];
   /** Reads addresses on behalf of operators. */
   readonly reads: ResolverBackends;
   /** How full this host's record store is. */
   readonly space: ValidatingDatastore['space'];
-  /** See `RecordsPort.keep`. */
+  /**
+   * Stores a local replica of a record, unless this host already has a record at that address.
+   * Returns the records that were already there.
+   */
   readonly keep: RecordsPort['keep'];
 }
 
@@ -233,8 +246,9 @@ export function planRecords(deps: RecordsDeps): RecordsPlan {
         versions,
         store: backends.store,
         blocks: content.blocks,
-        // Announcements are a known kind only to the resolver. The store rejects them, and the
-        // resolver stops operators from writing to their addresses.
+        // Only the resolver knows the record kind of announcements (the status messages that
+        // members gossip), so that it can stop operators from writing to their addresses. The
+        // record store does not know the kind, and so rejects announcements.
         rules: { ...recordRules, kinds: [...recordRules.kinds, announced] },
         self: roster.self,
         clock,
@@ -320,7 +334,7 @@ function rulesOf({ roster, acceptedCertificate }: RecordsDeps, counters: Counter
   };
 }
 
-/** Adapts the data layer to the interface that the MPC service uses. */
+/** Adapts the data layer to the interface that the threshold-signing service uses. */
 export function recordsPort({ resolver, keep }: Records): RecordsPort {
   return {
     async publish(address, bytes, as) {
@@ -339,7 +353,8 @@ export function recordsPort({ resolver, keep }: Records): RecordsPort {
 }
 
 /**
- * Delay before publishing a new roster entry, so that the response to its request is sent first.
+ * Delay before publishing a new roster entry, so that the client that requested the membership
+ * change gets its response first.
  */
 const PUBLISH_AFTER_MS = 250;
 
@@ -347,8 +362,8 @@ export interface PublishDeps {
   readonly clock: Clock;
   readonly log: Logger;
   /**
-   * Whether this node is currently responsible for publishing, so that the voters do not all do the
-   * same work.
+   * Whether this node is currently responsible for publishing. Otherwise every node would publish
+   * the same entries.
    */
   readonly isPublisher: () => boolean;
 }

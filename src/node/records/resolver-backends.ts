@@ -1,5 +1,7 @@
 /**
- * Reads addresses on behalf of operators, using the selected backend of the component `resolver`:
+ * Reads `ucxl://` addresses on behalf of operators. The selected backend of the component
+ * `resolver` decides where the data comes from. A record's holders are the hosts that store its
+ * replicas.
  *
  * | backend | reads from                                              |
  * | ------- | ------------------------------------------------------- |
@@ -66,7 +68,8 @@ export class ResolverBackends {
           return resolver.open(target, { ...options, ...READ_OPTIONS[backend] });
         }
         await exchange.catchUp.forRead(series(target));
-        // A version's content is verified by its hash, so it can come from any host.
+        // This host now knows the latest version. Its content is verified by hash, so one host's
+        // copy is enough.
         return resolver.open(target, options);
       },
       ({ source }) => source === 'local' || source === 'cache',

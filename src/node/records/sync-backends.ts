@@ -1,7 +1,8 @@
 /**
- * Writes versions on behalf of operators, using the selected backend of the component `sync`:
+ * Writes a new version of an address's content on behalf of an operator. The selected backend of
+ * the component `sync` (replication) decides how many members must have stored the write:
  *
- * | backend | a write returns | other members receive it |
+ * | backend | the call returns | other members receive the write |
  * | --- | --- | --- |
  * | mock | once this host has it | after a switch to another backend |
  * | real | once a majority has it; otherwise it fails | immediately |

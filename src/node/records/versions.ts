@@ -1,6 +1,7 @@
 /**
- * Assembles the version store, which keeps the history of each UCXL address, and connects it to the
- * node's database, roster and network.
+ * Assembles the version store, which keeps the history of each writable `ucxl://` address. Each
+ * write creates a version, which all members replicate. This file connects the store to the node's
+ * database, member list and network.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -27,7 +28,7 @@ export interface VersionStorage {
   readonly store: VersionStore;
   readonly contents: ContentStore;
   readonly wantList: WantList;
-  /** The database namespace that holds all of it. */
+  /** The database namespace that holds all of this state. */
   readonly kv: KeyValue;
 }
 
@@ -54,7 +55,9 @@ export async function openVersionStorage(
 }
 
 export interface VersionNetworkDeps {
-  /** The initial backend of the component `sync`. */
+  /**
+   * The initial backend of version replication (the component `sync`): local, networked or hybrid.
+   */
   readonly backend: Backend;
   readonly storage: VersionStorage;
   readonly roster: RosterService;
@@ -66,7 +69,7 @@ export interface VersionNetworkDeps {
   readonly roundTrip: (peer: PeerId) => number | null;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly refused: (by: PeerId, why: string) => void;
-  /** Whether this host was restored from a backup and must not act as a voter. */
+  /** Whether this host was restored from a backup and must not vote. */
   readonly isRestored: boolean;
   /** Returns the retention rule for the content of old versions. */
   readonly keep: () => RetentionRule;

@@ -1,7 +1,8 @@
 /**
- * Idempotency keys, which let a client retry a write without creating two versions. A version
- * stores its key as a 16-byte request id, so a retry works on any host. Every command loads this
- * file, so it imports no library.
+ * Idempotency keys, which let a client retry a write without creating two versions of the content.
+ * The key is converted to a 16-byte request id and stored in the version that the write creates.
+ * Versions are replicated, so a retry works on any host. Every CLI command loads this file, so it
+ * imports no third-party library.
  *
  * The `Idempotency-Key` header follows draft-ietf-httpapi-idempotency-key-header: its value is a
  * String (RFC 9651, section 3.3.3). Unquoted text is accepted too, because many clients omit the

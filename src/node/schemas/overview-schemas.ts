@@ -1,6 +1,6 @@
 /**
- * The API schema of the cluster overview, which the web UI and `bzzz top` display. In its JSON, a
- * `question` is a pending approval and `asker` is the requester.
+ * The API schema of the cluster overview, which the web UI and `bzzz top` display. In its JSON,
+ * `questions` are the requests that await an operator's approval, and `asker` is the requester.
  * @module
  */
 import { z } from 'zod';
@@ -47,7 +47,7 @@ const pendingApproval = z.strictObject({
   purpose: z.string(),
   since: time,
   until: time,
-  /** The message to be signed. Null for a key change. */
+  /** The message to be signed. Null if the request is to change a key, such as its holders. */
   message: z
     .strictObject({
       hash: hex,
@@ -57,7 +57,10 @@ const pendingApproval = z.strictObject({
     })
     .nullable(),
   meta: z.string().optional().meta({ description: "the requester's note, which is unverified" }),
-  /** For a key change, the command that approves it. Only the owner may, on the host. */
+  /**
+   * For a key change, the command that approves it. Only the user that owns the daemon may run it,
+   * and only on the host itself.
+   */
   command: z.string().nullable(),
   details: details.optional().meta({ description: 'of a key change: every difference' }),
   needs: count.nullable().meta({ description: 'how many operators must still say yes' }),

@@ -1,6 +1,7 @@
 /**
- * API schemas for the UCXL operations NAVIGATE (step through versions), ANNOUNCE (advertise
- * content) and QUERY (follow links between decision records). A pin is a content hash.
+ * API schemas for three operations on `ucxl://` addresses: NAVIGATE steps through the versions at
+ * an address, ANNOUNCE advertises content, and QUERY follows the links between decision records
+ * (documents that state a decision and its reasons). A pin is a content hash.
  * @module
  */
 import { z } from 'zod';
@@ -20,7 +21,7 @@ export const navigated = z.strictObject({
 export type NavigateResponse = ViewOf<typeof navigated>;
 
 export const announceRequest = z.strictObject({ address });
-/** This host now stores the content and is advertised as a provider. */
+/** The response to ANNOUNCE, after which this host stores the content and is a provider of it. */
 export const announced = put.omit({ version: true, merged: true });
 export type AnnounceResponse = ViewOf<typeof announced>;
 

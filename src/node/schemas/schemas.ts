@@ -1,7 +1,10 @@
 /**
  * API schemas for the node, the cluster, records and backends. They validate requests, provide the
- * types of responses, and generate /openapi.json. The schemas for keys and sessions are in mpc/api.
- * A pin is a content hash, and an epoch is the roster's version number.
+ * types of responses, and generate /openapi.json. The schemas for keys and signing are in mpc/api.
+ *
+ * The roster is the cluster's membership log, and an epoch is its version number. Voters are the
+ * members that elect the Raft leader. A pin is a content hash. A component's backend is `mock`
+ * (local data only), `real` (the network) or `hybrid` (the network, with a local fallback).
  * @module
  */
 import { z } from 'zod';
@@ -26,7 +29,7 @@ import { ROLES } from '../../roster/types.ts';
 const role = z.enum(ROLES);
 const ack = z.enum(['local', 'one', 'quorum']);
 
-/** An unparsed UCXL address. */
+/** An unparsed `ucxl://` address. */
 export const address = text(LIMITS.addressBytes);
 
 const backend = z.enum(BACKENDS);
@@ -35,7 +38,7 @@ const backupStatus = z.strictObject({
   /** When this host's last confirmed backup was made; null if there is none. */
   createdAt: time.nullable(),
   missing: z.array(z.string()).meta({ description: 'keys whose share here is in no backup' }),
-  /** Members, including this one, whose backup has been older than their shares for an hour. */
+  /** Members, including this one, that have had key shares newer than their backup for an hour. */
   outdated: z.array(peerId).meta({ description: 'members with a backup older than its shares' }),
 });
 export type BackupStatus = ViewOf<typeof backupStatus>;
@@ -133,13 +136,16 @@ export const joinResponse = z.strictObject({
   dataDir: z.string(),
   /**
    * The state of the running node, or null if there was none. A `member` ignores the invitation. A
-   * `guest`, which has not been admitted, restarts with it.
+   * `guest` is a node that has not been admitted, and it restarts with the new invitation.
    */
   running: z.enum(['member', 'guest']).nullable(),
 });
 export type JoinResponse = ViewOf<typeof joinResponse>;
 
-/** The leader. Its certificate is at `ucxl://leader:slurp@CLUSTER:election/current`. */
+/**
+ * The leader. The signed votes that elected it are at
+ * `ucxl://leader:slurp@CLUSTER:election/current`.
+ */
 export const leader = z.strictObject({
   peerId,
   term: count,
@@ -182,11 +188,14 @@ export const peer = z.strictObject({
   rttMs: z.number().nullable(),
   version: z.string().nullable(),
   epoch: count.nullable(),
-  /** The highest term that it acknowledged or announced; null if none is known. */
+  /** The highest term that the peer has acknowledged or announced; null if none is known. */
   term: count.nullable(),
-  /** Number of epochs that its roster is behind the newest known one; null if it announced none. */
+  /** How many epochs the peer's roster is behind the newest known roster; null if unknown. */
   lag: count.nullable(),
-  /** The suites and protocols that it announces. Empty if it has not since this node started. */
+  /**
+   * The ciphersuites and protocols that the peer supports. Empty if it has not announced them since
+   * this node started.
+   */
   capabilities: z.array(z.string()),
   sources: z.array(z.enum(['mdns', 'dht', 'bootstrap', 'announce', 'token'])),
   violations,
@@ -222,7 +231,10 @@ export const recoverRequest = z.strictObject({
   voters: z.array(reference).min(1).max(LIMITS.rosterMembers),
   confirm: text(LIMITS.nameBytes).meta({ description: 'the name of the cluster' }),
 });
-/** The result of `roster recover` on this host. */
+/**
+ * The result on this host of `bzzz roster recover`, which replaces the voters after a majority of
+ * them is lost.
+ */
 export const recovery = z.strictObject({
   /** `waiting` while the operators of the hosts in `waitingFor` have not run the same command. */
   state: z.enum(['done', 'waiting']),
@@ -295,7 +307,7 @@ export const version = z.strictObject({
 });
 export type VersionResponse = ViewOf<typeof version>;
 
-/** Daemons before 0.3 omit both fields. */
+/** Daemons before release 0.3 omit `id` and `parents`. */
 const linkedVersion = version.extend({
   id: hex.optional().meta({ description: 'identifies the version on every host' }),
   parents: z.array(hex).optional().meta({ description: 'ids of the versions that it replaced' }),
@@ -381,13 +393,16 @@ export type PutResponse = ViewOf<typeof put>;
 
 export const acknowledgement = ack;
 
-/** Large content that this host may remove, because it stored it or only former members did. */
+/**
+ * Large content that this host may remove: content that this host stored, or that only former
+ * members stored.
+ */
 export const content = z.strictObject({
   pin: z.string(),
   size: count,
-  /** null if unknown. For content stored by version 0.1, this is the time of the upgrade. */
+  /** null if unknown. For content stored by release 0.1, this is the time of the upgrade. */
   storedAt: time.nullable(),
-  /** This host, and the members that had a replica when it last checked. */
+  /** This host, and the members that had a replica when this host last checked. */
   holders: z.array(peerId),
   storedBy: z.array(peerId).meta({ description: 'as far as that is known' }),
 });
@@ -417,7 +432,10 @@ const percent = z.int().min(0).max(100);
 export const backendState = z.strictObject({
   component: z.string(),
   backend,
-  /** The backend in use. It is `mock` while isolated, and while `hybrid` has fallen back. */
+  /**
+   * The backend in use. It is `mock` while `bzzz isolate` is in effect, and while `hybrid` has
+   * fallen back.
+   */
   active: z.enum(['mock', 'real']),
   percent,
   isolated: z.boolean(),
@@ -439,7 +457,7 @@ export const backendRequest = z.strictObject({
   /** Defaults to 100. */
   percent: percent.optional(),
 });
-/** Without `component` it applies to the component that was changed last. */
+/** Without `component`, the rollback applies to the component that was changed last. */
 export const rollbackRequest = z.strictObject({ component: reference.optional() });
 
 /** The response of `/readyz`. Unauthenticated clients get only `ready`. */

@@ -1,3 +1,9 @@
+/**
+ * The interfaces of the node's services that API operations call: setting up a host, and reading
+ * and writing `ucxl://` addresses. Each write to an address creates a new numbered version. A pin
+ * is the hash of a version's content.
+ * @module
+ */
 import type { LinkQuery } from '../../ucxl/decisions/follow-links.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 import type {
@@ -36,7 +42,10 @@ export interface SetupServices {
 export interface WriteRequest {
   /** Compare-and-swap: the write fails unless this is the latest version. */
   readonly ifVersion?: number;
-  /** A version that the client has seen. If this host lacks it, it fetches it before writing. */
+  /**
+   * The highest version number that the client has seen. If this host lacks that version, it tries
+   * to fetch it before writing.
+   */
   readonly seen?: number;
   /** The idempotency key: 16 bytes in hex. */
   readonly request?: string;
@@ -57,7 +66,7 @@ export interface ContentStream extends AsyncIterable<Uint8Array> {
 export interface PutRequest extends WriteRequest {
   /** Media type of the content. */
   readonly type?: string;
-  /** The only versions that the write may replace. */
+  /** The only versions that the write may replace. It fails if it would replace any other. */
   readonly replaces?: readonly { readonly seq: number; readonly pin: string | null }[];
 }
 
@@ -80,7 +89,7 @@ interface VersionStream extends AsyncIterable<WatchedVersion> {
   readonly cursor: string;
 }
 
-/** Reads and writes records by UCXL address. A pin is a content hash. */
+/** Reads and writes records by address. */
 export interface AddressServices {
   /**
    * Returns the canonical, versionless form of a writable address.
@@ -102,7 +111,7 @@ export interface AddressServices {
   unseal(address: string, preamble: Uint8Array): Promise<Uint8Array>;
   /**
    * Writes the next version.
-   * @throws BAD_REQUEST, for example for an invalid decision record.
+   * @throws BAD_REQUEST, for example if the content is invalid for its media type.
    */
   put(
     address: string,
@@ -138,10 +147,13 @@ export interface AddressServices {
   navigate(from: string, steps: number): Promise<NavigateResponse>;
   /** Fetches the content at an address, and advertises this host as a provider. */
   announce(address: string): Promise<AnnounceResponse>;
-  /** Returns the members that have announced the content at an address. */
+  /**
+   * Returns the members that have advertised themselves as providers of the content at an address.
+   */
   announcers(address: string): Promise<AnnouncersResponse>;
   /**
-   * Follows the links between decision records, starting at an address.
+   * Follows the links between decision records (documents that state a decision and its reasons),
+   * starting at an address.
    * @throws INVALID_ADDRESS; NOT_FOUND if the address has neither a record nor incoming links;
    * CONFLICT.
    */

@@ -1,6 +1,7 @@
 /**
- * Implements `init` and `join` for the control API. They do the same to this daemon's data
- * directory as the CLI commands do when no daemon is running.
+ * Implements the control API's `init` (found a cluster) and `join` (join one with an invitation).
+ * They write the same files to this daemon's data directory as `bzzz init` and `bzzz join` do when
+ * no daemon is running.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -14,10 +15,11 @@ import { initNode, joinNode } from '../../storage/setup.ts';
 import type { SetupServices } from '../schemas/services.ts';
 
 /**
- * Creates the `init` and `join` handlers. They throw BAD_CONFIG, before writing anything, if the
- * cluster conflicts with this daemon's settings, and any error of {@link initNode} or
+ * Creates the `init` and `join` handlers. If the cluster conflicts with this daemon's settings,
+ * they throw BAD_CONFIG before writing anything. They also throw any error of {@link initNode} or
  * {@link joinNode}.
- * @param status the running node's membership; null if no node is running.
+ * @param status returns whether the running node has been admitted (`member`) or not (`guest`);
+ * null if no node is running.
  */
 export function setupHandlers(
   effective: EffectiveConfig,
@@ -25,7 +27,8 @@ export function setupHandlers(
 ): SetupServices {
   const { dataDir, cluster: configured, nodeName: ownName } = effective.config;
   const checkSettings = (clusterName: string, role: Role | undefined): void => {
-    // A running node rejects a different cluster by itself.
+    // Skip the check if a node is running, because any cluster other than its own is rejected
+    // anyway.
     if (status() === null) checkAgainstRoster(effective, { clusterName, role });
   };
   return {

@@ -11,7 +11,8 @@ const POLL_MS = 500;
 /**
  * Polls until every address is assigned or `signal` aborts.
  * @param listen multiaddrs such as `/ip4/10.0.0.1/tcp/4750`.
- * @param onChange called with the missing addresses whenever they change, finally with none.
+ * @param onChange called whenever the list of missing addresses changes, including when it becomes
+ * empty.
  */
 export async function waitForAddresses(
   listen: readonly string[],
