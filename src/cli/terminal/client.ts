@@ -295,13 +295,13 @@ export class ControlClient {
       if (Buffer.byteLength(socket) > LIMITS.socketPathBytes) {
         throw new BzzzError('PATH_TOO_LONG', `the socket path ${socket} is too long`);
       }
-      const line = lineTo(socket);
+      const connection = connectTo(socket);
       let sent = false;
-      line.socket.once('connect', () => {
+      connection.socket.once('connect', () => {
         sent = true;
       });
       try {
-        return await send(line, method, path, call, headers, signal);
+        return await send(connection, method, path, call, headers, signal);
       } catch (thrown) {
         if (sent && signal.aborted) throw thrown;
         // If the timeout expires between attempts, report the error of the last attempt.
@@ -369,7 +369,7 @@ const isNotListening = (thrown: unknown): boolean =>
 
 const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
 
-const lineTo = (path: string): Connection => ({
+const connectTo = (path: string): Connection => ({
   socket: connect(path),
   hostHeader: 'bzzz',
   bearer: undefined,

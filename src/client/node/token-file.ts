@@ -23,9 +23,7 @@ export async function readTokens(path: string | undefined): Promise<readonly str
     throw explain(path, thrown);
   });
   const lines = new TextDecoder().decode(bytes).split('\n');
-  return lines
-    .map((connection) => connection.trim())
-    .filter((connection) => connection !== '' && !connection.startsWith('#'));
+  return lines.map((line) => line.trim()).filter((line) => line !== '' && !line.startsWith('#'));
 }
 
 async function readChecked(path: string): Promise<Uint8Array> {

@@ -128,14 +128,14 @@ export function createHandler(
       case 'sign':
         try {
           const readBody = async () => ({ value: decision });
-          const decideSign = {
+          const signRequest = {
             ...caller,
             name: 'signature',
             signal,
             throttle: { bytes: 0 },
             readBody,
           };
-          return await api.invoke(sign, decideSign, ({ signature }) =>
+          return await api.invoke(sign, signRequest, ({ signature }) =>
             encodeSignature(Buffer.from(signature, 'hex')),
           );
         } catch (thrown) {

@@ -57,16 +57,16 @@ export const formatName = (text: string, max: number): string =>
 
 /** Formats a list, shortening it if needed: `root, deploy and 3 more`. */
 export function formatList(names: readonly string[], max = 80): string {
-  const preimage: string[] = [];
+  const listed: string[] = [];
   let length = 0;
   for (const one of names) {
     const short = formatName(one, max / 2);
     length += short.length + 2;
-    if (length > max && preimage.length > 0) break;
-    preimage.push(short);
+    if (length > max && listed.length > 0) break;
+    listed.push(short);
   }
-  const more = names.length - preimage.length;
-  return more === 0 ? preimage.join(', ') : `${preimage.join(', ')} and ${more} more`;
+  const more = names.length - listed.length;
+  return more === 0 ? listed.join(', ') : `${listed.join(', ')} and ${more} more`;
 }
 
 /**
