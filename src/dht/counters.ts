@@ -12,7 +12,7 @@ const EVENTS = [
   'rubbish',
   /** A peer acknowledged a write, but did not return the value when it was read back. */
   'falseAck',
-  /** A record could not be validated, because this node's roster is too old. */
+  /** A record could not be validated, because this node's membership log is behind. */
   'ahead',
   /** A record on this node's disk is corrupt. */
   'localCorrupt',
@@ -22,14 +22,17 @@ const EVENTS = [
   'getMiss',
   /** A write changed nothing, because the stored value already contained it. */
   'absorbed',
-  /** A merging read found a stale or missing replica. */
+  /** A read that merges several replicas found one that was stale or missing. */
   'readRepair',
   'replicated',
   'replicateFailed',
-  /** The backlog overflowed and dropped a record. The republisher will find it again. */
+  /**
+   * The retry queue overflowed and dropped a record. Periodic republishing will find that record
+   * again.
+   */
   'replicateDropped',
   'republished',
-  /** A repair pass ran over the records whose holders left or returned. */
+  /** A repair pass ran: a scan that restores replicas after members have left or returned. */
   'repairPass',
   /** A repair pass left a record with as many replicas as the reachable members allow. */
   'repaired',
@@ -56,7 +59,7 @@ const NAMES: readonly CounterName[] = [
   ...REFUSALS.map((refusal) => `refused.${refusal}` as const),
 ];
 
-/** Shared by the store, its datastore and its journal. */
+/** One instance is shared by the record store and its two local databases. */
 export class Counters extends EventCounters<CounterName> {
   constructor() {
     super(NAMES);

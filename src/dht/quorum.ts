@@ -2,8 +2,9 @@
  * Quorum arithmetic for replicated records, as in Dynamo. Pure.
  *
  * A record needs r = min(replication, members) replicas, and the write quorum is floor(r/2)+1. This
- * node's replica counts if it was read back from the datastore that peers read. A single node is
- * therefore a quorum by itself, while among five members two others must also have a replica.
+ * node's own replica counts, provided that it was read back from the datastore that serves peers.
+ * In a cluster of one, this node is therefore a quorum by itself. In a cluster of five, two other
+ * members must also have a replica.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -15,13 +16,13 @@ export interface QuorumSizes {
   readonly replicas: number;
   readonly quorum: number;
   /**
-   * The smallest number of holders that intersects every write quorum. A read that reaches this
+   * The smallest number of replicas that intersects every write quorum. A read that reaches this
    * many cannot miss a record that was written to a quorum.
    */
   readonly readQuorum: number;
 }
 
-/** @param members the number of members. At least one replica is needed even if it is 0. */
+/** @param members the number of members. If it is 0, one replica is still required. */
 export function quorumSizes(replication: number, members: number): QuorumSizes {
   const replicas = Math.max(1, Math.min(replication, members));
   const quorum = Math.floor(replicas / 2) + 1;
@@ -50,7 +51,7 @@ export const meets = (reached: Acknowledgement, required: Acknowledgement): bool
  * @param subject names the stored item in the error, such as `record X`.
  * @param why a one-line reason for the error.
  * @param details extra details for the error.
- * @throws NO_QUORUM. The value stays in the journal.
+ * @throws NO_QUORUM. This does not undo the put: the value stays on this node's disk.
  */
 export function requireAck(
   subject: string,

@@ -33,7 +33,7 @@ export function repairOrder(key: Uint8Array, peers: readonly PeerId[]): readonly
   return rankPeers(REPAIRERS, key, peers);
 }
 
-/** Caches Kademlia IDs. It is large enough for a few rosters of the maximum size. */
+/** Caches Kademlia IDs. It has room for several times the maximum number of members. */
 const identifiers = new BoundedMap<PeerId, Uint8Array>(1_024);
 
 /** Returns a peer's ID as kad-dht computes it: the hash of the peer id's multihash. */

@@ -122,7 +122,7 @@ export function createRules(namespaces: readonly Namespace[]): Rules {
   };
 }
 
-/** Returns `<namespace>/<suffix>`, which identifies a record in logs, the journal and queues. */
+/** Returns `<namespace>/<suffix>`, which identifies a record in logs, in queues and on disk. */
 export const nameOf = (rule: Rule): string => `${rule.namespace.name}/${rule.suffix}`;
 
 /** Creates the error for a key or value that violates the rules. */

@@ -1,9 +1,11 @@
 /**
  * The interface of the record store: a key-value store that replicates each value to several
- * members. Keys have the form `/<namespace>/<suffix>`. The implementations are in backends/.
+ * members, its *holders*. Keys have the form `/<namespace>/<suffix>`. The implementations are in
+ * backends/.
  *
  * The store knows nothing about addresses or record formats. A {@link Namespace} decides which
- * values are valid and how two values are merged.
+ * values are valid and how two values are merged. Each writer may use only a limited part of a
+ * node's storage, its *quota*.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -30,21 +32,21 @@ export interface Namespace {
   /** Returns the writers that a valid value names, if any. Its size counts against their quotas. */
   writers?(suffix: string, value: Uint8Array): readonly PeerId[];
   /**
-   * Whether the cluster needs this value to function. Such records use a reserved quota. The result
-   * must be the same for all values of one suffix. Defaults to false.
+   * Whether the cluster needs this value to function. Every store reserves separate capacity for
+   * such records. The result must be the same for all values of one suffix. Defaults to false.
    */
   isReserved?(value: Uint8Array): boolean;
   /**
-   * Set for records that can be recreated. A full store evicts the oldest ones of the writer that
-   * has the most. `writers` is then also called with stored values that have not been validated
-   * again.
+   * Set for records that can be recreated. A full store finds the writer with the most such
+   * records, and evicts that writer's oldest. If this is set, `writers` must also handle values
+   * that were read from disk without being validated again.
    */
   readonly isEvictable?: true;
   /** Set if the records count against their writers' quotas even though they are evictable. */
   readonly isCharged?: true;
   /**
-   * Returns the feature tag that a host must support to store a valid value, or undefined if every
-   * version can store it. Hosts without the tag get no replica.
+   * Returns the feature that a host must have announced in order to store this valid value, or
+   * undefined if every release can store it. Hosts without the feature get no replica.
    */
   requiredTag?(value: Uint8Array): Tag | undefined;
 }
@@ -56,8 +58,8 @@ export interface PutOptions {
   readonly require?: Acknowledgement;
   readonly timeoutMs?: number;
   /**
-   * Return after the journal write and replicate later. Use this for records that another host also
-   * writes.
+   * Return once the value is on this node's disk, and replicate it later. Use this for records that
+   * another host also writes.
    */
   readonly background?: boolean;
   /**
@@ -80,8 +82,8 @@ export interface Found {
   /** The members that returned a valid replica in this read. */
   readonly holders: readonly PeerId[];
   /**
-   * Whether a majority of the record's replica set responded. If not, another member may have a
-   * newer value. Set only with `merge`.
+   * Whether a majority of the members that should hold the record responded. If not, another member
+   * may have a newer value. Set only with `merge`.
    */
   readonly majority?: boolean;
 }
@@ -117,7 +119,7 @@ export interface Stored {
 /** After `close` every call except `subscribe` fails with DRAINING. */
 export interface RecordStore {
   /**
-   * Writes to this node's journal with fsync, then writes replicas to other members and reads them
+   * Writes to this node's disk with fsync, then writes replicas to other members and reads them
    * back.
    * @throws BAD_MESSAGE, NO_QUORUM.
    */
@@ -127,7 +129,10 @@ export interface RecordStore {
     value: Uint8Array,
     options?: PutOptions,
   ): Promise<PutOutcome>;
-  /** @returns undefined if the record was not found and no quorum can have it. */
+  /**
+   * @returns undefined if the record was not found, and enough members responded to rule out that
+   * it was written to a quorum.
+   */
   get(
     namespace: string,
     suffix: string,

@@ -37,7 +37,9 @@ export interface ConcreteAddress extends Address {
   readonly fragment: string;
 }
 
-/** A read-only pattern: at least one name is `any`, or one path segment is `*` or `**`. */
+/**
+ * A read-only pattern: the agent, role, project or task is `any`, or a path segment is `*` or `**`.
+ */
 export interface PatternAddress extends Address {
   readonly form: 'pattern';
   readonly temporal: Temporal;
@@ -45,7 +47,9 @@ export interface PatternAddress extends Address {
 
 export type UcxlAddress = ConcreteAddress | PatternAddress;
 
-/** The four names, in the order in which they appear in an address. */
+/**
+ * The four *names* of an address (its parts before the path), in the order in which they appear.
+ */
 export const NAME_PARTS = ['agent', 'role', 'project', 'task'] as const;
 
 /** The wildcard for a name. It is reserved, so no record can use it. */
@@ -58,8 +62,8 @@ export function series(address: Address): string {
 }
 
 /**
- * Returns the canonical text, so that `parse(format(x))` equals `x`. For a plain {@link Address},
- * that is its series.
+ * Returns the canonical text, so that `parse(format(x))` equals `x`. The text of a plain
+ * {@link Address} is its series.
  */
 export function format(address: Address | UcxlAddress): string {
   if (!('form' in address)) return series(address);

@@ -1,7 +1,8 @@
 /**
- * The *agent* is the first name in a UCXL address, and determines who may write there. Agents of
- * nodes (`n-...`) and signing keys (`g-...`) are self-certifying: they are derived from a hash, so
- * nobody else can claim them. This file derives those names and checks write permission.
+ * The *agent* is the first part of a UCXL address (`ucxl://agent:role@project:task/path`), and
+ * determines who may write there. Agents of nodes (`n-...`) and signing keys (`g-...`) are
+ * self-certifying: they are derived from a hash, so nobody else can claim them. This file derives
+ * those agents and checks write permission.
  * @module
  */
 import { peerIdFromString } from '@libp2p/peer-id';
@@ -17,7 +18,7 @@ const SELF = 'self';
 /** The agent under which every member may write. */
 const SHARED = 'shared';
 
-/** 160 bits are 32 base32 characters, which fit the 63-character limit for names. */
+/** 160 bits are 32 base32 characters, which fit the 63-character limit for an agent. */
 const AGENT_HASH_BYTES = 20;
 
 /**

@@ -1,5 +1,5 @@
 /**
- * The resolver's LRU cache. It is bounded by bytes, and entries can have a TTL.
+ * An LRU cache for records read from the DHT. It is bounded by bytes, and entries can have a TTL.
  * @module
  */
 import type { Millis } from '../base/brands.ts';

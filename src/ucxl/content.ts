@@ -1,10 +1,10 @@
 /**
- * Helpers for storing content of any size. Content of up to 32 KiB is a single record. Larger
- * content is split into blocks, as in IPFS, and its record is the list of block hashes. The *pin*,
- * which is the CID of the record, therefore always covers every byte.
+ * Helpers for storing content of any size. Content of up to 32 KiB is a single DHT record. Larger
+ * content is split into blocks, as in IPFS, and its record is the list of block hashes. Either way,
+ * the record's CID, called the content's *pin*, authenticates every byte.
  *
- * Small content that happens to parse as a block list is stored as a block with its own list.
- * Otherwise a reader would follow the list and return different bytes than were stored.
+ * Small content that happens to parse as a block list is treated like large content. Otherwise a
+ * reader would take it for a list, and return the blocks that it names instead of the content.
  * @module
  */
 
@@ -35,7 +35,10 @@ export type SizedContent =
   | { readonly form: 'small'; readonly bytes: Uint8Array }
   | { readonly form: 'large'; readonly parts: AsyncIterable<Uint8Array> };
 
-/** Reads just enough of the source to decide whether it needs blocks. Its errors propagate. */
+/**
+ * Reads just enough of the source to decide whether the content needs blocks. Errors from the
+ * source propagate.
+ */
 export async function splitBySize(source: Source): Promise<SizedContent> {
   const parts = new ChunkReader(source instanceof Uint8Array ? streamOf(source) : source);
   const bytes = await parts.peek(LIMITS.contentBytes + 1);

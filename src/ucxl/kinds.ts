@@ -1,8 +1,8 @@
 /**
- * `RecordKind` is the extension point for the types of DHT record, such as the leader, key
- * certificates, signatures and roster entries. A kind defines its addresses, size limit, validation
- * and merge rule. The resolver and the store's validators handle records only through this
- * interface.
+ * `RecordKind` is the extension point for the types of DHT record, such as the current leader, key
+ * certificates, signatures and entries of the roster (the membership log). A kind defines its
+ * addresses, size limit, validation and merge rule. Code that reads, writes or stores records
+ * handles them only through this interface.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -33,13 +33,13 @@ interface AnyKind {
   matches(address: Address): boolean;
   /**
    * Checks the encoding, the signature, and that the record belongs at `address`. Every node runs
-   * this on every record that it stores or reads, so it may depend only on the roster.
+   * this on every record that it stores or reads, so it may use no state other than the roster.
    * @throws BAD_MESSAGE.
    */
   verify(address: Address, bytes: Uint8Array): RecordMetadata;
   /**
-   * The feature tag that a host needs to read this record. Hosts without it get no replica.
-   * Undefined if every release can read the record.
+   * The feature tag (a capability that hosts announce) that a host needs to read this record. Hosts
+   * without the tag get no replica. Undefined if every release can read the record.
    */
   needs?(bytes: Uint8Array): Tag | undefined;
 }
@@ -47,15 +47,15 @@ interface AnyKind {
 /** Records that never change once stored. */
 interface ImmutableKind extends AnyKind {
   /**
-   * `one`: a single self-verifying record, of which any valid replica will do. `perAuthor`: a set
-   * with one candidate per author.
+   * `one`: the address holds a single self-verifying record, so any valid replica will do.
+   * `perAuthor`: the address holds a set of records, at most one from each author.
    */
   readonly copies: 'one' | 'perAuthor';
 }
 
 /**
- * Orders the values of a mutable record: by epoch, then by sequence number. The larger CID breaks
- * ties. It must not contain a wall-clock time.
+ * Orders the values of a mutable record. The kind supplies both numbers: `epoch` is compared first,
+ * then `seq`, and the larger CID breaks ties. Neither number may be a wall-clock time.
  */
 export type HeadOrder = readonly [epoch: number, seq: number];
 

@@ -1,6 +1,6 @@
 /**
  * Maps a UCXL address to its location in the DHT record store: the namespace, the key, and the
- * function that verifies a value found there. Used by the resolver and by record repair.
+ * function that verifies a value found there.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -24,8 +24,10 @@ export interface RecordLocation {
   readonly namespace: string;
   readonly suffix: string;
   /**
-   * How the stored value can change, which determines how it is cached. `never`: immutable records
-   * and content. `grows`: candidate sets and traces. `replaced`: mutable head records.
+   * How the stored value can change, which determines how it is cached.
+   * - `never`: immutable records and content.
+   * - `grows`: sets of one record per author, and traces (records of finished sessions).
+   * - `replaced`: mutable records, such as the current leader.
    */
   readonly changes: 'never' | 'grows' | 'replaced';
   /**
@@ -92,8 +94,8 @@ export const contentLocation = (cid: string): RecordLocation => ({
 });
 
 /**
- * Returns the location of the content that an address pins with `*=CID`.
- * @throws NOT_FOUND if the address has no pin.
+ * Returns the location of the content that an address selects by its hash, with `*=CID`.
+ * @throws NOT_FOUND if the address has no such selector.
  */
 export function pinnedLocation(address: ConcreteAddress): RecordLocation {
   if (address.temporal.form === 'pin') return contentLocation(address.temporal.cid);

@@ -2,13 +2,14 @@
  * The namespaces of the DHT record store, each with a validator and a merge function:
  *
  * - `i`: immutable, self-verifying records
- * - `c`: sets with one candidate per author
+ * - `c`: sets of signature records, with one record (a *candidate*) per author
  * - `m`: content, keyed by its CID
  * - `h`: heads, which are mutable records where the highest order wins
  * - `t`: traces, which are evictable records of finished sessions
  *
- * `c` exists because kad-dht keeps one value per key, and a store cannot verify a threshold
- * signature without its message. In a set, a bogus candidate cannot hide a valid one.
+ * A store cannot verify a threshold signature, because it does not have the signed message. kad-dht
+ * keeps one value per key, so a bogus signature could displace the valid one. `c` prevents that by
+ * keeping every author's candidate.
  *
  * As in a CRDT, `merge` must be commutative, associative and idempotent, so that replicas converge
  * in any arrival order. It receives only values that `validate` accepted.
@@ -55,7 +56,8 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
   // Cache the writers that validation finds, so that `writers` need not verify signatures again.
   const writersOf = new WeakMap<Uint8Array, readonly PeerId[]>();
   const remember = (value: Uint8Array, copies: readonly VerifiedRecord[]): void => {
-    // Identities that were never members get no quota of their own, because anyone can create more.
+    // Each writer has a storage quota. Identities that were never members get none of their own,
+    // because anyone could multiply their quota by creating more identities.
     const signers = copies.flatMap(({ writer }) => writer ?? []);
     writersOf.set(
       value,
@@ -91,7 +93,8 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       validate: (suffix, value) => remember(value, openCandidates(rules, suffix, value)),
       merge: (_suffix, a, b) => mergeCandidates(a, b),
       writers: (_suffix, value) => writersOf.get(value) ?? authorsIn(value),
-      // Any holder of the key can publish the same signature again, so these are evicted first.
+      // These sets hold signatures. They may be evicted, because any host with a share of the
+      // signing key can publish the same signature again.
       isEvictable: true,
     },
     {
@@ -117,14 +120,14 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       merge: (suffix, a, b) => mergeOrdered(a, b, (value) => orderOfTrace(rules, suffix, value)),
       writers: (_suffix, value) => writersOf.get(value) ?? authorIn(value),
       isEvictable: true,
-      // Traces count against their author's quota, because unlike results they can be large.
+      // Traces count against their author's quota, because unlike signatures they can be large.
       isCharged: true,
       requiredTag: () => 'sessions/1',
     },
   ];
 }
 
-/** Two valid records at one address may have different bytes. The smaller CID wins. */
+/** Two valid records at one address may have different bytes. The one with the smaller CID wins. */
 function mergeOne(a: Uint8Array, b: Uint8Array): Uint8Array {
   if (equalBytes(a, b)) return a;
   return compareBodies(decodeOne(a).body, decodeOne(b).body) <= 0 ? a : b;

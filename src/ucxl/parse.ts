@@ -1,7 +1,10 @@
 /**
- * The parser for UCXL addresses; docs/addresses.md has the grammar. Its input is untrusted, so it
- * must throw only INVALID_ADDRESS, whatever the text. Each error names the invalid part and its
- * position.
+ * The parser for UCXL addresses, `ucxl://agent:role@project:task[/version selector][/path]`;
+ * docs/addresses.md has the grammar. The first four parts are the *names*. An address with
+ * wildcards is a *pattern*, and any other is *concrete*.
+ *
+ * The input is untrusted, so the parser must throw only INVALID_ADDRESS, whatever the text. Each
+ * error gives the invalid part and its position.
  * @module
  */
 import { LIMITS } from '../base/limits.ts';
@@ -91,7 +94,7 @@ export function parseConcrete(text: string): ConcreteAddress {
       throw invalidAddress(part, position, ANY, 'one name; "any" is for patterns');
     position += address[part].length + 1;
   }
-  // A glob segment has only stars, whereas a version selector has other characters after its star.
+  // Find the glob segment, `*` or `**`. The regex must not match a version selector such as `*~3`.
   const glob = text.search(/\/\*\*?(?:\/|$)/) + 1;
   throw invalidAddress('path', glob, text.slice(glob), 'one path; "*" and "**" are for patterns');
 }
@@ -122,8 +125,8 @@ export function makeAddress(names: Address): Address {
     task: names.task.toLowerCase(),
     path,
   };
-  // A round trip detects names that contain a separator, and paths that start with a version
-  // selector.
+  // Formatting and parsing again detects names that contain a separator, and paths that start with
+  // a version selector.
   const read = parseSeries(series(address));
   for (const part of [...NAME_PARTS, 'path'] as const) {
     if (read[part] !== address[part]) throw invalidAddress(part, 0, names[part], 'no separators');

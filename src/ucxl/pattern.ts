@@ -1,7 +1,7 @@
 /**
- * Glob matching for UCXL addresses. `any` matches every name, `*` matches exactly one path segment,
- * and `**` matches zero or more segments. A pattern without a path matches only addresses without a
- * path.
+ * Glob matching for UCXL addresses, `ucxl://agent:role@project:task/path`. As the agent, role,
+ * project or task, `any` matches every value. In the path, `*` matches exactly one segment, and
+ * `**` matches zero or more. A pattern without a path matches only addresses without a path.
  * @module
  */
 import { matchesPath } from '../base/glob.ts';

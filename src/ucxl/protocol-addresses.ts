@@ -1,6 +1,10 @@
 /**
  * The well-known addresses of bzzz's own records, with a builder for each and one parser for all.
- * Record kinds use the parser to recognize their addresses.
+ * The validator of each type of record uses the parser to recognize its addresses.
+ *
+ * A *session* is one run of a threshold protocol, and starts with a *proposal*. The *result* of a
+ * signing request is its signature. The *roster* is the membership log, whose entries are numbered
+ * by epoch. `g-...` and `n-...` are derived from the id of a key and of a node.
  *
  * | record           | address                                                        |
  * | ---------------- | -------------------------------------------------------------- |
@@ -13,7 +17,7 @@
  * | leader           | `ucxl://leader:slurp@<cluster>:election/current`               |
  *
  * Ids are 32 bytes, normally written as 64 hex digits. Addresses use 52 base32 characters instead,
- * because a name is limited to 63 characters.
+ * because each part before the path is limited to 63 characters.
  * @module
  */
 import { base32 } from 'multiformats/bases/base32';
@@ -27,7 +31,7 @@ import { makeAddress } from './parse.ts';
 
 /** A parsed well-known address. Ids are lower-case hex. */
 export type ProtocolAddress =
-  /** The agent contains only 20 of the 32 bytes of the key id. */
+  /** `keyAgent` is the `g-...` part of the address. It encodes only 20 of the key id's 32 bytes. */
   | { readonly record: 'certificate'; readonly cluster: string; readonly keyAgent: string }
   | { readonly record: 'proposal'; readonly cluster: string; readonly sessionId: string }
   | {
@@ -108,7 +112,10 @@ function sessionRecord(
   return { record: 'events', cluster, sessionId, author: author.data };
 }
 
-/** Returns the prefix `g-` or `n-` of a hash-derived agent, and any other agent unchanged. */
+/**
+ * The agent is the first part of an address. Returns its prefix if it is derived from a hash (`g-`
+ * for a key, `n-` for a node), and any other agent unchanged.
+ */
 const agentClass = (agent: string): string => /^([gn]-)[a-z2-7]{32}$/.exec(agent)?.[1] ?? agent;
 
 const addressOf = (

@@ -2,9 +2,9 @@
  * Parses and formats the query string of a UCXL address. Unknown parameters are errors, so that
  * typos are noticed.
  *
- * - `base=*~3` or `base=*=<CID>`: the version that the relative selectors `~~N` and `^^N` count
- *   from.
- * - `siblings`: also return the other versions in a conflict.
+ * - `base=*~3` or `base=*=<CID>`: the version that the selectors `~~N` (N versions back) and `^^N`
+ *   (N versions forward) count from, given by number or by CID.
+ * - `siblings`: also return the concurrent versions, if the address has a conflict.
  * - `stale`: return a record even if it has expired.
  *
  * The two flags have no value in canonical form, but the parser accepts `=true`.

@@ -3,7 +3,7 @@
  * every value is verified again, and invalid ones are logged, counted and never returned.
  *
  * Concurrent reads of one key share one request (singleflight). A write invalidates the cached
- * value and keeps earlier reads from filling the cache, so a node always reads its own writes.
+ * value and keeps reads in flight from refilling the cache, so a node always reads its own writes.
  * @module
  */
 import { type BzzzError, toBzzzError } from '../base/errors.ts';
@@ -29,13 +29,16 @@ export interface ReadOptions {
   /** Bypass the cache. */
   readonly fresh?: boolean;
   /**
-   * Query the other replicas even if this node has the value, and merge their values.
-   * @default true for candidate sets and mutable records, false for immutable records and content.
+   * Query the other replicas even if this node has the value, and merge their values. @default true
+   * for values that can grow or be replaced, false for immutable records and content.
    */
   readonly merge?: boolean;
   /** Read only this node's store, bypassing the cache. */
   readonly localOnly?: boolean;
-  /** With `merge`, the resolver fails unless a majority of the replicas responds. */
+  /**
+   * With `merge`, fail unless a majority of the replicas responds. The caller, `Resolver`, enforces
+   * this option; this class ignores it.
+   */
   readonly strict?: boolean;
 }
 
@@ -103,7 +106,7 @@ export class VerifiedReader {
     try {
       return await this.#deps.store.put(location.namespace, location.suffix, value, options);
     } finally {
-      // Invalidate after a failure too, because the value may already be in the journal.
+      // Invalidate after a failure too, because the store may already have saved the value locally.
       this.#cache.delete(locationKey(location));
       this.#flights.delete(locationKey(location));
     }
@@ -172,7 +175,8 @@ export class VerifiedReader {
     if (result.refusal !== undefined || result.certain === false) return;
     // Do not cache a mutable record: this node would not notice when it is replaced.
     if (location.changes === 'replaced') return;
-    // Do not cache an unmerged set: it may be incomplete, and later readers may need all of it.
+    // Do not cache a growing set that came from a single replica. It may be incomplete, and later
+    // readers may need the full set.
     if (location.changes === 'grows' && !merge) return;
     const bytes = result.copies.reduce((sum, copy) => sum + copy.bytes.length, 0);
     const positiveTtlMs = location.changes === 'grows' ? this.#ttlMs : undefined;

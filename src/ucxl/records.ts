@@ -11,9 +11,10 @@
  * content     the bytes themselves                              /ucxl/m/<CID>
  * ```
  *
- * `one` is an immutable record, `perAuthor` a set with one candidate per author, `newest` a mutable
- * *head* record, and `trace` an evictable record of a finished session. A record's *pin* is the CID
- * of its body.
+ * `one` is an immutable record, `perAuthor` a set with one record (a *candidate*) per author,
+ * `newest` a mutable record (a *head* record), and `trace` an evictable record of a finished
+ * session. A record's *pin* is the CID of its body. Each address belongs to a `RecordKind`, which
+ * selects one of these forms and verifies the body.
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -32,8 +33,8 @@ import { parseSeries } from './parse.ts';
 export interface RecordRules {
   readonly kinds: readonly RecordKind[];
   /**
-   * Whether `peer` is or was a member. Only such peers may author candidates, or anyone could fill
-   * a set's few slots using fresh keys.
+   * Whether `peer` is or was a member. Only such peers may author candidates. Otherwise anyone
+   * could fill a set, which has a small size limit, by signing with fresh keys.
    */
   isKnown(peer: PeerId): boolean;
 }
@@ -95,7 +96,8 @@ const perAuthorSchema = z.strictObject({
 
 /**
  * Encodes a verified record for the store.
- * @throws BAD_MESSAGE if its author was never a member, since other nodes would reject it too.
+ * @throws BAD_MESSAGE if its author was never a member, since other nodes would reject the record
+ * too.
  */
 export function encodeRecord(
   rules: RecordRules,
@@ -216,7 +218,7 @@ export function orderOfTrace(
 
 /**
  * Like {@link openOne}, for a candidate set. Each candidate must be signed by its author.
- * @returns the candidates sorted by CID. Readers use the first by default, so all choose the same.
+ * @returns the candidates sorted by CID. Readers take the first by default, so they all agree.
  * @throws BAD_MESSAGE.
  */
 export function openCandidates(
@@ -271,7 +273,7 @@ export function findKind(kinds: readonly RecordKind[], address: Address): Record
 }
 
 /**
- * Checks the size of a body, then has its kind verify it.
+ * Checks the size of a body, then calls `kind.verify`.
  * @throws BAD_MESSAGE.
  */
 export function verifyBody(kind: RecordKind, address: Address, body: Uint8Array): VerifiedRecord {

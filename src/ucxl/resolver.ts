@@ -1,14 +1,15 @@
 /**
- * Reads and writes records and content by UCXL address. Operators use it through the API, and the
- * election and threshold protocols publish their records with it. It never returns unverified
- * bytes.
+ * Reads and writes records and content by UCXL address. Operators use the resolver through the API,
+ * and the election and threshold protocols publish their records with it. It never returns
+ * unverified bytes.
  *
- * An address either belongs to a `RecordKind` and holds a DHT record, or it is versioned. Each
- * version refers to its content by a *pin*, the content's CID.
+ * An address either belongs to a `RecordKind` and holds a DHT record, or it holds a history of
+ * versions. Each version refers to its content by a *pin*, the content's CID.
  *
- * Immutable records and content are cached until evicted. Candidate sets can grow, so they have a
- * TTL. "Not found" is cached for 5 s if enough replicas responded. Mutable *head* records are never
- * cached: each read queries a majority of their replicas.
+ * Immutable records and content are cached until evicted. A *candidate set*, which holds one record
+ * per author, can grow and so has a TTL. "Not found" is cached for 5 s if enough replicas
+ * responded. Mutable records, called *head* records, are never cached: each read queries a majority
+ * of their replicas.
  * @module
  */
 
@@ -75,7 +76,7 @@ export interface ResolverOptions {
 
 export interface ResolverDependencies extends ReaderDependencies {
   readonly rules: RecordRules;
-  /** This node, which the agent `self` refers to. */
+  /** This node. In an address, `self` as the agent (the first part) is an alias for this node. */
   readonly self: PeerId;
   /** Stores content that is too large for one record. Without it, such content is refused. */
   readonly blocks?: BlockStorage;
@@ -138,7 +139,10 @@ export interface Published extends PutOutcome {
 }
 
 export interface StoreOptions extends PutOptions {
-  /** Write no DHT record for small content, because every host stores it with its version. */
+  /**
+   * Write no DHT record for small content (up to 32 KiB). Set when the content belongs to a
+   * version, because every host then stores the content along with that version.
+   */
   readonly withoutSmall?: boolean;
   /** Called with the pin before anything is stored. It can throw to refuse the content. */
   readonly accept?: (pin: string) => Promise<void>;
@@ -502,8 +506,8 @@ export class Resolver {
     if (kind === undefined) return this.#readContent(target, options);
     const location = recordLocation(this.#rules, kind, target);
     const result = await this.#reader.read(location, options);
-    // The set may have grown since it was cached, so look for a missing pin again without the
-    // cache.
+    // A cached set may have grown since. If it lacks the requested pin, read it again from the
+    // store.
     const mayBeStale = location.changes === 'grows' && result.source === 'cache';
     if (!mayBeStale || hasPin(target, result.copies)) return result;
     return this.#reader.read(location, { ...options, fresh: true });

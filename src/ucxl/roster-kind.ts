@@ -1,7 +1,7 @@
 /**
- * Defines the DHT record kind for roster entries, stored at
- * `ucxl://roster:chain@<cluster>:membership/<epoch>`. With these records, any member can prove who
- * belonged to the cluster in a given epoch.
+ * Defines the DHT record kind for entries of the roster, the cluster's hash-chained membership log.
+ * Entries are numbered by *epoch* and stored at `ucxl://roster:chain@<cluster>:membership/<epoch>`.
+ * With these records, any member can prove who belonged to the cluster in a given epoch.
  * @module
  */
 import type { Epoch } from '../base/brands.ts';

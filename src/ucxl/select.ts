@@ -1,7 +1,11 @@
 /**
- * Applies an address's *temporal* (its version selector) to a DHT record, and builds the resolver's
- * errors. An immutable record has exactly one version, number 1. Candidate sets and mutable head
- * records have no version numbers.
+ * Applies an address's *temporal* (its version selector) to a DHT record, and builds the errors for
+ * failed reads and writes. An immutable record has exactly one version, number 1. *Candidate sets*
+ * (one record per author) and *head records* (mutable, with only the newest value kept) have no
+ * version numbers.
+ *
+ * `*~` selects all versions and `*~N` version N. `~~N` and `^^N` are *relative*: they count back or
+ * forward from the address's `?base=`. `*@T` selects by time, and `*=CID`, a *pin*, by hash.
  *
  * | temporal    | immutable record                | candidate set or head record       |
  * | ----------- | ------------------------------- | ---------------------------------- |
@@ -29,7 +33,10 @@ const ONLY_VERSION = 1;
 
 export interface Selected {
   readonly copy: VerifiedRecord;
-  /** 1 for an immutable record. Null for candidates and heads, which differ only by CID. */
+  /**
+   * 1 for an immutable record. Null for candidate sets and head records, whose values are
+   * identified only by CID.
+   */
   readonly version: number | null;
 }
 
@@ -133,7 +140,7 @@ export function gone(
   });
 }
 
-/** GONE for an old version whose content retention has pruned. */
+/** GONE for an old version whose content was deleted by the retention policy. */
 export function contentGone(
   address: ConcreteAddress,
   { seq, author, timeMs }: VersionMetadata,

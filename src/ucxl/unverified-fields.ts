@@ -66,7 +66,10 @@ class Cursor {
 /** Returns the canonical address in a stored record, or undefined if there is none. */
 export const seriesIn = (value: Uint8Array): string | undefined => textIn(value, 'series');
 
-/** Returns the author of a stored trace record. Empty for any other value. */
+/**
+ * Returns the author of a stored trace (a member's record of a finished session). Empty for any
+ * other value.
+ */
 export function authorIn(value: Uint8Array): readonly PeerId[] {
   const author = textIn(value, 'author');
   return author === undefined ? [] : [author as PeerId];
@@ -84,7 +87,10 @@ function textIn(value: Uint8Array, wanted: string): string | undefined {
   });
 }
 
-/** Returns the authors in a stored candidate set. Empty for any other value. */
+/**
+ * Returns the authors in a stored candidate set (a set of one record per author). Empty for any
+ * other value.
+ */
 export function authorsIn(value: Uint8Array): readonly PeerId[] {
   const authors: PeerId[] = [];
   const read = orUndefined(() => {

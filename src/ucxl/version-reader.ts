@@ -1,6 +1,7 @@
 /**
- * The interface through which the resolver reads versioned addresses. `versions/` implements it. A
- * *pin* is the CID of a version's content.
+ * The interface through which `Resolver` reads addresses that hold a history of versions.
+ * `versions/` implements it. A *pin* is the CID of a version's content, and a content is *small* if
+ * it has at most 32 KiB.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -30,7 +31,10 @@ export interface VersionReader {
   content(pin: string): Promise<Uint8Array | undefined>;
   /** Fetches a small content from a peer. Returns the peer and the bytes. */
   fetchContent(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined>;
-  /** If retention has pruned this content, returns a version that references it. */
+  /**
+   * If the retention policy has deleted this content, returns a version that references the
+   * content.
+   */
   prunedVersion(pin: string): Promise<VersionMetadata | undefined>;
   /** The members that are not connected. */
   readonly unreachable: readonly PeerId[];

@@ -1,6 +1,7 @@
 /**
- * Anti-entropy for the `dht` backend: creates the replicas that a put could not create in time, and
- * replaces lost ones. This is the only place where record writes are retried. It runs three jobs:
+ * Anti-entropy for the DHT record store: creates the replicas that a put could not create in time,
+ * and replaces lost ones. This is the only place where record writes are retried. It runs three
+ * jobs:
  *
  * | job         | works on                               | when                                   |
  * | ----------- | -------------------------------------- | -------------------------------------- |
@@ -9,7 +10,8 @@
  * |             |                                        | interval, after a backlog overflow     |
  * | repairer    | records whose holders left or returned | as soon as it detects the change       |
  *
- * The jobs wait while the circuit breaker of the `hybrid` backend is open:
+ * A *pass* is one scan over all records, and a record's *holders* are the members with a replica.
+ * The jobs wait while the store's circuit breaker has suspended use of the network:
  *
  * | state   | event             | next    | effect                                                |
  * | ------- | ----------------- | ------- | ----------------------------------------------------- |
@@ -21,9 +23,9 @@
  * |         |                   |         | another pass follows                                  |
  * | any     | stop              | stopped | running attempts are aborted                          |
  *
- * Records can be added to the backlog in every state. It is bounded and in memory, so it can lose
- * entries. Durability does not depend on it: every put first writes to the journal with fsync, and
- * every pass reads the journal.
+ * Records can be added to the backlog in every state. The backlog is bounded and in memory, so it
+ * can lose entries. Durability does not depend on it: every put first saves its record with fsync
+ * in the *journal*, this node's store of its own writes, and every pass reads the journal.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -68,7 +70,7 @@ export interface AntiEntropyDeps extends Env {
 const CHECK_MS = 1_000;
 /** How long members wait for the leader to order a repair. */
 const ORDER_MS = 20_000;
-/** Number of holders that try to repair a record, one after the other. */
+/** How many of the members that have a record try to repair it, one after the other. */
 const RANKS = 3;
 
 export class AntiEntropy implements Service {
@@ -150,7 +152,10 @@ export class AntiEntropy implements Service {
     }
   }
 
-  /** A complete pass covers the records that the backlog dropped before the pass began. */
+  /**
+   * Returns the function that runs one batch of a pass. A complete pass also handles all records
+   * that the backlog dropped before the pass began, and tells the replicator so.
+   */
   #batchRunner(replicaSync: ReplicaSync) {
     let dropped = 0;
     return async (from: string, signal: AbortSignal): Promise<string | undefined> => {
@@ -175,8 +180,8 @@ function createRepairer(
     { graceMs, rankMs, orderMs: ORDER_MS, ranks: RANKS, tickMs, pauseMs: BATCH_PAUSE_MS },
     {
       ...deps,
-      // The routing table reflects reachability, because the peering code removes unresponsive
-      // peers from it.
+      // The routing table lists only reachable peers, because src/net/peering removes those that
+      // stop responding.
       present: () => {
         const memberSet = new Set(members());
         return requests.peers().filter((peer) => peer !== self && memberSet.has(peer));

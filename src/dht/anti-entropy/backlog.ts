@@ -1,11 +1,14 @@
 /**
- * The replicator's retry queue: under-replicated records, each with the time of its next attempt.
- * Retries use exponential back-off with jitter. Pure: times and random numbers are arguments.
+ * The retry queue for under-replicated DHT records, each with the time of its next attempt. Retries
+ * use exponential back-off with jitter. Pure: times and random numbers are arguments.
  * @module
  */
 import { backoff } from '../../base/backoff.ts';
 
-/** A new write replaces the entry object, so that an older attempt cannot remove the new entry. */
+/**
+ * A queued record. Writing the record again replaces this object. An attempt that began before that
+ * write holds the old object, and so cannot remove the new entry when it succeeds.
+ */
 export interface BacklogEntry {
   readonly name: string;
   readonly key: Uint8Array;
@@ -25,7 +28,10 @@ export interface BacklogOptions {
   readonly maxMs: number;
 }
 
-/** When full, it drops the oldest entry. The republisher's next pass finds that record again. */
+/**
+ * When full, the backlog drops its oldest entry. The next periodic pass over all records finds that
+ * record again.
+ */
 export class Backlog {
   readonly #options: BacklogOptions;
   readonly #entries = new Map<string, BacklogEntry>();

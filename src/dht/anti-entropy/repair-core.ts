@@ -6,9 +6,10 @@
  * orders one repair for all changed members, and the other nodes wait for that order. If there is
  * no leader, or no order arrives within `orderMs`, each node starts the repair itself.
  *
- * A repair consists of several passes, and in each pass only one holder repairs a given record. The
- * remaining holders of the record are ranked by rendezvous hashing of its key, and the passes of
- * successive ranks run `rankMs` apart. Later ranks find work only if an earlier holder failed.
+ * A repair consists of several *passes* over the stored records. In each pass, only one of a
+ * record's *holders* (the members with a replica) repairs that record. The holders that are still
+ * present are ranked by rendezvous hashing of its key, and the passes of successive ranks run
+ * `rankMs` apart. Later ranks find work only if an earlier holder failed.
  *
  * | event   | condition                            | effect                                 |
  * | ------- | ------------------------------------ | -------------------------------------- |
@@ -23,7 +24,8 @@
  * leaves again within that time has changed, because it received replicas in between.
  *
  * A pass skips records that arrived after the repair began, since they were replicated to the
- * current members. A cluster that is signing writes thousands of them between two ranks.
+ * current members. This saves much work: a cluster that is busy signing writes thousands of records
+ * between two passes.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -50,7 +52,7 @@ export interface RepairPass {
   /** When the repair began. Records that arrived later are skipped. */
   readonly since: number;
   readonly changed: ReadonlySet<PeerId>;
-  /** The other members that were receiving replicas before the change. */
+  /** The other members that were present, and so receiving replicas, before the change. */
   readonly before: ReadonlySet<PeerId>;
 }
 

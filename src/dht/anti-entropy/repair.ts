@@ -1,8 +1,11 @@
 /**
- * Re-replicates records after members have left or returned. It polls which members are reachable,
- * feeds that to the state machine in repair-core.ts, and runs the resulting passes over the stored
- * records. To keep the load low, it runs one pass at a time, pauses between batches, and checks
- * whether a member has a record before sending it.
+ * Re-replicates records after members have left or returned. `Repairer` polls which members are
+ * reachable, feeds that to the state machine in repair-core.ts, and runs the resulting *passes*,
+ * which are scans over the stored records. A repair normally starts on an *order* from the elected
+ * leader.
+ *
+ * To keep the load low, it runs one pass at a time, pauses between batches, and checks whether a
+ * member has a record before sending it.
  * @module
  */
 
@@ -55,7 +58,7 @@ export interface RepairOptions extends RepairTiming {
 
 export interface RepairerDeps {
   readonly self: PeerId;
-  /** The roster's members, this node included. */
+  /** The cluster's members, this node included. */
   readonly members: () => readonly PeerId[];
   /** The other members that are currently reachable. */
   readonly present: () => readonly PeerId[];
@@ -64,9 +67,9 @@ export interface RepairerDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly counters: Counters;
-  /** Lists the keys in the datastore. */
+  /** Lists the keys in the datastore, which has the replicas that this node serves to peers. */
   page(after: string): Promise<Page>;
-  /** Lists the keys that are only in the journal. */
+  /** Lists the keys that are only in the journal, which has the records that this node wrote. */
   journalled(): AsyncIterable<readonly Uint8Array[]>;
   /** Returns when a record arrived, by the monotonic clock, or undefined if that was long ago. */
   arrivedAt(key: Uint8Array): number | undefined;
@@ -83,7 +86,10 @@ const PARALLEL = 2;
 const RETRIES = 4;
 /** Delay before the first retry. It doubles each time. */
 const RETRY_MS = 2_000;
-/** Maximum number of queued passes. Any more are dropped, and the republisher does their work. */
+/**
+ * Maximum number of queued passes. Any more are dropped, and periodic republishing restores their
+ * replicas later.
+ */
 const MAX_WAITING = 16;
 
 const NO_LEADER: RepairOrders = { leader: () => 'none', order: () => {} };
@@ -134,7 +140,10 @@ export class Repairer {
     await this.#passes.idle();
   }
 
-  /** Runs the leader's order for those members that this node also sees as changed. */
+  /**
+   * Handles the leader's order. Repairs only for those members that this node too has seen leave or
+   * return.
+   */
   async ordered(changed: readonly PeerId[]): Promise<RepairReport> {
     const reports = this.#step({ type: 'ordered', now: this.#deps.clock.now(), changed });
     const [report = { checked: 0, whole: 0 }] = await Promise.all(reports);
@@ -202,7 +211,8 @@ export class Repairer {
       await add(keys);
       await pause(clock, this.#options.pauseMs, signal);
     }
-    // Members that timed out are probably busy, especially just after others were lost.
+    // Retry after a pause. Members that timed out are probably just busy, which is likely soon
+    // after other members were lost.
     for (let n = 0; n < RETRIES && failed.length > 0 && !signal.aborted; n++) {
       await pause(clock, RETRY_MS * 2 ** n, signal);
       failed = await this.#repairAll(failed, signal);

@@ -1,10 +1,10 @@
 /**
  * Synchronizes the replicas of stored records. For each record, it reads from the members that
- * should hold it and sends the record to those that lack it. The replicator, republisher and
- * repairer all use this class.
+ * should hold the record and sends it to those that lack it. Retries, periodic republishing and
+ * repair after membership changes all use this class.
  *
- * A node keeps records in two places: the journal has those that it wrote, and the datastore has
- * those that it serves to peers. A pass over all records covers both.
+ * A node keeps records in two places: the *journal* has those that it wrote, and the *datastore*
+ * has those that it serves to peers. A *pass* over all records covers both places.
  * @module
  */
 
@@ -28,7 +28,7 @@ export interface ReplicaSyncDeps {
   readonly replicas: Replicas;
   readonly rules: Rules;
   readonly counters: Counters;
-  /** Receives the records that are still under-replicated after an attempt. */
+  /** Returns the retry queue for records that are still under-replicated after an attempt. */
   readonly replicator: () => Replicator;
   /** Timeout for one record. */
   readonly timeoutMs: number;
@@ -47,7 +47,10 @@ const BATCH_SIZE = 32;
 const JOURNAL_BATCH_SIZE = 128;
 /** The cursor of a pass that is still reading the journal. Datastore cursors begin with `/`. */
 const JOURNAL = 'journal';
-/** Assumed age of a record that is only in the journal. Full stores may reject records this old. */
+/**
+ * Assumed age of a record that is only in the journal. The age is sent with the record, and a
+ * member whose store is full may reject a record this old.
+ */
 const ASSUMED_AGE_MS = 24 * 3_600_000;
 
 export class ReplicaSync {
@@ -90,7 +93,8 @@ export class ReplicaSync {
     const resumed = this.#deps.untilNetworkResumes();
     const isInterrupted = this.#isInterrupted || resumed !== undefined;
     if (isInterrupted) {
-      // An open iterator prevents LevelDB from removing deleted rows from the disk.
+      // Close the iterator before waiting. While it is open, LevelDB cannot remove deleted rows
+      // from disk.
       await this.#journalRest?.return(undefined);
       await resumed;
       if (signal.aborted) return undefined;
@@ -121,7 +125,8 @@ export class ReplicaSync {
 
   /**
    * Yields the keys that are in the journal but not in the datastore. If the store is nearly full,
-   * it skips evictable records, because their holders either maintain them or have evicted them.
+   * evictable records are skipped: the members that store such a record either republish it
+   * themselves or have evicted it on purpose.
    * @returns batches, which may be empty. The caller should pause between them.
    */
   async *journalled(): AsyncGenerator<readonly Uint8Array[]> {

@@ -1,7 +1,7 @@
 /**
  * Retries under-replicated records from a bounded in-memory backlog, a few at a time and with
- * exponential back-off. If a restart or an overflow loses backlog entries, the republisher's next
- * pass over all records finds them.
+ * exponential back-off. If a restart or an overflow loses backlog entries, the next periodic *pass*
+ * over all stored records finds those records again.
  * @module
  */
 import { randomFraction } from '../../base/backoff.ts';
@@ -53,7 +53,7 @@ export class Replicator {
   readonly #deps: ReplicatorDeps;
   readonly #task: Task;
   #dropped = 0;
-  /** Number of dropped entries that a later pass has covered. */
+  /** How many of the dropped entries a later pass over all records has handled. */
   #covered = 0;
 
   constructor(options: { readonly retryMs: number }, deps: ReplicatorDeps) {
@@ -112,7 +112,7 @@ export class Replicator {
       return Math.max(0, Math.max(dueAt, cooldownUntil) - clock.now());
     };
     while (await wait(delayMs())) {
-      // `add` ends the wait early.
+      // `add` ends the wait early, possibly before anything is due.
       if (delayMs() > 0) continue;
       const startedAt = clock.now();
       const due = this.backlog.due(startedAt, PARALLEL);

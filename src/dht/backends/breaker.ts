@@ -1,7 +1,7 @@
 /**
- * The circuit breaker of the `hybrid` backend, as a pure state machine. While the breaker is
- * closed, calls use the network. While it is open, they use only the disk. `NetworkMonitor` runs
- * it.
+ * The circuit breaker of the record store's `hybrid` backend, as a pure state machine. While the
+ * breaker is closed, calls use the network. While it is open, they use only the disk.
+ * `NetworkMonitor` runs it.
  *
  * | state           | event                      | next       | effects                       |
  * | --------------- | -------------------------- | ---------- | ----------------------------- |
@@ -20,8 +20,8 @@
  *
  * The number after `closed` is the count of consecutive errors. All other events are ignored; in
  * particular, an open breaker ignores the stale results of calls that began before it opened. A new
- * timer replaces the previous one. `start` is also sent after a stop, which discards the result of
- * any running probe.
+ * timer replaces the previous one. Stopping discards the result of a running probe, so the next
+ * `start` returns a half-open breaker to open.
  * @module
  */
 

@@ -1,12 +1,16 @@
 /**
- * The `dht` backend of the record store: Dynamo-style quorum replication over Kademlia. A put
- * writes the record to this node's journal and then replicates it to the members nearest to its
- * key. A replica counts only after it has been read back and validated, even on this node's own
- * disk.
+ * The `dht` backend of the record store: Dynamo-style quorum replication over Kademlia. A node
+ * keeps the records that it wrote in its *journal*, and the replicas that it serves to peers in its
+ * *datastore*.
+ *
+ * A put writes the record to the journal and then replicates it to the members nearest to its key,
+ * which become its *holders*. A replica counts only after it has been read back and validated, even
+ * on this node's own disk.
  *
  * A put returns when r = min(replication, members) replicas are confirmed, `graceMs` after a quorum
  * is confirmed, or at the timeout, whichever comes first. Anti-entropy creates the missing replicas
- * later. By default a get returns the first valid replica.
+ * later, by retries and by periodic *passes* over all records. By default a get returns the first
+ * valid replica.
  * @module
  */
 
@@ -74,15 +78,21 @@ export interface DhtOptions {
   readonly retryMs?: number;
   /** How long a member must be away, or back, before replicas are moved. @default 10000 */
   readonly repairAfterMs?: number;
-  /** Delay between one holder's repair and the next holder's check. @default 20000 */
+  /**
+   * The holders of a record take turns to repair it, in case one fails. This is the delay between
+   * two turns. @default 20000
+   */
   readonly repairRankMs?: number;
 }
 
 export interface DhtDeps extends Env {
   readonly self: PeerId;
-  /** The roster's members, including this node once it is admitted. */
+  /** The cluster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
-  /** Whether a member supports a feature tag. Records go only to members that can read them. */
+  /**
+   * Whether a member has announced a feature. Records go only to members whose release can read
+   * them.
+   */
   readonly supports: TagSupport['supports'];
   readonly rules: Rules;
   readonly datastore: ValidatingDatastore;
@@ -104,7 +114,7 @@ export interface NetworkEvent {
   readonly reason?: string;
 }
 
-/** Extra call options for the `hybrid` backend. */
+/** Extra call options for the `hybrid` backend, which wraps this backend in a circuit breaker. */
 export interface BreakerCallOptions {
   /**
    * Aborted while the circuit breaker is open. The call then returns with the replicas or responses
@@ -139,7 +149,7 @@ export class DhtStore implements RecordStore, Service {
   readonly #localReplicas: LocalReplicas;
   readonly #requests: PeerRequests;
   readonly #replicas: Replicas;
-  /** Provider records, both for records and for large content. */
+  /** Kademlia provider records, which say which members have a given record or large content. */
   readonly providers: Providers;
   readonly #antiEntropy: AntiEntropy;
   readonly #network: Listeners<NetworkEvent>;
@@ -194,7 +204,7 @@ export class DhtStore implements RecordStore, Service {
     await this.#antiEntropy.stop();
   }
 
-  /** Call after each roster change, so that new members receive their replicas soon. */
+  /** Call after each membership change, so that new members receive their replicas soon. */
   membersChanged(): void {
     const now = new Set(this.#deps.members());
     const hasNewMember = [...now].some((member) => !this.#known.has(member));
@@ -269,8 +279,9 @@ export class DhtStore implements RecordStore, Service {
     const { sizes } = result;
     let { holders } = result;
     if (options.breakerOpen?.aborted === true) {
-      // Also store it in the datastore: if the store is nearly full, a pass after a restart looks
-      // for evictable records only there.
+      // Store the record in the datastore too. Otherwise it might never be replicated after a
+      // restart: when the store is nearly full, a pass skips evictable records that are only in the
+      // journal.
       const isServed = await this.#replicas.storeOwn(key, merged);
       if (isServed || holders.length === 0) holders = [...new Set([self, ...holders])];
     } else if (!result.isAlone) this.#reportNetwork(started, noResponseReason(holders, self));
@@ -457,8 +468,8 @@ export class DhtStore implements RecordStore, Service {
 
 /**
  * Returns a failure reason if no other member confirmed a write. One confirmation is enough for the
- * network to count as working, because anti-entropy needs a closed breaker to create the remaining
- * replicas.
+ * network to count as working. Requiring a quorum could open the circuit breaker, which would
+ * suspend the anti-entropy that creates the remaining replicas.
  */
 const noResponseReason = (holders: readonly PeerId[], self: PeerId): string | undefined =>
   holders.some((holder) => holder !== self) ? undefined : 'nobody answered a write';

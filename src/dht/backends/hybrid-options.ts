@@ -30,8 +30,8 @@ export function withDefaults(options: HybridOptions): MonitorOptions {
 }
 
 /**
- * A record that the other members keep rejecting although they are reachable. It stays in the
- * journal.
+ * A record that the other members keep rejecting although they are reachable. It stays on this
+ * node's disk.
  */
 interface DeadLetter {
   /** Stable for a given record. */
@@ -49,7 +49,10 @@ interface DeadLetter {
 
 /** Times in ms. */
 export type HybridEvent =
-  /** The breaker opened. `ms` is the time until the last interrupted call returned. */
+  /**
+   * The breaker opened, which interrupted the running calls. `ms` is how long the slowest of them
+   * then took to return.
+   */
   | { readonly type: 'fallback'; readonly ms: number; readonly reason: string }
   /**
    * The breaker closed. `ms` is the time since the successful probe started, and `downMs` is how
@@ -60,7 +63,8 @@ export type HybridEvent =
   | { readonly type: 'replayed'; readonly ms: number }
   | { readonly type: 'dead_letter'; readonly letter: DeadLetter }
   /**
-   * The backlog overflowed; a later pass will find the dropped records. Emitted at most once each
-   * time the breaker opens. `dropped` counts all records dropped since the node started.
+   * The queue of records that await replication overflowed. A later pass over all stored records
+   * will find the dropped ones. Emitted at most once each time the breaker opens. `dropped` counts
+   * all records dropped since the node started.
    */
   | { readonly type: 'queue_full'; readonly dropped: number };

@@ -1,6 +1,7 @@
 /**
  * The `hybrid` backend of the record store, which is the default. It wraps the `dht` backend in a
  * circuit breaker that decides whether calls use the network. It stores and retries nothing itself.
+ * The *journal* is the local store of the records that this node wrote.
  *
  * | breaker           | put                                | get                                 |
  * | ----------------- | ---------------------------------- | ----------------------------------- |
@@ -13,8 +14,8 @@
  * resumes with the records that are below quorum. An acknowledgement never counts a replica that
  * was not read back.
  *
- * Version 0.1 stored a queue and dead letters in the database namespace `hybrid`. They are ignored,
- * because the journal contains all of their records.
+ * Release 0.1 stored pending and failed writes in the database namespace `hybrid`. That data is
+ * ignored, because the journal contains the same records.
  * @module
  */
 import { FallbackState, type HybridCounts, RequestCounts } from '../../base/backend-meter.ts';
@@ -57,7 +58,10 @@ export class HybridStore implements RecordStore, Service {
   readonly #deps: HybridDeps;
   readonly #monitor: NetworkMonitor;
   readonly #listeners: Listeners<HybridEvent>;
-  /** Calls served from the disk count as `mock`, and calls that needed the network as `real`. */
+  /**
+   * Request metrics, labelled with the backend names of the settings: `mock` for calls served from
+   * the disk, and `real` for calls that needed the network.
+   */
   readonly #requestCounts = new RequestCounts();
   /** Running calls. */
   readonly #calls = new Set<Promise<unknown>>();
@@ -280,7 +284,10 @@ export class HybridStore implements RecordStore, Service {
     }
   }
 
-  /** Reports a record as a dead letter if a probe reaches a quorum but the record does not. */
+  /**
+   * Checks why a record keeps failing to reach a quorum. If a probe does reach one, the members
+   * must be rejecting that record, and it is reported as a dead letter.
+   */
   async #checkRefused(name: string, attempts: number): Promise<void> {
     const { dht, clock, log } = this.#deps;
     try {

@@ -31,7 +31,7 @@ export interface LocalDeps extends LocalReplicasDeps {
   readonly clock: Clock;
 }
 
-/** Maximum number of provided CIDs. The oldest is evicted first. */
+/** Maximum number of CIDs remembered from calls to `provide`. The oldest is evicted first. */
 const MAX_PROVIDED = 4_096;
 
 export class LocalRecords implements RecordStore {

@@ -1,6 +1,7 @@
 /**
- * Runs the circuit breaker of the `hybrid` backend. It feeds the results of calls and probes to the
- * state machine in breaker.ts, and exposes the open state as an abort signal.
+ * Runs the circuit breaker with which the record store's `hybrid` backend falls back from the
+ * network to the local disk. The monitor feeds the results of calls and probes to the state machine
+ * in breaker.ts, and exposes the open state as an abort signal.
  *
  * A call fails only if no other member responds. A missing record is not a failure, and neither is
  * a put below quorum, which anti-entropy completes later.
@@ -91,7 +92,7 @@ export class NetworkMonitor {
    */
   async check(): Promise<boolean> {
     const ok = await this.#probe();
-    // An open breaker accepts only the results of its own probes.
+    // An open breaker ignores this probe, and closes only after a probe that it scheduled itself.
     if (!this.isOpen) this.#step({ type: 'probed', ok }, 'a probe failed');
     return ok;
   }

@@ -1,12 +1,12 @@
 /**
- * The record store that the rest of the node uses. It routes each call to the backend that the
- * backend switch selects for the record: `mock` (local disk), `real` (the DHT) or `hybrid` (the DHT
- * behind a circuit breaker).
+ * The record store that the rest of the node uses. It routes each call to one of three backends:
+ * `mock` (local disk), `real` (the DHT) or `hybrid` (the DHT behind a circuit breaker). The
+ * operator can switch backends at run time, for all records or for a percentage of them.
  *
- * Switching backends must not fail a call or lose a write. All backends therefore stay open and
- * share one journal, and a call finishes on the backend on which it started. After a switch to the
- * network, an anti-entropy pass replicates the records that were written locally. A second pass
- * follows once the local writes that were in flight during the switch have finished.
+ * Switching must not fail a call or lose a write. All backends therefore stay open and write to the
+ * same local store (the *journal*), and a call finishes on the backend on which it started. After a
+ * switch to the network, an anti-entropy pass replicates the records that were written locally. A
+ * second pass follows once the local writes that were in flight during the switch have finished.
  * @module
  */
 import type { BackendMeter } from '../../base/backend-meter.ts';
@@ -52,7 +52,7 @@ export class SwitchedStore implements RecordStore {
   #localWrites = 0;
   /** In-flight writes on `mock` that started before the last switch to the network. */
   #lateWrites = 0;
-  /** The switch's generation after the last switch to the network. */
+  /** The generation (a counter of backend switches) after the last switch to the network. */
   #lateBefore = 0;
   #inUse: boolean;
   readonly #unsubscribe: Cancel;
@@ -184,7 +184,7 @@ export class SwitchedStore implements RecordStore {
     const inUse = wantsNetwork(this.#deps.choice.state) || this.#networkCalls > 0;
     if (inUse === this.#inUse) return;
     this.#inUse = inUse;
-    // `#switched` reports a switch to the network.
+    // Report only that the network is no longer in use. `#switched` reports the opposite.
     if (!inUse) this.#deps.network(false);
   }
 }

@@ -1,11 +1,14 @@
 /**
- * Content-addressed storage for content that is too large for a record, modelled on IPFS. Content
- * is split into blocks ("pieces" in user-facing text), and several members, its *holders*, pin all
- * of them. The block list is stored as an ordinary DHT record, and its CID is the content's *root*.
- * The UCXL resolver stores and reads content through this service.
+ * Content-addressed storage for content that is too large for a DHT record, modelled on IPFS.
+ * Content is split into blocks ("pieces" in user-facing text). The block list is stored as an
+ * ordinary DHT record, and its CID is the content's *root*.
  *
- * Pinned content stays on this node until it is dropped. In the background, holders fetch missing
- * blocks from each other and recruit new holders when there are too few.
+ * Several members, the content's *holders*, *pin* it: each keeps all of its blocks until the
+ * content is dropped. In periodic *passes*, holders fetch missing blocks from each other and
+ * recruit new holders when there are too few.
+ *
+ * A member signs a *statement* when it stores content, and another when it no longer wants it.
+ * Holders drop content that no member wants.
  * @module
  */
 
@@ -71,7 +74,7 @@ export interface BlocksDeps extends Env {
   readonly signer: Signer;
   readonly supports: TagSupport['supports'];
   readonly wasStoredHere: OwnContentsDeps['wasStoredHere'];
-  /** The cluster's members, or only this node while it must not contact others. */
+  /** The cluster's members. Returns only this node while the node must not use the network. */
   readonly members: () => readonly PeerId[];
   readonly statusOf: RetentionDeps['statusOf'];
   readonly net: BlockNet;
@@ -85,7 +88,7 @@ export interface BlocksDeps extends Env {
 
 /** Newly stored content. */
 export interface Added {
-  /** The CID of the block list, which users see as the content's pin. */
+  /** The CID of the block list. User-facing text calls this CID the content's "pin". */
   readonly root: string;
   readonly list: Uint8Array;
   readonly size: number;
@@ -95,11 +98,13 @@ export interface Added {
 export interface BlocksStatus {
   readonly usedBytes: number;
   readonly contents: number;
-  /** Number of pins with missing blocks. */
+  /** Number of pinned contents with missing blocks. */
   readonly incomplete: number;
-  /** Number of pins queued because they need more holders. */
+  /** Number of pinned contents that are queued because they need more holders. */
   readonly backlog: number;
-  /** Number of pins dropped from the full queue. The next pass adds them again. */
+  /**
+   * Number of entries dropped from that queue because it was full. The next pass adds them again.
+   */
   readonly dropped: number;
   /** Number of blocks found corrupt on disk. */
   readonly damaged: number;
@@ -121,7 +126,7 @@ export class Blocks implements Service {
   readonly counters = new BlockCounters();
   /** The content that an operator stored through this node. */
   readonly own: OwnContents;
-  /** The replicator's counters: `replicated`, `replicateFailed` and `replicateDropped`. */
+  /** The counters of `#replicator`: `replicated`, `replicateFailed` and `replicateDropped`. */
   readonly #background = new Counters();
   readonly #options: BlocksOptions;
   readonly #deps: BlocksDeps;
@@ -304,10 +309,10 @@ export class Blocks implements Service {
 
   /**
    * Replicates content to `replication` members, or to all members of a smaller cluster. If there
-   * are too few holders, the search continues in the background.
+   * are too few holders, the search for more continues in the background.
    * @param list the block list. Required if this node has not pinned the content.
-   * @returns the members that hold all blocks. They are verified with a proof over every byte if
-   * this node has the content, and by sampling otherwise.
+   * @returns the members that hold all blocks. If this node has the content, each member must prove
+   * that it has every byte. Otherwise this node checks a sample of the blocks.
    * @throws NOT_FOUND if the content is not pinned here and `list` is missing; BAD_MESSAGE.
    */
   async ensure(root: string, list?: Uint8Array): Promise<PutOutcome> {
@@ -380,8 +385,9 @@ export class Blocks implements Service {
 
   /**
    * Handles a member's request to hold content.
-   * @returns undefined if this node now holds the content, or the statements that unpinned it.
-   * @throws the reason if this node cannot hold it.
+   * @returns undefined if this node now holds the content, or the statements that show that nobody
+   * wants it.
+   * @throws the reason if this node cannot hold the content.
    */
   async #hold(
     peer: PeerId,
@@ -438,7 +444,8 @@ export class Blocks implements Service {
     await this.#retention.dropIfUnwanted(root, signal);
     const holders = [...own, ...held];
     this.own.setHolders(root, holders);
-    // Members that deleted orphaned content do not count as missing holders.
+    // Content is orphaned once all members that stored it have left the cluster. Each operator may
+    // then delete it locally, and hosts that did so do not count as missing holders.
     const isOrphaned = pin !== undefined && this.#retention.orphanedBy(pin) !== undefined;
     return outcomeOf(isOrphaned ? sizesWithout(gone) : sizes, self, holders);
   }
@@ -476,8 +483,8 @@ export class Blocks implements Service {
   }
 
   /**
-   * Drops incomplete content that this node holds only for others if no block has arrived since the
-   * previous pass.
+   * Drops incomplete content if no block has arrived since the previous pass, unless this node
+   * itself wants the content kept.
    */
   async #dropIfStalled(root: string): Promise<void> {
     const pin = this.#store.pinned(root);
@@ -506,5 +513,5 @@ const unpinnedError = (root: string, cause: unknown): BzzzError =>
 
 const textOf = (key: Uint8Array): string => new TextDecoder().decode(key);
 
-/** Swallows an error that the caller detects from the state of the content. */
+/** Swallows the error of a failed fetch. The caller sees the failure anyway, as missing blocks. */
 const ignored = (): void => {};

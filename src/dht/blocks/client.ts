@@ -1,7 +1,8 @@
 /**
  * The client side of the block protocol (wire.ts), with which members exchange the blocks of large
- * content. It verifies each block against its CID before handing it to the caller. Each member has
- * its own request queue, so a slow member does not delay requests to others.
+ * content and ask each other to *hold* content, that is, to fetch and keep a replica. The client
+ * verifies each block against its CID before handing it to the caller. Each member has its own
+ * request queue, so a slow member does not delay requests to others.
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -56,7 +57,10 @@ export type FetchResult =
    */
   | 'mixed';
 
-/** The response to a request to hold content. `gone` means that the content has been unpinned. */
+/**
+ * The response to a request to hold content. `gone` means that the members that stored the content
+ * have asked for its deletion.
+ */
 export type HoldResponse = 'held' | 'refused' | 'gone';
 
 export interface BlockClientOptions {
@@ -75,11 +79,11 @@ export interface BlockClientDeps {
   readonly clock: Clock;
   readonly counters: BlockCounters;
   /**
-   * Returns the known keep statements for the content, or undefined if the peer does not support
-   * them.
+   * Returns the known keep statements, in which members sign whether they want the content kept or
+   * deleted. Undefined if the peer's release does not support them.
    */
   statementsFor(peer: PeerId, root: string): readonly Uint8Array[] | undefined;
-  /** Called with the statements that a member returned for unpinned content. */
+  /** Called with the keep statements that a member sends along with `gone`. */
   onStatements(root: string, statements: readonly Uint8Array[]): Promise<void>;
 }
 

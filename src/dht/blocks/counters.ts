@@ -19,7 +19,7 @@ const EVENTS = [
   'silent',
   /** Requests for blocks that the peer did not have. */
   'missing',
-  /** Hold requests that this node refused. */
+  /** Requests to hold a replica of some content that this node refused. */
   'refused',
   /** Members that claimed to hold content but failed verification. */
   'falseHold',

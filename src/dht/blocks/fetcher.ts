@@ -1,7 +1,8 @@
 /**
- * Fetches the missing blocks of pinned content, either when another member asks this node to hold
- * the content or during a background pass. It chooses the providers and runs at most one transfer
- * per root CID.
+ * Fetches the missing blocks of large content that this node has *pinned*, that is, undertaken to
+ * keep. This happens when another member asks this node to hold a replica, and during periodic
+ * checks. The fetcher chooses which members to ask, and runs at most one transfer per content,
+ * which is identified by its root CID.
  * @module
  */
 
@@ -18,8 +19,8 @@ import { Transfer } from './transfer.ts';
 
 export interface FetcherOptions {
   /**
-   * The replication factor. This many expected holders are tried before looking up provider
-   * records.
+   * The replication factor. This many *expected holders*, the members that rendezvous hashing
+   * assigns to the content, are tried before provider records are looked up.
    */
   readonly replication: number;
 }
@@ -39,7 +40,7 @@ export interface FetcherDeps {
   readonly onIncomplete: (root: string) => void;
 }
 
-/** Maximum numbers of running and of queued hold requests. */
+/** Maximum numbers of running and of queued requests to hold content. */
 const PARALLEL_CONTENTS = 4;
 const WAITING_CONTENTS = 64;
 /** Maximum number of members to try if the expected holders do not respond. */
@@ -98,8 +99,8 @@ export class ContentFetcher {
       await this.#slots.run(signal, () => this.pull(pin, peer, signal));
       onComplete(pin.root);
     } catch (thrown) {
-      // Undo a new pin if no block arrived. Keep an older pin, because its blocks may be the only
-      // replicas.
+      // If this request created the pin and no block arrived, undo the pin. A pin that existed
+      // before must stay, because its blocks may be the only replicas.
       if (isNew && missing() === before) await store.unpin(pin.root);
       else onIncomplete(pin.root);
       throw thrown;

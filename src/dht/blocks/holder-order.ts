@@ -1,15 +1,15 @@
 /**
- * Placement of large content, by rendezvous hashing over the roster. Content is held by the member
- * that stored it and by the first min(5, members) members in this order. An unreachable member is
- * skipped in favour of the next. All members compute the same order, and when a member leaves, only
- * the content that it held moves.
+ * Placement of large content, by rendezvous hashing over the cluster's members. The content's
+ * *holders*, which keep a replica, are the member that stored it and the first min(5, members)
+ * members in the hash order. An unreachable member is skipped in favour of the next. All members
+ * compute the same order, and when a member leaves, only the content that it held moves.
  *
  * The same members hold all blocks of the content, so one provider record is enough to find them.
  *
  * Replication is pull-based: a member sends the block list, and the holder fetches the blocks that
  * it lacks. An interrupted transfer can therefore resume from any provider, each holder enforces
- * its own rate and quota, and blocks are verified in one place. With push, a member could write to
- * other members' disks as fast as it liked.
+ * its own rate and storage limits, and blocks are verified in one place. With push, a member could
+ * write to other members' disks as fast as it liked.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';

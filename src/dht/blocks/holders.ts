@@ -1,6 +1,7 @@
 /**
- * Recruits holders for large content: asks members to hold it until enough of them do, and verifies
- * that they have it. This runs when content is stored, and hourly to replace lost holders.
+ * Recruits *holders*, the members that keep a full replica of a large content. It asks members
+ * until enough of them agree, and verifies that they have the content. This runs when content is
+ * stored, and hourly to replace lost holders.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -52,7 +53,10 @@ export interface HoldersFound {
 
 /** Number of blocks to sample from a holder. */
 const SAMPLES = 2;
-/** Number of bytes to request of a block that this node also has. */
+/**
+ * For the check `ends`: how many bytes to request from the end of a block. This node supplies the
+ * rest from its own replica, and verifies the block's CID.
+ */
 const TAIL_BYTES = 1_024;
 /** The slowest acceptable fetch rate of a holder, and the time that it gets to start. */
 const MIN_FETCH_BYTES_PER_MS = 1_024;

@@ -1,20 +1,22 @@
 /**
  * Keep statements: signed, last-writer-wins statements of whether a member wants large content
- * kept. A member signs one when it stores content and another when it unpins it. Members forward
- * statements to the holders, and each member's newest statement counts. Pure.
+ * kept. A member signs one when it stores content and another when it *unpins* the content, that
+ * is, releases it for deletion. Members forward statements to the *holders*, the members with a
+ * replica, and each member's newest statement counts. Pure.
  *
  * The *owner* is the member that first asked this node to hold the content.
  *
- * | known statements          | the content is held for                       | new holders |
- * | ------------------------- | --------------------------------------------- | ----------- |
- * | none                      | the owner                                     | accept it   |
- * | at least one says keep    | those members, and the owner if it has none   | accept it   |
- * | all say unpin             | the owner if it has none, otherwise nobody    | refuse it   |
+ * | known statements       | the content is held for                               | new holders |
+ * | ---------------------- | ----------------------------------------------------- | ----------- |
+ * | none                   | the owner                                             | accept it   |
+ * | at least one says keep | their signers, and the owner if it signed nothing     | accept it   |
+ * | all say unpin          | the owner if it signed nothing, and otherwise nobody  | refuse it   |
  *
  * No member can therefore unpin content on behalf of another. Reference counting would not work,
- * because holders ask each other to hold content and the count would never reach zero. Hosts of the
- * first release sign no statements, so their content is always kept. The statements of removed
- * hosts stay valid, but each operator may delete such content from their own host (retention.ts).
+ * because holders ask each other to hold content and the count would never reach zero. Hosts that
+ * run the first release of bzzz sign no statements, so their content is always kept. The statements
+ * of hosts that have left the cluster stay valid, but each operator may delete those hosts' content
+ * from their own host (retention.ts).
  * @module
  */
 import { CID } from 'multiformats/cid';

@@ -1,6 +1,7 @@
 /**
  * The block list of large content: a one-level Merkle DAG, as in IPFS. The list's own CID is the
- * content's *root*, which users see as its pin. Each CID in the list verifies one block.
+ * content's *root*, which user-facing text calls its "pin". Each CID in the list verifies one
+ * block.
  *
  * ```
  * {v: 1, list: "bzzz/blocks", size, chunks: [CID]}      DAG-CBOR, links are CIDv1 raw sha2-256
@@ -70,7 +71,10 @@ export function encodeBlockList({ size, chunks }: BlockList): Uint8Array {
 /** @throws BAD_MESSAGE. */
 export const decodeBlockList = (bytes: Uint8Array): BlockList => read(contentSchema, bytes);
 
-/** Decodes the block list of a message to sign, which may be larger than stored content. */
+/**
+ * Decodes the block list of a large message that the cluster is to sign. Such a message may exceed
+ * the size limit for stored content.
+ */
 export const decodeMessageList = (bytes: Uint8Array): BlockList => read(messageSchema, bytes);
 
 function read(schema: typeof contentSchema, bytes: Uint8Array): BlockList {

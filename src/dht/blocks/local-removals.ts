@@ -1,9 +1,10 @@
 /**
  * Tombstones for orphaned content (content whose authors have all left the cluster) that the
- * operator unpinned on this host. They stop the host from accepting the content again. They are
- * never sent to other hosts, because each operator decides only for their own disk. A signed keep
- * statement would not do: it would also delete the replicas that others hold at this host's
- * request.
+ * operator deleted from this host. A tombstone stops the host from accepting the content again.
+ *
+ * Tombstones are never sent to other hosts, because each operator decides only for their own disk.
+ * The usual way to delete content, a signed statement to all members, would also delete the
+ * replicas that others hold at this host's request. Below, `<root>` is the content's CID.
  *
  * ```
  * n/<root>   wall clock of the removal in ms, 64-bit big-endian

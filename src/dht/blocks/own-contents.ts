@@ -1,7 +1,10 @@
 /**
- * The large content that `bzzz rm` can list and unpin on this node: content that was stored through
- * this node, and orphaned content, whose authors have all left the cluster. Only the host that
- * stored content may unpin it across the cluster.
+ * The large content that `bzzz rm` can list and *unpin* (release for deletion) on this node. That
+ * is content that was stored through this node, and *orphaned* content, whose authors have all left
+ * the cluster. Only the host that stored content may unpin it across the cluster.
+ *
+ * A host records that it stored or unpinned content by signing a *keep statement*. The members that
+ * have a replica are the content's *holders*.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -20,8 +23,8 @@ export interface OwnContent {
   readonly root: string;
   readonly size: number;
   /**
-   * When it was stored, as wall clock in ms, or undefined if unknown. For content stored by an
-   * earlier version, this is the time of the upgrade.
+   * When the content was stored, as wall clock in ms, or undefined if unknown. For content stored
+   * by an older release, this is the time of the upgrade.
    */
   readonly at: number | undefined;
   /** The members that had it at the last check, including this node. */
@@ -101,7 +104,10 @@ export class OwnContents {
     return this.#listed((pin) => this.#deps.retention.orphanedBy(pin));
   }
 
-  /** Returns the other member that holds the most bytes for this node, and how much it holds. */
+  /**
+   * Returns the other member that holds the most bytes of this node's content, and how much that
+   * is.
+   */
   largestShare(): (Share & { readonly at: PeerId }) | undefined {
     const shares = new Map<PeerId, Share>();
     for (const { size, holders } of this.list()) {
@@ -116,10 +122,10 @@ export class OwnContents {
   }
 
   /**
-   * Unpins content on all members. Unreachable members learn of it during their next pass. Orphaned
-   * content is deleted only from this node. Idempotent.
-   * @throws REFUSED_BY_POLICY if other members stored it; NOT_FOUND if this node neither stored it
-   * nor has it; DISK_FAILED.
+   * Unpins content on all members. Unreachable members learn of this during their next periodic
+   * check of the content. Orphaned content is deleted only from this node. Idempotent.
+   * @throws REFUSED_BY_POLICY if other members stored the content; NOT_FOUND if this node neither
+   * stored it nor has it; DISK_FAILED.
    */
   async unpin(root: string, signal: AbortSignal): Promise<UnpinResult> {
     const { self, members, store, statements, retention } = this.#deps;

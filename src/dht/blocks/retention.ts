@@ -1,11 +1,13 @@
 /**
- * The retention policy for large content. It decides what this node keeps and deletes, based on the
- * members' signed keep statements (keep-statement.ts). Content that a member still wants must never
- * be deleted.
+ * The retention policy for large content. It decides what this node keeps and deletes, based on
+ * *statements* in which members sign whether they want a content kept or *unpinned*, that is,
+ * released for deletion (keep-statement.ts). Content that a member still wants must never be
+ * deleted.
  *
- * A pin's *owner* is the member that first asked this node to hold the content. Content is
- * *orphaned* if all members that stored it have left the cluster. Orphaned content is kept and
- * replicated until each host's operator unpins it there:
+ * A *pin* is this node's record that it holds a content. The pin's *owner* is the member that first
+ * asked this node to hold that content. Content is *orphaned* if all members that stored it have
+ * left the cluster. Orphaned content is kept and replicated until each host's operator unpins it
+ * there:
  *
  * | orphaned content            | on this host | when another member offers it again   |
  * | --------------------------- | ------------ | ------------------------------------- |
@@ -26,7 +28,7 @@ import type { BlockStore, Pin } from './store.ts';
 export interface RetentionDeps extends Pick<StatementStoreDeps, 'clusterId'> {
   readonly self: PeerId;
   readonly statusOf: (peer: PeerId) => MemberStatus;
-  /** Whether a member supports the feature tag `rm/1`, that is, sends and accepts statements. */
+  /** Whether a member's release sends and accepts statements (the feature `rm/1`). */
   readonly supportsRemoval: (peer: PeerId) => boolean;
   readonly store: BlockStore;
   readonly statements: StatementStore;
@@ -49,8 +51,9 @@ export class Retention {
   }
 
   /**
-   * Whether the owner only relayed the content. That is the case if there is no statement from the
-   * owner although its release signs one for everything that it stores.
+   * Whether the owner only passed on content that another member stored. That is the case if the
+   * owner has signed no statement, although its release signs one for everything that it stores
+   * itself.
    */
   isRelayed({ root, owner }: Pick<Pin, 'root' | 'owner'>): boolean {
     const { self, supportsRemoval, statements } = this.#deps;
@@ -60,7 +63,7 @@ export class Retention {
 
   /**
    * Returns the members that want the content kept. A member without a statement counts only if its
-   * version cannot sign statements.
+   * release cannot sign statements.
    */
   keepers(pin: Pick<Pin, 'root' | 'owner'>): readonly PeerId[] {
     const { self, supportsRemoval, statements } = this.#deps;
@@ -112,22 +115,23 @@ export class Retention {
         throw new BzzzError('BAD_MESSAGE', `a statement on ${root} is about another content`);
       if (!statements.isNew(statement)) continue;
       const isWanted = statements.about(root).some(({ by, keep }) => keep && by === self);
-      // This node signed that statement before it lost its disk. Supersede it with the current one.
+      // A statement of this node that is unknown here was signed before this node lost its disk.
+      // This node wants the content now, so it signs a newer statement that says so.
       if (statement.by === self && isWanted) await statements.add(root, true, statement.at);
       else if (this.#accepts(statement, size)) await statements.addForeign(statement);
     }
   }
 
   /**
-   * Handles a statement that a member sent on its own.
+   * Handles a statement that arrived as a request of its own.
    * @returns whether this node still has the content.
    */
   async onStatement(from: PeerId, bytes: Uint8Array, signal: AbortSignal): Promise<boolean> {
     const { root } = openStatement(this.#deps.clusterId, bytes);
     await this.addStatements(root, [bytes]);
     const isHere = await this.dropIfUnwanted(root, signal, from);
-    // Discard keep statements about content that this node does not have, since anyone could invent
-    // them.
+    // Discard statements that ask to keep content that this node does not have. Otherwise any
+    // member could fill the disk with statements about invented content.
     if (!isHere) await this.#deps.statements.dropKeepStatements(root);
     return isHere;
   }
@@ -185,8 +189,8 @@ export class Retention {
   }
 
   /**
-   * Asks the owner whether it still wants the content. An owner without a statement may have been
-   * relaying for a member that has since unpinned it.
+   * Asks the owner whether it still wants the content. An owner that signed no statement may only
+   * have passed the content on for another member, which has since unpinned it.
    */
   async #ownerWants(
     owner: PeerId,
@@ -195,16 +199,17 @@ export class Retention {
   ): Promise<boolean> {
     const { self, supportsRemoval, client } = this.#deps;
     if (owner === self || statement === undefined || !supportsRemoval(owner)) return true;
-    // If the owner does not respond, keep the content and ask again in the next pass.
+    // If the owner does not respond, keep the content and ask again at the next periodic check.
     return client()
       .sendStatement(owner, statement.bytes, signal)
       .catch(() => true);
   }
 
   /**
-   * Whether to accept a statement. All former members together get one member's quota of bytes and
-   * of statements; otherwise someone could fill the disks by admitting and removing many hosts.
-   * Content beyond that quota counts as relayed for an unknown author.
+   * Whether to accept a statement. Each member has a quota of bytes and of statements. All former
+   * members together get one such quota; otherwise someone could fill the disks by admitting and
+   * removing many hosts. If a statement is refused, its content is treated as passed on for an
+   * unknown author.
    */
   #accepts({ root, by, keep }: KeepStatement, size: number): boolean {
     const { statusOf, store, statements } = this.#deps;

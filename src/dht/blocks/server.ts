@@ -36,13 +36,14 @@ export interface ServerDeps {
   /** Reads a block by its CID. */
   load(cid: string): Promise<Uint8Array | undefined>;
   /**
-   * Reads a block of a large message that is being signed. Only certain members may read it, and it
-   * is not pinned.
+   * Reads a block of a large message that the cluster is signing. Such blocks are stored only
+   * temporarily, and only certain members may read them.
    */
   loadFor(peer: PeerId, cid: string): Promise<Uint8Array | undefined>;
   /**
-   * Fetches and pins content at the request of `peer`.
-   * @returns undefined if the content is now held, or the statements that unpinned it.
+   * Fetches and keeps a replica of some content, at the request of `peer`.
+   * @returns undefined if this node now has the content. If the members that stored the content
+   * want it deleted, returns their signed statements to that effect.
    * @throws the reason if the request is refused.
    */
   hold(
@@ -52,7 +53,7 @@ export interface ServerDeps {
     signal: AbortSignal,
   ): Promise<readonly Uint8Array[] | undefined>;
   /**
-   * Handles a keep statement.
+   * Handles a member's signed statement of whether it wants some content kept.
    * @returns whether this node still has the content.
    */
   onStatement(peer: PeerId, statement: Uint8Array): Promise<boolean>;
@@ -85,7 +86,7 @@ export class BlockServer {
     const signal = this.#stop.signal;
     if (signal.aborted) return stream.abort(new BzzzError('DRAINING', 'this node is stopping'));
     const hasCapacity = mine < perPeer && this.#total < total;
-    // Sending `busy` also takes resources, so reset the stream when too many are in progress.
+    // Even a `busy` response takes resources. At twice the limit, reset the stream instead.
     if (!hasCapacity && this.#total >= total * 2) return this.#reset(stream);
     this.#perPeer.set(peer, mine + 1);
     this.#total++;

@@ -1,8 +1,10 @@
 /**
- * Temporary disk storage for messages that are being signed and are too large for memory. They are
- * split into blocks and transferred with the same protocol as stored content, but they are never
- * pinned and only certain members may read them. Each message has its own anonymous file, so that
- * nothing remains on disk afterwards. LevelDB would keep deleted rows in its files for a while.
+ * Temporary disk storage for messages that the cluster is signing and that are too large for
+ * memory. The messages are split into blocks and transferred with the same protocol as stored
+ * content, but they are not kept afterwards and only certain members may read them.
+ *
+ * Each message has its own anonymous file, so that nothing remains on disk. The database is not
+ * used, because LevelDB keeps deleted rows in its files for a while.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -204,7 +206,8 @@ async function* parts(file: SpoolFile, size: number): AsyncGenerator<Uint8Array>
 }
 
 /**
- * Frees a block's buffer now by detaching it. V8 would let about 64 MB of them accumulate first.
+ * Frees a block's buffer now by detaching it. Otherwise V8 would let about 64 MB of such buffers
+ * accumulate before collecting them.
  */
 function free({ buffer }: Uint8Array): void {
   structuredClone(buffer, { transfer: [buffer as ArrayBuffer] });
@@ -223,8 +226,8 @@ export interface BlockFetcherDeps {
 }
 
 /**
- * Concurrency is low, so that these requests and those for stored content together stay within a
- * member's limit.
+ * A member serves only a few concurrent requests per peer. Concurrency is low here, so that these
+ * requests and those for stored content together stay within that limit.
  */
 const CLIENT_OPTIONS = { requestMs: 30_000, parallel: 2, holds: 1, waiting: 64 };
 
@@ -234,7 +237,7 @@ export function blockFetcher({ net, clock, random, counters }: BlockFetcherDeps)
     net,
     clock,
     counters,
-    // Only stored content has keep statements.
+    // Statements say whether stored content should be kept. Temporary messages have none.
     statementsFor: () => undefined,
     onStatements: async () => {},
   });

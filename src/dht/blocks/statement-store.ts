@@ -1,14 +1,15 @@
 /**
- * Stores keep statements, in which members sign whether they want large content kept or unpinned
- * (keep-statement.ts). They are held in memory and on disk.
+ * Stores keep statements, in which members sign whether they want large content kept or *unpinned*,
+ * that is, released for deletion (keep-statement.ts). The statements are held in memory and on
+ * disk, by the content's root CID.
  *
  * ```
  * w/<root>/<peer>   the member's newest signed statement about the content
  * ```
  *
- * Statements that keep content are deleted with the content. Statements that unpin it remain as
- * tombstones, because a host that was offline still has the content and would otherwise spread it
- * again.
+ * When content is deleted, so are the statements that asked to keep it. Statements that unpin the
+ * content remain as tombstones. Without them, a host that was offline and still has the content
+ * would spread it again.
  * @module
  */
 
@@ -33,7 +34,9 @@ const keyOf = ({ root, by }: Pick<KeepStatement, 'root' | 'by'>): string => `w/$
 export class StatementStore {
   readonly #deps: StatementStoreDeps;
   readonly #about = new Map<string, Map<PeerId, KeepStatement>>();
-  /** The roots that each member has unpinned, in the order in which this node learned of them. */
+  /**
+   * The root CIDs that each member has unpinned, in the order in which this node learned of them.
+   */
   readonly #removals = new Map<PeerId, Set<string>>();
 
   constructor(deps: StatementStoreDeps) {
@@ -73,8 +76,8 @@ export class StatementStore {
 
   /**
    * Signs and stores a statement of this node.
-   * @param above a timestamp to exceed: that of an earlier statement of this node that only other
-   * members still have.
+   * @param above a timestamp that the new statement must exceed. It is used to supersede an earlier
+   * statement that this node has lost but other members still have.
    * @throws DISK_FAILED.
    */
   async add(root: string, keep: boolean, above = 0): Promise<KeepStatement> {

@@ -1,7 +1,7 @@
 /**
  * Challenge-response proof of storage: a hash over a fresh nonce and every byte of the content. A
- * holder cannot compute it in advance, so it must read all of the content, but it sends only 32
- * bytes.
+ * member cannot compute the hash in advance, so it must read all of the content, but it sends only
+ * 32 bytes.
  * @module
  */
 import { createHash } from 'node:crypto';

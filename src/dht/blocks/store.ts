@@ -1,7 +1,8 @@
 /**
- * The on-disk block store for large content, with pins and reference counts as in IPFS. A block is
- * kept while a pin, or a write in progress, refers to it. The store enforces a total quota and a
- * quota (*share*) per member.
+ * The on-disk block store for large content, with pins and reference counts as in IPFS. A *pin*
+ * records that this node keeps a content, and holds the content's list of blocks. The CID of that
+ * list is the content's *root*. A block is kept while a pin, or a write in progress, refers to it.
+ * The store enforces a total quota and a quota (*share*) per member.
  *
  * ```
  * b/<cid>      the bytes of a block
@@ -41,13 +42,14 @@ export interface BlockStoreDeps {
   readonly disk: KeyValue;
   readonly log: Logger;
   /**
-   * Returns the members for which content is held. Its full size counts against each one's quota.
-   * @default the owner
+   * Returns the members for which content is held. Its full size counts against the quota of each
+   * of them. @default the pin's `owner`
    */
   readonly heldFor?: (pin: Pick<Pin, 'root' | 'owner'>) => readonly PeerId[];
   /**
-   * Whether the owner only relayed content whose author is unknown. All such content shares one
-   * quota, so that a member cannot use up the quotas of those that relay its content.
+   * Whether the pin's `owner` only passed on content whose author is unknown. All such content
+   * shares one quota. Charging the owner instead would let an author use up the quotas of the
+   * members that pass its content on.
    */
   readonly isRelayed?: (pin: Pick<Pin, 'root' | 'owner'>) => boolean;
 }
@@ -327,8 +329,8 @@ export class BlockStore {
   }
 
   #fits({ bytes, contents }: Share, size: number): boolean {
-    // A member's pins must be fewer than the free slots, so one member can fill only half of the
-    // store.
+    // A member may add a pin only while it has fewer pins than there are free slots. One member can
+    // therefore fill at most half of the slots.
     return bytes + size <= this.#shareBytes && contents < this.#maxPins - this.#pins.size;
   }
 

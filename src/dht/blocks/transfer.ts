@@ -92,8 +92,8 @@ export class Transfer {
   }
 
   /**
-   * Creates the buffers for a request. The unfinished block is resumed only once, even if its CID
-   * occurs several times.
+   * Creates the buffers for a request. If the partly received block occurs several times in the
+   * request, only the first occurrence reuses its buffer.
    */
   #partialBlocks(indexes: readonly number[]): readonly PartialBlock[] {
     let unfinished = this.#unfinished;

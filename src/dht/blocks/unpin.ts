@@ -1,6 +1,7 @@
 /**
- * The network part of `bzzz rm`. It sends this node's unpin statement to every member and reports
- * which members have deleted the content.
+ * The network part of `bzzz rm`, which *unpins* large content: releases it for deletion. This file
+ * sends every member a signed statement that this node no longer wants the content, and reports
+ * which members have deleted it.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -9,15 +10,15 @@ import type { Clock } from '../../base/ports.ts';
 import { type BlockClient, partialBlock } from './client.ts';
 import { chunkSize, decodeBlockList } from './list.ts';
 
-/** The members, grouped by group they did with the unpinned content. */
+/** The members, grouped by what they did with the unpinned content. */
 export interface UnpinResult {
   /** Members that deleted it, possibly including this node. */
   readonly gone: readonly PeerId[];
   /** Members that keep it because another member stored it as well. */
   readonly kept: readonly PeerId[];
-  /** Members that keep it because their version does not support removal. */
+  /** Members that keep it because their release does not support removal. */
   readonly old: readonly PeerId[];
-  /** Unreachable holders. They delete it when they return. */
+  /** Unreachable members that probably have it. They delete it when they return. */
   readonly away: readonly PeerId[];
   /**
    * Only for orphaned content, whose authors have all left the cluster: members that keep it until
@@ -35,7 +36,8 @@ export interface NotifyDeps {
 }
 
 /**
- * Timeout per member. A member that misses it learns of the removal during its next hourly pass.
+ * Timeout per member. A member that times out learns of the removal during its next hourly check of
+ * its contents.
  */
 const NOTIFY_MS = 10_000;
 

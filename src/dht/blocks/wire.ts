@@ -22,8 +22,9 @@
  * <- {t: "busy"}                                to any request: retry, or try another member
  * ```
  *
- * `wish`, `word` and `words` are the wire names for keep statements, in which members sign whether
- * they want the content kept (keep-statement.ts).
+ * `list` is the content's list of blocks. To *pin* content is to keep a replica of it. `wish`,
+ * `word` and `words` are the wire names for *keep statements*, in which members sign whether they
+ * want the content kept or *unpinned*, that is, released for deletion (keep-statement.ts).
  * @module
  */
 import type { CID } from 'multiformats/cid';
@@ -89,7 +90,7 @@ export type BlockRequest =
   | {
       readonly t: 'hold';
       readonly list: Uint8Array;
-      /** Keep statements. Sent only to hosts that support the feature tag `rm/1`. */
+      /** Keep statements. Sent only to hosts that announce the feature `rm/1`. */
       readonly words?: readonly Uint8Array[];
     }
   | { readonly t: 'wish'; readonly word: Uint8Array }

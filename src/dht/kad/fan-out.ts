@@ -18,8 +18,8 @@ export interface FanOutOptions<T> {
   /** The candidates, in order of preference. */
   readonly peers: readonly PeerId[];
   /**
-   * The number of responses wanted, which is also the concurrency. If a request fails or its
-   * response does not count, the next peer is tried.
+   * The number of responses wanted, which is also the concurrency. If a request fails or `counts`
+   * rejects its response, the next peer is tried.
    */
   readonly width: number;
   readonly timeoutMs: number;

@@ -1,6 +1,6 @@
 /**
- * Configures kad-dht for a local network. With its defaults it would serve no requests, ignore
- * private addresses, and wait up to 60 s for a response.
+ * Configures kad-dht for a local network. With its defaults, kad-dht would serve no requests,
+ * ignore private addresses, and wait up to 60 s for a response.
  * @module
  */
 import { type KadDHTInit, passthroughMapper } from '@libp2p/kad-dht';
@@ -12,15 +12,15 @@ import type { Namespace } from '../store.ts';
 /** Maximum streams per connection and direction. The record store needs far fewer. */
 const MAX_STREAMS = 256;
 /**
- * Maximum number of peers from responses that are queued for a routing table update. A hostile
- * response could name thousands.
+ * Peers that are named in responses are queued for addition to the routing table. This bounds that
+ * queue, because a hostile response could name thousands.
  */
 const MAX_TABLE_UPDATES = 512;
 
 /**
  * Returns the argument for `kadDHT(...)`.
- * @param tag the cluster's tag. It is part of the protocol name, which separates clusters on one
- * LAN.
+ * @param tag a short identifier of the cluster. It is part of the protocol name, which separates
+ * clusters on one LAN.
  * @param namespaces must be the same as those of the datastore and the record store.
  * @param counters counts the records that are rejected before they reach the datastore.
  */
@@ -67,8 +67,8 @@ export function kadInit(
 }
 
 /**
- * Returns the index of the most complete record. kad-dht can only select one record; merging
- * happens in the datastore and in merging reads.
+ * Returns the index of the most complete record. kad-dht can only select one record, not merge
+ * several. The datastore and the record store do the merging instead.
  */
 function selectBest(rules: Rules, key: Uint8Array, records: readonly Uint8Array[]): number {
   const rule = rules.of(key);

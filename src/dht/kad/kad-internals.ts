@@ -1,6 +1,7 @@
 /**
  * Typed access to the private members of kad-dht, which the record store needs in order to send
- * requests to individual peers. The library's version is pinned, and tests check that they exist.
+ * requests to individual peers. The library's version is pinned, and tests check that these members
+ * exist.
  * @module
  */
 import type { PeerId } from '@libp2p/interface';

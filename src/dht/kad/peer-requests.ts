@@ -50,7 +50,10 @@ export interface PeerRequests {
   peers(): readonly PeerId[];
   /** The `count` peers nearest to `key`, nearest first (Kademlia paper, section 2.1). */
   closest(key: Uint8Array, count: number): readonly PeerId[];
-  /** Resolves when the peer acknowledges the record. Only `fetch` shows whether it stored it. */
+  /**
+   * Resolves when the peer acknowledges the record. That does not prove that the record was stored;
+   * only `fetch` can.
+   */
   store(peer: PeerId, record: OutgoingRecord, signal: AbortSignal): Promise<void>;
   fetch(peer: PeerId, key: Uint8Array, signal: AbortSignal): Promise<FetchResponse>;
   /**
@@ -99,8 +102,8 @@ export function attributeWrites(dht: KadDHT, { sentBy, refused }: WriteHooks): v
 }
 
 /**
- * Returns the age that the sender states, or 0 if the field holds something else. A peer gains
- * nothing by lying: at best, its record counts as new.
+ * Returns the age that the sender put in the record's time field (see `store`), or 0 if the field
+ * holds something else. A peer gains nothing by lying: at best, its record counts as new.
  */
 function ageIn(message: unknown): number {
   const { record } = message as { readonly record?: Uint8Array };
@@ -108,7 +111,7 @@ function ageIn(message: unknown): number {
   return ageMs > 0 && ageMs <= MAX_AGE_MS ? ageMs : 0;
 }
 
-/** Ten years. Larger values are Unix timestamps, not ages. */
+/** Ten years. A larger value in the time field is a Unix timestamp, not an age. */
 const MAX_AGE_MS = 10 * 365 * 24 * 3_600_000;
 /** An arbitrary ID. The library can only list peers by their distance from some ID. */
 const ANY_ID = new Uint8Array(32);
@@ -165,7 +168,7 @@ export function createPeerRequests(
     },
     async store(peer, { key, value, ageMs }, signal) {
       // The time field holds an age instead of a date, so clock skew does not matter. Older
-      // versions ignore it.
+      // releases ignore the field.
       const record = new Libp2pRecord(key, value, new Date(ageMs)).serialize();
       const echo = await send(peer, { type: MessageType.PUT_VALUE, key, record }, signal);
       if (echo !== undefined && equalBytes(echo.value, value)) return;
@@ -187,8 +190,8 @@ export function createPeerRequests(
           yield { from, value: new Uint8Array(event.record.value) };
         }
       } catch {
-        // The query timed out, or the library failed to correct a peer's replica. The replicas
-        // found so far are still usable.
+        // The query timed out, or kad-dht failed in its own read repair. The replicas found so far
+        // are still usable.
       }
     },
   };

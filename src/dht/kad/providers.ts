@@ -5,13 +5,12 @@
  * The library's own functions are unsuitable:
  *
  * - `provide` assumes that every peer stored the record. But ADD_PROVIDER has no response, and
- *   peers
- *   silently ignore hashes other than SHA-256, providers without an address, and records that their
- *   datastore rejects. This module reads each record back.
+ *   peers silently ignore hashes other than SHA-256, providers without an address, and records that
+ *   their datastore rejects. This module reads each record back.
  * - `findProviders` hangs while the routing table is empty. Here each request has a timeout.
  * - The GET_PROVIDERS handler fails if a provider has left the peer store, and it returns records
- *   that expired up to an hour ago (rpc/handlers/get-providers.ts in kad-dht). This module makes it
- *   return only known members with valid records.
+ *   that expired up to an hour ago (rpc/handlers/get-providers.ts in kad-dht). This module patches
+ *   kad-dht to return only known members with unexpired records.
  *
  * A record is valid for 48 h. kad-dht renews this node's records until `withdraw` is called.
  * @module
@@ -36,7 +35,7 @@ import { BUCKET_SIZE, internalsOf, type KadInternals, NO_PATH } from './kad-inte
 
 export interface ProvidersDeps {
   readonly self: PeerId;
-  /** The roster's members, including this node once it is admitted. */
+  /** The cluster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
   /** Created from `kadInit`. */
   readonly kad: KadDHT;

@@ -1,10 +1,10 @@
 /**
- * Quorum reads for the `dht` backend of the record store.
+ * Quorum reads for the DHT record store. A record's *replica set* is the group of members nearest
+ * to its key, which should each have a replica.
  *
  * For an immutable record, the first valid replica is the result. For a mutable record, the
  * replicas of the nearest members are merged. The result then says whether a majority of the
- * record's replica set responded, because only a majority guarantees that no newer value was
- * missed.
+ * replica set responded, because only a majority guarantees that no newer value was missed.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -88,7 +88,8 @@ export async function readNetwork(
   };
   const responses = await fanOut<PeerReplica>({
     peers: replicas.candidates(key),
-    // Query as many members as the replica set has, so that a sole survivor is among them.
+    // Query as many members as the replica set has, not just a quorum. The record is then found
+    // even if only one of them still has a replica.
     width: sizes.replicas,
     timeoutMs: timing.timeoutMs,
     graceMs: timing.graceMs,
@@ -96,7 +97,8 @@ export async function readNetwork(
     signal,
     stragglers: 'abort',
     request: (peer, limit) => replicas.fetch(peer, key, limit),
-    // Without `merge`, no response counts, so farther members are tried until one has a replica.
+    // A response that counts uses up one of the `width` requests. Without `merge` none counts, so
+    // each response is followed by a request to a farther member, until one has a replica.
     counts: (replica) => merge && hasResponded(replica),
     decide(all): FanOutDecision {
       const { responded, inSet } = countResponses(all);

@@ -1,7 +1,7 @@
 /**
  * Writes and reads the replicas of a record on the members nearest to its key. Every write is read
- * back: a member counts as a holder only if it returns a valid value that contains the written one.
- * An acknowledgement alone proves nothing.
+ * back: a member counts as a *holder* of the record only if it returns a valid value that contains
+ * the written value. An acknowledgement alone proves nothing.
  * @module
  */
 
@@ -25,9 +25,12 @@ export interface ReplicasOptions {
 
 export interface ReplicasDeps {
   readonly self: PeerId;
-  /** The roster's members, including this node once it is admitted. */
+  /** The cluster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
-  /** Whether a member supports a feature tag. Records go only to members that can read them. */
+  /**
+   * Whether a member has announced a feature. Records go only to members whose release can read
+   * them.
+   */
   readonly supports: TagSupport['supports'];
   readonly rules: Rules;
   readonly datastore: ValidatingDatastore;
@@ -58,12 +61,13 @@ export const isBelowQuorum = ({ holders, sizes }: ReplicationResult): boolean =>
 
 export interface ReplicateOptions {
   /**
-   * `write` sends the value right away. `ask` reads first, for when most holders probably have it.
+   * `write` sends the value right away. `ask` reads from each member first and sends the value only
+   * if needed, which is cheaper when most members already have it.
    */
   readonly first: 'write' | 'ask';
   /**
-   * The age of this node's value. Replicas inherit it, so that all holders evict the record
-   * together.
+   * The age of this node's value. New replicas inherit that age, so that all holders evict the
+   * record at about the same time.
    */
   readonly ageMs: number;
 }
@@ -81,7 +85,7 @@ export class Replicas {
     return quorumSizes(this.#options.replication, this.#deps.members().length);
   }
 
-  /** Like `sizes`, but ignores hosts of earlier versions that cannot store this record. */
+  /** Like `sizes`, but ignores hosts whose older release cannot store this record. */
   sizesFor(key: Uint8Array, value: Uint8Array): QuorumSizes {
     const capable = this.#deps.members().filter(this.#canHold(key, value));
     return quorumSizes(this.#options.replication, capable.length);
@@ -183,13 +187,15 @@ export class Replicas {
       const readBack = await datastore.load(key);
       return readBack !== undefined && rules.covers(rule, readBack, value);
     } catch {
-      // The datastore has counted the rejection, and the value is still in the journal.
+      // The datastore has counted the rejection. The value is not lost: a node also keeps its own
+      // writes in a separate store, the journal.
       return false;
     }
   }
 
   /**
-   * Merges in a peer's value that has data this node lacks. The next attempt replicates the union.
+   * Stores a peer's value that has data this node lacks, by merging it into the local value. The
+   * next call of `replicate` then sends the merged value.
    */
   async #storeReceived(key: Uint8Array, value: Uint8Array): Promise<void> {
     try {

@@ -1,6 +1,7 @@
 /**
- * Persists each writer's quota usage for records that are never evicted. Without it, a writer that
- * floods the store would get half of the remaining space again after every restart. The usage
+ * Persists how much of the record store each writer uses, for records that are never evicted. A
+ * writer may fill at most half of the available space. If its usage were forgotten at a restart, a
+ * writer that floods the store would get half of the remaining space again each time. The usage
  * cannot be recomputed from the records, because some name no writer and the rest would have to be
  * verified at every start.
  *
@@ -20,7 +21,9 @@ const PREFIX = '/charges/';
 const rowSchema = z.strictObject({ bytes: z.int(), records: z.int() });
 const ENTRY_BYTES = 64;
 
-/** A charge to one writer, or the sum of its charges. */
+/**
+ * The space that one write charges to a writer's quota, or the sum of all charges to that writer.
+ */
 export interface LedgerEntry {
   readonly quota: QuotaName;
   readonly writer: string;

@@ -7,7 +7,8 @@ import type { PeerId } from '../../base/brands.ts';
 
 export interface WriterTotal {
   /**
-   * Totals are kept per namespace, so that the many signing results do not displace rarer records.
+   * Totals are kept per namespace (type of record). Otherwise the many records of signatures would
+   * cause the eviction of rarer types.
    */
   readonly namespace: string;
   readonly writer: PeerId;

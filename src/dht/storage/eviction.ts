@@ -1,7 +1,8 @@
 /**
- * Eviction for a full record store. It picks the writer and namespace with the most evictable
- * records, such as signing results, and deletes the oldest tenth of them. It scans all records
- * instead of keeping an index, which costs a few dozen reads per new result on average.
+ * Eviction for a full record store. Only *evictable* records, such as published signatures, may be
+ * deleted. The evictor picks the pair of writer and namespace that has the most such records, and
+ * deletes the oldest tenth of them. It scans all records instead of keeping an index, which on
+ * average costs a few dozen reads per new record.
  * @module
  */
 import type { Logger } from '../../base/ports.ts';
@@ -22,8 +23,8 @@ export interface EvictorDeps {
    */
   records(): AsyncIterable<readonly [at: string, EvictableRecord | undefined]>;
   /**
-   * Deletes records from the journal and then from the datastore, except those that have a newer
-   * value.
+   * Deletes records, except those that have been written again since the scan. They are removed
+   * from the journal (this node's own writes) first, and then from the datastore.
    * @returns the number of deleted records.
    */
   remove(group: readonly EvictionCandidate[]): Promise<number>;

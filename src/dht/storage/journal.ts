@@ -1,7 +1,7 @@
 /**
- * The journal: durable storage for the records that this node wrote. Every put on every backend
- * first writes here with fsync, so that a network failure cannot lose an acknowledged record.
- * Evictable records, such as signing results, can be limited to a maximum number.
+ * The journal: durable storage for the DHT records that this node wrote. Every put first writes
+ * here with fsync, so that a network failure cannot lose an acknowledged record. The number of
+ * *evictable* records, such as published signatures, can be limited; the oldest are then deleted.
  *
  * There must be only one `Journal` per database, because it serializes the merges of each key in
  * memory.
@@ -27,8 +27,8 @@ export interface JournalDeps {
   readonly log: Logger;
   readonly counters: Counters;
   /**
-   * The store for the eviction order of evictable records, and how many to keep. By default all are
-   * kept.
+   * `order` stores the order in which evictable records were written, and `limit` is how many of
+   * them to keep. By default all are kept.
    */
   readonly results?: { readonly order: KeyValue; readonly limit: number };
   /** Whether the record store can take new content. Defaults to always. */
@@ -39,7 +39,7 @@ export interface JournalDeps {
 const CHECK_KEY = '~check';
 /** Maximum number of bytes queued for writing. Further writes are rejected. */
 const MAX_WAITING_BYTES = 64 * 1_048_576;
-/** Batch size for adding an earlier version's records to the eviction order. */
+/** Batch size for adding records that an older release wrote to the eviction order. */
 const GROUP = 256;
 
 /** Writes to the same key are serialized. Writes to different keys run concurrently. */
@@ -92,7 +92,7 @@ export class Journal {
     return this.#valid(key, await disk.get(nameOf(rules.of(key))));
   }
 
-  /** Yields the keys of all records in namespaces that this version knows. */
+  /** Yields the keys of all records in namespaces that this release knows. */
   async *keys(): AsyncGenerator<Uint8Array> {
     const { disk, rules, counters } = this.#deps;
     for await (const [name] of disk.entries()) {
@@ -107,7 +107,10 @@ export class Journal {
     }
   }
 
-  /** Deletes records that the datastore is evicting, so that they are not republished. */
+  /**
+   * Deletes records that this node is evicting from its replicas. If they stayed in the journal,
+   * they would be republished.
+   */
   async drop(records: readonly Stored[]): Promise<void> {
     const names = records.map(({ namespace, suffix }) => `${namespace}/${suffix}`);
     const { disk } = this.#deps;
@@ -162,8 +165,8 @@ export class Journal {
   }
 
   /**
-   * Evictable records always fit, because they displace older ones. Reserved records are always
-   * accepted too.
+   * Evictable records always fit, because they displace older ones. Reserved records, which the
+   * cluster needs to function, are always accepted too.
    */
   #requireCapacity({ isEvictable, isReserved }: Namespace, value: Uint8Array): void {
     if (
@@ -190,7 +193,7 @@ export class Journal {
   }
 
   /**
-   * Opens the eviction order. The first time, it adds the evictable records of an earlier version
+   * Opens the eviction order. If it is new, adds the evictable records that an older release wrote,
    * in arbitrary order.
    */
   async #openOrder({ order: kv, limit }: NonNullable<JournalDeps['results']>) {

@@ -1,7 +1,7 @@
 /**
- * Reads a record from this node's disk. It merges the two local replicas: the one in the journal,
- * which this node wrote, and the one in the datastore, which it holds for the cluster. Every
- * backend reads here first, and the local backend reads nothing else.
+ * Reads a DHT record from this node's disk. A node can have two replicas of a record: the *journal*
+ * has the records that it wrote, and the *datastore* has those that it stores for the cluster. This
+ * class merges the two. Every read of the record store starts here.
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';

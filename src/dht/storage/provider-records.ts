@@ -53,9 +53,9 @@ const KEY_BYTES = 256;
 const providerIn = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 
 /**
- * Limits the number and size of provider records in the datastore. A provider's records must be
- * fewer than the free slots (the dynamic threshold of quota.ts), so one member can fill at most
- * half of them.
+ * Limits the number and size of provider records in the datastore. A provider may add a record only
+ * while it has fewer records than there are free slots, so one member can fill at most half of the
+ * slots. quota.ts explains this rule.
  */
 export class ProviderLimit {
   readonly #limit: number;

@@ -75,7 +75,8 @@ export class Quota {
   /**
    * Reserves space for a write. A record with several writers is rejected only if all of them are
    * over quota, because one writer could otherwise block the records that it shares with others.
-   * @param evictable the space of evictable records, which counts as free for the writers.
+   * @param evictable the space used by records that may be evicted. It counts as free when the
+   * writers' limits are computed.
    * @returns a function that releases the space.
    * @throws BAD_MESSAGE with `details.refusal` set to `quota`, and `details.quota`.
    */
@@ -103,7 +104,7 @@ export class Quota {
     this.#total = { bytes: this.#total.bytes + bytes, records: this.#total.records + records };
   }
 
-  /** Returns the writers that are within quota. They split the charge. */
+  /** Returns the writers that are within quota. The charge is divided equally among them. */
   #payers({ writers, bytes, records }: Charge, evictable: Usage): readonly string[] {
     if (writers.length === 0 || (bytes <= 0 && records === 0)) return writers;
     const free = {

@@ -1,15 +1,20 @@
 /**
- * Space accounting for the record store: tracks usage and decides whether a write fits. Pure. There
- * are two quotas, and a record's namespace determines which one applies:
+ * Space accounting for the record store: tracks usage and decides whether a write fits. Pure. The
+ * capacity is split into two quotas, and a record's namespace determines which one applies.
+ * *Reserved* records are those that the cluster needs to function, such as key certificates and
+ * membership entries. A *result* is a published signature, and a *trace* is a member's record of a
+ * finished protocol run. Traces are *charged*: they count against their writer's limit, and results
+ * do not.
  *
  * | record                                | quota    | when the quota is full                    |
  * | ------------------------------------- | -------- | ----------------------------------------- |
- * | certificate, roster entry, head       | reserved | the write is rejected                     |
- * | signing result (`isEvictable`)        | shared   | old results are evicted (eviction.ts)     |
- * | trace (`isEvictable` and `isCharged`) | shared   | the same; the larger group is evicted     |
+ * | reserved record (`isReserved`)        | reserved | the write is rejected                     |
+ * | result (`isEvictable`)                | shared   | old results or traces are evicted         |
+ * | trace (`isEvictable` and `isCharged`) | shared   | the same                                  |
  * | any other                             | shared   | the same; rejected if none are evictable  |
  *
- * The space of results counts as free for all other records, so results never make a `put` fail.
+ * Eviction takes from the writer and namespace with the most evictable records (eviction.ts). The
+ * space of results counts as free for all other records, so results never make a `put` fail.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -91,7 +96,7 @@ export class StoreSpace {
 
   /**
    * Whether to evict ahead of time, so that later writes need not wait. This is true only if one
-   * eviction frees enough space, because every write would otherwise trigger another.
+   * eviction would free at least `MIN_FREE`. Otherwise every write would trigger another eviction.
    */
   get needsEviction(): boolean {
     const { part, largest } = this.fullness;
@@ -113,8 +118,8 @@ export class StoreSpace {
     if (this.#isReserved(after)) return this.#reserved.reserve({ writers, bytes, records });
     const { isEvictable, isCharged } = rule.namespace;
     const payers = isEvictable === true && isCharged !== true ? [] : writers;
-    // A charged namespace's own records do not count as free, or one writer could fill the store
-    // with them.
+    // Records that are both evictable and charged must not count as free space for their own
+    // namespace. Otherwise one writer could fill the store with them.
     const evictable = isCharged
       ? this.#evictable.totalWithout(rule.namespace.name)
       : this.#evictable.total;
@@ -128,7 +133,10 @@ export class StoreSpace {
     if (now !== undefined) this.#evictable.add(now);
   }
 
-  /** Returns the charge to persist across restarts, if the record is never evicted. */
+  /**
+   * Returns the quota usage that this write adds for its writer, to be saved across restarts.
+   * Undefined for evictable records.
+   */
   persistentCharge({ rule, writers: [writer], before, after }: Write): LedgerEntry | undefined {
     const bytes = after.length - (before?.length ?? 0);
     if (writer === undefined || bytes === 0 || rule.namespace.isEvictable === true)
@@ -169,9 +177,9 @@ export class StoreSpace {
   }
 
   /**
-   * Whether this store has probably evicted a record already, because it is older than all
-   * remaining records of its writers. Holders that still have it would otherwise keep sending it
-   * back.
+   * Whether this store has probably evicted a record already, because the record is older than all
+   * remaining records of its writers. Such a record is rejected; otherwise members that still have
+   * it would keep sending it back.
    */
   wasEvicted({ namespace, writers, arrivedMs }: Omit<EvictableRecord, 'bytes'>): boolean {
     if (!this.isNearlyFull) return false;

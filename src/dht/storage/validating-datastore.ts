@@ -43,7 +43,9 @@ const MAX_ARRIVALS = 16_384;
 /** Read size for full scans: about 250 records, which take a few ms. */
 const SCAN_BYTES = 262_144;
 const DAY_MS = 24 * 3_600_000;
-/** The quota account for repaired replicas of records that name no writer. */
+/**
+ * The quota account for records that name no writer, if their sender is only restoring a replica.
+ */
 const UNSIGNED_REPLICAS = 'unsigned replicas' as PeerId;
 
 export interface DatastoreOptions {
@@ -51,7 +53,10 @@ export interface DatastoreOptions {
   readonly maxBytes?: number;
   /** Maximum number of stored records. @default LIMITS.recordStoreRecords */
   readonly maxRecords?: number;
-  /** Additional capacity for reserved records. @default LIMITS.reservedStore... */
+  /**
+   * Additional capacity for the records that the cluster needs to function. @default
+   * LIMITS.reservedStore...
+   */
   readonly reserved?: CapacityLimits['reserved'];
   /**
    * Maximum number of health check records, of which each node has one. @default
@@ -90,7 +95,10 @@ export class ValidatingDatastore extends LevelDatastore {
   readonly #keyQueue = new KeyQueue();
   /** The arrival time of each expiring record, by the monotonic clock. */
   readonly #expiring = new Map<string, number>();
-  /** The first arrival time of the most recent other records, by the monotonic clock. */
+  /**
+   * When each recent record first arrived, by the monotonic clock. Expiring records are not
+   * included.
+   */
   readonly #arrivals = new BoundedMap<string, Millis>(MAX_ARRIVALS);
   readonly #providers: ProviderLimit;
   readonly #scanned: Promise<void>;
@@ -162,8 +170,9 @@ export class ValidatingDatastore extends LevelDatastore {
   }
 
   /**
-   * Sets a hook that is awaited before records are evicted. It must delete them from the journal,
-   * which would otherwise republish them.
+   * Sets a hook that is awaited before records are evicted. The hook must delete them from the
+   * journal, the separate store of this node's own writes. Otherwise they would be republished from
+   * there.
    */
   beforeEviction(work: (dropped: readonly Stored[]) => Promise<void>): void {
     this.#beforeEviction = work;
@@ -227,8 +236,9 @@ export class ValidatingDatastore extends LevelDatastore {
   }
 
   /**
-   * Lists the records to replicate among the next `limit`. It skips health checks. In a nearly full
-   * store it also skips records that are over a day old and about to be evicted.
+   * Reads the next `limit` records, and returns the keys of those that should be replicated. It
+   * skips health checks. In a nearly full store it also skips records that are over a day old and
+   * about to be evicted.
    * @param after `next` of the previous page, or `''`.
    */
   async page(after: string, limit: number): Promise<Page> {
@@ -323,8 +333,8 @@ export class ValidatingDatastore extends LevelDatastore {
   }
 
   /**
-   * If the store is full, evicts records and retries the write. Must not be called while holding
-   * the key's queue.
+   * If the store is full, evicts records and retries the write. Must not be called from inside
+   * `#keyQueue`, because eviction waits for that queue too.
    */
   async #withEviction<T>(write: () => Promise<T>): Promise<T> {
     for (;;) {
@@ -389,7 +399,8 @@ export class ValidatingDatastore extends LevelDatastore {
     if (named.length > 0) return named;
     const sender = this.#sender.getStore();
     if (sender === undefined) return [];
-    // Do not charge a peer that is only repairing a replica that it got from a third member.
+    // An age above 0 means that the sender is only restoring a replica of an existing record, so
+    // the sender is not charged for it.
     return [sender.ageMs > 0 ? UNSIGNED_REPLICAS : sender.peer];
   }
 

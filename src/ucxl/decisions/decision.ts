@@ -2,8 +2,8 @@
  * Parses and validates decision records: JSON documents that state a decision and its reasons, and
  * link to the decisions that it builds on. docs/decisions.md describes the format.
  *
- * A host validates the decisions that it writes. Other hosts can store anything under this media
- * type, so readers must tolerate invalid documents.
+ * A host validates the decisions that it writes. Other hosts can label any bytes with the media
+ * type of a decision, so readers must tolerate invalid documents.
  * @module
  */
 import { z } from 'zod';
@@ -18,7 +18,9 @@ import { LINK_TYPES } from './names.ts';
 /** The maximum length of the fields that listings show. */
 const MAX_LABEL_BYTES = 128;
 
-/** A link target. The agent `self` refers to the document's author. */
+/**
+ * The UCXL address that a link points to. In `ucxl://self:...`, `self` means the document's author.
+ */
 const address = z.string().check(({ value, issues }) => {
   try {
     parseConcrete(value);
@@ -51,8 +53,8 @@ export function parseDecision(bytes: Uint8Array): Decision {
   const wants = issue === undefined ? '' : expectedValueText(issue);
   const message = part === '' ? 'the decision is no object' : `${part} of the decision is wrong`;
   throw new BzzzError('BAD_REQUEST', message, {
-    // Use `part`, not `field`, which means a request field: `links.0.type` would be mistaken for
-    // `put --type`.
+    // The details say `part` because `field` is reserved for fields of the API request. As a
+    // `field`, `links.0.type` would be reported as a wrong `--type` option of `bzzz put`.
     why: `expected ${wants}`,
     hint: HINT,
     details: { part, wants },

@@ -1,9 +1,10 @@
 /**
- * Paginated breadth-first search over the links between decision records. Each address is visited
- * once, so cycles terminate.
+ * Paginated breadth-first search over the links between decision records, which are JSON documents
+ * that state a decision and link to related ones by address. Each address is visited once, so
+ * cycles terminate.
  *
- * After each page the search is kept for a minute, so that the next page can resume it. After that,
- * or on another host, the search is replayed up to the start of the page.
+ * After each page the search state is kept for a minute, so that the request for the next page can
+ * resume it. A request that comes later, or to another host, repeats the search up to its page.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -30,7 +31,7 @@ interface Reached extends Link {
 
 /** An address, with the link by which it was first reached. */
 interface Linked extends Reached {
-  /** Undefined if the address holds no decision. */
+  /** The summary of the decision at this address, or undefined if there is no decision. */
   readonly words: DecisionSummary | undefined;
 }
 

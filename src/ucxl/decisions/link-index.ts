@@ -1,8 +1,8 @@
 /**
- * A local secondary index of the links between decision records, built from the latest version of
- * each address. It is updated lazily, at query time, from the feed (this host's log of versions).
- * Writes therefore cost nothing extra, and a query's cost depends on the writes since the last
- * query.
+ * A local secondary index of the links between decision records, which are JSON documents that
+ * state a decision and link to related ones. The index covers the latest version of each address.
+ * It is updated lazily, at query time, from the feed (this host's log of versions). Writes
+ * therefore cost nothing extra, and a query's cost depends on the writes since the last query.
  *
  * | key | value |
  * | --- | --- |
@@ -11,7 +11,7 @@
  * | `m/<address>` | empty; the content of the latest version has not arrived |
  * | `at` | the cursor in the feed |
  *
- * A series is an address without a version selector.
+ * A *series* is an address without a version selector, and the series id is its hash.
  * @module
  */
 import { z } from 'zod';
@@ -33,7 +33,7 @@ export interface LinkIndexDeps {
   /** A dedicated database namespace. */
   readonly kv: KeyValue;
   readonly store: Pick<VersionStore, 'incarnation' | 'offsetOf' | 'end' | 'feed' | 'latest'>;
-  /** Reads the content of a pinned address. Returns undefined if it is unavailable. */
+  /** Reads the content whose hash the address gives. Returns undefined if it is unavailable. */
   readonly content: (
     address: ConcreteAddress,
     where: 'here' | 'anywhere',
@@ -71,7 +71,10 @@ const rowSchema = z.strictObject({
 });
 type Row = Readonly<z.output<typeof rowSchema>>;
 
-/** A row can be larger than its document, because the agent `self` is expanded in links. */
+/**
+ * A row can be larger than its document, because the alias `self` in a link is replaced by the
+ * author's longer name.
+ */
 const ROW_BYTES = 4 * LIMITS.contentBytes;
 const cursorRow = z.tuple([z.string(), field.uint]);
 const CURSOR_KEY = 'at';

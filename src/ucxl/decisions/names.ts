@@ -1,11 +1,15 @@
 /**
- * Constants for decision records. This file has no imports, because every CLI command loads it.
+ * Constants for decision records, which are JSON documents that state a decision and link to
+ * related ones. This file has no imports, so that the CLI can load it for every command at little
+ * cost.
  * @module
  */
 
 /** The media type of a decision record. */
 export const DECISION_TYPE = 'application/vnd.ucxl.decision+json';
 
-/** How the linking decision relates to the link's target. */
+/**
+ * The types of link. Each reads as "the decision that contains the link TYPE the link's target".
+ */
 export const LINK_TYPES = ['derived-from', 'influenced-by', 'depends-on', 'supersedes'] as const;
 export type LinkType = (typeof LINK_TYPES)[number];

@@ -1,6 +1,7 @@
 /**
  * Key wrapping for content that is encrypted to a list of members, similar to age's recipient
- * stanzas. A random secret is encrypted to each reader's identity key:
+ * stanzas. A random secret is encrypted to each reader's identity key. The *preamble*, stored
+ * before the ciphertext, holds the content's address, the readers with their boxes, and `check`:
  *
  * ```
  * box        = crypto_box_seal(secret, X25519 form of the reader's identity key)     libsodium
@@ -12,7 +13,8 @@
  * - `check` is a key commitment, which Poly1305 ciphers lack. It prevents a writer from crafting
  *   one ciphertext that decrypts differently for two readers.
  * - A daemon returns the derived key only if `check` matches, and computing `check` requires the
- *   secret. The daemon is therefore no decryption oracle for other data encrypted to its identity.
+ *   secret. An attacker therefore cannot use the daemon to decrypt boxes that were made for another
+ *   purpose.
  * @module
  */
 import { hkdfSync, timingSafeEqual } from 'node:crypto';
@@ -28,7 +30,10 @@ await sodium.ready;
 
 const KEY_BYTES = 32;
 
-/** The key for one content, and the preamble from which readers recover it. */
+/**
+ * The key for one content, and the preamble (the header stored before the ciphertext) from which
+ * readers recover that key.
+ */
 export interface EncryptionKey {
   readonly preamble: Uint8Array;
   readonly key: Uint8Array;

@@ -43,7 +43,7 @@ export interface Preamble {
   /** The canonical address. */
   readonly at: string;
   readonly readers: readonly Box[];
-  /** The bytes before the check, all of which it covers. */
+  /** All bytes before the check. The check is derived from them, and so authenticates them. */
   readonly covered: Uint8Array;
   readonly check: Uint8Array;
 }

@@ -27,7 +27,10 @@ export function maxPlaintextBytes({ preamble }: EncryptionKey): number {
   return capacity - OVERHEAD_BYTES * Math.ceil(capacity / (CHUNK_BYTES + OVERHEAD_BYTES));
 }
 
-/** Yields the preamble followed by the ciphertext. Errors from `plain` propagate. */
+/**
+ * Yields the preamble (the header from which readers recover the key), followed by the ciphertext.
+ * Errors from `plain` propagate.
+ */
 export async function* encrypt(
   { preamble, key }: EncryptionKey,
   plain: AsyncIterable<Uint8Array>,

@@ -2,12 +2,13 @@
  * Validates one version, adds it to the database, and updates the heads of its address.
  *
  * The versions of an address form a DAG, like Git commits. A *head* is a version that no other
- * version has as a parent. Several heads are a conflict (siblings, in Dynamo's terms).
+ * version has as a parent. Several heads are a conflict (siblings, in Dynamo's terms). Versions are
+ * *ranked* by sequence number, and the id breaks ties.
  *
  * *Duplicates* are versions with the same address, content and request id: one client write that
  * two disconnected hosts both accepted. Only the highest-ranked duplicate can be a head, and a
  * child of any duplicate supersedes all of them. The highest-ranked version of an address is its
- * *latest* version, even if it is superseded.
+ * *latest* version, even if a child of one of its duplicates has superseded it.
  *
  * These rules depend only on the set of versions, so hosts with the same set agree regardless of
  * arrival order.
@@ -29,7 +30,7 @@ export type Admission =
   /** `forked` is another version of this address with the same author and sequence number. */
   | { readonly state: 'added'; readonly forked?: Version }
   | { readonly state: 'known' }
-  /** A parent, or the author's roster entry, has not arrived yet. */
+  /** A parent has not arrived yet, or this host does not know the author as a member yet. */
   | { readonly state: 'early' }
   | { readonly state: 'refused'; readonly reason: BzzzError };
 
@@ -38,13 +39,13 @@ export interface LatestEntry extends VersionMetadata {
   readonly at: string;
   readonly id: VersionId;
   /**
-   * The number of heads, counting the latest version as one. More than 1 is a conflict. `open` is
-   * the stored name.
+   * The number of heads, plus one if the latest version is not a head. More than 1 is a conflict.
+   * `open` is the stored name.
    */
   readonly open: number;
 }
 
-/** `marked` counts the address's head rows. A superseded latest version has no such row. */
+/** `marked` is the number of heads alone, each of which has a row in the database. */
 interface LatestRow extends LatestEntry {
   readonly marked: number;
 }
@@ -52,7 +53,7 @@ interface LatestRow extends LatestEntry {
 export interface AdmissionContext {
   /** Returns undefined if this host does not have the version. */
   version(id: VersionId): Promise<Version | undefined>;
-  /** Loads the version at the feed offset that `row` encodes. */
+  /** Loads a version from the feed, this host's log of versions. `row` encodes the offset. */
   versionAt(row: Uint8Array): Promise<Version>;
   /**
    * Whether `author` may write at `address`. Undefined if this host does not know the author yet.
@@ -204,8 +205,8 @@ class Insertion {
   }
 
   /**
-   * Indexes the version by its request id. If another version has the same id, both are also
-   * indexed by address and content, so that neither hides the other.
+   * Indexes the version by its request id. If another version has the same request id, both
+   * versions are also indexed by address and content, so that neither hides the other.
    */
   async #indexByRequest(request: string): Promise<void> {
     const other = await this.#keepHighest(rowKeys.request(request), this.#version);
@@ -250,11 +251,11 @@ class Insertion {
 
   /**
    * Detects equivocation: another version with the same author and sequence number. An honest host
-   * never creates one, because each of its versions outranks all that it had before.
+   * never equivocates, because it numbers each new version above all versions that it has.
    */
   async #findFork(latest: LatestEntry | undefined): Promise<Version | undefined> {
     const { author, seq } = this.#version;
-    // Range scans are slow, and most versions have a new highest sequence number.
+    // Skip the slow range scan in the usual case, where no stored version has so high a number.
     if (latest === undefined || seq > latest.seq) return undefined;
     for await (const [, row] of this.#batch.entries(rowKeys.ofSeq(this.#sid, seq))) {
       const other = await this.#context.versionAt(row);

@@ -20,17 +20,24 @@ import { PullReplicator, type PullReplicatorDeps } from './pull-replicator.ts';
 
 /** The interval of the round-robin sync. */
 const INTERVAL_MS = 60_000;
-/** Delay before syncing with a newly connected peer, so that its feature tags can arrive. */
+/**
+ * Delay before syncing with a new peer, so that its feature tags (announced capabilities) can
+ * arrive.
+ */
 const CONNECT_DELAY_MS = 250;
 /** Delay before retrying a peer whose sync was incomplete. */
 const RETRY_MS = 1_000;
 /** Time limit for one sync, after which the next peer is served. */
 const SYNC_TIMEOUT_MS = 60_000;
-/** A peer that has not announced version support this long after connecting is a legacy peer. */
+/**
+ * A peer that has not announced support for versions this long after connecting is a *legacy* peer:
+ * it is assumed to run an older release.
+ */
 const TAGS_TIMEOUT_MS = 5_000;
 
 /**
- * Aborts the sync with a disconnected peer, which would otherwise block others until it times out.
+ * The reason for aborting the sync with a peer that disconnected. Without the abort, that sync
+ * would block the queue until it timed out.
  */
 const disconnected = (peer: PeerId): BzzzError =>
   new BzzzError('PEER_UNREACHABLE', `${peer} was disconnected while it was followed`);
@@ -103,7 +110,10 @@ export class AntiEntropy {
     return this.#inSync.has(peer) || this.isLegacy(peer);
   }
 
-  /** Whether a connected peer runs a release that predates versions, and so has none. */
+  /**
+   * Whether a connected peer runs a release that predates versioned content, and so stores no
+   * versions.
+   */
   isLegacy(peer: PeerId): boolean {
     const { direct, tags } = this.#deps;
     const hasNone = !tags.supports(peer, 'versions/1') && !this.#isNew(peer);

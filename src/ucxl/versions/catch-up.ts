@@ -2,14 +2,15 @@
  * Quorum reads for a host that may be behind, because it has just started, is new, or has a
  * replaced disk.
  *
- * Until the host has caught up, it backfills an address from other members before it writes there
- * or votes that the address is empty. It has caught up once it has fully synced with either:
+ * Until the host has caught up, it backfills an address from other members before it writes there,
+ * and before it agrees to a compare-and-swap that expects the address to be empty. It has caught up
+ * once it has fully synced with either:
  *
  * - enough other members to intersect every majority, or
  * - enough members to form a majority with itself, provided that 5 s have passed since the start
  *   and it has tried every connected member.
  *
- * One peer is not enough, because that peer may be just as far behind.
+ * Syncing with one peer is not enough, because that peer may be just as far behind.
  *
  * A *backfill* fetches the heads of one address (its versions without children) and their missing
  * ancestors, ahead of regular replication. A host that is still syncing 100,000 versions can then
@@ -17,7 +18,8 @@
  *
  * One faulty member must not block writes. A member that lists versions but does not deliver them
  * is skipped, unless a second member fails too, or a version signed by another member proves that
- * the history exists. A member with an endless feed delays catch-up by at most `GRACE_MS`.
+ * the history exists. A member that never stops listing new versions delays catch-up by at most
+ * `GRACE_MS`.
  * @module
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
@@ -34,7 +36,7 @@ import { MAX_WANTS } from './wire.ts';
 export interface CatchUpDeps extends Omit<PullReplicatorDeps, 'fetcher' | 'tags'> {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
-  /** The members that arbitrate conditional writes. */
+  /** The voters: the members that decide conditional (compare-and-swap) writes by majority vote. */
   readonly voters: () => readonly PeerId[];
   readonly antiEntropy: Pick<AntiEntropy, 'syncedCount' | 'isLegacy' | 'hasSynced' | 'untried'>;
 }
@@ -62,8 +64,8 @@ interface PeerHeads {
 /** The result of querying members for the versions of an address. */
 interface FetchResult {
   /**
-   * The number of members whose heads are all stored here. Legacy members count, since they have no
-   * versions.
+   * The number of members whose heads are all stored here. This includes legacy members, whose
+   * older release stores no versions.
    */
   readonly syncedCount: number;
   /** A member that listed versions but did not deliver them. */
@@ -130,7 +132,8 @@ export class CatchUp {
       intersectionSize(others.length),
       CLIENT_TIMEOUT_MS,
     );
-    // Without a majority, the member that failed may be the only source of a long history.
+    // Skip the member that failed only if a majority is in sync. Otherwise that member may be
+    // honest, and the only source of a history too long to backfill.
     const hasMajority = syncedCount + 1 >= majority(others.length + 1);
     if (failed !== undefined && !hasMajority && this.#isInGrace) throw stillSyncing(at);
   }
@@ -150,7 +153,8 @@ export class CatchUp {
   async forVote(at: string): Promise<boolean> {
     const { voters, syncPeers, log } = this.#deps;
     const others = this.#othersOf(voters());
-    // With no sync peers, only this host sees the vote, and one vote is not a majority.
+    // With no peer connected, the vote can only be for this host's own write. That is harmless,
+    // because one vote is not a majority.
     if (others.length === 0 || syncPeers().length === 0 || this.hasSyncedQuorum(voters()))
       return true;
     try {
@@ -171,7 +175,7 @@ export class CatchUp {
    * Fetches the heads that other members have at an address, with their ancestors.
    * @param need the number of responses to wait for. Fewer are accepted if no more members can be
    * reached in time.
-   * @throws BUSY if versions are missing and more than one member attests that they exist.
+   * @throws BUSY if versions are missing and more than one member has listed or signed them.
    */
   async #fetchHeads(
     at: string,
@@ -224,7 +228,8 @@ export class CatchUp {
         return lists.length + legacyCount() >= need || finished >= possible;
       },
     );
-    // Backfill sequentially, because peers usually have the same versions.
+    // Backfill from one peer at a time. Peers usually have the same versions, which parallel
+    // backfills would fetch repeatedly.
     for (const [i, { peer, ids }] of lists.entries()) {
       await this.backfillFrom(peer, ids, BACKFILL_TIMEOUT_MS, received);
       if (!(await this.#hasAll(ids))) return { syncedCount: i + legacyCount(), failed: peer };

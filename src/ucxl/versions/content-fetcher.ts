@@ -1,7 +1,10 @@
 /**
- * Fetches the small contents on the want-list from peers, as in Bitswap. After each sync with a
- * peer, it asks that peer for the most urgent wants, which covers a short outage. The rest is
- * fetched in the background from all peers.
+ * Fetches missing contents from peers, as in Bitswap. Every host stores the small contents (up to
+ * 32 KiB) of all versions, and its want-list has those that it still lacks.
+ *
+ * After each sync of versions with a peer, the fetcher asks that peer for the most urgent wants,
+ * which is enough to catch up after a short outage. The rest is fetched in the background from all
+ * peers.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -26,7 +29,8 @@ const BATCH_PAUSE_MS = 20;
 /** Timeout for one peer to deliver one batch. */
 const PEER_TIMEOUT_MS = 60_000;
 /**
- * Delay before retrying contents that no peer had. The short one applies if a peer did not respond.
+ * Delays before retrying contents that no peer had. The short delay applies if a peer did not
+ * respond.
  */
 const LONG_RETRY_MS = 3_600_000;
 const SHORT_RETRY_MS = 60_000;
@@ -141,7 +145,7 @@ export class ContentFetcher {
     }
   }
 
-  /** Filters out wants whose content has since arrived or been pruned. */
+  /** Filters out wants whose content has since arrived, or been deleted by the retention policy. */
   async #stillMissing(wants: readonly Want[]): Promise<readonly Want[]> {
     const { contents } = this.#deps;
     const isResolved = async ({ pin }: Want): Promise<boolean> =>
@@ -159,7 +163,9 @@ export class ContentFetcher {
     }
   }
 
-  /** @returns the wants that the peer does not have or that exceed the quota. */
+  /**
+   * @returns the wants that the peer does not have, or that exceed their author's storage quota.
+   */
   async #fetchFrom(client: SyncClient, wants: readonly Want[]): Promise<readonly Want[]> {
     const { contents } = this.#deps;
     const wanted = wants.filter(({ by }) => contents.hasCapacity(by));

@@ -1,7 +1,11 @@
 /**
  * Content-addressed store for small version contents (up to 32 KiB), keyed by pin, which is the
- * content's CID. Every host stores all of them, so reads need no network. Nothing is evicted on
- * demand: a full host refuses new contents until retention prunes old ones.
+ * content's CID. Every host stores all of them, so reads need no network. Each content counts
+ * against the quota of its version's author. Nothing is evicted on demand: a full host refuses new
+ * contents until the retention policy prunes (deletes) those of old versions.
+ *
+ * A *feed offset* is the position of a version in this host's log of versions. Large contents are
+ * stored elsewhere, as blocks.
  *
  * | key | value |
  * | --- | --- |
@@ -94,8 +98,8 @@ export class ContentStore {
   }
 
   /**
-   * A new content counts only once a stored version references it, because it is deleted again if
-   * the version is refused.
+   * Whether a content is stored. A new content counts only once a stored version references it,
+   * because the content is deleted again if that version is refused.
    */
   async has(pin: string): Promise<boolean> {
     return (await this.#isStored(pin)) && !this.#isUnreferenced(pin);
@@ -117,8 +121,9 @@ export class ContentStore {
   }
 
   /**
-   * Whether this host stored a large content only for versions, so that retention may unpin it.
-   * Content that was stored earlier, or announced, may be known to others by its pin and must stay.
+   * Whether this host stored a large content only for versions, so that the retention policy may
+   * delete it. Content that this host already had, or whose pin an operator has announced to
+   * others, must stay, because others may refer to it by that pin.
    */
   async isForVersions(pin: string): Promise<boolean> {
     return (await this.#kv.get(keys.large(pin))) !== undefined;
@@ -130,7 +135,8 @@ export class ContentStore {
    */
   async setForVersions(pin: string, value: boolean): Promise<void> {
     const key = keys.large(pin);
-    // Only the deletion needs an fsync: losing it could cause the content to be pruned.
+    // Only clearing the flag needs an fsync. If that write were lost, content that must stay could
+    // be pruned.
     await (value ? this.#kv.put(key, new Uint8Array()) : this.#kv.del(key, { sync: true }));
   }
 
@@ -138,7 +144,10 @@ export class ContentStore {
     return quotaUsage(this.#used, this.#maxBytes);
   }
 
-  /** The authors above their fair share, whose contents may be pruned regardless of age. */
+  /**
+   * The authors that use more than their fair share of the capacity. Their contents may be pruned
+   * regardless of age.
+   */
   get authorsToEvict(): ReadonlySet<PeerId> {
     return authorsToEvict(this.#used, this.#maxBytes);
   }
@@ -262,7 +271,8 @@ export class ContentStore {
   }
 
   /**
-   * Awaits nothing before the write, so no version can reference a content after it was checked.
+   * Awaits nothing between checking `isReferenced` and writing, so no new version can reference a
+   * content in between.
    */
   #drop(
     pins: readonly string[],

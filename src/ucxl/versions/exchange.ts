@@ -1,7 +1,10 @@
 /**
  * Replicates versions between members. New versions are pushed to all peers at once, and
  * anti-entropy pulls from one peer at a time, so a host that was offline catches up soon after it
- * returns. This file assembles those parts, along with the reservations for conditional writes.
+ * returns. This file assembles those parts.
+ *
+ * It also sets up *reservations*. Before a conditional (compare-and-swap) write, the writer
+ * reserves the address with a majority of the voters, the members that arbitrate such writes.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -35,7 +38,7 @@ export interface ExchangeDeps extends Omit<IngesterDeps, 'confirms' | 'requestSy
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected' | 'onPeer'>;
   readonly tags: Pick<TagSupport, 'supports'>;
   readonly clock: Clock;
-  /** The members that arbitrate conditional writes, in roster order. */
+  /** The voters, in the order of the membership log. */
   readonly voters: () => readonly PeerId[];
   readonly members: () => readonly PeerId[];
   /** The last round-trip time to a member in ms, or null if none was measured. */
@@ -55,7 +58,7 @@ export interface ExchangeDeps extends Omit<IngesterDeps, 'confirms' | 'requestSy
 
 /** A peer's acknowledgement of a pushed version. */
 interface PushAck {
-  /** The peer stored the version, but its content exceeded the peer's quota. */
+  /** The peer stored the version, but not its content, which exceeded the storage quota there. */
   readonly lacksContent: boolean;
   /** The peer confirmed the version for a conditional write. */
   readonly isConfirmed: boolean;
@@ -153,7 +156,7 @@ export class Exchange {
     });
   }
 
-  /** The number of new versions received, and of pushes that peers accepted (`told`). */
+  /** The number of new versions received, and the number of pushes that peers accepted (`told`). */
   get counts(): { readonly received: number; readonly told: number } {
     return { received: this.#ingester.received, told: this.#pushed };
   }
@@ -197,9 +200,9 @@ export class Exchange {
   }
 
   /**
-   * A voter whose disk was rolled back may have lost a version that it confirmed. A majority stored
-   * that version, so the voter abstains until it has synced with enough voters to intersect every
-   * majority.
+   * A voter whose disk was rolled back may have lost a version that it confirmed, and could then
+   * confirm a rival version. A majority stored the lost version, so the voter abstains until it has
+   * synced with enough voters to intersect every majority.
    */
   #mustAbstain(): boolean {
     const { voters, mustAbstain } = this.#deps;

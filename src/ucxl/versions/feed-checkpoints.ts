@@ -5,11 +5,11 @@
  * envelope("bzzz/<clusterId>/feed-checkpoint/1", {life, n})        DAG-CBOR
  * ```
  *
- * A host's *feed* is its log of versions in arrival order. The host signs the feed's end
- * (incarnation `life`, offset `n`) in each response to `versions/follow`. The peer stores this
- * checkpoint and presents it in its next request. If the feed on disk ends before a checkpoint that
- * the host signed, the disk is an older copy. An unsigned cursor proves nothing, because any member
- * can invent one.
+ * A host's *feed* is its log of versions in arrival order. Whenever a peer reads the feed, the host
+ * signs the feed's length `n` along with `life`, the random id of this run of the daemon (its
+ * *incarnation*). The peer stores this *checkpoint* and presents it in its next request. If the
+ * feed on disk ends before a checkpoint that the host signed, the disk is an older copy. Without
+ * the signature, any member could fake a rollback by claiming to have read further.
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';
@@ -49,8 +49,8 @@ export class FeedCheckpoints {
   }
 
   /**
-   * Whether a checkpoint proves a rollback. Checkpoints never expire, so to prevent replays each
-   * peer can report each incarnation only once.
+   * Whether a checkpoint proves a rollback. Checkpoints never expire, so a peer could present the
+   * same one forever. Each peer can therefore report a rollback only once per incarnation.
    * @throws BAD_MESSAGE if this host did not sign the checkpoint; DISK_FAILED.
    */
   async provesRollback(peer: PeerId, checkpoint: Uint8Array): Promise<boolean> {

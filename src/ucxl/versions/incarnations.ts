@@ -2,10 +2,11 @@
  * Incarnations of a host's feed, which keep peers' cursors valid across disk rollbacks. They work
  * like Kafka's leader epochs.
  *
- * The *feed* is the host's log of versions in arrival order. Each start of the daemon begins an
- * incarnation with a random id, and records the offset at which it began. If the disk is replaced
- * by an older copy, the next incarnation begins where that copy ends. A cursor beyond that point is
- * moved back to it.
+ * The *feed* is the host's log of versions in arrival order, and peers read it from a stored
+ * cursor. Each start of the daemon begins an *incarnation* with a random id, and records the offset
+ * at which the incarnation began. If the disk is replaced by an older copy, the next incarnation
+ * begins where that copy ends. A cursor that points past the end of the copy is moved back to that
+ * end.
  * @module
  */
 import { z } from 'zod';
@@ -25,7 +26,10 @@ export interface Incarnation {
   readonly from: number;
 }
 
-/** A peer whose cursor names an older incarnation starts again from offset 0. */
+/**
+ * How many incarnations are remembered. A peer whose cursor names a forgotten one restarts at
+ * offset 0.
+ */
 const MAX_INCARNATIONS = 1_024;
 const rowSchema = z.array(z.tuple([field.bytes(16), field.uint])).max(MAX_INCARNATIONS);
 
@@ -45,8 +49,8 @@ export const withIncarnation = (
 ): readonly Incarnation[] => [...incarnations.slice(1 - MAX_INCARNATIONS), incarnation];
 
 /**
- * Returns the offset at which a reader with this cursor resumes. After a rollback, it can be lower
- * than the cursor's.
+ * Returns the offset at which a reader with this cursor resumes. After a rollback, that offset can
+ * be lower than the one in the cursor.
  * @param end the length of the feed.
  * @returns undefined if the cursor does not belong to this feed.
  */

@@ -1,6 +1,7 @@
 /**
- * Ingests versions from peers: verifies their signatures, and stores them with their small
- * contents.
+ * Ingests versions from peers: verifies their signatures and stores them. A version is a signed
+ * record that refers to its content by a *pin*, the content's CID. Contents of up to 32 KiB can
+ * arrive with their versions, and count against the storage quota of the version's author.
  * @module
  */
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
@@ -18,10 +19,13 @@ export interface IngesterDeps {
   readonly store: Pick<VersionStore, 'add' | 'has' | 'isAuthorized'>;
   readonly contents: Pick<ContentStore, 'putWithVersions' | 'tombstone'>;
   readonly log: Logger;
-  /** Whether this host, as a voter, confirms the version for a conditional write. */
+  /**
+   * Whether this host votes to confirm the version as the winner of a conditional
+   * (compare-and-swap) write.
+   */
   readonly confirms: (version: Version) => Promise<boolean>;
   /**
-   * Schedules a pull from a member that asked for one, or pushed a version whose parents are
+   * Schedules a sync with a member that asked for one, or pushed a version whose parents are
    * missing.
    */
   readonly requestSync: (member: PeerId) => void;
@@ -51,7 +55,7 @@ export class Ingester {
     this.#deps = deps;
   }
 
-  /** Handles a push, and returns a status for each version. */
+  /** Handles versions that a peer pushed to this host, and returns a status for each. */
   async ingest(
     from: PeerId,
     { versions: envelopes, contents }: Push,
@@ -84,9 +88,9 @@ export class Ingester {
   }
 
   /**
-   * Decides which author is charged for each content, by pin. The sender must not be able to choose
-   * who pays, either by inventing an identity or by replaying an old version whose content this
-   * host has pruned.
+   * Decides which author's quota is charged for each content, by pin. The sender must not be able
+   * to choose who pays, either by inventing an identity or by replaying an old version whose
+   * content this host has deleted.
    */
   async #chargesFor(versions: readonly Version[]) {
     const { store, contents } = this.#deps;
@@ -107,7 +111,10 @@ export class Ingester {
     return (await this.#verifyEach(envelopes)).filter(isReadable);
   }
 
-  /** @param from the sender. It is reported if an invalid envelope names it as the author. */
+  /**
+   * @param from the sender. The sender is reported if an invalid envelope names the sender as its
+   * author.
+   */
   async #verifyEach(
     envelopes: readonly Uint8Array[],
     from?: PeerId,

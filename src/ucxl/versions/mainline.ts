@@ -1,9 +1,11 @@
 /**
- * Resolves the temporal part of an address, such as a version number or a time, to a version.
+ * Resolves the version selector of an address (its *temporal*), such as a number or a time, to a
+ * version.
  *
- * The *mainline* of an address is its first-parent history, from the latest version back to version
- * 1. It contains each sequence number exactly once. When a partition heals, a number may therefore
- * refer to a different version than before. A pin (content CID) always refers to the same bytes.
+ * Versions form a DAG, like Git commits. The *mainline* of an address is its first-parent history,
+ * from the latest version back to the first, and contains each sequence number exactly once. When a
+ * partition heals, a different branch can become the mainline, so a number may then refer to a
+ * different version. A pin (content CID) always refers to the same bytes.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -106,7 +108,8 @@ export class Mainline {
 
   /**
    * Finds the mainline version with sequence number `n`. A version whose number is unique must be
-   * on the mainline, so the walk starts at the nearest such version instead of at the latest.
+   * on the mainline. To save reads, the walk back starts at the first such version from `n`
+   * upwards, instead of at the latest version.
    */
   async withNumber(n: number): Promise<Version | undefined> {
     if (n < 1 || n > this.#latest.seq) return undefined;

@@ -1,7 +1,10 @@
 /**
  * Pull replication from one peer. Each host has a *feed*, a log of versions in arrival order, and
  * this host reads the peer's feed from a stored cursor. A feed includes the versions of all
- * authors, so hosts that cannot reach each other converge through a third one.
+ * authors, so hosts that cannot reach each other converge through a third host.
+ *
+ * Each host also keeps *range digests*: one checksum for each of 256 ranges of version ids. Equal
+ * digests mean that two hosts have the same versions.
  *
  * | situation | action |
  * | --- | --- |
@@ -51,25 +54,28 @@ interface Batch {
   readonly versions: readonly Version[];
 }
 
-/** One comparison stops after this many unknown ids. The next one finds the rest. */
+/** A comparison of ids stops after this many unknown ids. The next comparison finds the rest. */
 const MAX_COMPARED = 4 * MAX_IDS;
 /** Size of the cache of rejected versions. An evicted entry only costs another fetch. */
 const MAX_REJECTED = 16_384;
 
 /**
- * The cache key of a feed. It includes the peer, because any member can claim another's incarnation
- * id.
+ * The cache key of a feed: the peer and its incarnation id, a random id that changes whenever the
+ * peer starts. The id alone would not do, because any member can claim another's id.
  */
 const feedOf = ({ peer, incarnation: life }: SyncClient): string => `${peer}/${life}`;
 
 /** Pulls versions from one peer at a time. */
 export class PullReplicator {
   readonly #deps: PullReplicatorDeps;
-  /** Both sides' root hashes at the last comparison of each feed, to avoid repeating it. */
+  /**
+   * For each feed, the root hashes (hashes of all range digests) that both hosts had when they last
+   * compared ids. The comparison is not repeated until one of the hashes changes.
+   */
   readonly #compared = new BoundedMap<string, string>(LIMITS.rosterMembers);
   /**
-   * Versions not to fetch from the same feed again, keyed by `feed/id`. Another peer, or a later
-   * incarnation of the same peer, may still have a valid copy.
+   * Versions not to fetch from the same feed again, keyed by `feed/id`. Another peer, or the same
+   * peer after a restart, may still have a valid copy.
    */
   readonly #rejected = new BoundedMap<string, true>(MAX_REJECTED);
 

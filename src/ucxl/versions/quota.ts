@@ -2,8 +2,8 @@
  * Per-author storage quotas for version records and small contents, as pure functions.
  *
  * Bytes are charged to the author who signed a version, not to the host that relayed it. An
- * author's *share* is half of the capacity. Totals count each author only up to its share, so one
- * author's excess never causes a refusal or an eviction for another.
+ * author's *share* is half of the capacity. An author can exceed its share (see below), but the
+ * excess is left out of the total, so it never causes a refusal or an eviction for another author.
  *
  * Replicas converge only if no host refuses a record that another host has accepted. An author's
  * limit therefore depends on where the record comes from:
@@ -12,7 +12,7 @@
  * | --- | --- | --- |
  * | a client of this host | one share | |
  * | the author's host | 9/8 of a share | an honest author stops before any peer refuses it |
- * | a third host | 9/8 of a share per member | a faulty author can send each host other records |
+ * | a third host | 9/8 of a share per member | a faulty author can send different ones to each |
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -25,7 +25,10 @@ export type Origin = 'own' | 'author' | 'others';
 const TOTAL_LIMIT = { own: 1, author: 9 / 8, others: 3 / 2 } as const;
 /** One author's share, as a fraction of the capacity. */
 const SHARE = 1 / 2;
-/** Old contents are evicted early once this fraction of a share, or of the capacity, is used. */
+/**
+ * Once this fraction of a share or of the capacity is used, old contents are evicted regardless of
+ * age.
+ */
 const NEARLY_FULL = 0.8;
 
 /** Bytes used per author. */
@@ -42,8 +45,8 @@ function totalUpTo(used: Usage, cap: number): number {
 export interface QuotaUsage {
   readonly bytes: number;
   /**
-   * The fraction used, from 0 to 1: of the capacity or of the largest author's share, whichever is
-   * higher.
+   * How full the store is, from 0 to 1. This is the used fraction of the capacity, or the used
+   * fraction of the largest author's share if that is higher.
    */
   readonly part: number;
   /** The author who uses the most bytes. */
@@ -69,9 +72,10 @@ export function fits(author: PeerId, bytes: number, used: Usage, maxBytes: numbe
 }
 
 /**
- * Returns the authors whose contents may be evicted early: those near their share, and those above
- * the max-min fair share of a nearly full store. An author is above it if the store would still be
- * nearly full with every other author capped at that author's usage.
+ * Returns the authors whose contents may be evicted early. These are the authors that have nearly
+ * used up their share and, in a nearly full store, the authors above the max-min fair level. An
+ * author is above that level if the store would still be nearly full with every other author capped
+ * at that author's usage.
  */
 export function authorsToEvict(used: Usage, maxBytes: number): ReadonlySet<PeerId> {
   const threshold = NEARLY_FULL * maxBytes;

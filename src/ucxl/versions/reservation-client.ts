@@ -1,10 +1,12 @@
 /**
  * The writer's side of a cluster-wide compare-and-swap. Before a host publishes a conditional
- * write, it asks a majority of the voters for a reservation: the exclusive right to replace the
- * current version. reservations.ts describes the protocol.
+ * write, it needs a *reservation*: the exclusive right to replace the current version. Reservations
+ * are granted by a majority of the *voters*, the members that also elect the leader.
+ * reservations.ts describes the protocol.
  *
  * Concurrent writers, such as timers that fire on all hosts, can split the vote. The first voter in
- * roster order breaks the tie: the writer that it accepted retries, and the others give up.
+ * the membership list then breaks the tie: the writer that this voter accepted retries, and the
+ * other writers give up.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -24,7 +26,7 @@ import {
 
 export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
   readonly self: PeerId;
-  /** This host's own voter. */
+  /** Casts this host's own vote, without the network. */
   readonly voter: Pick<ReservationVoter, 'vote' | 'confirms'>;
   readonly direct: Pick<Direct, 'request'>;
   readonly voters: () => readonly PeerId[];
@@ -34,11 +36,11 @@ export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
   readonly isEnabled: (at: string) => boolean;
   /** The request timeout for a peer. */
   readonly timeoutMs: (peer: PeerId) => number;
-  /** Ingests versions that a voter returned. */
+  /** Verifies and stores the versions that a voter returned. */
   readonly ingest: (from: PeerId, versions: readonly Uint8Array[]) => Promise<unknown>;
 }
 
-/** Attempts of the writer that won the tie-break. They take about 3 s in total. */
+/** Maximum attempts for the writer that won the tie-break. They take about 3 s in total. */
 const MAX_ATTEMPTS = 16;
 /** Linear back-off step between attempts, which gives the other writers time to give up. */
 const RETRY_STEP_MS = 25;
@@ -53,8 +55,9 @@ export class ReservationClient {
 
   /**
    * Reserves the right to publish `version`.
-   * @returns the voter set, a majority of which granted the reservation and must later confirm the
-   * version. Undefined if a voter has different heads; they have then been ingested.
+   * @returns the voters, a majority of which granted the reservation and must later confirm the
+   * version. Undefined if a voter has different heads (versions without children) at the address;
+   * this host has then stored those heads.
    * @throws NO_QUORUM; CONFLICT if another host holds the reservation.
    */
   async reserve(version: Version): Promise<readonly PeerId[] | undefined> {

@@ -1,7 +1,8 @@
 /**
- * The voter's side of a cluster-wide compare-and-swap on an address. A writer first reserves the
- * old version at a majority of the voters, and then needs a majority to confirm its new version.
- * This file reads the local versions and feeds them to the state machine in reservations.ts.
+ * The voter's side of a cluster-wide compare-and-swap on an address. The *voters* are the members
+ * that also elect the leader. A writer first reserves the old version at a majority of the voters,
+ * and then needs a majority to confirm its new version. This file reads the local versions and
+ * passes them to the state machine in reservations.ts.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -23,7 +24,7 @@ import { MAX_HEADS, type ReserveRequest, type ReserveResponse } from './wire.ts'
 export interface ReservationVoterDeps {
   readonly store: VersionStore;
   readonly clock: Clock;
-  /** The voters, in roster order. */
+  /** The voters, in the order of the membership log. */
   readonly voters: () => readonly PeerId[];
   /** Whether a peer is connected. True for this host. */
   readonly isConnected: (peer: PeerId) => boolean;
@@ -35,10 +36,13 @@ export interface ReservationVoterDeps {
   readonly mustAbstain: () => boolean;
 }
 
-/** Evicting a reservation only costs its writer this voter's confirmation. */
+/**
+ * The table of reservations is bounded. Eviction is safe: this voter then does not confirm that
+ * write.
+ */
 const MAX_RESERVATIONS = 4_096;
 
-/** The key includes the voter set, so reservations made under another roster do not count. */
+/** The key includes the voter set, so reservations made before the voters changed do not count. */
 const keyOf = (voters: string, at: string, old: string | null | undefined): string =>
   `${voters}/${old ?? at}`;
 
@@ -112,8 +116,9 @@ export class ReservationVoter {
   }
 
   /**
-   * Ensures that the version to be replaced is here. If there is none, ensures that this host is up
-   * to date on the address. Returns false if that fails.
+   * Ensures that this host has the version to be replaced. If the writer expects an empty address
+   * (`id` is null), ensures instead that this host is up to date on the address. Returns false on
+   * failure.
    */
   async #ensureLocal(by: PeerId, at: string, id: VersionId | null): Promise<boolean> {
     const { store, backfill, isUpToDate } = this.#deps;
@@ -124,8 +129,8 @@ export class ReservationVoter {
   }
 
   /**
-   * Returns the id of the first version that arrived with this number, or `id` if that version is a
-   * duplicate of it.
+   * Returns the id of the first version that arrived with sequence number `seq`. If that version
+   * and `id` are the same client write, accepted by two hosts, returns `id`.
    */
   async #firstArrived(at: string, seq: number, id: VersionId): Promise<VersionId | undefined> {
     const { store } = this.#deps;

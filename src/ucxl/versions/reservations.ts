@@ -1,12 +1,14 @@
 /**
- * A voter's state machine for compare-and-swap reservations. It does no I/O.
+ * A voter's state machine for compare-and-swap reservations. It does no I/O. The *voters* are the
+ * members that also elect the leader.
  *
  * A conditional write replaces an old version only if that version is still the latest. The writer
  * first asks the voters to *reserve* the old version (a "claim" on the wire). When a majority
  * agrees, it publishes the new version. The write succeeds when a majority *confirms* the new
  * version by replying `held`.
  *
- * For each old version, a voter remembers the last reservation that it granted:
+ * For each old version, a voter remembers the last reservation that it granted. In the table, a
+ * *head* is a version of the address that has no children.
  *
  * | input                                   | reservation           | reply   | next state |
  * | --------------------------------------- | --------------------- | ------- | ---------- |
@@ -22,17 +24,17 @@
  * "First" refers to the order in which versions with the same address and sequence number reached
  * this voter's disk. Duplicates, which two hosts created for one request id, count as one version.
  *
- * Safety: at most one write succeeds on version N. Two such writes would both create a version N +
- * 1. Their majorities share a voter, which would have to confirm both, but it confirms only the
- * first, and its disk records that order.
+ * Safety: at most one write succeeds on version N. Two such writes would both create version N+1.
+ * Their majorities share a voter, which would have to confirm both versions. But a voter confirms
+ * only the version that arrived first, and its disk records that order.
  *
- * Reservations only keep writers from colliding, so they need neither persistence nor accurate
- * clocks. A voter that restarts confirms nothing until it is asked again. The voter set changes by
- * one member at a time, so majorities before and after a change also intersect, and a voter refuses
- * writers whose voter set differs from its own.
+ * Safety thus rests on confirmations alone. Reservations only keep writers from colliding, so they
+ * need neither persistence nor accurate clocks. A voter that restarts confirms nothing until it
+ * grants a new reservation. The voter set changes by one member at a time, so majorities before and
+ * after a change also intersect, and a voter refuses writers whose voter set differs from its own.
  *
- * The guarantee does not cover a lost or rolled-back disk, or several new voters that the version
- * has not reached yet.
+ * The guarantee does not cover a lost or rolled-back disk, or the addition of several voters that
+ * have not yet received the winning version.
  * @module
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
@@ -55,7 +57,10 @@ export type LocalStatus = 'new' | 'old' | 'other';
 export type ReservationInput =
   | ({ readonly type: 'claim'; readonly status: LocalStatus; readonly now: number } & Requester)
   | { readonly type: 'arrived'; readonly id: VersionId; readonly isFirst: boolean }
-  /** Without an id, this releases whichever reservation the host holds. */
+  /**
+   * Releases the reservation of host `by`. With an `id`, only if the reservation is for that
+   * version.
+   */
   | { readonly type: 'end'; readonly by: PeerId; readonly id?: VersionId };
 
 type Requester = Pick<Reservation, 'by' | 'id'>;

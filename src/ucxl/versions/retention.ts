@@ -3,13 +3,16 @@
  * are never deleted. A content is pruned when every version that references it, at any address:
  *
  * - is not among the newest `versions` of its address,
- * - is not a head, which means that it has a child, and
- * - is older than `ageMs`. Age is ignored while the author exceeds its fair share of the quota; the
- *   oldest contents are then pruned first.
+ * - has a child (a version without children is a *head*), and
+ * - is older than `ageMs`. Authors share a limited storage capacity. While an author uses more than
+ *   its fair share, age is ignored, and that author's oldest contents are pruned first.
  *
- * Each condition stays true once it holds. A version therefore needs checking only when it arrives,
- * when it drops out of the newest ones, and when it gets a child. Below, a pin is a content's CID,
- * and an offset is a position in the feed, the log of versions in arrival order.
+ * Each condition stays true once it holds. The first two can become true only when a version
+ * arrives, drops out of the newest ones, or gets a child, so only then is its content added to the
+ * candidates for pruning. Candidates are sorted by time, and are checked once they are old enough.
+ *
+ * Below, a pin is a content's CID, and an offset is a position in the feed, the log of versions in
+ * arrival order.
  *
  * | key | value |
  * | --- | --- |
@@ -41,12 +44,18 @@ export interface RetentionRule {
   readonly ageMs: number;
 }
 
-/** Large contents, which are stored as blocks. Only the host that stored one may unpin it. */
+/**
+ * Large contents, which are split into blocks. Only the host that uploaded such a content may unpin
+ * it, which lets all hosts delete its blocks.
+ */
 interface LargeContents {
-  /** The pins of the contents that this host stored. */
+  /** The pins of the large contents that this host uploaded. */
   readonly own: () => ReadonlySet<string>;
   readonly unpin: (pin: string) => Promise<unknown>;
-  /** Whether an upload is in progress. Its pin is not known yet, so it could be any of them. */
+  /**
+   * Whether an upload is in progress. Its pin is not known until it ends, so it could be an upload
+   * of the very content that is about to be unpinned.
+   */
   readonly isStoring: () => boolean;
 }
 
@@ -134,7 +143,8 @@ export class Retention {
     if (versions === undefined) return;
     let after: string | undefined = '';
     while (!this.#isStopped && after !== undefined) {
-      // Versions that arrive from now on go into this set, and the scans below cover the rest.
+      // The scans below see all versions stored so far. This set records the pins of any that
+      // arrive later.
       this.#referenced = new Set();
       await this.#deps.wantList.scan();
       await this.#scanNewVersions(versions);
@@ -192,7 +202,9 @@ export class Retention {
       latestSeqs.set(at, newest);
       if (seq > keep) for await (const old of store.withNumber(at, seq - keep)) addCandidate(old);
       if (seq <= newest - keep) addCandidate(version);
-      // A single parent has the previous sequence number, but a merged one can be much older.
+      // Add parents that are no longer among the newest versions. A sole parent has the previous
+      // sequence number, so it need not be loaded to tell. The parents of a merge can be much
+      // older.
       if (parents.length === 1 && seq - 1 > newest - keep) continue;
       for (const id of parents) {
         const parent = known.get(id) ?? (await store.version(id));
@@ -242,7 +254,7 @@ export class Retention {
       if (isPrunable) tombstones.set(pin, last.n);
     }
     const toUnpin = [...tombstones.keys()].filter((pin) => own.has(pin));
-    // The whole batch is retried in the next run.
+    // An upload may be storing one of these contents again, so leave the batch for the next run.
     if (toUnpin.length > 0 && large.isStoring()) return undefined;
     await contents.drop([...tombstones.keys()], tombstones, (pin) => this.#referenced.has(pin));
     for (const pin of toUnpin) {
@@ -255,7 +267,8 @@ export class Retention {
   }
 
   /**
-   * Checks the versions that reference a content, and stops at the first one that must keep it.
+   * Checks the versions that reference a content, and stops at the first version that still needs
+   * it.
    * @returns the index updates and, if the content may be pruned, the last referencing version.
    */
   async #checkReferences(pin: string, keep: number, { fromMs, except }: AgeLimit) {
@@ -267,7 +280,7 @@ export class Retention {
       const timeMs = readNumber(row);
       const version = await store.at(n).catch((thrown: unknown) => {
         if (toBzzzError(thrown).code === 'DISK_FAILED') throw thrown;
-        // A corrupt version does not keep its content.
+        // A corrupt version does not prevent pruning.
         return undefined;
       });
       if (version === undefined) continue;
@@ -289,7 +302,7 @@ export class Retention {
     const { store } = this.#deps;
     const latest = await store.latest(parseSeries(at));
     if (latest === undefined || seq > latest.seq - keep) return false;
-    // The only head is the latest version, and this version is older.
+    // With a single head, that head is the latest version, so this older version is not a head.
     if (latest.open === 1) return true;
     for await (const open of store.heads(at)) if (open.id === id) return false;
     return true;

@@ -1,7 +1,11 @@
 /**
  * The key layout of the version store. `n` is an offset in the *feed*, this host's log of versions
  * in arrival order. A series id identifies an address. A *head* is a version without children, and
- * *duplicates* are versions that different hosts created for the same client write.
+ * *duplicates* are versions that different hosts created for the same client write. Versions are
+ * *ranked* by sequence number (`seq`), then by id.
+ *
+ * An *incarnation* is one run of the daemon. A *checkpoint* is a host's signed statement of its
+ * feed's length, with which a peer can later prove to the host that its disk was rolled back.
  *
  * | key | value |
  * | --- | --- |
@@ -11,7 +15,7 @@
  * | `o/<series id>/<seq>/<id>` | n; for heads only, sorted highest first |
  * | `a/<project>/<task>/<agent>:<role>/<path>` | the latest version and the number of heads |
  * | `r/<request>` | the highest-ranked version with that request id |
- * | `q/<hash>` | the same per address, and per address and content; only for reused request ids |
+ * | `q/<hash>` | for a reused request id: like `r/`, per address and per address and content |
  * | `t/<hash>` | the highest of a set of duplicates, and whether any of them has a child |
  * | `s/<first byte of id>` | the range digest: count and sum of those ids |
  * | `u/<author>` | the bytes used by the author's versions |

@@ -1,7 +1,7 @@
 /**
- * Searches this host's address index by pattern, one page at a time. The index is sorted by
- * project, task, agent, role and path, so a pattern with a literal prefix scans only that key
- * range.
+ * Searches this host's index of UCXL addresses (`ucxl://agent:role@project:task/path`) by pattern,
+ * one page at a time. The index is sorted by project, task, agent, role and path, so a pattern with
+ * a literal prefix scans only that key range.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';

@@ -132,7 +132,8 @@ export class VersionStore {
   }
 
   /**
-   * Opens the store and begins a new incarnation of its feed.
+   * Opens the store and begins a new *incarnation* of its feed. An incarnation is one run of the
+   * daemon. Cursors name their incarnation, so that a rollback of this disk can be detected.
    * @throws DISK_FAILED; BAD_MESSAGE for corrupt rows.
    */
   static async open(deps: VersionStoreDeps): Promise<VersionStore> {
@@ -149,7 +150,7 @@ export class VersionStore {
     return new VersionStore(deps, incarnations, counters);
   }
 
-  /** The random id of the feed for this run of the daemon. */
+  /** The random id of the current incarnation. */
   get incarnation(): string {
     return this.#incarnations.at(-1)?.id ?? '';
   }
@@ -243,7 +244,8 @@ export class VersionStore {
    * @throws DISK_FAILED while the disk is not writable.
    */
   async #reload(): Promise<void> {
-    // A failed database reopens on the next write, and only then shows its true contents.
+    // Write before reading. After a failure the database reopens on the next write, and until then
+    // reads may not match the disk.
     await this.#deps.kv.put(INCARNATIONS_KEY, encodeIncarnations(this.#incarnations), {
       sync: true,
     });
@@ -306,7 +308,8 @@ export class VersionStore {
   }
 
   /**
-   * Loads a parent. A corrupt one counts as missing, so it is fetched again and the batch proceeds.
+   * Loads a parent version. A corrupt parent counts as missing, so that it is fetched again and
+   * does not fail the whole batch.
    */
   async #parent(id: VersionId, rows: Pick<KeyValue, 'get'>): Promise<Version | undefined> {
     try {
@@ -454,8 +457,9 @@ export class VersionStore {
 
   /**
    * Finds the version that a client's request created. Request ids are public, so other members can
-   * reuse them. The closest match wins: same address and content, then same address, then any. Ties
-   * go to the highest rank, because disconnected hosts may each have created a version.
+   * reuse them. The closest match wins: same address and content, then same address, then any.
+   * Disconnected hosts may each have created a version for the request; the one with the highest
+   * sequence number and id then wins.
    */
   async ofRequest(request: string, at: string, content?: Content): Promise<Version | undefined> {
     const versionIn = async (key: string): Promise<Version | undefined> => {
@@ -489,7 +493,7 @@ export class VersionStore {
     return row === undefined ? undefined : decode('cursor', cursorRow, row, 128);
   }
 
-  /** Returns the last feed checkpoint that a peer signed. */
+  /** Returns a peer's last checkpoint: the peer's signed statement of how long its feed was. */
   checkpointOf(peer: PeerId): Promise<Uint8Array | undefined> {
     return this.#deps.kv.get(rowKeys.checkpoint(peer));
   }
@@ -502,8 +506,8 @@ export class VersionStore {
   }
 
   /**
-   * Records that a peer proved a rollback of an incarnation.
-   * @returns false if it already had.
+   * Records that a peer has proved that this host's disk lost versions of an incarnation.
+   * @returns false if the peer had proved that before.
    */
   async noteRollback(peer: PeerId, incarnation: string): Promise<boolean> {
     const { kv } = this.#deps;

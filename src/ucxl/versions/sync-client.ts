@@ -61,15 +61,20 @@ export class SyncClient {
     this.#signal = signal;
   }
 
-  /** The peer's incarnation id, from its last feed response. */
+  /**
+   * The peer's incarnation id, a random id that changes whenever the peer starts. It is taken from
+   * the last response to `feed`.
+   */
   get incarnation(): string {
     return this.#incarnation;
   }
 
   /**
    * Requests the page of the peer's feed (its log of version ids) that starts at `cursor`.
-   * @param hash the root hash of this host's range digests.
-   * @param checkpoint the last checkpoint that the peer signed.
+   * @param hash a hash of this host's set of versions, from which the peer can tell that both have
+   * the same set.
+   * @param checkpoint the peer's last signed statement of its feed's length, which lets the peer
+   * detect a rollback of its own disk.
    */
   async feed(
     cursor: Cursor | undefined,
@@ -89,7 +94,7 @@ export class SyncClient {
     return feed;
   }
 
-  /** Returns the ids of the peer's highest-ranked heads at an address. */
+  /** Returns the ids of the peer's newest heads (versions without children) at an address. */
   async heads(at: string): Promise<readonly VersionId[]> {
     return (await this.#list([], undefined, at)).ids.slice(0, MAX_HEADS);
   }

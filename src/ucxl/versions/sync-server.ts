@@ -48,7 +48,9 @@ export interface SyncServerDeps {
   readonly isEnabled: () => boolean;
   /** Ingests versions that a peer pushed. */
   readonly ingest: (from: PeerId, push: Push) => Promise<readonly PushStatus[]>;
-  /** Votes on a reservation for a conditional write. */
+  /**
+   * Votes on a writer's request to reserve an address for a conditional (compare-and-swap) write.
+   */
   readonly vote: (from: PeerId, load: ReserveRequest) => Promise<ReserveResponse>;
   readonly log: Logger;
   readonly checkpoints: FeedCheckpoints;
@@ -86,8 +88,9 @@ type HandlerDeps = Pick<
 >;
 
 /**
- * Returns a page of this host's feed, its log of version ids. If the requester's cursor is in a
- * part that was rolled back, the page starts where the two histories diverge.
+ * Returns a page of this host's feed, its log of version ids. If this host's disk was rolled back
+ * and the requester's cursor is in the lost part of the feed, the page starts where the lost part
+ * began.
  */
 async function handleFeed(
   deps: HandlerDeps,
@@ -106,8 +109,9 @@ async function handleFeed(
 }
 
 /**
- * An invalid checkpoint does not fail the request, because the peer needs the response to replace
- * it.
+ * Whether the request's checkpoint, this host's own signed statement of an earlier feed length,
+ * proves that this disk was rolled back. An invalid checkpoint does not fail the request, because
+ * the peer can get a valid checkpoint only from the response.
  */
 async function provesRollback(
   { checkpoints, log }: HandlerDeps,
@@ -185,7 +189,10 @@ async function handleGet(
   return response;
 }
 
-/** Also returns undefined for a corrupt version, which the requester can get from another peer. */
+/**
+ * Loads a signed version. Returns undefined if it is missing or corrupt; the requester can then ask
+ * another peer.
+ */
 const envelopeOf = (deps: HandlerDeps, id: VersionId): Promise<Uint8Array | undefined> =>
   unlessCorrupt(deps, id, () => deps.store.envelope(id));
 

@@ -29,7 +29,10 @@ export interface VersionBody {
   readonly seq: number;
   /** The heads (versions without children) that the author knew, highest first. */
   readonly parents: readonly VersionId[];
-  /** Unix time in ms, by the author's clock. Used for display and for `*@T`, never for ordering. */
+  /**
+   * Unix time in ms, by the author's clock. Used for display and to select a version by time (`*@T`
+   * in an address), never for ordering.
+   */
   readonly timeMs: number;
   /** The CID of the content, or null for a deletion. */
   readonly pin: string | null;

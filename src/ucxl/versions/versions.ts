@@ -1,7 +1,10 @@
 /**
- * The API for versioned addresses, used by operators and by the resolver: put, remove, find,
- * history, search and watch. Reads are served from the local replica. A *pin* is the CID of a
- * version's content, and *siblings* are concurrent versions of one address, as in Dynamo.
+ * The API for versioned addresses: put, remove, find, history, search and watch. Reads are served
+ * from the local replica.
+ *
+ * A *pin* is the CID of a version's content. A *head* is a version without children, and *siblings*
+ * are concurrent versions of one address, as in Dynamo. Contents above 32 KiB are *large*, and are
+ * stored as blocks.
  * @module
  */
 
@@ -160,7 +163,9 @@ export class Versions implements VersionReader {
     return n === undefined ? undefined : this.#deps.store.at(n);
   }
 
-  /** Exempts a large content from retention. */
+  /**
+   * Exempts a large content from the retention policy, which deletes the contents of old versions.
+   */
   keepForever(pin: string): Promise<void> {
     return this.#deps.contents.setForVersions(pin, false);
   }
@@ -177,7 +182,7 @@ export class Versions implements VersionReader {
     };
   }
 
-  /** The error that a write would get if this host's quota is used up. */
+  /** The error that a write would get if this host's storage quota is used up. */
   get quotaError(): BzzzError | undefined {
     const { self, store, contents } = this.#deps;
     return (
@@ -219,7 +224,8 @@ export class Versions implements VersionReader {
     options: VersionPutOptions,
   ): Promise<PutVersion> {
     const { request, type = DEFAULT_TYPE, require: required, readers, ...write } = options;
-    // Legacy hosts store contents but not versions, so only content replicas can reach a quorum.
+    // Legacy hosts, which run an older release, store contents but not versions. If there are too
+    // many of them for a version to reach a quorum, count the replicas of the content instead.
     const countsContent = this.#isMostlyLegacy();
     const at = series(resolver.writable(address));
     await this.#catchUp(at, options);
@@ -277,7 +283,8 @@ export class Versions implements VersionReader {
   }
 
   /**
-   * Without catching up, a restored host would write version 1 as a sibling of everyone else's 57.
+   * Fetches the versions of an address that this host has missed. Otherwise a restored host could
+   * write a new version 1 while the others are at version 57, and cause a conflict.
    */
   async #catchUp(at: string, { seen = 0 }: WriteOptions): Promise<void> {
     const { exchange } = this.#deps;

@@ -46,7 +46,7 @@ const ROW_BYTES = 256;
 /** Rows per database batch. */
 const BATCH_SIZE = 512;
 
-/** An index on the disk. */
+/** The want-list, stored on disk. */
 export class WantList {
   readonly #deps: WantListDeps;
   readonly #queue = new SerialQueue();
@@ -71,7 +71,8 @@ export class WantList {
   static async open(deps: WantListDeps): Promise<WantList> {
     const row = await deps.kv.get(CURSOR_KEY);
     const next = row === undefined ? 0 : decode('place in a feed', field.uint, row, 16);
-    // If the feed lost its tail, those offsets get reused, so scan from the start.
+    // A cursor beyond the end means that the feed lost its tail. New versions will reuse those
+    // offsets, so scan from the start.
     return new WantList(deps, next > deps.store.end ? 0 : next);
   }
 
@@ -98,7 +99,8 @@ export class WantList {
     for (const [i, version] of versions.entries()) {
       const { pin, size, author } = version;
       if (pin === null || (await this.#deps.contents.has(pin))) continue;
-      // A new version references a pruned content, so the content is wanted again.
+      // The retention policy deleted this content, but a new version references it. Remove the
+      // deletion marker, so that the content is fetched again.
       if ((await this.#deps.contents.tombstone(pin)) !== undefined) {
         ops.push({ type: 'del', key: tombstoneKey(pin) });
       }

@@ -1,12 +1,14 @@
 /**
- * A resumable change feed, like an etcd watch: streams the versions of matching addresses in the
+ * A resumable change stream, like an etcd watch: yields the versions of matching addresses in the
  * order in which this host received them.
  *
- * The cursor `<incarnation>.<n>` points just before offset n in this host's feed, its log of all
- * versions. The feed is never compacted, so a client that resumes from its last cursor misses
- * nothing. After a disk rollback, the stream resumes where the older copy ends. If the cursor is
- * unknown, the stream starts with the latest version of every match. In both cases the client may
- * see versions twice.
+ * The cursor `<incarnation>.<n>` points just before offset n in this host's *feed*, its log of all
+ * versions. The incarnation is a random id for the run of the daemon that issued the cursor. The
+ * feed is never compacted, so a client that resumes from its last cursor misses nothing.
+ *
+ * If the disk was replaced by an older copy, the stream resumes where that copy ends. If the cursor
+ * is unknown, the stream starts with a snapshot: the latest version of every matching address. In
+ * both cases the client may see versions twice.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -26,7 +28,10 @@ export interface WatchedVersion {
   readonly version: number;
   /** The CID of the content, or null for a deletion. */
   readonly pin: string | null;
-  /** `conflict` means that the version is one of several concurrent heads. */
+  /**
+   * `conflict` means that the address has several concurrent versions that nothing has merged yet,
+   * and this is one of them.
+   */
   readonly kind: 'put' | 'rm' | 'conflict';
   /** The cursor for resuming after this event. */
   readonly cursor: string;

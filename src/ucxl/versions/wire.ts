@@ -1,7 +1,9 @@
 /**
- * The wire messages of version sync, sent as requests over the direct stream. A *feed* is a host's
- * log of versions in arrival order, a *pin* is a content's CID, and a *head* is a version without
- * children.
+ * The wire messages of version sync, the protocol that replicates versions between members. A
+ * *feed* is a host's log of versions in arrival order, a *pin* is a content's CID, and a *head* is
+ * a version without children. A *range digest* is a checksum of the version ids that start with one
+ * byte, and the *root hash* covers all range digests. *Voters* are the members that decide
+ * conditional (compare-and-swap) writes by majority.
  *
  * | topic | request | response |
  * | --- | --- | --- |
@@ -57,9 +59,11 @@ export const decodePush = (bytes: Uint8Array): Push =>
   decode('new versions', pushSchema, bytes, MAX_MESSAGE_BYTES);
 
 /**
- * The status of a pushed version. `held`: stored, and this voter confirms it as the winner of a
- * conditional write. `bare`: stored, but its content exceeded the quota. `bare held`: both.
- * `early`: a parent or the author is not known yet.
+ * The status of a pushed version.
+ * - `held`: stored, and this voter confirms it as the winner of a conditional write.
+ * - `bare`: stored without its content, which exceeded the storage quota.
+ * - `bare held`: both `bare` and `held`.
+ * - `early`: not stored, because a parent or the author is not known yet.
  */
 const PUSH_STATUSES = ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'] as const;
 export type PushStatus = (typeof PUSH_STATUSES)[number];
@@ -77,14 +81,18 @@ const feedRequestSchema = wireObject({
   checkpoint,
 });
 export interface FeedRequest {
-  /** The incarnation id from the requester's cursor, or null if it has no cursor. */
+  /**
+   * The incarnation id from the requester's cursor, or null if it has no cursor. The id is random,
+   * and names one run of the responder's daemon.
+   */
   readonly life: string | null;
   readonly from: number;
   /** The root hash of the requester's range digests. */
   readonly hash: Uint8Array;
   /**
-   * The last checkpoint that the requester got from this host, or empty. The response has a
-   * checkpoint only if this field is present. Requires the feature tag `checkpoints/1`.
+   * The last checkpoint (see {@link FeedPage}) that the requester got from the responder, or empty.
+   * The response has a checkpoint only if this field is present. Sent only to peers that announce
+   * the feature `checkpoints/1`.
    */
   readonly checkpoint?: Uint8Array;
 }
@@ -107,7 +115,10 @@ export interface FeedPage {
   readonly from: number;
   readonly end: number;
   readonly hash: Uint8Array;
-  /** The responder's signature over `life` and `end`, with which it can later detect a rollback. */
+  /**
+   * The responder's signature over `life` and `end`. The requester presents it in its next request,
+   * and the responder can then detect that its own disk was rolled back.
+   */
   readonly checkpoint?: Uint8Array;
   /** Empty if both hosts have the same versions. */
   readonly ids: readonly VersionId[];
@@ -203,7 +214,7 @@ export interface ReserveRequest {
   readonly id: VersionId;
   /** The version to replace, or null if the address is expected to be empty. */
   readonly old: VersionId | null;
-  /** The hash of the voter set in the writer's roster, in hex. */
+  /** The hash of the set of voters as the writer knows it, in hex. */
   readonly voters: string;
   /** True to release the reservation after a failed write. */
   readonly ends: boolean;

@@ -2,12 +2,13 @@
  * Creates the next version of an address and pushes it to the other members.
  *
  * Writes to one address are serialized on this host. A new version takes all local heads (versions
- * without children) as parents, so it merges the siblings that a partition left behind. The result
- * lists the merged versions.
+ * without children) as parents, so it merges the concurrent versions (siblings) that a partition
+ * left behind.
  *
- * A conditional write (`ifVersion`) is a compare-and-swap. Where only this host may write, local
- * serialization is enough. At addresses of the agent `shared`, which all members may write, it also
- * needs a reservation from a majority of the voters.
+ * A conditional write (`ifVersion`) is a compare-and-swap. At an address where only this host may
+ * write, local serialization is enough. At `ucxl://shared:...`, where all members may write, the
+ * host must first reserve the address with a majority of the voters (the members that elect the
+ * leader).
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';
@@ -53,9 +54,9 @@ export interface WriteOptions {
    */
   readonly ifVersion?: number;
   /**
-   * Compare-and-swap for a write that resolves a conflict: it fails with CONFLICT if it would
-   * replace a version that is not listed. No voters are needed, because a version that this host
-   * does not have yet is not replaced and becomes a sibling.
+   * Compare-and-swap for a write that resolves a conflict: the write fails with CONFLICT if it
+   * would replace a version that is not listed. This needs no reservation: a version that this host
+   * has not seen is not replaced, but remains as a sibling.
    */
   readonly replaces?: readonly Pick<Version, 'seq' | 'pin'>[];
   /**
@@ -133,7 +134,8 @@ export class VersionWriter {
     conditions: Conditions,
   ): Promise<Committed> {
     const { reservations } = this.#deps.exchange;
-    // The second attempt sees the voters' heads, which reveal a conflict or an earlier attempt.
+    // If the voters have other heads, `reserve` stores them here. The second pass then sees those
+    // heads, and finds either a conflict or an earlier attempt of this same request.
     for (let attempt = 1; attempt <= 2; attempt++) {
       const { version, merged, isNew } = await this.#prepare(at, input, conditions);
       const voters = await reservations.reserve(version);
@@ -171,9 +173,9 @@ export class VersionWriter {
   }
 
   /**
-   * Returns the version that an earlier attempt of the same request created. At other addresses
-   * only this host's own versions count, or any member could make a write fail by reusing its
-   * request id.
+   * Returns the version that an earlier attempt of the same request created. A version at a
+   * different address counts only if this host wrote it. Otherwise any member could make a write
+   * fail by reusing its request id.
    * @param content the content, if it is already known.
    */
   async earlierAttempt(
@@ -240,8 +242,8 @@ export class VersionWriter {
   }
 
   /**
-   * Stores the content on a retry. The version may have arrived without it, from a host that has
-   * since gone offline.
+   * Stores the content when a request is retried. The version may have arrived here without its
+   * content, from a host that has since gone offline.
    */
   async #restoreContent({ pin, author }: Version, { content }: VersionInput): Promise<void> {
     if (pin === null || content === undefined) return;
