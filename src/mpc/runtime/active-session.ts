@@ -1,6 +1,7 @@
 /**
- * The interface through which the runtime handles an active session of any protocol. A session is
- * active on a host while its state machine is in memory there.
+ * The interface through which the runtime handles an active session. A session is one run of a
+ * threshold protocol, and starts with a signed request, the proposal. It is active on a host while
+ * its state machine is in memory there.
  * @module
  */
 import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
@@ -28,16 +29,19 @@ export interface ActiveSession {
   /** An ended session stays in memory for a while, to respond to peers that missed its end. */
   readonly ended: boolean;
   /**
-   * True while the session keeps a share for a certificate that may still arrive. A pending session
-   * is never evicted.
+   * True while the session keeps a new share because the key's certificate (the outcome, signed by
+   * all participants) may still arrive. A pending session is never evicted from memory.
    */
   readonly pending: boolean;
   readonly timers: number;
-  /** How long the transport keeps an undelivered message, in ms. Unset for its default. */
+  /**
+   * How long the transport keeps an undelivered message, in ms. If unset, the transport's default
+   * applies.
+   */
   readonly messageTtlMs?: number;
   /**
    * Delays the gossip about the session's start, in ms. If the session completes sooner, only its
-   * proposer reports it. Unset to report at once.
+   * proposer reports it. If unset, the start is reported at once.
    */
   readonly reportDelayMs?: number;
   start(): void;

@@ -1,7 +1,8 @@
 /**
- * Admission checks that all protocols share. A protocol's `admit` calls them to verify the sender
- * of a proposal, to redeem this host's join token, and to look up the key and this host's share.
- * The join token is the proposer's signed, single-use invitation to a session.
+ * Admission checks that all threshold protocols share. A protocol's `admit` calls them to verify
+ * the sender of a proposal (the signed request that starts a session), to redeem this host's join
+ * token, and to look up the key and this host's share. The join token is the proposer's signed,
+ * single-use invitation to a session.
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
@@ -14,7 +15,7 @@ import type { Services } from './services.ts';
 import type { SessionContext } from './session.ts';
 import type { ProposeBody } from './wire.ts';
 
-/** Timeout for fetching the key certificate that a proposal refers to. */
+/** Timeout for fetching the certificate (the signed public record) of a proposal's key. */
 const CERTIFICATE_TIMEOUT_MS = 10_000;
 
 /**
@@ -38,8 +39,9 @@ export async function openOwnShare(
 }
 
 /**
- * Returns the key that a proposal refers to. If this host lacks the key or that epoch, it first
- * fetches the certificate from the sender. The caller must still check the epoch.
+ * Returns the key that a proposal refers to. If this host lacks the key or the proposal's epoch
+ * (generation of shares), it first fetches the certificate from the sender. The caller must still
+ * check the epoch.
  * @param link the id of the session that dealt the shares, if the sender names it.
  * @throws NOT_FOUND if the key is still unknown.
  */

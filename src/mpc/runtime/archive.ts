@@ -1,7 +1,7 @@
 /**
- * Archives key management sessions in the DHT, so that an operator can find out later why one
- * failed. Each participant publishes the proposal and its own signed events, and any host can read
- * them.
+ * Archives key management sessions in the DHT, so that an operator can find out later why a session
+ * failed. Each participant publishes the proposal (the signed request that started the session) and
+ * its own chain of signed events. Any host can read these records.
  *
  * Signing sessions are not archived: there can be hundreds per second, and their results already
  * list the signers.
@@ -23,7 +23,7 @@ import type { Proposal } from '../types.ts';
 import type { Participants } from './kind.ts';
 import type { PartyDeps } from './ports.ts';
 
-/** Debounce delay after a session's last event. A late event often follows the end. */
+/** Debounce delay before publishing, because a late event often follows the end of a session. */
 const PUBLISH_DELAY_MS = 1_000;
 /** After a restart, sessions that ended within this time are published again. */
 const RECENT_MS = 3_600_000;
@@ -65,7 +65,9 @@ export class SessionArchive {
     return this.#waiting.size;
   }
 
-  /** Starts publishing, beginning with the sessions that ended shortly before this start. */
+  /**
+   * Starts publishing, beginning with the sessions that ended shortly before the daemon started.
+   */
   start(): void {
     const { sessions, clock, signer } = this.#deps;
     this.#unsubscribe = sessions.onOwnEvent(({ event }) => {
@@ -107,7 +109,8 @@ export class SessionArchive {
   }
 
   /**
-   * Reconstructs a session that this host does not know from the DHT, without storing it.
+   * Reconstructs a session from its records in the DHT, for a host that does not know the session.
+   * Stores nothing.
    * @returns undefined if the proposal is not found.
    */
   async read(sid: SessionId): Promise<KnownSession | undefined> {
@@ -180,7 +183,7 @@ export class SessionArchive {
     const known = this.#deps.sessions.get(sid);
     if (known === undefined || isPerRequest(known.signed)) return;
     const { peerId } = this.#deps.signer;
-    // Observers have no events of their own to publish.
+    // A host that only heard of the session by gossip has no events of its own to publish.
     if (!authorsOf(known.signed.proposal.proposer, known.parties).includes(peerId)) return;
     this.#waiting.get(sid)?.();
     const cancel = this.#deps.clock.after(PUBLISH_DELAY_MS, () => {

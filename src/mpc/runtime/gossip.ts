@@ -1,7 +1,7 @@
 /**
- * Gossips proposals and session events in batches, so that every member can list the cluster's
- * sessions. The gossip contains hashes but never a message to sign. It is best-effort: no session
- * depends on it.
+ * Gossips proposals (the signed requests that start sessions) and session events in batches, so
+ * that every member can list the cluster's sessions. The gossip contains hashes but never a message
+ * to sign. It is best-effort: no session depends on it.
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';
@@ -16,8 +16,8 @@ import type { PartyDeps } from './ports.ts';
 import { TOPICS, wire } from './wire.ts';
 
 /**
- * How long items are collected for one batch. The interval is longer when batches follow each
- * other, because every member must verify each batch, however small.
+ * How long items are collected for one batch. The interval is longer under sustained load, because
+ * every member must verify each batch, however small.
  */
 const BATCH_MS = 50;
 const BUSY_BATCH_MS = 500;

@@ -1,7 +1,8 @@
 /**
- * Handles the session topics that peers send directly to this host: proposals, requests for a
- * proposal, protocol messages and cancellations. It verifies a proposal's signature and rejects
- * replays. The session kind then decides whether this host joins.
+ * Handles the session traffic that peers send directly to this host: proposals, requests for a
+ * proposal, protocol messages and cancellations. A proposal is the signed request that starts a
+ * session. This file verifies its signature and rejects replays. The protocol that it names (the
+ * session kind) then decides whether this host joins.
  * @module
  */
 import type { PeerId, SessionId } from '../../base/brands.ts';
@@ -30,9 +31,10 @@ interface Registry {
 }
 
 /**
- * The policy rules that depend only on the signed fields of a proposal. Any other refusal of a
- * relayed proposal could be the relay's fault, because the relay chooses the message, the join
- * token and the time of delivery, and supplies missing certificates.
+ * The policy rules that depend only on the signed fields of a proposal. If a relayed proposal is
+ * refused for any other reason, the relay could be at fault. The relay chooses the message to sign,
+ * the join token (the proposer's invitation) and the time of delivery, and it supplies any key
+ * certificates that this host lacks.
  */
 const RULES_ON_SIGNED_FIELDS: readonly unknown[] = [
   'requester',
@@ -141,7 +143,8 @@ export class Inbound {
   }
 
   /**
-   * @param refused whether the sender already gets this host's refusal in response to its proposal.
+   * @param refused true if the sender will get this host's refusal anyway, as the response to the
+   * proposal that it sent.
    */
   async #onMessage(
     from: PeerId,
@@ -183,7 +186,8 @@ export class Inbound {
     try {
       await this.#accept(from, signed, body);
     } finally {
-      // Handle the messages that no session took. An ended session may still need a late response.
+      // Handle the messages that no session took. If the session has ended, their senders may still
+      // need a response.
       for (const each of this.takeEarly(sid)) {
         await this.#onMessage(each.from, sid, each.envelope, each.from === from);
       }
@@ -213,8 +217,8 @@ export class Inbound {
   }
 
   /**
-   * @throws the refusal. It is recorded only if the proposer, and not a relay, is responsible for
-   * it.
+   * @throws the refusal. It is recorded only if the proposer caused it, because a relay could have
+   * forged the other parts of the request.
    */
   async #check(from: PeerId, signed: SignedProposal, body: ProposeBody): Promise<void> {
     if (this.#registry.has(signed.sid)) return;
@@ -271,8 +275,9 @@ export class Inbound {
 }
 
 /**
- * The part of a refusal that may be gossiped to all members. A refusal by the `form` rule quotes
- * the message, which only the requester and the holders may see.
+ * The part of a refusal that may be gossiped to all members. The `form` rule restricts what a key
+ * may sign, and its refusals quote the message. Only the requester and the key's holders may see
+ * that text.
  */
 const publicRefusal = ({ code, message, details }: ErrorShape) => ({
   code,

@@ -3,7 +3,8 @@
  * implements it once, and `service/kinds.ts` lists the implementations.
  *
  * A session is one run of a protocol. It starts with a proposal, which is a request signed by the
- * proposing host. The runtime passes a proposal to the kind that its `kind` field names.
+ * proposing host. The runtime passes a proposal to the implementation (the kind) that its `kind`
+ * field names. A session is active on a host while its state machine is in memory there.
  * @module
  */
 
@@ -17,7 +18,7 @@ import type { ProposeBody } from './wire.ts';
 /** The hosts that a proposal invites. */
 export interface Participants {
   readonly parties: readonly PeerId[];
-  /** How many of them must join before the session can run. */
+  /** How many of these hosts must join before the session can run. */
   readonly needed: number;
 }
 
@@ -66,8 +67,8 @@ export interface SessionKind<P extends Proposal = Proposal> {
   /** Called when a refused proposal is sent again. May throw a more useful error than CONFLICT. */
   explainRefusal?(proposal: P): void;
   /**
-   * Called with the message that accompanies the proposal of an unknown session.
-   * @returns true if the message was the session's result, so that no session must be opened.
+   * Called with the protocol message that accompanies the proposal of an unknown session.
+   * @returns true if the message was the session's result, in which case no session is opened.
    */
   acceptResult?(
     signed: SignedProposal<P>,
@@ -81,8 +82,9 @@ export interface SessionKind<P extends Proposal = Proposal> {
    */
   claimMessage?(from: PeerId, sid: SessionId, message: Uint8Array): Promise<void> | undefined;
   /**
-   * Responds to a peer that missed the end of a session or this host's refusal.
-   * @param refusalSent whether the peer already gets the refusal in response to its proposal.
+   * Responds to a peer that does not know that a session has ended, or that this host refused it.
+   * @param refusalSent true if the peer will get the refusal anyway, as the response to the
+   * proposal that it sent.
    */
   respondLate?(
     from: PeerId,
@@ -90,7 +92,10 @@ export interface SessionKind<P extends Proposal = Proposal> {
     message: Uint8Array,
     refusalSent: boolean,
   ): Promise<void>;
-  /** The key epoch that the session creates. A host that is behind it fetches the certificate. */
+  /**
+   * The key epoch (generation of shares) that the session creates. A host that is still in an
+   * earlier epoch fetches the key's certificate.
+   */
   createdEpoch?(proposal: P): number;
 
   // Notifications.
@@ -124,7 +129,7 @@ export interface SessionKind<P extends Proposal = Proposal> {
   readonly timers?: number;
 }
 
-/** The participants of a session that uses an existing key: its holders. */
+/** The participants of a session that uses an existing key: the hosts that hold its shares. */
 export const keyHolders = (key: KeyInfo | undefined): Participants | undefined =>
   key && { parties: key.parties.map(({ peerId }) => peerId), needed: key.threshold };
 

@@ -1,7 +1,7 @@
 /**
  * Session metrics: counts outcomes and measures the time spent in each phase, by kind of session
- * (S4). Each protocol names its own phases through `Session.phaseOf`. The time before the first of
- * them is counted as `opening`.
+ * (invariant S4 in docs/invariants.md). Each protocol names its own phases through
+ * `Session.phaseOf`. The time before the first phase is counted as `opening`.
  * @module
  */
 import type { Millis, SessionId } from '../../base/brands.ts';
@@ -14,7 +14,7 @@ type Protocol = Proposal['kind'];
 /** A counter and a total duration for one pair of labels. */
 export interface MeteredTime {
   readonly kind: Protocol;
-  /** The outcome for a session, or the name of a phase. */
+  /** The name of an outcome or of a phase. */
   readonly name: string;
   readonly count: number;
   readonly ms: number;
@@ -59,7 +59,10 @@ export class SessionMeter {
     running.since = now;
   }
 
-  /** Counts only the first outcome. A machine can report another one after late evidence. */
+  /**
+   * Counts only a session's first outcome. Its state machine can report a second outcome later, for
+   * example when a valid signature arrives after a timeout.
+   */
   end(sid: SessionId, kind: Protocol, { state }: Ended<object>): void {
     const running = this.#running.get(sid);
     if (running === undefined) return;

@@ -1,6 +1,8 @@
 /**
- * Helpers for the proposer of a session. A protocol validates a client's request and uses them to
- * build a plan, which is a signed proposal with its join token. Planning sends and stores nothing.
+ * Helpers for the host that proposes a session. A protocol validates a client's request and uses
+ * these helpers to build a plan. A plan consists of the proposal (the signed request that starts
+ * the session) and the join token (the signed invitation to the participants). Planning sends and
+ * stores nothing.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -59,7 +61,7 @@ export function proposalHeader(
   };
 }
 
-/** The proposal fields that identify an existing key and its epoch. */
+/** The proposal fields that identify an existing key and its epoch (generation of shares). */
 export const keyFields = ({ keyId, epoch, suite }: KeyInfo) => ({ keyId, keyEpoch: epoch, suite });
 
 /**
@@ -80,7 +82,7 @@ export function signPlan<P extends Proposal>(
   return { signed, body: { v: 1, proposal: signed.envelope, token, message } };
 }
 
-/** Returns a predicate that tests whether a peer is in the roster. */
+/** Returns a predicate that tests whether a peer is a member of the cluster. */
 export const membership =
   ({ members }: RosterView) =>
   (peer: string): boolean =>
@@ -90,16 +92,20 @@ export const badRequest = (message: string, hint?: string): BzzzError =>
   new BzzzError('BAD_REQUEST', message, hint === undefined ? {} : { hint });
 
 /**
- * Adds the id of the session that dealt the shares to be used, because an epoch can have rival sets
- * of shares. Epoch 0 cannot, so it is left unnamed.
+ * Adds `link`, the id of the session that dealt the shares to be used. It is needed because two
+ * competing refreshes or reshares can each produce shares for the same epoch. Epoch 0 has only one
+ * set of shares, so it needs no link.
  */
 export const withLink = <P extends Proposal>(plan: Plan<P>, { epoch, sid }: KeyInfo): Plan<P> =>
   epoch === 0 ? plan : { ...plan, body: { ...plan.body, link: sid } };
 
 /**
- * Removes the fields that a peer's version does not know, because older versions reject them. The
- * preimage is always sent for a key with format rules: all of its holders support it, even if this
- * host has just started and has not received their feature tags yet.
+ * Removes the fields that a peer has not announced support for, because older releases reject
+ * unknown fields.
+ *
+ * The exception is `shown`, the data behind a hash in the message to sign. It is always sent if the
+ * key restricts the formats that it signs. All holders of such a key support the field, but this
+ * host may have just started and not received their announcements yet.
  */
 export function bodyFor(
   peer: PeerId,

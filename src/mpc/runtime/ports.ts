@@ -21,12 +21,12 @@ import type { PolicyMode } from '../types.ts';
 /** Public records in the DHT. */
 export interface RecordsPort {
   /**
-   * Journals a record and then replicates it. Resolves when the record is stored locally.
+   * Writes a record to local storage and then replicates it. Resolves after the local write.
    * @param role an `author` replicates at once. A `witness` keeps the record in case the author
    * fails, and may replicate it later.
    */
   publish(address: string, bytes: Uint8Array, role: 'author' | 'witness'): Promise<void>;
-  /** Like `publish` as the author, for a record that most of its replicas already have. */
+  /** Like `publish` with the role `author`, for a record that most replicas already store. */
   complete(address: string, bytes: Uint8Array): Promise<void>;
   /**
    * Stores a local replica of a record, unless this host already has a record at that address.
@@ -34,7 +34,7 @@ export interface RecordsPort {
    */
   keep(address: string, bytes: Uint8Array): Promise<readonly Uint8Array[]>;
   /**
-   * Returns the records at an address. An address can hold one candidate record per author.
+   * Returns the records at an address. An address can hold one record per author.
    * @param where `local` reads only this host's store and is fast. `anywhere` also queries the
    * network.
    * @returns an empty list if there is no record or no peer responded.
@@ -51,7 +51,8 @@ export interface ReachPort {
   /** This host's own addresses, best first. */
   addresses(): readonly string[];
   /**
-   * Dials a member at once, at addresses from an enrollment token. This works without discovery.
+   * Dials a member at once, at addresses from a token that the operator pasted. This works without
+   * peer discovery.
    */
   addAddresses(peer: PeerId, addresses: readonly string[]): void;
 }
@@ -67,13 +68,16 @@ export interface PartyOptions {
   readonly longestSigningMs?: number;
   /** A persistent counter that increases with each start of the daemon. */
   readonly boot: number;
-  /** How long a delegate's share may stay in memory. `BZZZ_DELEGATE_TTL` @default 15 min */
+  /**
+   * How long a delegate keeps its share in memory. A delegate is a host that never stores its
+   * share, but hands it to its operator. `BZZZ_DELEGATE_TTL` @default 15 min
+   */
   readonly delegateMs?: number;
   /** The default signing policy of new keys. `BZZZ_SIGN_POLICY` @default auto */
   readonly signPolicy?: PolicyMode;
   /** The age at which shares are due for a refresh. `BZZZ_KEY_REFRESH` */
   readonly keyRefreshMs?: number | undefined;
-  /** The age of its shares at which this host stops signing with a key. `BZZZ_KEY_MAX_AGE` */
+  /** This host stops signing with a key whose shares are older than this. `BZZZ_KEY_MAX_AGE` */
   readonly keyMaxAgeMs?: number | undefined;
   /** A session is reported as stalled after this time without progress. @default 10,000 */
   readonly stallMs?: number;
@@ -91,7 +95,9 @@ export interface PartyDeps {
   readonly log: Logger;
   readonly pool: PartyPool;
   readonly reach: ReachPort;
-  /** The feature tags of each member, which determine the messages that it may be sent. */
+  /**
+   * The features that each member has announced, which determine the messages that it may be sent.
+   */
   readonly tags: TagSupport;
   readonly keystore: Keystore;
   /** The keys that the operator has stopped on this host. */

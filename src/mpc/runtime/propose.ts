@@ -1,6 +1,7 @@
 /**
- * The proposer's side of a session that needs all of its participants: sends them the proposal,
- * and cancels the session if one refuses or the client disconnects.
+ * The proposer's side of a session that needs all of its participants. It sends them the proposal
+ * (the signed request that starts the session), and cancels the session if a participant refuses or
+ * the client disconnects.
  * @module
  */
 
@@ -53,8 +54,8 @@ export function proposeToAll(
 }
 
 /**
- * Timeout for a participant's response. It allows for a changed address, where the old connection
- * is dropped after 5 s and a new one is dialed.
+ * Timeout for a participant's response. If the participant's address has changed, this leaves time
+ * to drop the old connection (after 5 s) and dial the new address.
  */
 const PROPOSE_TIMEOUT_MS = 15_000;
 

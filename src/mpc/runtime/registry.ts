@@ -1,7 +1,8 @@
 /**
- * The registry of this host's active sessions, and of the session kinds that run them. It writes a
- * session's record before the session sends anything, buffers messages that arrive early, and keeps
- * a bounded number of ended sessions so that they can respond to slow peers.
+ * The registry of this host's active sessions (runs of a threshold protocol), and of the protocols,
+ * which are called session kinds. It writes a session's record before the session sends anything,
+ * buffers messages that arrive early, and keeps a bounded number of ended sessions so that they can
+ * respond to slow peers.
  * @module
  */
 
@@ -35,12 +36,12 @@ type SessionClass<S> = abstract new (...args: never) => S;
 export class SessionRegistry {
   readonly reports: SessionReports;
   readonly archive: SessionArchive;
-  /** The join tokens that this host has redeemed. */
+  /** The join tokens (single-use invitations to a session) that this host has redeemed. */
   readonly ledger = new TokenLedger();
   readonly #services: Services;
   readonly #kinds: SessionKind[] = [];
   readonly #sessions = new Map<SessionId, ActiveSession>();
-  /** The ended sessions among them, oldest first. */
+  /** The ended sessions that may be evicted, oldest first. */
   readonly #evictable = new Set<ActiveSession>();
   #endedBytes = 0;
   readonly #opening = new Map<SessionId, Promise<void>>();
@@ -211,12 +212,13 @@ export class SessionRegistry {
 
   /**
    * The first half of `open`: adds the session and writes its record. The session must not send
-   * anything until this resolves, because a host that forgets what it signed could be blamed for
-   * equivocation after a restart.
+   * anything until this resolves. Otherwise a restart could make this host forget the session, sign
+   * conflicting messages for it, and be blamed for equivocation.
    */
   async register(session: ActiveSession, needed: number, options: RegisterOptions): Promise<void> {
     const { sid, signed, parties } = session;
-    // Add it before the first await, so that a concurrent proposal sees it and any name it reserves.
+    // Add the session before the first await, so that a concurrent proposal sees the session and
+    // any key name that it reserves.
     this.#sessions.set(sid, session);
     this.reports.meter.begin(sid);
     try {
@@ -244,7 +246,10 @@ export class SessionRegistry {
     this.#watchdog.wake();
   }
 
-  /** Makes an ended session evictable unless it is pending, and evicts the oldest if necessary. */
+  /**
+   * Makes an ended session evictable, unless it is pending (still waiting for a new key's or
+   * epoch's certificate). Evicts the oldest ended sessions if a limit is exceeded.
+   */
   markEnded(session: ActiveSession): void {
     if (session.pending || this.#evictable.has(session)) return;
     this.#evictable.add(session);
@@ -282,7 +287,10 @@ export class SessionRegistry {
     }
   }
 
-  /** Emits a peer's session event locally, and fetches a certificate that the event announces. */
+  /**
+   * Emits a peer's session event locally. If the event announces a key or new shares that this host
+   * does not know, fetches the key's certificate (its signed public record).
+   */
   #onPeerEvent({ sid, author, kind, data }: SessionEvent): void {
     const { deps, self, certificates, background } = this.#services;
     if (kind !== 'note') deps.emit(`session.${kind}`, { sessionId: sid, author, ...data });
@@ -295,8 +303,9 @@ export class SessionRegistry {
   }
 
   /**
-   * Only the proposer gossips a proposal. A host that missed it must still fetch the certificate
-   * that an event announces, or it would stay in the previous epoch.
+   * Handles an event of a session whose proposal this host missed, which can happen because only
+   * the proposer gossips it. If the event announces a certificate, this host must still fetch it,
+   * or it would not learn that the key has new shares.
    */
   #onUnknownSessionEvent({ author, data }: SessionEvent): void {
     const { deps, certificates, background } = this.#services;
@@ -304,7 +313,7 @@ export class SessionRegistry {
     background('learn key', certificates.pull(author));
   }
 
-  /** Whether this host lacks the key, or the epoch of it, that a session created. */
+  /** Whether this host lacks the key or the epoch (generation of shares) that a session created. */
   #lacksCertificate(sid: SessionId, keyId: KeyId): boolean {
     const { keyring, sessions } = this.#services.deps;
     const known = keyring.byId(keyId);

@@ -3,8 +3,8 @@
  * local events and metrics to the operator.
  *
  * Each signed event costs every member a signature operation and a disk write, and most signing
- * sessions end within milliseconds. For a session that completes that quickly, only the proposer
- * reports, and it reports only the completion.
+ * sessions end within milliseconds. If a session completes that quickly, only the host that
+ * proposed it sends an event, and only for the completion.
  * @module
  */
 import type { PeerId, SessionId } from '../../base/brands.ts';
@@ -35,7 +35,9 @@ export class SessionReports {
   readonly meter: SessionMeter;
   readonly #accused = new Set<SessionId>();
   readonly #deps: ReportsDeps;
-  /** Cancels the timer of each session whose start has not been reported yet. */
+  /**
+   * For each session whose start has not been reported yet, the function that cancels its timer.
+   */
   readonly #delayed = new Map<SessionId, Cancel>();
   readonly #order = new KeyQueue();
 
@@ -46,7 +48,8 @@ export class SessionReports {
 
   /**
    * The sessions in which peers proved that this host broke the protocol. The host reports itself
-   * as not ready until an operator has checked and restarted it (S4).
+   * as not ready until an operator has checked and restarted it (invariant S4 in
+   * docs/invariants.md).
    */
   get accusedIn(): ReadonlySet<SessionId> {
     return this.#accused;
@@ -57,9 +60,10 @@ export class SessionReports {
   }
 
   /**
-   * Appends an event to this host's hash chain for the session, and gossips it.
-   * @param content is summarized in the local event. Parsing a long message is slow, so that is
-   * deferred until the event has been stored, by which time the client has its response.
+   * Appends an event to this host's hash chain for the session, and gossips the event.
+   * @param content the message being signed, which the local event summarizes. Parsing a long
+   * message is slow, so the summary is built after the event has been stored. By then the client
+   * has its response.
    */
   add(sid: SessionId, kind: EventKind, data: EventData = {}, content: SignedContent = {}): void {
     const { sessions, gossip, emit, background } = this.#deps;

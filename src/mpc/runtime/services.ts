@@ -1,5 +1,6 @@
 /**
- * The services that the session runtime and every protocol can use. `KeyServices` implements them.
+ * The services that the session runtime and every threshold protocol can use. `KeyServices`
+ * implements them.
  * @module
  */
 
@@ -18,7 +19,10 @@ export interface Services {
   /** Recent request counts, for rate limits. */
   readonly rates: RateLimiter;
   readonly certificates: {
-    /** Fetches the key certificates that `peer` has and this host lacks. */
+    /**
+     * Fetches the key certificates (signed public records of keys) that `peer` has and this host
+     * lacks.
+     */
     pull(peer: PeerId): Promise<void>;
   };
   /**

@@ -1,7 +1,8 @@
 /**
- * The base class of every protocol's sessions. It runs a pure state machine and performs the
- * effects that all machines share: sending, timers and events. A subclass supplies the machine and
- * implements `perform` for the remaining effects, such as storing a share.
+ * The base class of all sessions. A session is one run of a threshold protocol. This class runs a
+ * pure state machine and performs the effects that all machines share: sending, timers and events.
+ * A subclass supplies the machine and implements `perform` for the remaining effects, such as
+ * storing a share.
  * @module
  */
 
@@ -61,7 +62,9 @@ export type NextInput<K extends MachineTypes> =
   | undefined
   | Promise<Input<K> | undefined>;
 
-/** A state machine in its initial state, with the session that it runs for. */
+/**
+ * A state machine in its initial state, with the signed proposal and participants of its session.
+ */
 export interface Machine<K extends MachineTypes> {
   readonly signed: SignedProposal<K['proposal']>;
   readonly parties: readonly PeerId[];
@@ -78,7 +81,10 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
   protected readonly context: SessionContext;
   readonly #actor: SessionActor<K['state'], Input<K>, Effect<K>>;
   readonly #waiters = new Set<(end: Ended<K['completed']>) => void>();
-  /** The first outcome. A machine can report another one if it receives evidence later. */
+  /**
+   * The first outcome. The machine can report a second outcome later, for example when a valid
+   * signature arrives after a timeout.
+   */
   #end: Ended<K['completed']> | undefined;
   /** The error passed to `abort`. The machine itself knows only that it was cancelled. */
   #reason: ErrorShape | undefined;
@@ -176,8 +182,8 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
   }
 
   /**
-   * Replaces the state and performs the effects of a step that was computed outside, as in
-   * recovery.
+   * Applies a step that the caller computed, for example from stored state after a restart.
+   * Replaces the state and performs the step's effects.
    */
   protected begin(step: Step<K['state'], Effect<K>>): void {
     this.#actor.begin(step);
@@ -191,8 +197,8 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
   }
 
   /**
-   * Called for each event of the machine. A subclass may add it to the session's gossiped events,
-   * but should be selective, because each of those costs every member some work.
+   * Called for each event of the machine. A subclass may add the event to those that are gossiped,
+   * but should be selective, because every member must process each gossiped event.
    */
   protected recordEvent(_kind: string, _data: Readonly<Record<string, unknown>>): void {}
 
@@ -204,7 +210,7 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
     return event === 'phase' && typeof phase === 'string' ? phase : undefined;
   }
 
-  /** Called when the session completes, before that is reported. */
+  /** Called when the session completes, before the completion is reported. */
   protected onCompleted(): void {}
 
   /** Called after any end has been reported, before the `onEnd` callbacks. */

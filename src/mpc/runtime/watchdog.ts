@@ -1,7 +1,8 @@
 /**
- * A watchdog for sessions. It warns about active sessions that make no progress, and marks a
- * session that other hosts run as expired if no outcome is reported by its deadline. One timer
- * serves all sessions, and it stops when there is nothing to watch.
+ * A watchdog for sessions. It warns about sessions on this host that make no progress. It also
+ * observes sessions that run on other hosts, and marks such a session as expired if no outcome is
+ * reported by its deadline. One timer serves all sessions, and it stops when there is nothing to
+ * watch.
  * @module
  */
 
@@ -51,8 +52,8 @@ export class Watchdog {
   }
 
   /**
-   * Starts the deadline of a session that other hosts run. It counts from now, because the hosts'
-   * clocks may differ. A repeated proposal does not extend it.
+   * Sets the deadline of a session that other hosts run. The timeout counts from now, because the
+   * hosts' clocks may differ. A second call for the same session does not extend the deadline.
    */
   observe({ sid, proposal }: SignedProposal): void {
     if (this.#deadlines.has(sid)) return;
@@ -98,8 +99,9 @@ export class Watchdog {
   #sweep(sid: SessionId, deadline: Millis, now: Millis): void {
     const { sessions, log, emit } = this.#deps;
     const known = sessions.get(sid);
-    // An ended machine must not prevent expiry. If this host refused the session and an inquiry
-    // resumed it later, the machine's outcome cannot be appended to the event chain.
+    // Only a state machine that is still running prevents expiry. An ended machine may have been
+    // unable to record its outcome: if this host refused the session and resumed it later for a
+    // peer, the session's event log accepts no further outcome.
     const runs = this.#sessions().some((session) => session.sid === sid && !session.ended);
     if (known === undefined || isTerminal(known.view.state)) {
       this.#deadlines.delete(sid);

@@ -1,7 +1,11 @@
 /**
- * The peer-to-peer topics of the threshold protocols and their DAG-CBOR codecs. These frames carry
- * proposals, certificates and the opaque messages of the state machines. Key changes have their own
- * topic, in `changes/wire.ts`.
+ * The peer-to-peer topics of the threshold protocols and their DAG-CBOR codecs. The frames carry
+ * proposals (the signed requests that start sessions), certificates (the signed public records of
+ * keys) and the opaque messages of the state machines. Key changes have their own topic, in
+ * `changes/wire.ts`.
+ *
+ * Hosts announce feature tags, such as `keys/3`. A field or topic that requires a tag may be sent
+ * only to peers that have announced that tag.
  * @module
  */
 
@@ -16,13 +20,19 @@ import { TOKEN_BYTES } from '../join-token.ts';
 import { EVENT_BYTES } from '../sessions/events.ts';
 import { SIGNED_META_BYTES } from '../sessions/meta.ts';
 
-/** The length of an enrollment token's random id (`jti`, as in JWT). */
+/**
+ * The length of the random id (`jti`, as in JWT) of an enrollment token. Members use such a token
+ * to volunteer as holders of a new key when peer discovery fails.
+ */
 export const JTI_BYTES = 16;
 /** SECURITY.md lists who may use each topic and what it can cost the receiver. */
 export const TOPICS = {
   /** Request: invites a participant to a session. The response is an acceptance or a refusal. */
   propose: 'mpc/propose',
-  /** Request: asks a holder to download a message above 1 MiB. The response is its progress. */
+  /**
+   * Request: asks a share holder to download a message above 1 MiB. The response is the progress of
+   * the download.
+   */
   pieces: 'mpc/pieces',
   /** Request: asks for a session's proposal. Only the proposer and the participants get it. */
   fetch: 'mpc/fetch',
@@ -30,7 +40,10 @@ export const TOPICS = {
   message: 'mpc/msg',
   /** Cancels a session. It is accepted only from the proposer. */
   cancel: 'mpc/cancel',
-  /** Request: lists the sender's keys and epochs. The response has the newer certificates. */
+  /**
+   * Request: lists the sender's keys and their epochs (generations of shares). The response has the
+   * certificates that are newer.
+   */
   certificates: 'mpc/certs',
   /** Request: compares the state of one key. Requires the feature tag `keys/3`. */
   keyState: 'mpc/key-state',
@@ -38,9 +51,12 @@ export const TOPICS = {
   nonces: 'mpc/nonces',
   /** Request: asks whether the operator has imported a key with this configuration digest. */
   imports: 'mpc/import',
-  /** Request: enrolls with a token's id. The response counts the available participants. */
+  /**
+   * Request: enrolls the sender with the id of an enrollment token. The response counts the
+   * available participants.
+   */
   join: 'mpc/join',
-  /** One host's statement that a key is retired, as the first release sends it. */
+  /** One host's signed declaration that a key is retired, in the format of the first release. */
   retire: 'mpc/retire',
   /** Gossip: proposals and session events. It contains hashes, but never a message to sign. */
   session: 'mpc/session',
@@ -52,11 +68,14 @@ const envelope = field.bytesUpTo(LIMITS.sessionMessageBytes);
 export interface ProposeBody {
   readonly v: 1;
   readonly proposal: Uint8Array;
-  /** The join token, which is the proposer's signed invitation of the participants. */
+  /** The join token, which is the proposer's signed invitation to the participants. */
   readonly token: Uint8Array;
   /** The message to sign. Null for other kinds of session, and if `pieces` is set. */
   readonly message: Uint8Array | null;
-  /** The preimage, if the message contains a hash. Requires the feature tag `forms/1`. */
+  /**
+   * The data that was hashed, if the message to sign contains a hash. Requires the feature tag
+   * `forms/1`.
+   */
   readonly shown?: Uint8Array;
   /** The blocks of a message above 1 MiB. Requires the feature tag `forms/1`. */
   readonly pieces?: BlockLocations;
@@ -75,7 +94,9 @@ export interface BlockLocations {
 }
 
 export interface ProposeFrame extends ProposeBody {
-  /** The sender's first protocol message, if any. Sending both in one frame saves a round trip. */
+  /**
+   * The sender's first protocol message, if any. Sending it with the proposal saves a round trip.
+   */
   readonly first: Uint8Array | null;
 }
 
@@ -165,12 +186,16 @@ export interface KnownKey {
   readonly epoch: number;
   readonly retired: boolean;
   /**
-   * The second part of the certificate's rank, or 0 if absent. Requires the feature tag `keys/2`.
+   * A number that orders the certificates of one epoch. If absent, it counts as 0. Requires the
+   * feature tag `keys/2`.
    */
   readonly seq?: number;
   /** The number of configuration changes. Requires the feature tag `keys/3`. */
   readonly changes?: number;
-  /** A digest of the configuration and the current link. Requires the feature tag `keys/3`. */
+  /**
+   * A digest of the key's configuration and of the record of the session that dealt its current
+   * shares. Requires the feature tag `keys/3`.
+   */
   readonly digest?: string;
 }
 
@@ -180,7 +205,7 @@ export interface CertsResponse {
   readonly certificates: readonly Uint8Array[];
   readonly retirements: readonly Uint8Array[];
   readonly more: boolean;
-  /** The cursor for the next request, if this one had a range. */
+  /** The cursor for the next request. Set only if the request had a range. */
   readonly next?: KeyId;
 }
 

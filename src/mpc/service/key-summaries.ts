@@ -1,7 +1,7 @@
 /**
  * Memoized summaries of all keys. Metrics, warnings and every open web page read them often, and a
- * host can have thousands of keys, so they are recomputed only when a key, a share or the roster
- * changes.
+ * host can have thousands of keys. The summaries are therefore recomputed only when a key, a share
+ * or the cluster's membership changes.
  * @module
  */
 import { memoizeLast } from '../../base/memoize.ts';

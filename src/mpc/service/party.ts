@@ -4,8 +4,11 @@
  * method for each key operation. Once started, it also takes part in other members' sessions,
  * subject to each key's policy.
  *
+ * A key's holders are the hosts that have its shares, and its certificate is its public record,
+ * signed by all of them. Each refresh or reshare starts a new epoch of the key.
+ *
  * Methods that take a key name also accept a key id. They throw NOT_FOUND for an unknown key and
- * CONFLICT for an ambiguous name. Those that start work on other hosts throw DRAINING during
+ * CONFLICT for an ambiguous name. Methods that start work on other hosts throw DRAINING during
  * shutdown.
  * @module
  */
@@ -150,7 +153,8 @@ export class Party {
   }
 
   /**
-   * Must be called for each announcement of a member, because its feature tags may have changed.
+   * Must be called whenever a member announces itself, because the features that it supports may
+   * have changed.
    */
   peerAnnounced(peer: PeerId): void {
     this.#services.certificates.announced(peer);
@@ -202,7 +206,7 @@ export class Party {
     return this.key(key.keyId);
   }
 
-  /** Has the other holders rebuild the share that one holder has lost. */
+  /** Rebuilds the share that one holder has lost, with the help of the other holders. */
   async repairKey(request: RepairKeyRequest, signal: AbortSignal): Promise<KeyView> {
     this.#checkNotDraining();
     await this.kinds.repair.repair(request, signal);
@@ -224,7 +228,10 @@ export class Party {
     return this.key((await changeRules(request, signal, this.#services)).key.keyId);
   }
 
-  /** Gives this operator's consent to the resolution of a fork in a key's history. */
+  /**
+   * Gives this operator's consent to resolving a fork, in which holders have accepted conflicting
+   * changes of a key.
+   */
   async resolveKey(request: ResolveKeyRequest): Promise<ResolveResponse> {
     this.#checkNotDraining();
     const { keyId } = this.#deps.keyring.get(request.key).key;
@@ -311,8 +318,8 @@ export class Party {
   }
 
   /**
-   * Warnings about keys on which holders disagree, and about restored keys that are not confirmed
-   * yet.
+   * Warnings about keys on which holders disagree, and about keys restored from a backup that too
+   * few holders have confirmed yet.
    */
   historyWarnings(): readonly string[] {
     const { keyring } = this.#deps;
@@ -336,8 +343,8 @@ export class Party {
   }
 
   /**
-   * The keys that need a refresh because this host still has a share from a rival session of their
-   * current epoch.
+   * The keys that need a refresh because two sessions dealt shares for the current epoch, and this
+   * host still has its share from the session that lost.
    */
   keysWithRivalShares(): readonly KeyAge[] {
     const { withRivalShares } = this.#services.shares;
@@ -421,7 +428,8 @@ export class Party {
   }
 
   /**
-   * Hands a delegate's share to its operator as a key package and wipes it here. This is
+   * Hands a delegate's share to its operator as a key package and wipes it here. A delegate is a
+   * holder that keeps its share only in memory, until its operator takes it. This method is
    * {@link lendShare} and {@link settleShare} in one step.
    */
   takeShare(name: string): string {
@@ -450,7 +458,7 @@ export class Party {
   /**
    * The second phase of {@link lendShare}.
    * @param written true if the operator has stored the share, which is then wiped here. If false,
-   * this host uses it again.
+   * this host resumes using the share.
    * @throws CONFLICT if the share has been lent again in the meantime.
    */
   settleShare(name: string, receipt: string, written: boolean): void {
@@ -468,7 +476,8 @@ export class Party {
   }
 
   /**
-   * The key requests that wait here for participants to enroll, because peer discovery is failing.
+   * The requests for new keys that wait here because peer discovery is failing. Participants must
+   * enroll by hand, with a token that this host issued.
    */
   enrollments(): readonly EnrollmentView[] {
     return this.kinds.dkg.context.enrollments.list();

@@ -1,6 +1,7 @@
 /**
- * The operator's interface to sessions: list, inspect, approve, deny and cancel. Key changes that
- * need operators' consent are presented as sessions too.
+ * The operator's interface to sessions (runs of a threshold protocol): list, inspect, approve, deny
+ * and cancel. Proposed changes of a key's holders or rules need the operators' consent, so they are
+ * presented as sessions too.
  * @module
  */
 import type { ChangeId, SessionId } from '../../base/brands.ts';
@@ -58,9 +59,10 @@ export class SessionManager {
   }
 
   /**
-   * Like `get`, but also consults the DHT archive of a key management session and returns its
-   * addresses. It fetches final events that did not arrive by gossip. Given a full id, it can also
-   * find a session that this host has never seen.
+   * Like `get`, but for a key management session it also reads the records that participants
+   * published in the DHT, and returns the addresses of those records. It fetches final events that
+   * did not arrive by gossip. Given a full id, it can also find a session that this host has never
+   * seen.
    */
   async inspect(id: string): Promise<SessionResponse> {
     if (this.#change(id) !== undefined) return this.get(id);
@@ -95,7 +97,10 @@ export class SessionManager {
     return { sessionId: sid, details: requestDetails(content) };
   }
 
-  /** @throws CONFLICT if nothing waits for a decision here; SHARE_CORRUPT, DISK_FAILED. */
+  /**
+   * @throws CONFLICT if the session is not waiting for this operator's decision; SHARE_CORRUPT,
+   * DISK_FAILED.
+   */
   async approve(id: string): Promise<SessionResponse> {
     const change = this.#change(id);
     if (change !== undefined) {
@@ -108,9 +113,9 @@ export class SessionManager {
   }
 
   /**
-   * Also revokes an earlier approval, unless the signature already exists. This host withdraws at
-   * once, and the denial is on disk when the promise resolves.
-   * @throws CONFLICT if nothing waits for a decision here; DISK_FAILED.
+   * Also revokes an earlier approval, unless the signature already exists. This host leaves the
+   * session at once, and the denial is on disk when the promise resolves.
+   * @throws CONFLICT if the session is not waiting for this operator's decision; DISK_FAILED.
    */
   async deny(id: string, reason: string): Promise<SessionResponse> {
     const change = this.#change(id);

@@ -89,7 +89,10 @@ function openChange({ sessionId, initiator, change }: ChangeSession): readonly P
   return [{ sessionId, state, retires, initiator, answer, waitingFor, needs, ...why }];
 }
 
-/** The view of a new key that this host has attested and whose certificate has not arrived. */
+/**
+ * The view of a pending key. This host has signed the outcome of the key generation, but does not
+ * have the signatures of all other participants yet.
+ */
 export function pendingKeyView(
   { signed: { sid, proposal }, attestation: { keyId, public: outcome } }: PendingKey,
   clusterName: string,

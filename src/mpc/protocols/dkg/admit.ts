@@ -1,6 +1,7 @@
 /**
- * Admission checks for key generation, refresh and reshare proposals from peers. A participant
- * checks everything itself, because the proposer may be compromised.
+ * Admission checks for peers' proposals to generate, refresh or reshare a key. A participant checks
+ * everything itself, because the proposer may be compromised. A refresh or reshare starts the key's
+ * next epoch. Its dealers are the holders that split their current shares into the new ones.
  * @module
  */
 
@@ -38,8 +39,8 @@ import { requireUnlocked } from './reshare-session.ts';
 const UNFINISHED_PER_PROPOSER = 64;
 
 /**
- * Checks a proposal for a new key. It is synchronous, so two proposals for one name cannot both
- * pass.
+ * Checks a proposal for a new key. The check is synchronous, so two proposals for one key name
+ * cannot both pass.
  * @throws the errors of `checkKeygen` and `redeemJoinToken`; UNAUTHORISED if the sender is not
  * involved in the session.
  */
@@ -98,7 +99,8 @@ export async function admitReshare(
 }
 
 /**
- * Whether enough operators have consented to a reshare. Fetches missing consents from the sender.
+ * Whether enough of the holders' operators have consented to a reshare. Fetches their signed
+ * consents from the sender if this host has too few.
  */
 async function isAgreed(
   from: PeerId,
@@ -124,8 +126,9 @@ export async function openDealerShare(
 }
 
 /**
- * Limits the attested sessions of one proposer. Each waits for its outcome without a deadline and
- * keeps a share on disk.
+ * Limits one proposer's unfinished sessions, in which this host has signed the outcome but lacks
+ * other participants' signatures. Each such session waits without a deadline and keeps a share on
+ * disk.
  * @throws BUSY at the limit.
  */
 function checkUnfinished(proposer: PeerId, isHandover: boolean, { registry }: DkgContext): void {

@@ -1,7 +1,7 @@
 /**
- * The last check before a participant attests (signs) the outcome of a refresh or reshare. All
- * participants must have the same key configuration as this host. For a reshare, the change that
- * operators consented to must still apply to that configuration.
+ * The last check before a participant signs the outcome of a refresh or reshare. All participants
+ * must have the same key configuration (holders, threshold and rules) as this host. For a reshare,
+ * the change that the holders' operators consented to must still apply to that configuration.
  * @module
  */
 import { toBzzzError } from '../../../base/errors.ts';

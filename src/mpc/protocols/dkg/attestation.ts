@@ -1,6 +1,7 @@
 /**
  * The disk encoding of an attestation: the public outcome of a DKG as this participant signed it.
- * It is stored beside the pending share, so that the session can be resumed after a restart.
+ * It is stored beside the new share until all participants have signed, so that the session can be
+ * resumed after a restart.
  * @module
  */
 

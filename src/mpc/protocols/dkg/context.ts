@@ -9,13 +9,19 @@ import type { Enrollments } from './enrollments.ts';
 import type { ImportManager } from './imports.ts';
 
 export interface DkgDeps {
-  /** Stores the holders of each import that this host attested and that has not completed. */
+  /**
+   * Records each unfinished import of a key that this host has signed for, with the hosts that are
+   * to hold its shares.
+   */
   readonly imports: KeyValue;
 }
 
 export interface DkgContext extends ProtocolContext {
   /** Shares that this host's operator has supplied for a key import. */
   readonly imports: ImportManager;
-  /** Key requests that wait for participants to enroll. */
+  /**
+   * Requests for new keys that wait for participants to enroll by hand, because peer discovery is
+   * failing.
+   */
   readonly enrollments: Enrollments;
 }

@@ -1,6 +1,7 @@
 /**
  * The proposer's side of key generation (`bzzz key create`). It chooses the participants, sends
- * them the proposal and waits for the key's certificate.
+ * them the proposal (the signed request) and waits for the key's certificate, which is the outcome
+ * signed by all participants.
  * @module
  */
 import type { KeyId } from '../../../base/brands.ts';
@@ -18,8 +19,9 @@ import { planKey } from './plan-key.ts';
 import { openDkgSession } from './session.ts';
 
 /**
- * Creates a key. If too few participants are available and peer discovery is failing, it waits for
- * members to enroll with a token.
+ * Creates a key. If too few participants are available and peer discovery is failing, it starts an
+ * enrollment: it issues a token with this host's addresses, and waits for other members to connect
+ * with that token.
  * @returns the id of the new key.
  * @throws the errors of `planKey` and `checkKeygen`, before anything is sent or stored; a
  * participant's refusal; SESSION_FAILED, SESSION_EXPIRED, CANCELLED, INTERRUPTED; the errors of
@@ -32,7 +34,8 @@ export async function createKey(
 ): Promise<KeyId> {
   const { deps, options } = context;
   const taken = (name: string): boolean => isNameTaken(name, context);
-  // If discovery is failing, skip the short wait and start the enrollment at once.
+  // Normally, wait briefly for members to connect. If discovery is failing, start the enrollment at
+  // once.
   const shouldWait = (): boolean =>
     hasMembersFor(request, deps) &&
     (request.participants !== undefined || deps.pool.discoveryError() === undefined);

@@ -1,7 +1,7 @@
 /**
  * The joining side of an enrollment (`bzzz session join TOKEN`). When peer discovery fails, a host
- * that wants to create a key prints a token with its addresses. Another member uses the token to
- * dial that host and offer itself as a participant.
+ * that wants to create a key (the proposer) prints a token with its addresses. Another member uses
+ * the token to dial the proposer and offer itself as a participant.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';

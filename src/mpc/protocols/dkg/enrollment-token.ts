@@ -1,8 +1,8 @@
 /**
- * The enrollment token. When peer discovery fails, an operator copies it to other hosts so that
- * they can dial the proposer of a new key and become participants. It contains the proposer's
- * addresses and the key's parameters, signed by the proposer. It is not secret: only members can
- * use it, and the Noise handshake authenticates them.
+ * The enrollment token. When peer discovery fails, the host that proposes a new key issues this
+ * token. An operator copies it to other hosts, so that they can dial the proposer and become
+ * participants. The token contains the proposer's addresses and the key's parameters, signed by the
+ * proposer. It is not secret: only members can use it, and the Noise handshake authenticates them.
  *
  * The text is `bzzz-join1` followed by the base32 of a signed envelope. The payload is
  * `tokenSchema` in DAG-CBOR.

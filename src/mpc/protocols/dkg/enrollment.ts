@@ -1,16 +1,17 @@
 /**
- * The pure state machine of an enrollment. When peer discovery fails, the proposer of a new key
- * waits for members to join with a token. The number of participants of each role is fixed in
- * advance.
+ * The pure state machine of an enrollment. When peer discovery fails, the host that proposes a new
+ * key prints a token with its addresses, and waits for other members to join with that token. The
+ * number of participants of each role is fixed in advance. A member's role determines how it keeps
+ * its share, for example on disk or only in memory.
  *
  * - A member that joins is enrolled if the key needs its role. Joining twice has no effect.
  * - A member with another role gets INVALID_COMPOSITION, and a non-member gets NOT_A_MEMBER.
- * - The enrollment completes when enough members of each role are eligible. Enrolled members are
- *   chosen first.
+ * - The enrollment completes when enough members of each role are available as participants,
+ *   whether or not they used the token. Enrolled members are chosen first.
  * - It ends without a key at its deadline, when the client disconnects, or at shutdown.
  *
- * An ordinary key generation follows. Adding participants to a running session would require a
- * separate agreement on who they are.
+ * An ordinary key generation starts only after the enrollment has completed, because adding
+ * participants to a running DKG would require a separate agreement on who they are.
  *
  * More members may enroll than are needed, because one may leave before the others arrive. A
  * joining host connects before it sends its request, and the connection alone can complete the

@@ -1,7 +1,8 @@
 /**
- * Runs enrollments on the proposer of a new key. When peer discovery fails and too few participants
- * are connected, the request waits and prints a token. Operators pass the token to other members,
- * which dial this host and enroll. The key is created as soon as enough of them are connected.
+ * Runs enrollments on the host that proposes a new key. When peer discovery fails and too few
+ * participants are connected, the request waits and prints a token. Operators pass the token to
+ * other members, which dial this host and enroll. The key is created as soon as enough members are
+ * connected.
  *
  * Enrollments are kept only in memory, and end when the client disconnects or the daemon stops.
  * @module
@@ -68,7 +69,7 @@ interface Waiting {
   state: Enrollment;
 }
 
-/** Whether the roster has enough members of each requested role, connected or not. */
+/** Whether the cluster has enough members of each requested role, connected or not. */
 export function hasMembersFor(
   request: CreateKeyRequest,
   { roster }: Pick<PartyDeps, 'roster'>,
@@ -80,8 +81,8 @@ export function hasMembersFor(
 }
 
 /**
- * Decides whether a failed key request may wait for enrollments. It may only if it lacked
- * participants, peer discovery is failing, and the roster has enough members.
+ * Decides whether a failed key request may wait for members to enroll. It may wait only if it
+ * failed for lack of participants, peer discovery is failing, and the cluster has enough members.
  */
 export function enrollmentRequest(
   request: CreateKeyRequest,
@@ -203,8 +204,8 @@ export class Enrollments {
   }
 
   /**
-   * The proposer enrolls itself if the key needs its role, because its operator expects it to hold
-   * a share.
+   * The proposer enrolls itself if the key needs a participant with the proposer's role. An
+   * operator expects the host on which a key was requested to hold a share.
    */
   #enrollSelf({ byRole }: Composition): ReadonlyMap<PeerId, Role> {
     const { roster, signer } = this.#deps;
@@ -268,7 +269,10 @@ export class Enrollments {
     return effects;
   }
 
-  /** Releases the key name. `complete` reserves it again synchronously. */
+  /**
+   * Closes the enrollment, which releases the key name. `complete` then starts the key generation
+   * synchronously, which reserves the name again.
+   */
   #createKey(waiting: Waiting, parties: ReadonlySet<PeerId>): void {
     this.#close(waiting);
     this.#complete.set(waiting.jti, waiting.state);

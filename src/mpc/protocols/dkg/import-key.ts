@@ -1,7 +1,7 @@
 /**
- * Handles `bzzz key import` on one holder. The operator of each holder imports that holder's share
- * of a FROST key that was generated elsewhere. The last holder to do so proposes the session that
- * certifies the key.
+ * Handles `bzzz key import` on one host. To import a FROST key that was generated elsewhere, the
+ * operator of each holder (a host that is to hold a share) imports that host's share. The last
+ * holder to do so proposes a session in which all holders sign the key's public record.
  * @module
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';

@@ -1,9 +1,10 @@
 /**
- * Holds imported shares until their key is certified. To import a FROST key that was generated
- * elsewhere, the operator of each holder runs the same command with that holder's share. The last
- * host finds that all others are ready and proposes a key generation without the two DKG rounds:
- * each participant stores its share, reads it back and attests the key by signing a statement. The
- * key exists once all have attested.
+ * Holds imported shares until the import completes. To import a FROST key that was generated
+ * elsewhere, the operator of each holder (a host that is to hold a share) runs the same command
+ * with that host's share. The last host finds that all others are ready, and proposes a key
+ * generation without the two DKG rounds. Each participant stores its share, reads it back and
+ * attests, which means that it signs the key's public values. The key exists once all have
+ * attested. Until then, the stored shares are called pending.
  *
  * A host joins that session only if its own operator imported the key with exactly the proposed
  * configuration. The imported share stays in memory until the host attests, for at most one hour.
@@ -39,8 +40,8 @@ interface ImportDeps extends Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'lo
 }
 
 /**
- * The last import session that this host attested for a public key. Its holders include all holders
- * of earlier attempts that are still members.
+ * The record of the last import attempt that this host attested for a public key. `checkRetry`
+ * ensures that `holders` includes every holder of an earlier attempt that is still a member.
  */
 const rowSchema = z.object({
   sid: field.hash<SessionId>(),
@@ -69,7 +70,7 @@ export class ImportManager {
   }
 
   /**
-   * Takes ownership of a share, and wipes it when it is dropped.
+   * Takes ownership of a share, which `drop` wipes later.
    * @throws BUSY if too many imports are waiting.
    */
   add(config: ImportConfig, { share, public: outcome }: ImportedShare): void {
@@ -150,8 +151,9 @@ export class ImportManager {
   }
 
   /**
-   * Erases the pending shares of all import attempts except the recorded one. Such shares exist
-   * only after an upgrade from version 0.2 or a restore from backup, which both lack that record.
+   * Erases the pending shares of all import attempts except the last recorded attempt. Such shares
+   * exist only after an upgrade from version 0.2 or a restore from backup, because in both cases
+   * the record of the last attempt is missing.
    */
   async eraseUnrecorded(shares: Pick<ShareStore, 'pending' | 'dropPending'>): Promise<void> {
     for (const { id, imported } of await shares.pending.list()) {
@@ -167,8 +169,8 @@ export class ImportManager {
   }
 
   /**
-   * Checks that a retry includes every holder of the last attempt. Such a holder keeps its pending
-   * share until its operator imports the key again.
+   * Checks that a retry includes every holder of the last attempt. An omitted holder would keep its
+   * pending share, which is erased only when its operator imports the key again.
    * @throws CONFLICT if an omitted holder is still a member.
    */
   async checkRetry({ imported, parties }: ImportConfig): Promise<void> {
@@ -201,8 +203,8 @@ export class ImportManager {
 
   #find(proposal: KeygenProposal): Imported | undefined {
     const config = importConfigOf(proposal);
-    // The digest does not cover `ephemeral` or the fields of version 2, and an import never sets
-    // them.
+    // The digest does not cover `ephemeral` or the fields of a version 2 proposal. An import never
+    // sets these fields, so reject a proposal that has them.
     if (config === undefined || proposal.v !== 1 || proposal.ephemeral) return undefined;
     const found = this.#imported.get(toHex(config.imported.groupKey));
     return found?.digest === importDigest(config) ? found : undefined;

@@ -1,6 +1,7 @@
 /**
- * The DKG session that creates or imports a key. When the certificate is complete, it adds the key
- * to the keyring, activates this host's share and publishes the certificate in the DHT.
+ * The DKG session that creates or imports a key. It ends with the key's certificate, which is the
+ * outcome signed by all participants. The session then adds the key to the keyring, activates this
+ * host's share and publishes the certificate in the DHT.
  * @module
  */
 import { equalBytes } from '../../../base/bytes.ts';
@@ -58,7 +59,8 @@ async function storeCertificate(
 }
 
 /**
- * Whether a key, an enrollment or an unfinished key generation has this name.
+ * Whether the name is used by a key, an unfinished key generation, or a key request that is waiting
+ * for participants to enroll.
  * @param exceptImportsOf a public key whose unfinished imports do not count.
  */
 export function isNameTaken(

@@ -1,7 +1,8 @@
 /**
- * The session kind for distributed key generation (DKG). It handles `keygen` proposals, which create
- * or import a key, and `reshare` proposals, which deal new shares of a key to the same holders (a
- * refresh) or to others. Both need every participant and end with a certificate that all have signed.
+ * Connects distributed key generation (DKG) to the session runtime. A `keygen` proposal creates or
+ * imports a key. A `reshare` proposal deals new shares of a key, to the same hosts (a refresh) or
+ * to others. In both cases every participant must attest (sign) the outcome, and the attestations
+ * together form the key's certificate.
  * @module
  */
 
@@ -47,8 +48,9 @@ export class DkgKind implements SessionKind<DkgProposal> {
 
   async admit(from: PeerId, signed: SignedProposal<DkgProposal>, body: ProposeBody): Promise<void> {
     const { context } = this;
-    // The runtime's replay check relies on records that can be evicted. A second run would erase
-    // the share that the first run attested.
+    // The runtime's replay check relies on records that can be evicted, so check again here. A
+    // second run of the session would erase the share that a certificate from the first run depends
+    // on.
     if (await hasAttested(signed.sid, context)) {
       throw new BzzzError('CONFLICT', `session ${signed.sid} is known: this node attested it`, {
         hint: 'ask again with a new request',

@@ -1,6 +1,8 @@
 /**
- * Handles DKG messages for sessions that are not active on this host, because they have ended or
- * the host has restarted. An inquiry asks for a session's outcome, and a certificate delivers it.
+ * Handles DKG messages for sessions that are not running on this host, because they have ended or
+ * the host has restarted. Two messages matter: an inquiry, which asks how a session ended, and a
+ * certificate, which is the outcome signed by all participants. A key generation creates a key's
+ * epoch 0, and each refresh or reshare creates the next epoch.
  * @module
  */
 
@@ -32,7 +34,10 @@ export function handleLateMessage(
     : undefined;
 }
 
-/** Resumes the session so that its machine responds, or sends the certificate of a reshare. */
+/**
+ * Resumes the session, so that its state machine responds to the inquiry. If the session is a
+ * reshare that has already taken effect, sends its certificate instead.
+ */
 async function onInquiry(
   from: PeerId,
   sid: SessionId,
@@ -41,7 +46,8 @@ async function onInquiry(
   context: DkgContext,
 ): Promise<void> {
   const { deps, registry, background } = context;
-  // This host cannot respond about an epoch that it does not know. Fetch it for the next inquiry.
+  // This host cannot respond about an epoch that it does not know. Fetch the key's certificate, so
+  // that it can respond to the next inquiry.
   if (isReshare(inquiry)) background('learn keys', ensureKey(from, inquiry.proposal, context));
   await resumeDkgSession(inquiry, context);
   const resumed = registry.find(sid);
@@ -68,6 +74,7 @@ async function onCertificate(
   const { proposal } = signed;
   const isKnown = deps.keyring.byId(proposal.keyId) !== undefined;
   const entry = isKnown ? await offerLink(certificate, proposal, context) : undefined;
-  // A change of holders also needs the operators' consents, which are in the full certificate.
+  // A change of holders takes effect only with their operators' signed consents. The session's
+  // certificate does not contain those, so fetch the key's whole history from the sender.
   if ((entry?.key.epoch ?? 0) <= proposal.keyEpoch) await certificates.pull(from);
 }

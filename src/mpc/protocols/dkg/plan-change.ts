@@ -1,5 +1,6 @@
 /**
- * Builds the proposal for a refresh or reshare, which moves an existing key to its next epoch.
+ * Builds the proposal (the signed request) for a refresh or reshare, which replaces the shares of
+ * an existing key. The dealers are the current holders that split their shares into the new ones.
  * @module
  */
 

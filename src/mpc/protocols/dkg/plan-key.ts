@@ -1,6 +1,6 @@
 /**
- * Validates requests to create or import a key, and builds their `keygen` proposals. Nothing here
- * sends or stores anything.
+ * Validates requests to create or import a key, and builds their `keygen` proposals (the signed
+ * requests that start a session). Nothing here sends or stores anything.
  * @module
  */
 
@@ -92,8 +92,8 @@ export function planKey(
 }
 
 /**
- * Validates an import request and returns the key configuration, which must be equal on all
- * holders.
+ * Validates an import request and returns the key configuration, which must be equal on all hosts
+ * that import a share.
  * @throws BAD_REQUEST; CONFLICT if the name is in use; NOT_A_MEMBER.
  */
 export function planImportConfig(

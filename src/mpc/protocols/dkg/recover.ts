@@ -1,10 +1,11 @@
 /**
- * Crash recovery for DKG sessions. It resumes a session from disk at startup, or when a peer
- * inquires about it.
+ * Crash recovery for DKG sessions. It resumes a session from disk at startup, or when a peer sends
+ * an inquiry, which asks how the session ended.
  *
- * A participant attests by signing the session's outcome, and the certificate consists of all
+ * A participant attests by signing the session's outcome, and the key's certificate consists of all
  * attestations. A host that may have attested must therefore never refuse the session afterwards:
- * the certificate could already exist elsewhere.
+ * the certificate could already exist elsewhere. A new share is called pending until the
+ * certificate arrives. Each certified refresh or reshare starts the key's next epoch.
  * @module
  */
 import type { SessionId } from '../../../base/brands.ts';
@@ -22,7 +23,7 @@ import { KeygenSession } from './keygen-session.ts';
 import { type Attestation, checkPending, type PersistedKeygen } from './machine/index.ts';
 import { pruneRefusals, ReshareSession } from './reshare-session.ts';
 
-/** Restores a session from disk, unless it is active already or nothing is left to resume. */
+/** Restores a session from disk, unless it is already in memory or nothing is left to resume. */
 export function resumeDkgSession(
   signed: SignedProposal<DkgProposal>,
   context: DkgContext,
@@ -129,7 +130,8 @@ function restoredSession(
 }
 
 /**
- * Cleans up after a session whose target epoch is already certified, by it or by another session.
+ * Cleans up after a session whose target epoch is already certified, whether by this session or by
+ * a competing one.
  */
 async function finishSuperseded(sid: SessionId, context: DkgContext): Promise<void> {
   const { keyring, sessions } = context.deps;
@@ -145,7 +147,8 @@ async function finishSuperseded(sid: SessionId, context: DkgContext): Promise<vo
 }
 
 /**
- * Whether this host may have attested: it has stored a pending share or a consent for the session.
+ * Whether this host may have attested. Before attesting, it stores either a pending share or, if it
+ * keeps no share on disk, a record called a consent.
  */
 export async function hasAttested(sid: SessionId, { deps }: DkgContext): Promise<boolean> {
   const { keystore, sessions } = deps;
@@ -186,8 +189,8 @@ export async function recoverSessions(context: DkgContext): Promise<void> {
     if (isDkg(signed) && participating && !isTerminal(view.state))
       await resumeDkgSession(signed, context);
   }
-  // If a rival session won the current epoch, the losing share stays on disk but awaits no
-  // certificate.
+  // If a competing session created the current epoch, the share from the losing session stays on
+  // disk, but there is no certificate to wait for.
   const rivals = (await shares.pending.list())
     .filter(({ keyId, epoch }) => keyring.byId(keyId)?.key.epoch === epoch)
     .map(({ id }) => id);
@@ -195,7 +198,8 @@ export async function recoverSessions(context: DkgContext): Promise<void> {
   for (const sid of [...awaited, ...(await sessions.consents())]) {
     const signed = sessions.get(sid)?.signed;
     if (signed !== undefined && isDkg(signed)) await resumeDkgSession(signed, context);
-    // Keep the share. The certificate may still arrive, or an inquiry that contains the proposal.
+    // Keep the share. The certificate may still arrive, or a peer may send an inquiry, which
+    // contains the proposal that is needed to resume the session.
     else if (!sessions.refusals.has(sid))
       log.error(
         {

@@ -1,7 +1,8 @@
 /**
  * The proposer's side of a refresh (new shares for the same holders) and of a reshare (other
- * holders or another threshold). If a dealer is proven to have cheated or has lost its share, the
- * session is retried without that dealer.
+ * holders or another threshold). Both start the key's next epoch. The dealers are the current
+ * holders that split their shares into the new ones. If a dealer is proven to have cheated or has
+ * lost its share, the session is retried without that dealer.
  * @module
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';
@@ -35,8 +36,8 @@ import { openDkgSession } from './session.ts';
 const ATTEMPTS = 3;
 
 /**
- * Gives a key new shares. A refresh starts at once. A reshare first needs the consent of operators,
- * and continues in the background if the client stops waiting.
+ * Gives a key new shares. A refresh starts at once. A reshare first needs the consent of the
+ * holders' operators, and continues in the background if the client stops waiting.
  * @returns the key in its new epoch.
  * @throws NOT_FOUND or CONFLICT for the key name; CONFLICT while another change is open; the errors
  * of planning and validation, before anything is sent; a participant's refusal; SESSION_FAILED,
@@ -57,7 +58,8 @@ export async function changeKey(
     threshold === entry.key.threshold &&
     (participants === undefined ||
       samePeers(participants as readonly PeerId[], peersOf(entry.key.parties)));
-  // The client is repeating a reshare that completed after it stopped waiting. Do not refresh.
+  // The client is repeating a reshare that completed after the client stopped waiting. The request
+  // now names the current holders, but must not be mistaken for a refresh.
   if (same && participants && changes.ended.takeAbandoned(entry.key, entry.key)) return entry;
   if (same) return reshareWithRetries(request, signal, context);
   const { signed } = await plan(ordered, new Set(), new Set(), signal, context);

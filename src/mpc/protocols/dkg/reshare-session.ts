@@ -1,7 +1,10 @@
 /**
- * The DKG session for a refresh or reshare. This host keeps its old share until the new epoch is
- * certified. The session's certificate is called a link, because it extends the key's chain of
- * certificates. Two links for one epoch are rivals, and the keyring chooses between them.
+ * The DKG session for a refresh or reshare, which replaces a key's shares and starts its next
+ * epoch. Each participant attests (signs) the outcome, and all attestations together form the
+ * session's certificate. This host keeps its old share until it has that certificate.
+ *
+ * The certificate is also called a link, because it extends the key's chain of certificates. Two
+ * links for one epoch are rivals, and the keyring chooses between them.
  * @module
  */
 
@@ -24,8 +27,8 @@ export class ReshareSession extends DkgSession<ReshareProposal> {
   readonly #agreement: Agreement;
 
   /**
-   * @param old the session wipes its share when it ends or closes, unless dealing has wiped it
-   * already.
+   * @param old the current epoch, with this host's share if it deals. The session wipes that share
+   * at the latest when it ends or closes.
    */
   constructor(
     context: DkgContext,
@@ -76,8 +79,9 @@ export class ReshareSession extends DkgSession<ReshareProposal> {
 }
 
 /**
- * Adds a session's link to the keyring, together with the change that operators consented to. The
- * keyring validates it like any other certificate, even though this host took part.
+ * Adds a session's link to the keyring, together with the change that the holders' operators
+ * consented to. The keyring validates the link like any other certificate, even though this host
+ * took part.
  * @throws BAD_MESSAGE, TOO_LARGE, DISK_FAILED.
  */
 export async function offerLink(
@@ -90,8 +94,8 @@ export async function offerLink(
 }
 
 /**
- * Stores the new epoch and then activates the new share. After a crash between the two steps, the
- * next start completes the second.
+ * Stores the new epoch and then activates the new share. If the host crashes in between, it
+ * activates the share when it restarts.
  */
 async function storeCertificate(
   context: DkgContext,
@@ -120,8 +124,9 @@ async function storeCertificate(
 }
 
 /**
- * Deletes the stored refusals of sessions whose shares have been erased. Refusals are kept until
- * then because their per-proposer limit also bounds the shares that failed sessions leave on disk.
+ * Deletes the stored refusals (signed promises never to attest) of sessions whose shares have been
+ * erased. The number of stored refusals is limited per proposer. Keeping each refusal as long as
+ * its session's share therefore also limits the shares that failed sessions leave on disk.
  */
 export const pruneRefusals = ({
   keyring,
@@ -133,13 +138,16 @@ export const pruneRefusals = ({
  * Allows only one session at a time to change an epoch. A participant that has attested joins no
  * other session, because the first one could still be certified. There are two exceptions:
  *
- * - A participant of the first session has left the roster, so its attestation may never come. All
- *   other participants must then be in the new session, where any that has the first link refuses.
- * - The new session is a reshare that operators consented to. It overrides a refresh, a session
- *   that has timed out, its own earlier attempt with more participants, and a session whose
- *   proposer will not be a holder if its own proposer will. Otherwise a holder could block its own
- *   removal. All participants need the feature tag `keys/3`, because older hosts erase the shares
- *   of a rival link.
+ * - A participant of the first session has left the cluster, so its attestation may never come. All
+ *   other participants of the first session must then be in the new session. If any of them has the
+ *   first session's certificate, it refuses the new session.
+ * - The new session is a reshare that operators consented to. Without this exception, a holder
+ *   could block its own removal. All participants must announce the feature `keys/3`, because older
+ *   releases erase the shares of a rival link. Such a reshare overrides any of these:
+ *   - a refresh
+ *   - a session that has timed out
+ *   - an earlier attempt by the same proposer that had more participants
+ *   - a session whose proposer will not be a holder, if the reshare's own proposer will be
  * @throws CONFLICT while another session holds the epoch.
  */
 export function requireUnlocked(wanted: ReshareProposal, { deps, registry }: DkgContext): void {

@@ -4,7 +4,7 @@
  *
  * Each participant attests the outcome by signing a statement, and all statements together form the
  * key's certificate. A participant sends its statement only after it has written its share to disk
- * and read it back. The share is pending until the certificate arrives.
+ * and read it back. The share is called pending until the certificate arrives.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -38,8 +38,8 @@ import {
 } from './machine/index.ts';
 
 /**
- * How long the transport keeps a message for a disconnected participant. A DKG needs all of them,
- * and one whose address has changed can take 15 s to reconnect on a busy machine.
+ * How long the transport keeps a message for a disconnected participant. A DKG needs every
+ * participant, and a host whose address has changed can take 15 s to reconnect on a busy machine.
  */
 const MESSAGE_TTL_MS = 60_000;
 
@@ -47,7 +47,7 @@ type Store = Extract<KeygenEffect, { readonly type: 'store' }>;
 
 /** The parts in which key generation, import and reshare differ. */
 export interface DkgVariant {
-  /** The epoch of the new shares. */
+  /** The epoch of the new shares: 0 for a new key, and one higher after each refresh or reshare. */
   readonly epoch: number;
   /** How shares are dealt. Undefined for an ordinary key generation. */
   readonly dealing: ((deps: DealingDeps) => Dealing) | undefined;
@@ -132,7 +132,10 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     if (this.signed.proposal.proposer === this.context.self) sendCancel(this, reason, this.context);
   }
 
-  /** Delivers a certificate that arrived outside the session, such as by key synchronization. */
+  /**
+   * Delivers a certificate that arrived outside the session, for example when two hosts compared
+   * their keys.
+   */
   certify(certificate: Uint8Array): void {
     this.feed({ type: 'certificate', certificate });
   }
@@ -142,8 +145,8 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
   }
 
   /**
-   * Stops waiting for the certificate. An attested share stays on disk, because the certificate may
-   * exist elsewhere and still take effect.
+   * Stops waiting for the certificate. If this host has attested, its share stays on disk, because
+   * the certificate may exist elsewhere and still take effect.
    */
   abandon(error: ErrorShape): void {
     const waits = !this.ended || this.#pending;
@@ -193,7 +196,8 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
   }
 
   /**
-   * Erases only what this instance wrote. Before a restart, the host may have sent its statement.
+   * Erases only a share or consent that this instance wrote. If it was written before a restart,
+   * the host may have sent its statement, so it must be kept.
    */
   async #wipePending(): Promise<undefined> {
     if (!this.#hasWritten) return;
@@ -260,7 +264,8 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     const { suite } = this.#deps;
     const proposal: DkgProposal = this.signed.proposal;
     if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.context.self)?.role)) {
-      // This role keeps its share only in memory, but the attestation must survive a restart (K4).
+      // A host with this role keeps its share only in memory, but its attestation must survive a
+      // restart (invariant K4 in docs/invariants.md).
       const imported = proposal.kind === 'keygen' ? proposal.imported?.groupKey : undefined;
       const held = this.context.shares.memory.putPending(this.sid, share, imported);
       checkPending(suite, held, attestation);
@@ -304,13 +309,16 @@ function machineDeps(
   };
 }
 
-/** Opens a new session. A participant's machine syncs the record itself, before it sends. */
+/**
+ * Opens a new session without syncing its record to disk. A participant's state machine syncs the
+ * record itself, before it sends anything.
+ */
 export async function openDkgSession<S extends ActiveSession>(
   session: S,
   { self, registry }: DkgContext,
 ): Promise<S> {
-  // A participant counts as participating once its machine has stored `accepted`. A proposer that
-  // holds no share counts from now.
+  // A participant's record is marked `participating` later, when its machine stores `accepted`. A
+  // proposer that is not a participant never stores `accepted`, so its record is marked now.
   const participating = !session.parties.includes(self);
   await registry.open(session, session.parties.length, { participating, sync: false });
   return session;

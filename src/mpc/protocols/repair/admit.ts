@@ -1,6 +1,6 @@
 /**
- * Admission checks for share repair, in which other holders (the helpers) rebuild a share that one
- * holder has lost. Only that holder receives the rebuilt share.
+ * Admission checks for share repair, in which a key's other share holders (the helpers) rebuild a
+ * share that one holder has lost. Only that holder receives the rebuilt share.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -26,8 +26,9 @@ import type { RepairStart } from './machine/types.ts';
 import { repairParticipants } from './session.ts';
 
 /**
- * The checks that the proposer and every participant run. Any holder or requester of the key may
- * propose a repair, because the share goes only to the holder that the key's certificate names.
+ * The checks that the proposer and every participant run. Any host that holds a share or may
+ * request signatures can propose a repair. This is safe, because the share goes only to its holder
+ * as named in the key's signed public record.
  * @throws STALE_EPOCH, NOT_FOUND, REFUSED_BY_POLICY, BAD_MESSAGE; CONFLICT if the share to be
  * rebuilt is this host's and is intact.
  */
@@ -104,9 +105,10 @@ export async function repairStart(
     receiver.map(({ peerId }) => peerId),
     signed.proposal.ttlMs,
   );
-  // Version 0.1 helpers cannot check that all helpers use the same set of shares. An old
-  // announcement can be replayed to claim that version, so it is trusted only at threshold 2, where
-  // mixing sets reveals nothing.
+  // Helpers on version 0.1 cannot check that all helpers use shares from the same refresh. A peer
+  // could pose as version 0.1 by replaying an old announcement of its features. That version is
+  // therefore believed only at threshold 2, where mixing shares from different refreshes reveals
+  // nothing.
   const announced = key.threshold === 2 ? deps.pool.list().map(({ peerId }) => peerId) : [];
   const oldHelpers = announced.filter((peer) => !deps.tags.supports(peer, 'wire/2'));
   return { signed, key, share: await openOwnShare(key, { shares, self }), oldHelpers };

@@ -1,6 +1,7 @@
 /**
- * The `repair` session kind. A threshold of holders, called helpers, rebuild the share that another
- * holder has lost, without revealing their own shares. The key and all other shares stay the same.
+ * Connects share repair to the session runtime. A threshold of a key's share holders, called
+ * helpers, rebuild the share that another holder has lost, without revealing their own shares. The
+ * key and all other shares stay the same.
  * @module
  */
 

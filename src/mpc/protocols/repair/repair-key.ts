@@ -1,6 +1,7 @@
 /**
- * The proposer's side of share repair (`bzzz key repair`). It chooses a threshold of holders as
- * helpers, runs a repair session, and retries with other helpers if the session times out.
+ * The proposer's side of share repair (`bzzz key repair`). It chooses a threshold of the key's
+ * share holders as helpers, runs a session in which they rebuild the lost share, and retries with
+ * other helpers if the session times out.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -32,8 +33,8 @@ import { openRepairSession } from './session.ts';
 
 /**
  * Rebuilds one holder's lost share. A helper that has crashed unnoticed stalls an attempt until its
- * deadline, so the timeout is divided among the attempts. Asking all holders at once would make
- * each of them disclose a masked share unnecessarily.
+ * deadline, so the timeout is divided among the attempts. Using all holders as helpers would make
+ * more hosts than necessary disclose a masked form of their share.
  * @throws NOT_FOUND or CONFLICT for the key name; the errors of `planRepair`; CONFLICT if the share
  * is not lost; a participant's refusal; SESSION_FAILED, SESSION_EXPIRED, CANCELLED, INTERRUPTED.
  */
@@ -92,7 +93,7 @@ async function beginRepair(
 
 /**
  * Chooses the helpers among the connected holders. It prefers this host, then the holders involved
- * in the fewest failed attempts, and then those with a current version.
+ * in the fewest failed attempts, and then those that run a current release.
  * @param failures counts the failed attempts for each holder.
  * @throws NOT_FOUND if the peer is not a holder; INSUFFICIENT_PARTIES.
  */

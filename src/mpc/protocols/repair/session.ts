@@ -1,6 +1,7 @@
 /**
- * Runs the share repair state machine on this host. On the holder that lost its share, it stores
- * the rebuilt share and verifies it against the public verifying share in the key's certificate.
+ * Runs the share repair state machine on this host. In a repair, some of a key's share holders (the
+ * helpers) rebuild the share that another holder has lost. On that holder, this class stores the
+ * rebuilt share and checks it against its public verifying share.
  * @module
  */
 import { equalBytes } from '../../../base/bytes.ts';
@@ -100,7 +101,10 @@ export class RepairSession extends Session<Repair> {
   }
 }
 
-/** Opens a repair session. Its record is synced first, so a restarted host never joins again. */
+/**
+ * Opens a repair session. Its record is synced to disk first, so that this host cannot join the
+ * same session again after a restart.
+ */
 export async function openRepairSession(
   start: RepairStart,
   body: ProposeBody,

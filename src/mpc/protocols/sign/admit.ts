@@ -1,6 +1,7 @@
 /**
- * Admission checks for signing proposals: the key, the requester, the message, the rate limit, the
- * policy program and the operator's approval. A holder opens its share only after all have passed.
+ * Admission checks for signing proposals (the signed requests that start sessions). They cover the
+ * key, the requester, the message, the rate limit, the operator's external policy program and the
+ * operator's approval. A holder of a key share decrypts it only after all checks have passed.
  * @module
  */
 
@@ -46,8 +47,8 @@ export interface AdmittedSigning extends SigningRequest {
 
 /**
  * Whether this host's operator must approve a request. A request from this host's own client counts
- * as approved: a compromised host could approve it anyway, and the other operators still decide for
- * themselves.
+ * as approved here, because a compromised host could approve it anyway. The other hosts' operators
+ * still decide for themselves.
  */
 export const wantsApproval = ({ policy }: KeyInfo, proposer: PeerId, self: PeerId): boolean =>
   policy === 'approve' && proposer !== self;
@@ -78,7 +79,8 @@ function isApproved(proposal: SignProposal, { sessions, clock }: Services['deps'
 
 /**
  * Checks a signing proposal. Opens this host's share unless the operator must approve first.
- * @param rejoining true if this host joined before a restart and has already used its join token.
+ * @param rejoining true if this host joined before a restart and has already used its join token
+ * (its single-use invitation).
  * @throws the errors of `checkSigning` and `redeemJoinToken`; NOT_FOUND for an unknown key or a
  * missing share; REFUSED_BY_POLICY by the rate limit or the policy program; UNAUTHORISED if the
  * sender is not involved in the session; SHARE_CORRUPT.
@@ -106,8 +108,8 @@ export async function admitSigning(
   if (!rejoining) redeemJoinToken(signed, body, participant, context);
   const { deps, self, rates } = context;
   if (key.policy === 'approve' && proposal.proposer === self && !rejoining) {
-    // A peer replayed this host's own proposal. The implicit approval covers only sessions that
-    // this host has on record.
+    // A peer replayed this host's own proposal. This host's own requests count as approved only if
+    // it still has a record of the session.
     throw new BzzzError('REFUSED_BY_POLICY', `an old request of ${self} was sent again`, {
       hint: 'ask anew on that host',
       details: { rule: 'approval' },
@@ -121,8 +123,9 @@ export async function admitSigning(
 }
 
 /**
- * Returns a message above 1 MiB, for which the proposal has only a block list. It is normally here
- * already. It must be downloaded after a restart, or if this host replaces another signer.
+ * Returns a message above 1 MiB. The proposal carries only the list of the message's blocks. This
+ * host normally downloaded the message before the session, but must do so now if it has restarted
+ * or replaces another signer.
  * @throws BAD_MESSAGE if there is no block list; the errors of `checkCommon`, `checkRequester` and
  * `fetch`.
  */
@@ -145,7 +148,7 @@ function largeMessage(
 }
 
 /**
- * Checks a request against the current roster and the key's current rules.
+ * Checks a request against the cluster's current members and the key's current rules.
  * @throws NOT_A_MEMBER; the errors of `checkMaySign`, `checkRequester` and `checkMessage`.
  */
 export function checkAllowed(

@@ -1,7 +1,7 @@
 /**
- * The state of this host's operator's decision about one signing session, for a key with the policy
- * `approve`. The decision is also stored separately, so that the next session of the same request
- * starts with it.
+ * Tracks whether this host's operator has approved one signing session, for a key with the policy
+ * `approve`. The decision is also stored elsewhere, so that it carries over if the request is
+ * retried in a new session.
  *
  * | State    | On approve | On deny  | When the session ends |
  * | -------- | ---------- | -------- | --------------------- |

@@ -1,7 +1,8 @@
 /**
- * The operator's side of manual approval: lists, shows, approves and denies signing requests for keys
- * with the policy `approve`. A request can outlast a session and continue in the next one, so the id
- * of any of its sessions refers to the one that is running.
+ * The operator's side of manual approval: lists, shows, approves and denies signing requests for
+ * keys with the policy `approve`. If a signing session expires, its request continues in a new
+ * session. The operator may give the id of any of the request's sessions, and the decision applies
+ * to the session that is running.
  * @module
  */
 
@@ -17,7 +18,7 @@ import type { SignedProposal, SignProposal } from '../../types.ts';
 import type { SigningSession } from './session.ts';
 import type { SigningSessions } from './sessions.ts';
 
-/** A message to sign, with its preimage if the message is a hash. */
+/** A message to sign. If the message is a hash, this includes the data that was hashed. */
 export interface MessageContent extends Omit<Content, 'message'> {
   readonly message: Uint8Array;
 }
@@ -95,12 +96,15 @@ export class Approvals {
   async deny(known: KnownSession, reason: string): Promise<SessionId> {
     const { signed } = known;
     const denied = isSigning(signed) ? await this.#denyAll(signed, reason) : undefined;
-    // Nothing waits for a decision, so this throws the matching CONFLICT.
+    // There was nothing to deny. This call throws a CONFLICT that explains why.
     if (denied === undefined) this.current(known).deny(reason);
     return denied ?? signed.sid;
   }
 
-  /** Denies the waiting session of a request, and every session that runs on an earlier approval. */
+  /**
+   * Denies the request's session that waits for a decision, and also every running session that
+   * relies on an earlier approval of the same request.
+   */
   async #denyAll(
     signed: SignedProposal<SignProposal>,
     reason: string,

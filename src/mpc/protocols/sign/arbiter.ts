@@ -1,7 +1,7 @@
 /**
- * Runs the pure arbiter (`machine/arbiter.ts`) with real timers. When several sessions serve the
- * same signing request, the arbiter lets one proceed and makes the others yield, so that the
- * request gets only one signature.
+ * Runs the arbiter (a pure state machine in `machine/arbiter.ts`) with real timers. When several
+ * sessions serve the same signing request, the arbiter lets one session proceed and makes the
+ * others yield, so that the request gets only one signature.
  * @module
  */
 import type { PeerId, RequestId, SessionId } from '../../../base/brands.ts';
@@ -31,14 +31,18 @@ export class Arbitration {
   }
 
   /**
-   * Reports an event of a session. Sessions for a fresh signature never compete, and are ignored.
+   * Reports an event of a session. A session with `fresh` set must produce a new signature of its
+   * own, so it never competes and is ignored.
    */
   step(event: ArbiterEvent, { sid, proposal }: SignedProposal<SignProposal>): void {
     const { fresh, requestId, keyEpoch } = proposal;
     if (!fresh) this.#step(event, requestId, sid, keyEpoch);
   }
 
-  /** Ends the leases that a disconnected coordinator got with this host's signature shares. */
+  /**
+   * Ends the leases of a coordinator that has disconnected. A coordinator gets a lease, which gives
+   * its session priority for a short time, when this host sends it a signature share.
+   */
   onDisconnected(coordinator: PeerId): void {
     for (const [requestId, [first]] of this.#state) {
       if (first !== undefined) this.#step({ type: 'gone', coordinator }, requestId, first.sid);

@@ -1,11 +1,11 @@
 /**
  * Measures how long signing attempts take for each key, so that timeouts adapt to the network and
- * the load.
+ * the load. An attempt is one coordinator's try at collecting signature shares.
  *
- * An attempt starts with the machine's `package` event. It ends with `gathered` if this host
- * collected the shares, even if a later attempt has started since. For a remote coordinator it ends
- * with `result`, but only if there was a single attempt and that coordinator made the result. With
- * several attempts, it is unknown which one succeeded.
+ * The measurement starts with the state machine's `package` event. If this host collected the
+ * shares, it ends with `gathered`, even if a later attempt has started since. If another host
+ * coordinates, it ends with `result`. In that case it counts only if there was a single attempt and
+ * its coordinator made the result, because otherwise it is unknown which attempt succeeded.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';

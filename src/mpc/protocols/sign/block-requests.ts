@@ -1,7 +1,8 @@
 /**
- * The holder's side of distributing a message above 1 MiB. Before proposing a signature, the
- * requester sends the message's block list and polls until the holder has downloaded it. The holder
- * deletes the message if the polling stops and no session uses it.
+ * Receives a message above 1 MiB on a holder (a host that has a share of the key). Before it starts
+ * a signing session, the requester sends the list of the message's blocks, and polls until the
+ * holder has downloaded them. The holder deletes the message if the polling stops and no session
+ * uses the message.
  * @module
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';

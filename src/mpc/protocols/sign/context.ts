@@ -12,9 +12,9 @@ import type { Outbox } from './outbox.ts';
 import type { ResultCache } from './result-cache.ts';
 
 export interface SignDeps {
-  /** Holds results until they are published in the DHT. */
+  /** Keeps signing results on disk until they are published in the DHT. */
   readonly outbox: Outbox;
-  /** Stores signatures for longer than the DHT keeps their results. */
+  /** Stores signatures locally, so that they outlast their records in the DHT. */
   readonly answers: KeyValue;
   /** Temporary disk space for messages above 1 MiB. */
   readonly spool: LargeDeps['spool'];

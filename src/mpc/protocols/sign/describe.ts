@@ -37,12 +37,13 @@ export function describeSigning(
     ...waitingOf(proposal, view, key, refusals),
     ...refusalsOf(refusals),
     ...(approval && { approval }),
-    // Only the proposer reports a fast session, but the result names all signers.
+    // If a session ends quickly, only its proposer sends events. The result still names all
+    // signers.
     completedBy: results.signersOf(sid),
   };
 }
 
-/** The states in which a holder may still sign. */
+/** The states in which a holder of a key share may still sign. */
 const OPEN: ReadonlySet<unknown> = new Set<PartyState>(['invited', 'joined', 'running']);
 
 /**

@@ -1,7 +1,10 @@
 /**
- * The `sign` session kind: FROST threshold signing (RFC 9591). Any threshold of a key's holders can
- * complete a session, and another holder takes over if the coordinator fails. A signature is published
- * in the DHT under its request id, unless it is private, so an equal request gets the same signature.
+ * Connects FROST threshold signing (RFC 9591) to the session runtime. Any threshold of a key's
+ * holders (the hosts that have its shares) can complete a session, and another holder takes over if
+ * the coordinator fails.
+ *
+ * A signature is published in the DHT under its request id, so that an equal request gets the same
+ * signature. The exception is a private signature, which could serve as a credential.
  * @module
  */
 
@@ -133,15 +136,18 @@ export class SignKind implements SessionKind<SignProposal> {
     const rejoining = deps.sessions.get(signed.sid)?.participating === true;
     const admitted = await admitSigning(from, signed, body, this.context, rejoining);
     try {
-      // If this host already has a result, the session returns it instead of signing again (S6).
+      // If this host already has a result, the session returns it instead of signing again
+      // (invariant S6 in docs/invariants.md).
       const known = signed.proposal.fresh ? undefined : await results.find(admitted, 'local');
       const result = known === undefined ? {} : { result: known.envelope };
-      // The uptime in microseconds exceeds the number of attempts that this process has made.
+      // Number the signing attempts from the uptime in microseconds. It exceeds the number of
+      // attempts that this process has made, so a reopened session never reuses a number.
       const countFrom = Math.floor(deps.clock.now() * 1_000);
       const start = { signed, boot: options.boot, countFrom, ...admitted, ...result };
       await this.#sessions.open(start, body, [from]);
     } catch (error) {
-      // Allow a retry, so that a transient disk error does not cost the request a signer (S3).
+      // Let the proposer invite this host again, so that a transient disk error does not cost the
+      // request a signer (invariant S3).
       registry.ledger.release(signed.sid);
       throw error;
     }
@@ -151,7 +157,10 @@ export class SignKind implements SessionKind<SignProposal> {
     return describeSigning(signed, view, this.#sessions.find(signed.sid), this.context);
   }
 
-  /** Repeats STALE_EPOCH, which makes the requester retry with the new shares. */
+  /**
+   * If the key has newer shares than the proposal names, throws STALE_EPOCH again. That error makes
+   * the requester retry with the new shares.
+   */
   explainRefusal({ keyId, keyEpoch }: SignProposal): void {
     const key = this.context.deps.keyring.byId(keyId)?.key;
     if (key !== undefined && key.epoch > keyEpoch) checkEpoch(key, keyEpoch);
@@ -165,7 +174,10 @@ export class SignKind implements SessionKind<SignProposal> {
     return this.#sessions.acceptResult(signed, body, message);
   }
 
-  /** Sends a coordinator the result, or else tells it that this host does not take part. */
+  /**
+   * Responds to a coordinator of a session that is not running here. Sends the result if there is
+   * one, and otherwise a refusal.
+   */
   async respondLate(
     from: PeerId,
     { sid, proposal }: SignedProposal<SignProposal>,

@@ -1,11 +1,11 @@
 /**
- * Manages messages above 1 MiB while they are being signed. They are kept in the spool, a temporary
- * store on disk, and the signing machine receives only their hashes.
+ * Manages messages above 1 MiB while they are being signed. The messages are kept in the spool, a
+ * temporary store on disk, and the signing state machine receives only their hashes.
  *
- * A message is uploaded by a client or downloaded from peers. It has a lease that is renewed
- * whenever a peer asks about it. It is deleted when the lease expires while no session uses it, or
- * when its last session completes. A requester that crashes therefore leaves nothing behind on the
- * holders.
+ * A message is uploaded by a client or downloaded in blocks from peers. It has a lease that is
+ * renewed whenever a peer asks about it. It is deleted when the lease expires while no session uses
+ * it, or when its last session completes. A requester that crashes therefore leaves nothing behind
+ * on the key's holders (the hosts that have its shares).
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -126,7 +126,8 @@ export class LargeMessages {
    * Starts downloading a message if necessary, renews its lease and returns the progress. If the
    * sender has too many transfers in progress, the download starts at a later call.
    * @param from the hosts to download from, in order. The first is the sender of the request.
-   * @throws BAD_MESSAGE, NOT_SUPPORTED; the error of a failed download, once.
+   * @throws BAD_MESSAGE, NOT_SUPPORTED; the error of a failed download, after which the next call
+   * starts a new download.
    */
   poll(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Progress {
     const entry = this.#entryFor(list, key, from);
@@ -160,7 +161,10 @@ export class LargeMessages {
     throw entry.failure;
   }
 
-  /** A failed transfer counts until its sender has polled the error or its lease has expired. */
+  /**
+   * A failed transfer counts toward the sender's limit until `poll` has reported the error or the
+   * lease has expired.
+   */
   #isAtLimit(sender: PeerId | undefined): boolean {
     const unfinished = [...this.#entries.values()].filter(
       (entry) => entry.sender === sender && entry.complete === undefined,
@@ -185,8 +189,8 @@ export class LargeMessages {
   }
 
   /**
-   * Pins a message until the returned function is called. Passing true to that function deletes the
-   * message at once if it has no other user.
+   * Keeps a message from being deleted until the returned function is called. Passing true to that
+   * function deletes the message at once if it has no other user.
    * @throws NOT_FOUND.
    */
   use(message: HashedMessage): (isDone: boolean) => void {
@@ -202,7 +206,7 @@ export class LargeMessages {
   }
 
   /**
-   * Computes the FROST challenge for a group commitment, which reads the whole message.
+   * Computes the FROST challenge for a group commitment. This reads the whole message from disk.
    * @throws NOT_FOUND, DISK_FAILED.
    */
   async challenge(
@@ -363,8 +367,8 @@ const messageGone = (): BzzzError =>
   });
 
 /**
- * Checks the size in a block list. A message of up to 1 MiB must not be sent in blocks, because
- * that would bypass the parsing with which holders identify and check it.
+ * Checks the size in a block list. A message of up to 1 MiB must not be sent in blocks. Holders do
+ * not parse a message that arrives in blocks, so it would escape the checks of its format.
  * @throws REFUSED_BY_POLICY, BAD_MESSAGE.
  */
 export function checkLength(key: KeyInfo, list: Uint8Array): void {

@@ -1,11 +1,11 @@
 /**
  * FROST preprocessing: exchanges nonce commitments in the background, so that a signature needs
- * only one round trip. As a holder, this host generates nonce pairs for coordinators that request
- * them. As a coordinator, it keeps a pool of commitments filled for the keys that it signs with.
- * Nonces never leave this host, only their commitments.
+ * only one round trip. As a holder of a key share, this host generates nonce pairs for coordinators
+ * that request them. As a coordinator, it keeps a pool of commitments filled for the keys that it
+ * signs with. Only commitments leave this host, never the nonces.
  *
  * Generating or validating a pair takes about a millisecond, so the code yields to the event loop
- * after each one.
+ * after each pair.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
@@ -37,7 +37,10 @@ import {
 
 /** Batches are small, so that they add little latency to a concurrent signature. */
 const BATCH_PAIRS = 8;
-/** The back-off after a holder fails to respond. A longer one applies after invalid commitments. */
+/**
+ * The back-off after a holder fails to respond. `INVALID_BACKOFF_MS` applies after it sends invalid
+ * commitments.
+ */
 const BACKOFF_MS = 1_000;
 const INVALID_BACKOFF_MS = 60_000;
 /** How long a holder that delayed a signature is ranked last. */
@@ -104,7 +107,10 @@ export class NonceExchange {
     this.#pool.prune(() => true);
   }
 
-  /** Discards the nonces and commitments of outdated epochs, stopped keys and former members. */
+  /**
+   * Discards the nonces and commitments that belong to replaced shares (an old key epoch), to keys
+   * that the operator has stopped, or to former members.
+   */
   prune(): void {
     const { keyring, roster, stops } = this.#deps;
     const view = roster();
@@ -173,9 +179,9 @@ export class NonceExchange {
   }
 
   /**
-   * The nearest `threshold` other holders, which includes one spare. Collecting commitments from
-   * all holders of a large key would cost more than the signatures. Ties are broken in ring order
-   * starting after this host, which spreads the load.
+   * The nearest `threshold` other holders, which is one more than a signature needs. Collecting
+   * commitments from all holders of a key with many holders would cost more than the signatures.
+   * Ties are broken in ring order starting after this host, which spreads the load.
    */
   #cosigners(key: KeyInfo): readonly PeerId[] {
     const { parties, threshold } = key;

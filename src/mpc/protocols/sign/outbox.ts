@@ -1,12 +1,12 @@
 /**
- * An outbox that keeps signing results on disk until they are published in the DHT. A client gets a
- * signature only after it is in the outbox, so the signature survives a crash of this process (P2).
- * Reads of a DHT address also consult the outbox, so a result can be found as soon as the client
- * has it.
+ * An outbox that keeps signing results (records of finished signatures) on disk until they are
+ * published in the DHT. A client gets a signature only after it is in the outbox, so the signature
+ * survives a crash of this process (invariant P2 in docs/invariants.md). Reads of a DHT address
+ * also consult the outbox, so a result can be found as soon as the client has it.
  *
- * Rows are written without fsync. They survive a process crash, and other holders have the result
- * if the whole host fails. The key of a row is the result's address, and its value is `rowSchema`
- * in DAG-CBOR.
+ * Rows are written without fsync. They survive a process crash, and other hosts have the result if
+ * the whole host fails. The key of a row is the result's address, and its value is `rowSchema` in
+ * DAG-CBOR.
  * @module
  */
 
@@ -23,7 +23,10 @@ const VERSION = 1;
 
 const rowSchema = z.strictObject({
   v: z.literal(VERSION),
-  /** The author publishes the result. A witness does so only if the author fails. */
+  /**
+   * An `author` made the result and publishes it. A `witness` received the result, and publishes it
+   * only if the author fails.
+   */
   role: z.enum(['author', 'witness']),
   record: field.bytesUpTo(LIMITS.recordBytes),
 });
@@ -99,7 +102,7 @@ export class Outbox {
     return this.#held.get(id);
   }
 
-  /** Stores a result. A disk error is only logged, because other holders have the result too. */
+  /** Stores a result. A disk error is only logged, because other hosts have the result too. */
   hold(result: HeldResult): void {
     const { address, role, record } = result;
     this.#held.set(seriesId(address), result);

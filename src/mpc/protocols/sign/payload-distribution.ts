@@ -1,11 +1,13 @@
 /**
- * The requester's side of distributing a message above 1 MiB. It asks the nearest holders to
- * download the message, as many as must sign plus one spare, and polls their progress. A holder
- * that refuses, disconnects or stalls is replaced by the next one.
+ * The requester's side of distributing a message above 1 MiB to a key's holders (the hosts that
+ * have its shares). It asks the nearest holders to download the message, as many as must sign plus
+ * one spare, and polls their progress. A holder that refuses, disconnects or stalls is replaced by
+ * the next nearest.
  *
- * The signing session starts only when enough holders have the message, so that its usual timeouts
- * apply. Further holders join as they finish. If too few holders remain before then, the request
- * fails. For a key that needs approval, all holders get the message and the session starts at once.
+ * The signing session starts only when enough holders have the message, so that the session's usual
+ * timeouts suffice. Further holders join as they finish their downloads. If too few holders remain
+ * before the session starts, the request fails. For a key that needs operators' approval, all
+ * holders get the message and the session starts at once.
  * @module
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
@@ -42,7 +44,10 @@ export class PayloadDistribution {
   readonly #failed = new Map<PeerId, BzzzError>();
   readonly #listeners = new Listeners();
 
-  /** @param list the block list of the message, which must be in this host's spool. */
+  /**
+   * @param list the list of the message's blocks. The message must be in this host's temporary
+   * store.
+   */
   constructor(key: KeyInfo, list: Uint8Array, context: SignContext) {
     this.#key = key;
     this.#list = list;
@@ -50,7 +55,10 @@ export class PayloadDistribution {
     this.#ready = [context.self];
   }
 
-  /** The block locations for proposals. `at` is a live array that grows as holders finish. */
+  /**
+   * The block list and the hosts that have the message, for the session's proposal. `at` is a live
+   * array that grows as holders finish.
+   */
   get pieces(): BlockLocations {
     return { list: this.#list, at: this.#ready };
   }
@@ -82,12 +90,14 @@ export class PayloadDistribution {
     for (let hasBegun = false; ; ) {
       throwIfAborted(signal);
       const usable = this.#usable();
-      // Allow some time before failing, because connections may still be opening after a start.
+      // Allow some time before failing, because connections may still be opening if the daemon has
+      // just started.
       if (!hasBegun && usable.length < need && clock.now() >= end) throw this.#tooFew(usable);
       const chosen = needsApproval ? usable : usable.slice(0, need + 1);
       for (const peer of this.#transfers.keys())
         if (!chosen.includes(peer)) this.#transfers.delete(peer);
-      // Polling renews a holder's lease on the message. That is unnecessary once a session pins it.
+      // A holder deletes the message if it is not polled for a while. Once the session has begun,
+      // the session keeps the message, so only holders that are still downloading are polled.
       const lacking = chosen.filter((peer) => !hasBegun || !this.#ready.includes(peer));
       await Promise.all(lacking.map((peer) => this.#poll(peer)));
       const available = chosen.filter((peer) => this.#ready.includes(peer)).length;
@@ -99,12 +109,12 @@ export class PayloadDistribution {
     }
   }
 
-  /** Tells the holders that they can delete the message before its lease expires. */
+  /** Tells the holders that they can delete the message now. */
   #end(): void {
     const { direct } = this.#context.deps;
     const release = wire.blocksRequest(this.#key.keyId, this.#list, true);
     for (const peer of this.#transfers.keys()) {
-      // If this is lost, the holder's lease expires anyway.
+      // If this notice is lost, the holder deletes the message after a timeout.
       direct.send(peer, TOPICS.pieces, release).catch(() => {});
     }
   }

@@ -1,5 +1,6 @@
 /**
- * Validates a client's signing request and builds the signed proposal for each of its sessions.
+ * Validates a client's signing request and builds its proposals. A proposal is the signed request
+ * that starts one signing session. A client's request can need several sessions, one after another.
  * @module
  */
 import { type Millis, millis } from '../../../base/brands.ts';
@@ -29,13 +30,13 @@ export interface CheckedRequest extends SigningRequest, Pick<SignRequest, 'fresh
   /** The client's timeout. `until` is the resulting deadline on the monotonic clock. */
   readonly timeoutMs: number;
   readonly until: Millis;
-  /** For a message above 1 MiB, tracks the holders that have it. */
+  /** For a message above 1 MiB, tracks which of the key's share holders have downloaded it. */
   readonly distribution?: Pick<PayloadDistribution, 'pieces' | 'onHolderReady'>;
 }
 
 /**
- * The random prefix that the nonces of all proposals for one client request share. It is set when
- * the first proposal is built.
+ * Identifies one client request across its sessions. The `nonce` fields of all its proposals start
+ * with these random bytes, which are set when the first proposal is built.
  */
 export interface RequestTag {
   bytes: Uint8Array | undefined;
@@ -60,7 +61,8 @@ export function checkSignRequest(
 }
 
 /**
- * Checks a request against the key's current configuration, and binds it to the current epoch.
+ * Checks a request against the key's current configuration, and binds it to the key's current
+ * shares.
  * @throws REFUSED_BY_POLICY.
  */
 export function withNewEpoch(
@@ -74,8 +76,8 @@ export function withNewEpoch(
 }
 
 /**
- * Returns the duration of the next session. The remaining time is divided evenly, so that no
- * session is too short for an operator to approve it.
+ * Returns the duration of the next session. If the remaining time needs several sessions, it is
+ * divided evenly. Otherwise the last session could be too short for an operator to approve it.
  */
 export function sessionMs(remainingMs: number, longestMs: number = LIMITS.sessionTtlMs): number {
   const sessions = Math.ceil(remainingMs / longestMs);

@@ -1,8 +1,8 @@
 /**
  * Serves the signing requests of this host's clients. A request gets an existing signature if there
- * is one, otherwise the result of a session that is already running for an equal request, and
- * otherwise a new session. A `fresh` request always gets a new session. Failed sessions are retried
- * until the client's deadline.
+ * is one. Otherwise it shares a session that is already running for an equal request, or else
+ * starts a new session. A `fresh` request always gets a new session. Failed sessions are retried
+ * until the client's deadline. A key's holders are the hosts that have its shares.
  * @module
  */
 
@@ -137,9 +137,10 @@ export class SignRequests {
   }
 
   /**
-   * Looks for an existing result, locally and then in the DHT. A holder skips the DHT, because the
-   * other holders respond to its proposal with the result if they have one. That shortcut applies
-   * only in epoch 0: later holders may never have seen the earlier results.
+   * Looks for an existing result, locally and then in the DHT. If this host is a holder, it skips
+   * the DHT, because the other holders will send any result that they have when it starts a
+   * session. That shortcut applies only before the key's first refresh or reshare (epoch 0),
+   * because holders that were added later may never have seen the earlier results.
    */
   async #known(request: CheckedRequest): Promise<SignResult | undefined> {
     const { key } = request;
@@ -153,8 +154,9 @@ export class SignRequests {
   }
 
   /**
-   * Waits for another host's session of the same request, if one is active here. That session may
-   * have completed elsewhere without its result arriving, so the DHT is searched as well.
+   * Waits for another host's session of the same request, if this host takes part in such a
+   * session. That session may have completed elsewhere without its result arriving, so the DHT is
+   * searched as well.
    */
   async #awaitPeerSession(
     request: CheckedRequest,
@@ -219,7 +221,10 @@ export class SignRequests {
     return running;
   }
 
-  /** Waits in the key's queue and opens a session. Requests that need approval bypass the queue. */
+  /**
+   * Waits in the key's queue and opens a session. Requests that need operators' approval bypass the
+   * queue.
+   */
   async #open(
     request: CheckedRequest,
     tag: RequestTag,
@@ -245,7 +250,8 @@ export class SignRequests {
   ): Promise<SigningSession> {
     const { key, message, shown, parsed, messageHash, requestId, meta } = request;
     const { deps, self, options, rates, shares } = this.#context;
-    // Only the first session checks this. A long-running request must survive a holder's outage.
+    // Only the request's first session checks that enough holders are connected. A long-running
+    // request must survive a holder's outage.
     if (tag.bytes === undefined) await this.#requireHolders(request, signal);
     const { signed, body } = planSignature(request, tag, options, deps);
     checkCommon(signed.proposal, this.#context.registry.policy, sizeOf(request));

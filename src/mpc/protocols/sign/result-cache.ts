@@ -1,8 +1,9 @@
 /**
- * Caches, finds and publishes signing results. A result is a signed record that contains a
- * signature. Equal requests map to one DHT address, so an existing result is found before anything
- * is signed again (S6). If a request has several results, all hosts choose the same canonical one
- * by a fixed order.
+ * Caches, finds and publishes signing results. A result is a record that contains a finished
+ * signature, signed by one of the key's holders (the hosts that have its shares). Equal requests
+ * map to one DHT address, so an existing result is found before anything is signed again (invariant
+ * S6 in docs/invariants.md). If a request has several results, all hosts choose the first in a
+ * fixed order. That result is called canonical.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
@@ -80,7 +81,10 @@ export class ResultCache {
     return this.#publisher.timers;
   }
 
-  /** Resumes publishing the results that the previous run left in the outbox. */
+  /**
+   * Resumes publishing the results that were left in the outbox (the on-disk queue of unpublished
+   * results) when the daemon last stopped.
+   */
   resume(): void {
     for (const { address, role, record } of this.#deps.outbox.takeRecovered()) {
       try {
@@ -114,7 +118,7 @@ export class ResultCache {
 
   /**
    * Caches and publishes a verified result. It becomes the request's canonical result unless a
-   * better one is known.
+   * known result sorts before it.
    */
   keep(sid: SessionId, result: VerifiedResult, role: 'author' | 'witness'): void {
     const { requestId } = result.record;
@@ -135,8 +139,8 @@ export class ResultCache {
   }
 
   /**
-   * Stores the signature only on a holder, because only a holder can sign a new result record for
-   * it.
+   * Stores the bare signature, from which the result can be recreated later. Only a holder does
+   * this, because only a holder can sign a result.
    */
   #storeSignature(record: ResultRecord): void {
     const { keyring, signer } = this.#deps;
@@ -152,7 +156,10 @@ export class ResultCache {
     if (known === undefined || compareResults(opened, known) < 0) this.#setCanonical(opened);
   }
 
-  /** Makes a result the canonical one for its request, even after the DHT has evicted it. */
+  /**
+   * Makes a result the canonical one for its request. Also stores its signature, so that this
+   * choice outlasts the result's eviction from the DHT.
+   */
   #setCanonical(opened: OpenedResult): void {
     this.#byRequest.set(opened.record.requestId, toCached(opened));
     this.#storeSignature(opened.record);
@@ -175,7 +182,8 @@ export class ResultCache {
   }
 
   /**
-   * Returns an unverified result from this host's DHT store. Returns undefined for a fresh request.
+   * Returns an unverified result from this host's DHT store. Returns undefined for a `fresh`
+   * request, which must not reuse a signature.
    */
   async stored({ requestId, fresh }: SignProposal): Promise<Uint8Array | undefined> {
     if (fresh) return undefined;
@@ -200,8 +208,8 @@ export class ResultCache {
     const { requestId, key, messageHash } = request;
     const suite = suiteOf(key.suite, this.#deps.suites);
     const known = this.ofRequest(requestId);
-    // Search the store even after a cache hit. After a partition it may hold a result that ranks
-    // first, and all hosts must choose the same one.
+    // Search the DHT store even after a cache hit. After a partition it may hold a result that
+    // sorts before the cached one, and all hosts must choose the same result.
     const stored = await this.#deps.records.candidates(this.address(requestId), where);
     const all = known === undefined ? stored : [known, ...stored];
     const message =
@@ -209,7 +217,8 @@ export class ResultCache {
         ? request.message
         : await this.#verifiable(request.message, request, all);
     if (message === undefined) return undefined;
-    // A result from an earlier epoch is still valid, even if its signers are no longer holders.
+    // A result from before a refresh or reshare is still valid, even if its signers are no longer
+    // holders.
     const [, ...earlier] = this.#deps.keyring.epochsOf(key.keyId);
     const choose = (candidates: readonly Uint8Array[]): VerifiedResult | undefined => {
       for (const epoch of [key, ...earlier]) {
@@ -227,8 +236,8 @@ export class ResultCache {
   }
 
   /**
-   * For a message above 1 MiB, computes the hashes needed to verify the candidates and the stored
-   * signature.
+   * For a message above 1 MiB, computes the hashes needed to verify the results in `candidates` and
+   * the stored signature.
    */
   async #verifiable(
     message: HashedMessage,
@@ -241,7 +250,8 @@ export class ResultCache {
       try {
         signatures.push(openResult(candidate, this.#clusterId).record.signature);
       } catch (error) {
-        // Any member can write a candidate, so skip invalid ones, as `chooseResult` does.
+        // Any member can write a record to this address, so skip invalid records, as `chooseResult`
+        // does.
         if (!isBadMessage(error)) throw error;
       }
     }

@@ -1,12 +1,16 @@
 /**
- * Publishes signing results in the DHT in the background, after the client has its response.
+ * Publishes signing results (records of finished signatures) in the DHT in the background, after
+ * the client has its response.
  *
- * Replicating a record costs more than the signature itself, so only the result's author writes all
- * replicas. It publishes one result at a time, and throttles itself while this host is signing.
+ * Replicating a record costs more than the signature itself, so only the result's author, the host
+ * that made it, writes all replicas. The author publishes one result at a time, and pauses between
+ * results while it is busy signing.
  *
- * Every other host that has the result is a witness. After a few seconds, a witness stores a local
- * replica unless the author's has arrived. If the author fails, the DHT's anti-entropy restores the
- * missing replicas. A witness publishes to all replicas only if its result outranks the stored one.
+ * Every other host that has the result is called a witness. After a few seconds, a witness stores a
+ * local replica unless the author's replica has arrived. If the author fails, the DHT's
+ * anti-entropy restores the missing replicas. One request can have several results, and readers
+ * choose the first in a fixed order. A witness publishes to all replicas only if its result sorts
+ * before those already stored.
  * @module
  */
 import { errorText } from '../../../base/errors.ts';
@@ -28,7 +32,10 @@ const PAUSE_MS = [200, 3_000] as const;
 const PAUSE_FACTOR = 30;
 /** How long a witness waits for the author's replica. On an idle network it arrives much sooner. */
 const WITNESS_MS = 3_000;
-/** Results beyond this number go directly to the DHT store's own bounded backlog. */
+/**
+ * When this many results are queued, further results go directly to the DHT store, which has its
+ * own bounded queue for replication.
+ */
 const MAX_BACKLOG = 4_096;
 
 interface Result {
@@ -138,15 +145,16 @@ export class ResultPublisher {
         { error: errorText(error) },
         'a signature was not published yet; it is tried again',
       );
-      // A full store keeps only newer results, and would reject this one again after every restart.
+      // A full store keeps only newer results. Give up on this result, or it would be retried and
+      // rejected after every restart.
       if (refusalOf(error) === 'quota') done(address);
     }
   }
 
   /**
-   * Stores a local replica, and publishes the result if it outranks the stored ones. Its author may
-   * have crashed before publishing. Hosts that know this result return it, so all hosts must learn
-   * it.
+   * Stores a local replica, and publishes the result if it sorts before those already stored. The
+   * result's author may have crashed before publishing it. Readers would then disagree, because
+   * only the hosts that know this result would choose it.
    */
   async #keep({ address, record }: Result): Promise<void> {
     const { records } = this.#deps;

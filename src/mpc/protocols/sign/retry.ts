@@ -2,12 +2,14 @@
  * The retry policy for signing requests. A client may wait for up to a day and a session lasts at
  * most ten minutes, so one request can need many sessions. While the client has time left:
  *
- * - If the session expired, or another client that shared it disconnected, retry at once.
- * - If a retry fails because holders are busy, restarting or rate-limited, retry after a delay.
+ * - If the session expired, or was cancelled because another client with an equal request
+ *   disconnected, retry at once.
+ * - If a retry fails because the key's share holders are busy, restarting or rate-limited, retry
+ *   after a delay.
  * - Otherwise, return the error.
  *
- * Operators' decisions carry over to the next session. Hosts with older versions ask their
- * operators again.
+ * If the key needs operators' approval, their decisions carry over to the next session. Hosts that
+ * run older releases ask their operators again.
  * @module
  */
 import type { PeerId, SessionId } from '../../../base/brands.ts';
@@ -18,7 +20,7 @@ import { connectedPeers } from '../../runtime/presence.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 
-/** A holder's refusal, as it appears in an error's `details.refused`. */
+/** The refusal of one holder of a key share, as it appears in an error's `details.refused`. */
 interface Refused {
   readonly code?: unknown;
   readonly rule?: unknown;

@@ -1,6 +1,7 @@
 /**
- * Sends a signing proposal to one holder and handles the response. A signing session invites
- * holders lazily: the proposal travels in one frame with the first protocol message to that holder.
+ * Sends a signing proposal (the signed request that starts a session) to one holder of a key share,
+ * and handles the response. A signing session invites holders lazily: the proposal travels in one
+ * frame with the first protocol message to that holder.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -20,9 +21,9 @@ interface Proposed extends Pick<ActiveSession, 'sid' | 'ended' | 'cancel'> {
 }
 
 /**
- * Whether a holder may be invited. For a message above 1 MiB, that normally requires the holder to
- * have the message. A host that has taken over from the proposer also invites others if too few of
- * those are connected.
+ * Whether a holder may be invited. For a message above 1 MiB, normally only holders that have
+ * downloaded the message are invited. If this host has taken over from the proposer and too few of
+ * those holders are connected, it may invite any holder.
  */
 export function mayInvite(
   peer: PeerId,
@@ -66,8 +67,9 @@ export async function sendProposal(
 }
 
 /**
- * Fetches the certificate from a holder that has newer shares. If this host is the proposer, it
- * cancels the session so that the request restarts with those shares.
+ * Fetches the key's certificate (its signed public record) from a holder that has newer shares. If
+ * this host is the proposer, it cancels the session so that the request restarts with the new
+ * shares.
  */
 async function learnEpoch(
   session: Proposed,

@@ -1,7 +1,9 @@
 /**
  * Runs the FROST signing state machine for one session on this host. It adds the parts that need
- * I/O or a clock: inviting holders, the operator's approval, hashing large messages and tracking
- * unresponsive holders. No message is sent before the session's record is on disk.
+ * I/O or a clock: inviting the key's holders (the hosts that have its shares), the operator's
+ * approval, hashing large messages and tracking unresponsive holders. A holder is invited with the
+ * proposal, the signed request that starts the session. No message is sent before the session's
+ * record is on disk.
  * @module
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
@@ -52,7 +54,10 @@ export interface SigningSessionContext extends SignContext {
   released(session: SigningSession, effect: Released): void;
   /** A holder has refused or stopped responding, so `isStuck` may have changed. */
   refused(session: SigningSession): void;
-  /** The session has a verified result, which is the best that it has seen. */
+  /**
+   * The session has a verified result (a record of the finished signature). It is called again if a
+   * result arrives that takes precedence.
+   */
   learnResult(start: SigningStart, result: VerifiedResult): void;
 }
 
@@ -84,18 +89,21 @@ export class SigningSession extends Session<SigningTypes> {
   readonly #context: SigningSessionContext;
   readonly #start: SigningStart;
   readonly #timing: SigningTiming;
-  /** The peers that have the proposal. Any other peer gets it with the first message sent to it. */
+  /**
+   * The peers that have the proposal. Any other peer gets the proposal together with our first
+   * message.
+   */
   readonly #informed: Set<PeerId>;
   readonly #approval: Approval | undefined;
   readonly #latency: LatencyReader;
   /**
-   * The sends that wait for `release`, or undefined after it. The machine runs while the session's
-   * record is being written, because writing first would add latency on the coordinator and again
-   * on each signer.
+   * The sends that wait for `release`, or undefined once it has been called. The machine runs while
+   * the session's record is being written, because writing first would add latency on the
+   * coordinator and again on each signer.
    */
   #held: (() => void)[] | undefined = [];
   #share: KeyShare | undefined;
-  /** Unpins the session's message, if it is above 1 MiB. */
+  /** Allows the session's message to be deleted, if it is above 1 MiB and therefore on disk. */
   readonly #releaseMessage: (isDone: boolean) => void;
   readonly #refusers = new Set<unknown>();
   /** The holders that did not respond to this session's last request. */
@@ -195,8 +203,8 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   /**
-   * Lets this host sign with a share that was missing when it proposed the session and has been
-   * repaired since (S3).
+   * Lets this host sign if its share was missing when it proposed the session and has since been
+   * repaired (invariant S3 in docs/invariants.md).
    */
   async useRestoredShare(): Promise<void> {
     const { key, share } = this.#start;
@@ -226,7 +234,10 @@ export class SigningSession extends Session<SigningTypes> {
     this.recheck();
   }
 
-  /** Withdraws from another host's request if the roster or the key's rules no longer allow it. */
+  /**
+   * Withdraws from another host's request if the cluster's membership or the key's rules no longer
+   * allow the request.
+   */
   recheck(): void {
     if (this.ended || this.signed.proposal.proposer === this.#context.self) return;
     try {
@@ -237,8 +248,8 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   /**
-   * Withdraws because another session has used up the approval. An approval of a fresh request
-   * covers only one signature.
+   * Withdraws because another session has used up the approval. A `fresh` request asks for a new
+   * signature, and its approval covers only one signature.
    */
   withdrawApproval(): void {
     if (this.#approval?.document.state !== 'approved') return;
@@ -263,9 +274,9 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   /**
-   * The peer has lost the session or never had it. The next message to it therefore carries the
-   * proposal again, so that it can respond with a refusal if its share is missing or of a newer
-   * epoch.
+   * Called when a peer asks for the proposal, so it has lost the session or never had it. The next
+   * message to that peer will carry the proposal again. That gives the peer a way to respond with a
+   * refusal, if its share is missing or has been replaced.
    */
   override proposalFor(peer: PeerId, body: ProposeBody): ProposeBody {
     this.#informed.delete(peer);
@@ -289,7 +300,8 @@ export class SigningSession extends Session<SigningTypes> {
     if (!this.wasRefused) return false;
     const { parties, threshold } = this.#start.key;
     const present = new Set([this.#context.self, ...this.#context.deps.direct.connected()]);
-    // A session that has yielded sends no requests, so keep its last observation.
+    // While this host is not coordinating, it sends no requests and learns nothing new, so keep the
+    // last known set.
     if (this.state.coordination !== undefined)
       this.#unresponsive = unresponsiveHolders(this.state, this.#timing);
     const lacks = (peer: PeerId): boolean =>
@@ -299,8 +311,9 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   /**
-   * Whether a holder has sent a message recently. Two live holders must not consider each other
-   * absent, or each would wait for the other's session.
+   * Whether a holder has sent a message recently. Without this check, two live holders with
+   * competing sessions could each consider the other absent, and each would wait for the other's
+   * session.
    */
   #isResponsive(peer: PeerId): boolean {
     const at = this.#lastMessageAt.get(peer);
@@ -326,8 +339,9 @@ export class SigningSession extends Session<SigningTypes> {
 
   /**
    * Sends the proposal to n - threshold + 1 holders, so that every set of `threshold` holders
-   * includes one that can finish the session (S3). If the key needs approval, all holders get it.
-   * For a message above 1 MiB, all holders that have the message get it. This is idempotent.
+   * includes one that knows the session and can finish it (invariant S3). If the key needs
+   * approval, all holders get the proposal. For a message above 1 MiB, all holders that have the
+   * message get it. This is idempotent.
    */
   replicateProposal(): void {
     const { parties, threshold, policy } = this.#start.key;
@@ -345,7 +359,10 @@ export class SigningSession extends Session<SigningTypes> {
     this.feed({ type: 'result', record });
   }
 
-  /** Applies the arbiter's decision: yield to another session, or resume if undefined. */
+  /**
+   * Makes the session yield to a competing session of the same request, or resume if `supersession`
+   * is undefined.
+   */
   applyRuling(supersession: Supersession | undefined): void {
     this.feed(
       supersession === undefined ? { type: 'resumed' } : { type: 'superseded', ...supersession },
@@ -402,7 +419,8 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   protected override send(to: readonly PeerId[], envelope: Uint8Array): void {
-    // By the time the machine sends again, it knows who did not respond to its last request.
+    // By the time the machine sends again, it knows who did not respond to its last request, so
+    // `isStuck` may have changed.
     if (this.wasRefused) this.#context.refused(this);
     for (const peer of to) this.#sendTo(peer, envelope);
   }
@@ -430,7 +448,8 @@ export class SigningSession extends Session<SigningTypes> {
       return;
     }
     if (!this.#informed.has(peer)) {
-      // A private result goes only to hosts that took part.
+      // Do not invite a new peer just to deliver a result that already existed, or a private
+      // result, which only the hosts that took part may see.
       if (this.#existed || (this.ended && isPrivate(this.#start))) return;
       if (!mayInvite(peer, this, this.#context)) return;
       this.#informed.add(peer);
@@ -457,7 +476,10 @@ export class SigningSession extends Session<SigningTypes> {
     }
   }
 
-  /** Safe after the end, because an ended machine never signs and nothing else reads the share. */
+  /**
+   * Wiping is safe once the session has ended, because an ended machine never signs and nothing
+   * else reads the share.
+   */
   #wipeShare(): void {
     if (this.#share !== undefined) wipe(this.#share.signingShare);
   }
@@ -513,7 +535,10 @@ function machineDeps(context: SignContext, body: ProposeBody, start: SigningStar
   };
 }
 
-/** For a large message, restricts the pooled commitments to holders that have the message. */
+/**
+ * For a large message, restricts the nonce commitments that were collected in advance to those of
+ * holders that have the message.
+ */
 function noncesOf(port: NoncePort, { pieces }: ProposeBody): NoncePort {
   if (pieces === undefined) return port;
   const { at } = pieces;

@@ -1,7 +1,8 @@
 /**
  * Opens this host's signing sessions and coordinates those that serve the same request. Several
- * hosts can propose an equal request at once. The arbiter makes all sessions but one yield, and the
- * first result ends the others, so that every requester gets the same signature (S6).
+ * hosts can propose an equal request at once. An arbiter then makes all sessions but one yield. The
+ * first result (the record of a finished signature) ends the other sessions, so that every
+ * requester gets the same signature (invariant S6 in docs/invariants.md).
  * @module
  */
 
@@ -57,9 +58,10 @@ export class SigningSessions {
   }
 
   /**
-   * Opens a signing session. To save a disk write of latency, the machine starts while the
-   * session's record is being written. Its messages are held back until the write has finished.
-   * @param informed the peers that already have the proposal.
+   * Opens a signing session. The state machine starts while the session's record is being written,
+   * so that the two overlap. The machine's messages are held back until the write has finished.
+   * @param informed the peers that already have the proposal (the signed request that starts the
+   * session).
    * @throws BAD_MESSAGE if the proposal does not match its request; the errors of `checkStart`.
    */
   async open(
@@ -110,10 +112,10 @@ export class SigningSessions {
   }
 
   /**
-   * Verifies and stores the result of a session that ran without this holder. The host that signed
-   * sends the proposal, the message and the result in one frame.
-   * @param first the session message in that frame.
-   * @returns false if it is not a result, or cannot be verified here.
+   * Verifies and stores the result of a session that ran without this host. The host that finished
+   * the signature sends the proposal, the message and the result in one frame.
+   * @param first the protocol message in that frame.
+   * @returns false if `first` is not a result, or cannot be verified here.
    * @throws BAD_MESSAGE if the result does not belong to the proposal.
    */
   async acceptResult(
@@ -147,7 +149,8 @@ export class SigningSessions {
     if (!connected) {
       this.#arbitration.onDisconnected(peer);
       for (const session of this.list()) {
-        // The peer may have disconnected because it was removed from the roster.
+        // The peer may have disconnected because it was removed from the cluster. Its requests are
+        // then no longer allowed.
         session.recheck();
         session.onDisconnected(peer);
       }
@@ -171,14 +174,16 @@ export class SigningSessions {
     const { fresh, requestId } = session.signed.proposal;
     this.#rankStuck(requestId);
     this.#arbitration.step({ type: 'opened' }, session.signed);
-    // Another session may have produced a result during admission. Without it, both would sign (S6).
+    // Another session may have produced a result while this session was being admitted. Offer that
+    // result, or this session would produce a second signature (invariant S6).
     const known = fresh ? undefined : this.#context.results.ofRequest(requestId);
     if (known !== undefined) session.offer(known);
   }
 
   /**
    * Tells the arbiter which sessions cannot reach the threshold, so that it ranks them last. This
-   * must run whenever that may have changed: holders that rank sessions differently deadlock.
+   * must run whenever a session may have become stuck or unstuck. Otherwise hosts could rank the
+   * sessions differently and deadlock.
    * @param only limits the update to one request.
    */
   #rankStuck(only?: RequestId): void {

@@ -1,6 +1,7 @@
 /**
- * The extra steps of a signing request whose message is above 1 MiB: spooling the client's upload,
- * and distributing it to the holders. Both wrappers pass smaller messages straight through.
+ * The extra steps of a signing request whose message is above 1 MiB: writing the client's upload to
+ * temporary storage, and distributing it to the key's holders (the hosts that have its shares).
+ * Both functions pass smaller messages straight through.
  * @module
  */
 import { millis } from '../../../base/brands.ts';
@@ -11,13 +12,13 @@ import type { SignContext } from './context.ts';
 import { PayloadDistribution } from './payload-distribution.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 
-/** A signing request whose message may be a stream, as it is above 1 MiB. */
+/** A signing request. A message above 1 MiB is given as a stream. */
 export interface SignCall extends Omit<SignRequest, 'message'> {
   readonly message: SignRequest['message'] | AsyncIterable<Uint8Array>;
 }
 
 /**
- * Spools a streamed message and pins it until `work` has finished.
+ * Stores a streamed message on disk and keeps it until `work` has finished.
  * @throws REFUSED_BY_POLICY before reading anything, if the key does not allow the requester or
  * large messages; the errors of the stream and of `LargeMessages.receive`.
  */
@@ -41,8 +42,8 @@ export async function withMessage<T>(
 }
 
 /**
- * Distributes a large message to the holders, and runs `work` once enough of them have it. Skips
- * the distribution if a result already exists.
+ * Distributes a large message to the holders, and runs `work` once enough holders have the message.
+ * Skips the distribution if the request already has a signature.
  * @param work receives the request with a new deadline, so that the transfer does not count toward
  * the timeout.
  * @throws the errors of `PayloadDistribution.start` and of `work`.

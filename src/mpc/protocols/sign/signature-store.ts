@@ -1,11 +1,12 @@
 /**
- * A compact, bounded store of recent signatures on each holder. The DHT evicts its oldest results
- * when it is full. From an entry here, a holder can recreate the result record, so an equal request
+ * A compact, bounded store of recent signatures, kept on each host that has a share of the key.
+ * Signatures are published in the DHT as result records, but the DHT evicts its oldest results when
+ * it is full. From an entry here, the host can recreate the result record, so an equal request
  * keeps getting the same signature for longer.
  *
  * The key of a row is the request id, and its value is `rowSchema` in DAG-CBOR. Signers are stored
- * as peer ids and not as indices, because the key's certificate may no longer include the epoch of
- * the signature.
+ * as peer ids and not as share indices. Indices can change in a reshare, and the old assignment may
+ * no longer be known.
  * @module
  */
 
@@ -53,8 +54,8 @@ export class SignatureStore {
   }
 
   /**
-   * Stores a signature without fsync, replacing any earlier one for the request. A failure is only
-   * logged, because other holders have the signature too.
+   * Stores a signature without fsync, replacing any earlier signature for the request. A failure is
+   * only logged, because other hosts have the signature too.
    */
   async add({ requestId, signature, sid, signers }: ResultRecord): Promise<void> {
     const { kv, log } = this.#deps;

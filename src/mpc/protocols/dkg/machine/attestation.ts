@@ -1,8 +1,11 @@
 /**
- * Builds a participant's statement at the end of the DKG, and checks that a stored share belongs to
- * the attested key (K1). A statement is the signed public outcome: group key, commitments,
- * verifying shares and transcript hash. It depends only on the agreed round 1 messages, so all
- * honest participants sign identical bytes.
+ * Builds a participant's statement at the end of the DKG. A statement is the signed public outcome:
+ * group key, commitments, verifying shares and transcript hash. Signing it is called attesting. The
+ * statement depends only on the agreed round 1 messages, so all honest participants sign identical
+ * bytes.
+ *
+ * This file also checks that a stored share matches the outcome (invariant K1 in
+ * docs/invariants.md).
  * @module
  */
 
@@ -71,8 +74,8 @@ export function expectedStatement(context: StepContext): Uint8Array | undefined 
 }
 
 /**
- * Checks a share that was read back from disk. Used before and after attesting it.
- * @throws SHARE_CORRUPT unless it matches the attested verifying share.
+ * Checks a share that was read back from disk, both before attesting and after a restart.
+ * @throws SHARE_CORRUPT unless the share matches its verifying share in the attestation.
  */
 export function checkPending(suite: Suite, share: KeyShare, attestation: Attestation): void {
   const expected = attestation.public.verifyingShares[share.index - 1];

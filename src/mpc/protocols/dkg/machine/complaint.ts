@@ -3,7 +3,8 @@
  * evidence, so every receiver independently reaches the same conclusion: either the accused cheated
  * or the accuser lied.
  *
- * Silence is never blamed, because it cannot be told from a network fault (S5).
+ * A silent participant is never blamed, because silence is indistinguishable from a network fault
+ * (invariant S5 in docs/invariants.md).
  * @module
  */
 import { equalBytes } from '../../../../base/bytes.ts';
@@ -39,7 +40,8 @@ export function complain(
 }
 
 /**
- * Verifies a complaint that arrived on its own or inside a refusal.
+ * Verifies a complaint that arrived on its own or inside a refusal (a participant's notice that it
+ * aborts).
  * @throws BAD_MESSAGE if it is malformed or not from a participant of this session.
  */
 export function onComplaint(context: StepContext, envelope: Uint8Array): void {

@@ -1,12 +1,13 @@
 /**
  * The strategy interface of the DKG state machine, and its implementation for a new key. Key
- * generation, import, refresh and reshare all run the same phases: round 1, echo broadcast,
- * subshares, statements and certificate. A {@link Dealing} supplies the differences: who
- * participates, who deals, what is dealt and which key results.
+ * generation, import, refresh and reshare all run the same phases: round 1, echo broadcast and
+ * subshares. Each participant then signs a statement of the outcome, and all statements together
+ * form the key's certificate. A {@link Dealing} supplies the differences: who participates, who
+ * deals, what is dealt and which key results.
  *
  * Participants are indexed from 1. Those that receive a share come first, so their index is their
- * FROST identifier. They are followed by the witnesses of a reshare, which agree to the change but
- * get no share.
+ * FROST identifier. They are followed by the witnesses of a reshare: old holders that agree to the
+ * change but get no new share.
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../../../../base/brands.ts';
@@ -62,7 +63,8 @@ export interface Dealing {
     subshares: ReadonlyMap<number, Uint8Array>,
   ): KeyShare;
   /**
-   * Computes the public part of the new key or epoch, which is the same everywhere.
+   * Computes the public values that belong to the new shares. Every participant gets the same
+   * result.
    * @throws BAD_MESSAGE.
    */
   outcome(rounds: Rounds): DkgPublic;
@@ -112,7 +114,8 @@ export function keygenDealing(
     check: (dealer, round1) => suite.checkRound1(dealer, threshold, round1),
     subshares: (secret, rounds) => suite.dkgRound2(secret, others(secret, rounds)),
     finish(participant, secret, rounds, subshares) {
-      // Every participant deals, so the secret exists. The suite would reject the placeholder.
+      // Every participant deals, so `secret` is defined. The fallback only satisfies the type, and
+      // the suite would reject it.
       const own = secret ?? { secret: 'dkg' };
       return suite.dkgFinish(own, without(rounds, participant), subshares).share;
     },

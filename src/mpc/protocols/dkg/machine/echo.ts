@@ -5,9 +5,9 @@
  * 2020/852 assumes (figure 1, round 1, step 4: "Every P_i broadcasts C_i, σ_i to all other
  * participants").
  *
- * If two echoes differ, both participants forward the signed message that they received. If its
- * dealer signed two versions, everyone now has proof. A participant that lied in its echo has no
- * such message to forward, so the session expires and nobody is blamed.
+ * If two echoes differ, both participants forward the disputed round 1 message as they received it.
+ * If its dealer signed two versions, everyone now has proof. A participant that lied in its echo
+ * has no matching message to forward, so the session expires and nobody is blamed.
  * @module
  */
 import { equalBytes } from '../../../../base/bytes.ts';

@@ -1,10 +1,12 @@
 /**
  * The commit phase of the DKG, which follows round 2. Each participant stores its share and then
- * attests the outcome by sending a signed statement. Identical statements from all n participants
- * form the key certificate.
+ * attests, which means that it sends a signed statement of the outcome. Identical statements from
+ * all n participants form the key certificate. Instead of attesting, a participant can refuse,
+ * which is a signed promise never to attest. Disk writes are effects, performed by the code that
+ * runs this pure state machine (the shell).
  *
- * A participant never attests before its share is on disk (K1), and never refuses once its
- * statement may have been sent (K4).
+ * A participant never attests before its share is on disk (invariant K1 in docs/invariants.md), and
+ * never refuses once its statement may have been sent (invariant K4).
  * @module
  */
 import { equalBytes } from '../../../../base/bytes.ts';
@@ -39,7 +41,10 @@ import {
   sign,
 } from './step-context.ts';
 
-/** Delay before first asking the others for the outcome. It doubles with each inquiry. */
+/**
+ * How long a participant that has attested waits before it asks the others for the outcome. The
+ * delay doubles after each such inquiry.
+ */
 export const INQUIRE_MIN_MS = 2_000;
 export const INQUIRE_MAX_MS = 30_000;
 
@@ -80,7 +85,11 @@ export function finish(context: StepContext): void {
   else storeShare(context);
 }
 
-/** Asks the shell to store the share, unless the session ended during the clearance check. */
+/**
+ * Asks the shell to store the share, unless the session ended while the shell ran its last check
+ * (`clearance`). A participant that gets no share stores a `consent` instead, which records the
+ * outcome that it is about to attest.
+ */
 export function storeShare(context: StepContext): void {
   const { share, attestation, phase } = context.state;
   if (phase !== 'storing' || attestation === undefined) return;
@@ -91,7 +100,7 @@ export function storeShare(context: StepContext): void {
   );
 }
 
-/** Attests once the share, or a witness's consent, has been stored, read back and checked (K1). */
+/** Attests once the share or consent has been stored, read back and checked (invariant K1). */
 export function onShareStored(context: StepContext): void {
   const { state } = context;
   state.share?.signingShare.fill(0);
@@ -195,7 +204,10 @@ export function onCertificateStored(context: StepContext): void {
   reportEnd(context, { state: 'completed', keyInfo, certificate }, false);
 }
 
-/** Handles a failure to store the certificate. The key exists, so the next inquiry retries. */
+/**
+ * Handles a failure to store the certificate. The key exists, so the next inquiry fetches the
+ * certificate again.
+ */
 export function onCertificateFailed(context: StepContext, error: ErrorShape): void {
   const { state } = context;
   if (state.phase !== 'certifying') return;

@@ -1,7 +1,8 @@
 /**
  * Imports an existing threshold key by running the DKG state machine with no dealers. Rounds 1 and
  * 2 are empty, and each participant uses the share that its operator imported. The remaining phases
- * are unchanged, so the key becomes usable only after every participant has attested it (K4).
+ * are unchanged, so the key becomes usable only after every participant has signed its public
+ * values (invariant K4 in docs/invariants.md).
  * @module
  */
 import { assert, BzzzError } from '../../../../base/errors.ts';
@@ -11,9 +12,10 @@ import type { KeygenProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, keygenDealing } from './dealing.ts';
 
 /**
- * Creates the {@link Dealing} for a key import.
+ * Creates the {@link Dealing} (the state machine's strategy) for a key import.
  * @param take returns this participant's imported share, or undefined if it was never imported or
- * has been discarded. Called after all participants have echoed the same proposal.
+ * has been discarded. Called after the echo broadcast has shown that all participants have the same
+ * proposal.
  */
 export function importDealing(
   signed: SignedProposal<KeygenProposal>,

@@ -1,8 +1,11 @@
 /**
- * The termination protocol of the DKG, as in two-phase commit. A participant that has attested but
- * has no certificate asks the others how the session ended. It retries until it gets the
- * certificate or another participant's refusal, because until then it may neither use nor destroy
- * its share (K4).
+ * The termination protocol of the DKG, as in two-phase commit. At the end of the DKG, each
+ * participant either attests, by signing a statement of the outcome, or signs a refusal to do so.
+ * The statements of all participants form the key's certificate.
+ *
+ * A participant that has attested but has no certificate sends inquiries, which ask the others how
+ * the session ended. It retries until it gets the certificate or another participant's refusal.
+ * While it waits, it may neither use nor destroy its share (invariant K4 in docs/invariants.md).
  * @module
  */
 import type { ClusterId, PeerId } from '../../../../base/brands.ts';
@@ -62,8 +65,9 @@ export function onInquiry(context: StepContext, { author }: OpenedMessage<'inqui
 }
 
 /**
- * Extracts the proposal from an inquiry about a session that this node has no record of. The node
- * cannot have attested, so the caller passes the proposal to `resumeKeygen`, which refuses.
+ * Extracts the proposal (the signed request that started the session) from an inquiry about a
+ * session that this host has no record of. This host cannot have attested, so the caller passes the
+ * proposal to `resumeKeygen`, which sends a refusal.
  * @returns undefined if the packet is not an inquiry.
  * @throws BAD_MESSAGE.
  */

@@ -1,9 +1,11 @@
 /**
  * The state machine for distributed key generation (DKG): Pedersen's protocol with an echo
- * broadcast and a final round of signed statements. Import, refresh and reshare use the same
- * machine with a different {@link Dealing}.
+ * broadcast and a final round. In that round, each participant either attests, by signing a
+ * statement of the outcome, or signs a refusal to do so. The statements of all participants form
+ * the key's certificate. Import, refresh and reshare use the same machine with a different
+ * {@link Dealing}, the strategy that decides what is shared.
  *
- * The machine is pure. Its shell feeds it inputs and runs its effects in order, waiting for each
+ * The machine is pure. The caller feeds it inputs and runs its effects in order, waiting for each
  * `store` and responding with `stored` or `storeFailed`. types.ts has the table of phases.
  * @module
  */
@@ -61,8 +63,8 @@ import type {
 type KeygenStep = Step<KeygenState, KeygenEffect>;
 
 /**
- * Returns the initial state for a participant, or for a proposer that only watches. The first input
- * must be `start`.
+ * Returns the initial state for a participant, or for a host that proposed the session and only
+ * watches it. The first input must be `start`.
  *
  * For a session that is already on disk, use {@link resumeKeygen} instead. A participant that
  * started twice would sign two round 1 messages and be blamed for equivocation.
@@ -125,8 +127,8 @@ export function stepKeygen(state: KeygenState, input: KeygenInput, deps: KeygenD
 
 /**
  * Recovers a session from disk after a restart. The rounds cannot continue, because their secrets
- * are lost. A participant that had not attested refuses, one that had attested asks the others for
- * the outcome, and one that had refused resends its refusal.
+ * are lost. If this participant had attested, it asks the others for the outcome. If it had
+ * refused, it resends its refusal. Otherwise it refuses now.
  */
 export function resumeKeygen(persisted: PersistedKeygen, deps: KeygenDeps): KeygenStep {
   const context = beginStep(createKeygen(persisted.signed, deps), deps);

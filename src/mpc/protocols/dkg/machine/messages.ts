@@ -1,5 +1,6 @@
 /**
- * Wire messages of the DKG.
+ * Wire messages of the DKG. After the two rounds, each participant attests by signing a statement
+ * of the outcome. The statements of all participants form the key's certificate.
  *
  * A packet consists of a kind and a signed envelope. The signature covers the cluster and the kind,
  * and the payload contains the session id, so a message cannot be replayed elsewhere. Only a
@@ -54,7 +55,7 @@ const COMPLAINTS = [
   'two-round1',
   'two-echo',
   'two-statement',
-  /** [statement]: it differs from the outcome of the agreed round 1 messages. */
+  /** [statement]: the statement differs from the outcome of the agreed round 1 messages. */
   'statement',
 ] as const;
 export type ComplaintKind = (typeof COMPLAINTS)[number];
@@ -86,7 +87,10 @@ interface Refusal extends Header {
   readonly complaint: Uint8Array | null;
 }
 
-/** Asks how the session ended. Includes the proposal for participants that have no record of it. */
+/**
+ * Asks how the session ended. Includes the proposal (the signed request that started the session)
+ * for participants that have no record of the session.
+ */
 interface Inquiry extends Header {
   readonly proposal: Uint8Array;
 }
@@ -115,7 +119,9 @@ const KINDS = [
 ] as const;
 export type PacketKind = (typeof KINDS)[number];
 
-/** A reshare can involve a full set of new holders and a full set of old ones. */
+/**
+ * A reshare can involve the maximum number of new holders plus the maximum number of old holders.
+ */
 const MAX_PARTICIPANTS = 2 * LIMITS.parties;
 const envelope = field.bytesUpTo(LIMITS.sessionMessageBytes);
 const index = z.int().min(1).max(LIMITS.parties);

@@ -1,8 +1,12 @@
 /**
- * Handles another DKG participant's refusal, which is its signed promise never to attest the key.
- * The refusal ends the session here too and unlocks the key for the next change. A share that we
- * have attested is kept anyway: a dishonest refuser may have sent a statement to someone else, in
- * which case a certificate exists that depends on our share (K4).
+ * Handles another participant's refusal in a key generation, refresh or reshare. At the end of such
+ * a session, each participant attests by signing a statement of the outcome, and all statements
+ * together form the key's certificate. A refusal is a signed promise never to attest.
+ *
+ * A peer's refusal ends the session on this host too, which allows another refresh or reshare of
+ * the key to start. If we have attested, we still keep our new share. A dishonest refuser may have
+ * sent its statement to someone else, and then a certificate exists that depends on our share
+ * (invariant K4 in docs/invariants.md).
  * @module
  */
 import type { Failure } from '../../../types.ts';
@@ -17,7 +21,8 @@ export function onRefusal(context: StepContext, message: OpenedMessage<'refusal'
   const { reason, complaint } = message.payload;
   const author = indexOf(context, message.author);
   if (author === 0 || author === state.index) return;
-  // We may not have received the complaint that caused the refusal.
+  // A refusal can include the complaint (proof of cheating) that caused it, which we may have
+  // missed.
   if (complaint !== null) onComplaint(context, complaint);
   if (state.phase === 'refusing' || state.phase === 'over') return;
   if (state.attested && state.statements.has(author)) {

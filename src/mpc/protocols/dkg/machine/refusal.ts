@@ -1,8 +1,11 @@
 /**
- * Aborting a DKG session. A participant that has not attested may refuse, which means signing a
- * promise never to attest. It stores the refusal, then sends it, and only then wipes its share. A
- * participant that has attested must keep its share, because the others may already hold a
- * certificate that depends on it (K4).
+ * Aborting a DKG session. At the end of a DKG, each participant attests by signing a statement of
+ * the outcome, and all statements together form the key's certificate.
+ *
+ * A participant that has not attested may refuse, which means signing a promise never to attest. It
+ * stores the refusal, then sends it, and only then wipes its share. A participant that has attested
+ * must keep its share, because the others may already hold a certificate that depends on it
+ * (invariant K4 in docs/invariants.md).
  * @module
  */
 import { BzzzError, type ErrorShape } from '../../../../base/errors.ts';
@@ -21,7 +24,7 @@ import {
 
 /**
  * Ends the session for this participant without a key.
- * @param complaint the complaint that caused the abort, for participants that missed it.
+ * @param complaint the proof of cheating that caused the abort, for participants that missed it.
  */
 export function abort(
   context: StepContext,
@@ -50,8 +53,8 @@ export function abort(
 }
 
 /**
- * Asks the shell to store a refusal. Nothing is sent, and no share is wiped, until it reports
- * `stored`.
+ * Emits the effect that stores a refusal. Nothing is sent, and no share is wiped, until the input
+ * `stored` confirms the write.
  */
 export function refuse(context: StepContext, failure: Failure, refusal: Uint8Array): void {
   const { state, effects } = context;
@@ -82,8 +85,9 @@ export function onRefusalStored(context: StepContext): void {
 }
 
 /**
- * Ends the session silently. A refusal that is not on disk must not be sent, because after a
- * restart we could still attest a stored share. {@link refuseLate} retries when a peer asks.
+ * Handles a failure to store a refusal, by ending the session without sending anything. A refusal
+ * that is not on disk must not be sent: after a restart we could find our stored share and attest,
+ * breaking the promise. {@link refuseLate} retries when a peer asks.
  */
 export function onRefusalFailed(context: StepContext, error: ErrorShape): void {
   const { state } = context;
@@ -102,8 +106,8 @@ export function onRefusalFailed(context: StepContext, error: ErrorShape): void {
 }
 
 /**
- * Retries a refusal that could not be stored, when a waiting participant sends an inquiry. This is
- * safe, because we have not attested and an ended session never attests.
+ * Retries a refusal that could not be stored, when a waiting participant asks how the session
+ * ended. This is safe, because we have not attested and an ended session never attests.
  */
 export function refuseLate(context: StepContext): void {
   const { attested, ended, index, phase, refusal } = context.state;

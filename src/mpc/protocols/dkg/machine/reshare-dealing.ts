@@ -1,6 +1,9 @@
 /**
- * The {@link Dealing} for proactive refresh and resharing. A threshold of the old holders each deal
- * their existing share to the parties of the new epoch. suites/resharing.ts has the arithmetic.
+ * The {@link Dealing} (the DKG state machine's strategy) for proactive refresh and resharing. Both
+ * replace a key's shares and start its next epoch. A threshold of the old share holders each deal
+ * their existing share to the parties of the new epoch. Every participant then signs a statement of
+ * the outcome, and all statements together form the epoch's certificate. suites/resharing.ts has
+ * the arithmetic.
  *
  * | key generation                           | refresh and reshare                       |
  * | ---------------------------------------- | ----------------------------------------- |
@@ -10,8 +13,8 @@
  * | the certificate has n statements         | it also links to the previous certificate |
  *
  * No proof is needed because a dealer's constant commitment must equal its old verifying share
- * times its Lagrange coefficient. Old holders that get no new share are witnesses: they agree to
- * the change and may deal.
+ * times its Lagrange coefficient. Old holders that get no new share can still take part: they sign
+ * the statement and may deal.
  * @module
  */
 import { BzzzError } from '../../../../base/errors.ts';
@@ -22,14 +25,14 @@ import type { Deal, DkgSecret } from '../../../suites/types.ts';
 import type { KeyInfo, KeyShare, ReshareProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, inOrder } from './dealing.ts';
 
-/** The epoch whose shares are being replaced. */
+/** The key in the epoch whose shares are being replaced. */
 export interface OldEpoch {
   readonly key: KeyInfo;
   /** Hash of that epoch's certificate. */
   readonly hash: Uint8Array;
   /**
-   * This participant's old share, if it is a dealer. Wiped after dealing; otherwise the caller must
-   * wipe it.
+   * This participant's old share, if it is a dealer. `begin` wipes the share. If `begin` is never
+   * called, the caller must wipe it.
    */
   readonly share?: KeyShare;
 }

@@ -1,7 +1,8 @@
 /**
- * Plans a refresh or reshare. It decides which old holders deal, which take part as witnesses
- * without getting a new share, and which are left out. The proposer runs this before signing the
- * proposal, and the other participants validate the result with `checkReshare`.
+ * Plans a refresh or reshare, which replaces a key's shares and starts its next epoch. The plan
+ * says which holders of the old shares deal the new ones, which take part without getting a new
+ * share (the witnesses), and which are left out. The proposer runs this before signing the
+ * proposal, and the other participants validate the plan with `checkReshare`.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';

@@ -1,20 +1,22 @@
 /**
- * Validation of refresh and reshare proposals. Every participant checks these rules before it takes
- * part, because the proposer may be compromised.
+ * Validation of refresh and reshare proposals. Both replace a key's shares and start its next
+ * epoch, and a reshare also changes the threshold or the holders (the hosts with shares). Every
+ * participant checks these rules before it takes part, because the proposer may be compromised.
  *
- * - Consent: changing the holders requires the operators of `threshold` persistent holders to
- *   consent to exactly the new key configuration. A refresh changes no rights, so any member may
- *   start one without consent.
- * - Majority: all old holders take part except those listed as removed, and they must be a majority
- *   of the old holders that are still members. Any two reshares of one epoch then share a holder,
- *   which normally joins only one of them, even during a partition. The threshold would not ensure
- *   this, because it can be half of the holders or less.
- * - Invariants: the key, suite, purpose and policy never change. The requesters change only if they
- *   were exactly the old holders.
+ * - Consent: a reshare requires the operators of `threshold` persistent holders (those that store
+ *   their shares on disk) to consent to exactly the new key configuration. A refresh changes no
+ *   rights, so any member may start one without consent.
+ * - Majority: all old holders take part except those listed as removed. Those that take part must
+ *   be a majority of the old holders that are still members. Any two reshares of one epoch then
+ *   have a holder in common, even during a partition, and that holder normally joins only one of
+ *   them. Requiring only the threshold would not ensure this, because it can be half of the holders
+ *   or less.
+ * - Invariants: the key, suite, purpose and policy never change. The requesters (the hosts that may
+ *   ask for signatures) change only if they were exactly the old holders.
  *
- * Each epoch's certificate is a link in the key's certificate chain. A faulty holder, or an
- * exception in `requireUnlocked`, can still produce two rival links for one epoch.
- * certificate/history.ts chooses between them.
+ * Each epoch has a certificate, which is its outcome signed by all participants. A faulty holder,
+ * or one of the exceptions that `requireUnlocked` allows, can still cause two rival certificates
+ * for one epoch. certificate/history.ts chooses between them.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -42,8 +44,8 @@ export const isRefresh = (
 ): boolean => removed.length === 0 && sameHolders({ threshold, parties }, key);
 
 /**
- * Returns the new epoch's requesters: the new holders if the old holders were the requesters,
- * otherwise the same list.
+ * Returns the new epoch's requesters. If the requesters were exactly the old holders, they become
+ * the new holders. Otherwise the list is unchanged.
  */
 export const nextRequesters = (key: KeyInfo, parties: readonly Party[]): readonly PeerId[] =>
   samePeers(key.requesters, sorted(peersOf(key.parties)))
@@ -102,10 +104,11 @@ export const changedDuringReshare = ({ name }: KeyInfo): BzzzError =>
   });
 
 /**
- * Forbids a refresh beyond the epoch of an unfinished reshare that this host attested. A faulty
- * participant may be withholding that reshare's certificate, and could release it to some hosts
- * after the others have erased their shares for it. Changing the key's rules does not remove the
- * risk, because the certificate fits any later change to the same holders.
+ * Forbids a refresh that would move the key past the epoch of an unfinished reshare whose outcome
+ * this host has signed. A faulty participant may be withholding that reshare's certificate. After
+ * such a refresh, it could release the certificate to some hosts when the others have already
+ * erased their shares from the reshare. Changing the key's rules does not remove the risk, because
+ * the certificate is also valid for any later change that names the same holders.
  * @throws CONFLICT.
  */
 export function checkNotOvertaking({

@@ -51,8 +51,9 @@ export function beginRound1(context: StepContext): void {
 }
 
 /**
- * Handles a round 1 message, sent by its dealer or forwarded after an echo mismatch. In any phase,
- * a second message that differs makes the dealer a culprit.
+ * Handles a round 1 message. It comes from its dealer, or from a participant that forwards it after
+ * the echo broadcast revealed a mismatch. In any phase, a second message that differs from the
+ * first makes the dealer a culprit.
  */
 export function onRound1(context: StepContext, message: OpenedMessage<'round1'>): void {
   const { state } = context;
@@ -61,8 +62,8 @@ export function onRound1(context: StepContext, message: OpenedMessage<'round1'>)
   const known = state.round1.get(dealer);
   if (known !== undefined) {
     if (equalBytes(known.bytes, message.bytes)) return;
-    // Our key signed this message but this process did not, so a copy of our data directory is
-    // running.
+    // This message has our host's signature, but this process did not sign it. Another daemon must
+    // be running on a copy of our data directory.
     if (dealer === state.index) emit(context, 'copied-identity', { party: message.author });
     else complain(context, dealer, 'two-round1', [known.envelope, message.envelope]);
     return;

@@ -62,7 +62,8 @@ function verify(
 }
 
 /**
- * Returns the dealers whose subshare has not arrived. A witness gets no share and waits for none.
+ * Returns the dealers whose subshare has not arrived. A participant that gets no share, such as a
+ * departing holder in a reshare, waits for none.
  */
 export const missingRound2 = (context: StepContext): readonly number[] =>
   receivesShare(context)

@@ -76,8 +76,8 @@ export const othersOf = (context: StepContext): readonly number[] =>
     .filter((index) => index !== context.state.index);
 
 /**
- * Returns the other participants and the proposer, which needs the outcome even if it does not
- * participate.
+ * Returns the other participants and the host that proposed the session. The proposer needs the
+ * outcome even if it does not participate.
  */
 function everyoneElse(context: StepContext): readonly PeerId[] {
   const all = new Set([...participantsOf(context), context.state.signed.proposal.proposer]);
@@ -169,8 +169,9 @@ export function failureOf(
 }
 
 /**
- * Reports the session's outcome. An outcome is final, with three exceptions: a certificate changes
- * it to `completed`, culprits can be added, and `pending` can be cleared.
+ * Reports the session's outcome. An outcome is final, with three exceptions. The key's certificate
+ * (the signatures of all participants) changes it to `completed`. Culprits can be added. And
+ * `pending`, which means that this host still waits for the certificate, can be cleared.
  */
 export function reportEnd(context: StepContext, outcome: KeygenOutcome, pending: boolean): void {
   const { state } = context;
@@ -189,7 +190,7 @@ export function reportEnd(context: StepContext, outcome: KeygenOutcome, pending:
   context.effects.push({ type: 'done', outcome: now, pending });
 }
 
-/** Wipes the received subshares, which add up to nearly the whole key share. */
+/** Wipes the received subshares, because this participant's key share is computed from them. */
 export function dropSubshares({ state }: StepContext): void {
   for (const { payload } of state.round2.values()) payload.subshare.fill(0);
   state.round2.clear();

@@ -1,7 +1,11 @@
 /**
  * State, inputs and effects of the DKG state machine on one participant. After the two rounds of
- * Pedersen's DKG, every participant stores its share and attests the outcome with a signed
- * statement. All n statements together form the key certificate.
+ * Pedersen's DKG, every participant stores its share and attests, which means that it signs a
+ * statement of the outcome. All n statements together form the key certificate. Instead of
+ * attesting, a participant can send a refusal, which is a signed promise never to attest.
+ *
+ * The machine is pure, and its caller (the shell) performs the effects. `clearance` and `consent`
+ * in the table are described in {@link KeygenEffect}.
  *
  * | phase      | waits for                     | then                                           |
  * | ---------- | ----------------------------- | ---------------------------------------------- |
@@ -16,15 +20,17 @@
  * | watching   | a Certificate or a Refusal    | (only for a proposer that is no participant)   |
  * | over       | nothing; answers inquiries    | a late certificate still completes the session |
  *
- * Before `attested`, every failure leads to `refusing`. After that a participant never refuses. If
- * the session fails then, it ends with `pending: true`, and the participant keeps its share unused
- * until it receives one of:
+ * Before `attested`, every failure leads to `refusing`. A participant that has attested never
+ * refuses. If its session fails, the session ends with `pending: true`, and the participant keeps
+ * its share unused until it receives one of:
  *
  * - The certificate, which completes the session.
  * - Another participant's refusal, which it stores and forwards. It keeps the share even then,
- *   because the refuser may have attested to others, so a certificate could still appear (K4).
+ *   because the refuser may have sent a statement to others, so a certificate could still appear
+ *   (invariant K4 in docs/invariants.md).
  *
- * While it waits, it sends inquiries periodically and whenever a participant reconnects.
+ * While it waits, it sends inquiries, which ask the others how the session ended. It does so
+ * periodically and whenever a participant reconnects.
  * @module
  */
 
@@ -61,8 +67,8 @@ type KeygenPhase = (typeof KEYGEN_PHASES)[number];
 /** The machine's dependencies. `suite` is the ciphersuite named in the proposal. */
 export interface KeygenDeps extends MachineDeps {
   /**
-   * If true, the machine emits `clearance` so that the shell can run a last check before it
-   * attests.
+   * If true, the machine emits `clearance` before it attests, so that the shell can run a last
+   * check.
    */
   readonly needsClearance?: boolean;
   readonly suite: Suite;
@@ -88,7 +94,10 @@ export type KeygenInput =
   /** Responses to `clearance`: `cleared` allows attesting and `withdraw` forbids it. */
   | { readonly type: 'cleared' }
   | { readonly type: 'withdraw'; readonly error: ErrorShape }
-  /** A peer connected. A participant that is waiting for the outcome asks it immediately. */
+  /**
+   * A peer connected. If this participant is waiting for the outcome, it asks that peer
+   * immediately.
+   */
   | { readonly type: 'connected'; readonly peer: PeerId };
 
 export type KeygenOutcome =
@@ -119,7 +128,10 @@ export type KeygenEffect =
       readonly share: KeyShare;
       readonly attestation: Attestation;
     }
-  /** Durably record that a witness agrees to this change of the epoch and to no other. */
+  /**
+   * Replaces `share` for a participant of a reshare that gets no new share. Durably record that it
+   * agrees to this reshare, and to no competing reshare of the same shares.
+   */
   | { readonly type: 'store'; readonly name: 'consent'; readonly attestation: Attestation }
   /** Write and sync. Keep the refusal for as long as participants may send inquiries. */
   | { readonly type: 'store'; readonly name: 'refusal'; readonly refusal: Uint8Array }
@@ -131,7 +143,8 @@ export type KeygenEffect =
       readonly keyInfo: KeyInfo;
     }
   /**
-   * Destroy this session's pending share, if any. Emitted only after our own refusal is on disk.
+   * Destroy the share that this session stored, if any. Emitted only after our own refusal is on
+   * disk.
    */
   | { readonly type: 'wipe' }
   /**
@@ -143,7 +156,7 @@ export type KeygenEffect =
 /** The records of a session that were found on disk after a restart. */
 export interface PersistedKeygen {
   readonly signed: SignedProposal<DkgProposal>;
-  /** Present only if the pending share was readable and passed `checkPending`. */
+  /** Present only if the session's stored share was readable and passed `checkPending`. */
   readonly attestation?: Attestation;
   readonly refusal?: Uint8Array;
   readonly certificate?: Uint8Array;

@@ -1,8 +1,8 @@
 /**
  * The pure state machine that repairs a lost key share, using the repairable threshold scheme. Each
- * of `threshold` helpers splits its weighted share into random parts (deltas), one per helper. Each
- * helper sums the deltas that it receives and sends the sum (sigma) to the party that lost its
- * share, which adds up the sigmas. types.ts has the table of phases.
+ * of `threshold` helpers splits its Lagrange-weighted share into random parts (deltas), one per
+ * helper. Each helper sums the deltas that it receives and sends the sum (sigma) to the party that
+ * lost its share, which adds up the sigmas. types.ts has the table of phases.
  *
  * Every delta and sigma goes to a single receiver and is wiped right after use, because one
  * helper's deltas together reveal its share.
@@ -115,7 +115,9 @@ function begin(context: StepContext): void {
       continue;
     }
     const helper = peerOf(context, to);
-    // Epoch 0 cannot have rival certificates, so its deltas need no link.
+    // `link` is the id of the session that dealt our share. Competing refreshes can produce two
+    // sets of shares for one key, and helpers must not mix them. A key that still has its original
+    // shares (epoch 0) has only one set.
     const link = key.epoch === 0 || oldHelpers.includes(helper) ? {} : { link: key.sid };
     send(context, [helper], 'delta', { ...header(context), to, part, ...link });
     wipe(part);
@@ -145,8 +147,8 @@ function onDelta(context: StepContext, message: OpenedMessage<'delta'>): void {
   const { state } = context;
   const from = helperOf(context, message.author);
   const { key } = state.start;
-  // Mixing shares of rival certificates leaks nothing at threshold 2, so only then may an older
-  // helper omit the link.
+  // A helper on an older release omits `link`. Accept that only for the original shares, or at
+  // threshold 2, where mixing two sets of shares leaks nothing.
   const mayOmit = key.epoch === 0 || key.threshold === 2;
   const { to, part, link = mayOmit ? key.sid : undefined } = message.payload;
   if (state.phase !== 'deltas' || from === 0 || to !== state.index || from === to) return;
@@ -188,7 +190,7 @@ function onRefusal(context: StepContext, { author, payload }: OpenedMessage<'ref
   reportEnd(context, failure(context, reason, error));
 }
 
-/** Returns the author of the evidence if it is a helper's message with an invalid scalar. */
+/** If the evidence is a helper's signed message with an invalid scalar, returns that helper. */
 function provenCulprit(
   context: StepContext,
   accuser: PeerId,
@@ -201,7 +203,7 @@ function provenCulprit(
       const isHelper = helperOf(context, author) !== 0 && author !== accuser;
       return isHelper && !isScalar(context, payload.part) ? author : undefined;
     } catch (error) {
-      // The evidence may be a message of the other kind.
+      // The evidence may be a sigma rather than a delta, so try the next kind.
       if (!(error instanceof BzzzError) || error.code !== 'BAD_MESSAGE') throw error;
     }
   }

@@ -1,7 +1,8 @@
 /**
- * Wire messages of share repair, in which helpers reconstruct another holder's lost share. Each
- * message is a signed envelope. The signature covers the cluster and the message kind, and the
- * payload contains the session id, so a message cannot be replayed elsewhere.
+ * Wire messages of share repair, in which some of a key's share holders (the helpers) reconstruct
+ * the share that another holder (the receiver) has lost. Each message is a signed envelope. The
+ * signature covers the cluster and the message kind, and the payload contains the session id, so a
+ * message cannot be replayed elsewhere.
  * @module
  */
 
@@ -19,28 +20,32 @@ interface Header {
   readonly sid: SessionId;
 }
 
-/** Helper to helper: one additive part of the sender's weighted share. */
+/** Helper to helper: one additive part of the sender's Lagrange-weighted share. */
 interface Delta extends Header {
   /** Index of the receiving helper. */
   readonly to: number;
   readonly part: Uint8Array;
-  /** The session that dealt the sender's share. Absent in epoch 0 and from versions up to 0.2. */
+  /**
+   * The session that dealt the sender's share. Absent if the key still has its original shares, or
+   * if the sender runs version 0.2 or earlier.
+   */
   readonly link?: SessionId;
 }
 
-/** Helper to the party that lost its share: the sum of the deltas that the helper received. */
+/** Helper to receiver: the sum of the deltas that the helper received. */
 interface Sigma extends Header {
   readonly part: Uint8Array;
 }
 
-/** Receiver to all: the repaired share is on disk and matches the certificate. */
+/** Receiver to all: the repaired share is on disk and matches its public verifying share. */
 type Done = Header;
 
 const REPAIR_REFUSALS = [
   /** `evidence` is a delta or sigma that is not a valid scalar. */
   'bad-part',
   /**
-   * The parts are valid scalars, but come from rival certificates or do not add up to the share.
+   * The parts are valid scalars, but they come from shares that different sessions dealt, or do not
+   * add up to the lost share.
    */
   'mismatch',
   'deadline',

@@ -15,9 +15,10 @@
  * its share. The session has one deadline. A participant that aborts sends a Refusal, which ends
  * the session for everyone. A session does not survive a restart and must be requested again.
  *
- * Each delta names the certificate (link) that its share belongs to, and a helper sends no sigma if
- * the links differ. Rival links of one epoch share the same secret. Mixing their parts would reveal
- * the difference of their polynomials to the receiver, and with a threshold of 3 or more, the key.
+ * Competing refreshes can produce two sets of shares of the same secret. Mixing parts from both
+ * sets would reveal the difference of their polynomials to the receiver, and with a threshold of 3
+ * or more, the key. Each delta therefore has a `link` field, the id of the session that dealt the
+ * sender's share. A helper sends no sigma if the links differ.
  *
  * A signed part that is not a valid scalar proves its author faulty. If all parts are valid but do
  * not add up to the share, nobody is blamed, because any helper may have lied.
@@ -75,7 +76,7 @@ export interface RepairState {
   readonly own: Uint8Array | undefined;
   readonly deltas: ReadonlyMap<number, OpenedMessage<'delta'>>;
   readonly sigmas: ReadonlyMap<number, OpenedMessage<'sigma'>>;
-  /** The repaired share, held only until the shell responds to the `store` effect. */
+  /** The repaired share, held only until the caller responds to the `store` effect. */
   readonly rebuilt: KeyShare | undefined;
   readonly culprits: readonly PeerId[];
   readonly ended: RepairOutcome | undefined;

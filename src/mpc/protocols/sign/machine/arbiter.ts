@@ -1,19 +1,22 @@
 /**
- * Leases across sessions: a pure state machine that picks the one session a holder works on when
- * several sessions sign the same request (S6). The other sessions are superseded and yield to it.
+ * The arbiter: a pure state machine that picks the one session that this host works on when several
+ * sessions sign the same request (invariant S6 in docs/invariants.md). The other sessions are
+ * superseded and yield to that session. Each holder of a key share runs its own arbiter.
  *
  * Sessions are preferred in this order:
- * 1. A session with a lease. Sending a signature share grants its coordinator a short lease,
- *    because the signature may already be on its way. A coordinator's own share starts no lease
- *    until it is sent, so when two hosts request at once, one can still sign for the other.
- * 2. The newest key epoch. Hosts with new shares do not join an older session, which might then run
- *    until its deadline.
+ * 1. A session with a lease. When this host sends a signature share, the receiving coordinator gets
+ *    a short lease, because the signature may already be on its way. A coordinator's own share
+ *    starts no lease until it is sent to another host. If two hosts start sessions at once, each is
+ *    therefore still free to sign for the other.
+ * 2. The newest key epoch (generation of shares). Hosts with new shares do not join a session for
+ *    the old shares, so that session might run until its deadline.
  * 3. A session that is not stuck. It is stuck if refusals and offline holders leave too few
  *    signers.
  * 4. The lowest session id. Leases expire, so all holders converge on the same session.
  *
- * Requests for a fresh signature are not arbitrated. Arbitration only limits duplicate signatures:
- * nonces are safe without it, and all readers pick the same result by its CID.
+ * Requests that demand a new signature (`fresh`) are not arbitrated. Arbitration only makes
+ * duplicate signatures rare, and safety does not depend on it. Nonces are never reused either way,
+ * and if duplicates occur, all readers pick the same signature by its record's CID.
  *
  * | input    | meaning                                                          |
  * | -------- | ---------------------------------------------------------------- |
@@ -35,10 +38,9 @@ interface Lease {
 }
 
 /**
- * Tells a session that it must yield to another.
- * @property by the session that takes priority.
- * @property leased true if this node has sent a share in that session, so that finishing the
- * yielding session could produce a second signature.
+ * Tells a session that it must yield to another. @property by the session that takes priority.
+ * @property leased true if this host has sent a signature share in session `by`. Finishing the
+ * yielding session could then produce a second signature.
  */
 export interface Supersession {
   readonly by: SessionId;
@@ -58,12 +60,13 @@ interface ActiveSession {
 export type ArbiterState = ReadonlyMap<RequestId, readonly ActiveSession[]>;
 
 /**
- * A signature share is about to be sent. The arbiter must see this before the session's next input.
+ * A signature share is about to be sent. The caller must deliver this event before the session
+ * handles its next input.
  */
 export interface Released {
   readonly type: 'released';
   readonly coordinator: PeerId;
-  /** How long this party waits for the coordinator's signature. */
+  /** How long this host waits for the coordinator's signature. */
   readonly leaseMs: number;
 }
 
@@ -78,7 +81,7 @@ export type ArbiterInput = ArbiterEvent & {
   readonly requestId: RequestId;
   /** Ignored for `gone` and `tick`. */
   readonly sid: SessionId;
-  /** The key epoch that the session signs with. @default 0 */
+  /** The key epoch (generation of shares) that the session signs with. @default 0 */
   readonly epoch?: number;
   readonly now: Millis;
 };

@@ -1,15 +1,15 @@
 /**
  * Lets the signing state machine sign messages that are too large to keep in memory. The Schnorr
- * challenge hashes the group commitment followed by the whole message, so every attempt needs a
- * pass over the message, which a pure state machine cannot do.
+ * challenge hashes the group commitment followed by the whole message. Every signing attempt
+ * therefore has to read the message from disk, which a pure state machine cannot do.
  *
  * A handler that lacks the hash throws {@link ChallengeNeeded}. The step is rolled back, its input
- * is deferred, and a `challenge` effect asks the shell for the hash. Other inputs that need the
- * same hash are queued behind it. When the `challenge` input delivers the hash, they are replayed
- * in order.
+ * is deferred, and a `challenge` effect asks the machine's caller for the hash. Other inputs that
+ * need the same hash are deferred too. When the `challenge` input delivers the hash, the deferred
+ * inputs are replayed in order.
  *
- * Handlers ask for the hash before they take a nonce pair, so a pair is still removed from its
- * store in the step that uses it (N2).
+ * Handlers ask for the hash before they take a nonce pair. A pair is thus always removed from its
+ * store in the same step that uses it (invariant N2 in docs/invariants.md).
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';

@@ -1,6 +1,7 @@
 /**
- * FROST round one on a holder (RFC 9591 §5.1). The holder generates a nonce pair for one attempt of
- * one coordinator and replies with its commitment. The pair is never used for another attempt.
+ * FROST round one on a holder of a key share (RFC 9591 §5.1). The holder generates a nonce pair for
+ * one attempt of one coordinator and replies with its commitment. The pair is never used for
+ * another attempt. A slot identifies an attempt by its coordinator and the coordinator's counters.
  * @module
  */
 import { BzzzError } from '../../../../base/errors.ts';
@@ -74,9 +75,10 @@ export function makeCommitment(
 }
 
 /**
- * Restarts the takeover timer because a coordinator made progress. Each step counts once and each
- * coordinator gets a limited number of steps, so a faulty one cannot stall the session until its
- * deadline.
+ * Restarts the takeover timer because a coordinator made progress. When that timer fires, this
+ * holder becomes a coordinator itself. Each `step` of an attempt restarts it only once, and each
+ * coordinator gets a limited number of restarts. Otherwise a faulty coordinator could stall the
+ * session until its deadline.
  */
 export function noteProgress(context: StepContext, slot: Slot, step: string): void {
   const { state, deps } = context;

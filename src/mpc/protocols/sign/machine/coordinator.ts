@@ -1,10 +1,13 @@
 /**
  * The coordinator role of RFC 9591 in the signing state machine. In each attempt the coordinator
- * collects nonce commitments, picks the signers, sends them a signing package and waits for their
- * signature shares. If a signer is slow, faulty or busy, it retries with others.
+ * collects nonce commitments from the holders of key shares, picks the signers, sends them a
+ * signing package and waits for their signature shares. If a signer is slow, faulty or busy, the
+ * coordinator retries with others. A holder that misses a timeout is marked silent.
  *
- * Any party can become a coordinator, and several may coordinate at once. Each uses only
- * commitments that were made for it.
+ * Any host in the session can become a coordinator, and several may coordinate at once. Each uses
+ * only commitments that were made for it. A signer that sends a signature share grants that
+ * coordinator a short lease, during which it declines other coordinators. A signer that declines
+ * because it is busy with another coordinator or session is said to yield.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -33,14 +36,14 @@ import type { SigningTiming } from './timing.ts';
 import type { Attempt, Commitment, Coordination, SignedCommitment, SigningState } from './types.ts';
 
 /**
- * After this many shortened waits, a signer that still yields counts as silent, because an honest
- * signer's lease would have expired.
+ * How many times the coordinator shortens its wait because signers yielded. After that, a signer
+ * that still yields counts as silent, because an honest signer's lease would have expired.
  */
 const MAX_EXCUSED_YIELDS = 3;
 
 /**
- * Starts this party's next attempt. Uses preprocessed commitments if there are enough, and
- * otherwise requests new ones.
+ * Starts this host's next attempt. Uses commitments that holders sent in advance (preprocessed
+ * commitments) if there are enough, and otherwise requests new ones.
  */
 export function startAttempt(context: StepContext): void {
   const { state, deps } = context;
@@ -85,7 +88,8 @@ function startPooled(context: StepContext, slot: Slot): boolean {
 }
 
 /**
- * Retries because a signer no longer has the nonce pair in our package. That is not a fault (N1).
+ * Retries because a signer no longer has the nonce pair that our package names. That is not a
+ * fault, because nonces do not survive a restart (invariant N1 in docs/invariants.md).
  */
 export function onSpent(context: StepContext, received: Received<MessageOf<'spent'>>): void {
   const { state, deps } = context;
@@ -113,12 +117,13 @@ const freeHolders = (context: StepContext): readonly PeerId[] => {
 };
 
 /**
- * Handles a signer that declined our attempt because it is working on another session of the same
- * request, or (if `by` is this session's id) for another coordinator.
+ * Handles a signer that declined our attempt. The signer is working on session `by` of the same
+ * request or, if `by` is this session's id, for another coordinator.
  *
- * If our session has the lower id and enough other holders are free, we retry without that signer.
- * Otherwise we retry after a shortened wait, because leases are short. If the other session has the
- * lower id, we will soon yield to it too.
+ * Among sessions of one request, the lowest id has priority. If our session has the lower id and
+ * enough other holders are free, we retry without that signer. Otherwise we retry after a shortened
+ * wait, because leases are short. If the other session has the lower id, this host will soon yield
+ * to it too.
  * @throws BAD_MESSAGE if we are not waiting for a share from the sender.
  */
 export function onSignerYielded(
@@ -147,8 +152,8 @@ export function onSignerYielded(
 
 /**
  * Abandons an attempt that one signer declined, and releases the other signers from their leases.
- * Otherwise two coordinators with half of the signers each would deadlock. The retry delay depends
- * on rank, so they do not collide again.
+ * Otherwise two coordinators with half of the signers each would deadlock. Each host has a
+ * different retry delay, derived from its `rank`, so the two coordinators do not collide again.
  */
 function abandonAttempt(context: StepContext, coordination: Coordination, refuser: PeerId): void {
   const { state, deps } = context;
@@ -193,7 +198,8 @@ export function onSignerGone(context: StepContext, peer: PeerId): void {
 
 /**
  * Records a commitment for our current attempt. A holder that restarted has lost its earlier
- * nonces, so a commitment with a higher boot counter replaces the old one.
+ * nonces, so a commitment with a higher boot counter (number of starts) replaces the old
+ * commitment.
  * @throws BAD_MESSAGE if the commitment is late or for another coordinator.
  */
 export function onCommitment(
@@ -295,8 +301,9 @@ function startRoundTwo(
 }
 
 /**
- * Handles the coordinator's timeout. In round one it uses the commitments of silent holders or
- * repeats its request. In round two it starts a new attempt.
+ * Handles the coordinator's timeout. In round one, it sends the package if there are enough
+ * commitments when those of silent holders are included, and otherwise repeats its request. In
+ * round two, it starts a new attempt.
  */
 export function onCoordinatorTimer(context: StepContext): void {
   const { state, deps } = context;
@@ -324,8 +331,9 @@ export function onCoordinatorTimer(context: StepContext): void {
 }
 
 /**
- * Marks the signers that missed a full wait as silent, so that they are picked last. A shortened
- * wait, or having yielded, excuses a signer, but only up to `MAX_EXCUSED_YIELDS` times.
+ * Marks the signers that did not respond in time as silent, so that they are picked last. A signer
+ * is excused if it yielded or the wait was shortened. Nobody is excused after `MAX_EXCUSED_YIELDS`
+ * shortened waits.
  */
 function markSilent(
   context: StepContext,
@@ -348,7 +356,7 @@ function markSilent(
   state.skipped.clear();
 }
 
-/** Returns the holders that have let at least one full wait pass without responding. */
+/** Returns the holders that have missed at least one full timeout. */
 export function unresponsiveHolders(
   { session, coordination, silent }: SigningState,
   { commitRetryMs }: SigningTiming,

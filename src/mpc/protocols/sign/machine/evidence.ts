@@ -3,8 +3,9 @@
  * and that everyone can check. The party that finds evidence broadcasts it, and each receiver
  * verifies it independently.
  *
- * Silence, delay, loss and duplication are not faults. Neither is a repeated sequence number of a
- * preprocessed nonce pair, because the holder picks those numbers and the coordinator does not.
+ * Silence, delay, loss and duplication are not faults. Nor is a coordinator at fault if two of its
+ * signing packages name the same preprocessed nonce pair by its sequence number. The signer assigns
+ * those numbers, and could repeat a number to frame the coordinator.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';

@@ -1,6 +1,9 @@
 /**
  * The endings of a signing session: completion, failure and expiry. After a failure, only a valid
- * signature can change the outcome, and only to `completed` (S1).
+ * signature can change the outcome, and only to `completed` (invariant S1 in docs/invariants.md).
+ *
+ * A result is a record that contains the finished signature. Its author is the holder (a host with
+ * a share of the key) that aggregated the signature and signed the record.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -30,9 +33,9 @@ import {
 import type { Attempt, SigningState } from './types.ts';
 
 /**
- * Verifies a signed result from any party and completes the session with it.
+ * Verifies a result from any party and completes the session with it.
  * @throws BAD_MESSAGE unless it is a valid result for this request. If the request asked for a
- * fresh signature, the result must come from this session.
+ * fresh signature, which forbids reusing an earlier one, the result must come from this session.
  */
 export function acceptResult(context: StepContext, envelope: Uint8Array): void {
   const { state, deps } = context;
@@ -81,10 +84,10 @@ function complete(context: StepContext, result: VerifiedResult): void {
 }
 
 /**
- * Returns the members to which this party must forward a result. Normally its author broadcasts it.
- * But a result of an earlier session reaches only the coordinator that asked, and an author may
- * crash while broadcasting. The holders that this coordinator contacted would then wait until their
- * takeover timers fire.
+ * Returns the hosts to which this party, as a coordinator, must forward a result. Normally the
+ * author broadcasts the result. But a result of an earlier session is sent only to the coordinator
+ * that asked for a signature, and an author may crash while broadcasting. Without forwarding, the
+ * other holders would wait until they time out and take over as coordinators.
  */
 function forwardTargets(
   { state, deps }: StepContext,
@@ -178,7 +181,7 @@ export function failIfTooFew(context: StepContext): void {
   fail(context, 'failed', error.toShape());
 }
 
-/** Ends the session at its deadline, with an error that lists the silent parties. */
+/** Ends the session at its deadline, with an error that lists the parties that did not respond. */
 export function expire(context: StepContext): void {
   const silent = silentParties(context.state, context.deps.self);
   const { signed, key } = context.state.session.start;

@@ -1,7 +1,7 @@
 /**
- * Adaptive timeouts for signing, derived from the duration of a key's recent attempts. With a fixed
- * timeout, busy hosts would all look silent, and the resulting retries and share broadcasts would
- * add load and keep them busy.
+ * Adaptive timeouts for signing, derived from the duration of a key's recent signing attempts. With
+ * a fixed timeout, busy hosts would all look unresponsive. That would trigger retries and extra
+ * messages, which would add load and keep the hosts busy.
  *
  * The estimate uses the median rather than TCP's mean and deviation. A crashed or paused host makes
  * a few attempts very slow, and those outliers must not lengthen later timeouts.
@@ -16,12 +16,13 @@ const WINDOW_SIZE = 9;
 /** An attempt times out after this multiple of the median. */
 const MEDIAN_FACTOR = 2;
 /**
- * Minimum timeout for a signer, excluding the round trip. A short pause does not count as silence.
+ * Minimum time to wait for a signature share, excluding the round trip. It keeps a short pause from
+ * being taken for a failure.
  */
 const MIN_SHARES_MS = 240;
 /**
- * Maximum timeout for a signer, excluding the round trip. It lets a request finish within 1.5 s
- * even if a signer or coordinator crashes.
+ * Maximum time to wait for a signature share, excluding the round trip. It lets a request finish
+ * within 1.5 s even if a signer or coordinator crashes.
  */
 const MAX_SHARES_MS = 600;
 /** Maximum for timeouts that do not delay a client. */
@@ -40,8 +41,8 @@ function attemptMs(times: AttemptTimes): number {
 }
 
 /**
- * Returns a time within which nearly all sessions finish. Starting and ending a session waits for
- * the same hosts as the attempt does.
+ * Returns a time within which nearly all sessions finish. It is twice the time for an attempt,
+ * because a session also waits for the same hosts when it starts and ends.
  */
 export const sessionMs = (times: AttemptTimes): number =>
   Math.min(MAX_ESTIMATE_MS, 2 * attemptMs(times));
@@ -64,11 +65,13 @@ export function withLatency(
   return {
     ...timing,
     sharesMs,
-    // The lease outlasts the coordinator's timeout, so it still holds while the coordinator retries
-    // with other signers. It expires before the next party takes over.
+    // During a lease, a signer that has sent its share refuses other coordinators. The lease
+    // outlasts the coordinator's timeout, so it still holds while the coordinator retries with
+    // other signers. It expires before the next host takes over as coordinator.
     leaseMs: 1.25 * sharesMs,
     takeoverMs: 1.5 * sharesMs,
-    // This timeout delays no client, because a party that takes over builds its own package.
+    // The time after which signers send their shares to each other. A long value delays no client,
+    // because a host that takes over starts its own attempt and does not need those shares.
     exchangeMs: Math.max(timing.exchangeMs, estimateMs),
   };
 }

@@ -1,12 +1,12 @@
 /**
- * Leases within one signing session. They prevent two coordinators from each producing a signature
- * (S6), which could happen because two holders can take over from a silent coordinator at the same
- * time.
+ * Leases within one signing session. If a coordinator stops responding, other hosts take over in a
+ * fixed order, and two may do so at the same time. Leases prevent both coordinators from producing
+ * a signature (invariant S6 in docs/invariants.md).
  *
- * Sending a signature share grants that coordinator a lease. Until the lease ends, the signer
- * refuses other coordinators and aggregates no other attempt. When two coordinators compete, the
- * one earlier in the takeover order wins. The later one abandons its attempt, releases its signers
- * and signs for the earlier one.
+ * A signer that sends a signature share grants that coordinator a lease. Until the lease ends, the
+ * signer refuses other coordinators and does not aggregate the shares of their attempts. When two
+ * coordinators compete, the one that is earlier in the takeover order wins. The later coordinator
+ * abandons its attempt, releases its signers and signs for the winner.
  *
  * arbiter.ts applies the same idea across several sessions of one request.
  * @module
@@ -23,8 +23,8 @@ export const ABANDONED = '0'.repeat(64) as SessionId;
 export const LEASE_TIMER = 'lease';
 
 /**
- * Grants a lease when a share is sent. Each coordinator gets only one, so a coordinator that never
- * finishes cannot monopolize this signer.
+ * Grants a lease when a share is sent. Each coordinator gets only one lease, so a coordinator that
+ * never finishes cannot monopolize this signer.
  */
 export function grantLease(context: StepContext, coordinator: PeerId): void {
   const { state, deps } = context;
@@ -38,25 +38,30 @@ export function grantLease(context: StepContext, coordinator: PeerId): void {
 export function mustDecline({ state, deps }: StepContext, coordinator: PeerId): boolean {
   const { leasedTo, coordination, timeouts, session } = state;
   if (leasedTo !== undefined) return leasedTo !== coordinator;
-  // Without this priority, three coordinators could sign for each other in a cycle and deadlock.
+  // While its own attempt is under way, a coordinator declines those that are later in the takeover
+  // order. Otherwise three coordinators could sign for each other in a cycle and deadlock.
   const isCoordinating = coordination?.attempt !== undefined && timeouts === 0;
   return isCoordinating && isBefore(session, deps.self, coordinator);
 }
 
 /**
- * True if this party must not aggregate `attempt` now, because the lease holder may have a
- * signature.
+ * True if this party must not aggregate `attempt` now, because another coordinator holds our lease
+ * and may already have a signature.
  */
 export function isLeasedElsewhere({ state, deps }: StepContext, attempt: Attempt): boolean {
   const { leasedTo, session } = state;
   const { coordinator } = attempt.slot;
   if (leasedTo === undefined || leasedTo === coordinator) return false;
-  // If the lease holder has signed for our attempt, it has abandoned its own.
+  // If the coordinator that holds our lease has signed for our attempt, it has abandoned its own
+  // attempt.
   const index = session.holders.get(leasedTo) ?? 0;
   return !(coordinator === deps.self && attempt.shares.has(index));
 }
 
-/** Abandons our own attempt in favour of an earlier coordinator. Our own share is still unsent. */
+/**
+ * Abandons our own attempt in favour of a coordinator that is earlier in the takeover order. This
+ * is safe because we have not sent our own share for that attempt.
+ */
 export function yieldToCoordinator(context: StepContext, coordinator: PeerId): void {
   const { state, deps } = context;
   if (state.coordination === undefined || !isBefore(state.session, coordinator, deps.self)) return;

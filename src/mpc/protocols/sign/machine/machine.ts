@@ -3,8 +3,11 @@
  * and returns the next state and the effects for the caller to run. It does no I/O. This file
  * dispatches inputs to the handlers; types.ts has the transition table.
  *
- * The proposer is the first coordinator. If it stops making progress, the holders take over in a
- * fixed order, so a signature survives the loss of its coordinator.
+ * The host that proposed the session is the first coordinator. If it stops making progress, the
+ * holders (the hosts with key shares) take over in a fixed order, each when its takeover timer
+ * fires. A signer that sends a signature share grants that coordinator a short lease, during which
+ * it works for no other coordinator. The session ends with a result, a signed record that contains
+ * the signature.
  * @module
  */
 
@@ -69,7 +72,8 @@ import type {
 
 /**
  * Returns the initial state. The first input must be `start`.
- * @throws BAD_MESSAGE if the proposal does not match the key or the message (S2).
+ * @throws BAD_MESSAGE if the proposal does not match the key or the message (invariant S2 in
+ * docs/invariants.md).
  */
 export function openSigning(start: SigningStart, deps: SigningDeps): SigningState {
   checkStart(start, deps);
@@ -128,8 +132,8 @@ function openSession(start: SigningStart, { self }: SigningDeps): Session {
 
 /**
  * Processes one input. The old state is not modified, with one exception: the nonces are shared
- * between states, so a used nonce is gone from both. The only other impurity is the injected
- * randomness.
+ * between states, so a used nonce is gone from both the old and the new state. The only other
+ * impurity is the injected randomness.
  */
 export function stepSigning(
   state: SigningState,
@@ -233,7 +237,10 @@ function onStart(context: StepContext): void {
   if (state.supersededBy === undefined) coordinateOrWait(context);
 }
 
-/** Tries to complete the session with a locally stored result. Returns false if that is invalid. */
+/**
+ * Tries to complete the session with a locally stored result. Returns false if the result is
+ * invalid.
+ */
 function tryStoredResult(context: StepContext, record: Uint8Array): boolean {
   try {
     onExternalResult(context, record);
@@ -279,7 +286,8 @@ function onMessage(context: StepContext, from: PeerId, envelope: Uint8Array): vo
 function onRunning(context: StepContext, received: Received): void {
   const { state } = context;
   const { author, message } = received;
-  // Evidence can be verified on its own, so accept it even from a party that is proven faulty.
+  // A `blame` message carries evidence that can be verified on its own, so accept it even from a
+  // party that is proven faulty.
   if (message.kind !== 'blame' && state.culprits.has(author)) {
     throw new BzzzError(
       'BAD_MESSAGE',
@@ -320,9 +328,9 @@ function onRunning(context: StepContext, received: Received): void {
 }
 
 /**
- * Handles a message after the session has ended. Evidence is still accepted. A coordinator that
- * missed the end is sent the result or a refusal. Without a reply it would wait until its deadline
- * and delay the request's next session (S4).
+ * Handles a message after the session has ended. Evidence of cheating is still accepted. A
+ * coordinator that missed the end is sent the result or a refusal. Without a reply, it would wait
+ * until its deadline and delay any retry of the request (invariant S4).
  */
 function onEnded(context: StepContext, { author, message }: Received): void {
   if (message.kind === 'blame') onBlame(context, message);
@@ -350,8 +358,8 @@ function onTimer(context: StepContext, name: string): void {
 }
 
 /**
- * Ends the lease after it expired or its coordinator left, and finishes any attempt that it
- * blocked.
+ * Ends the lease because it expired or its coordinator left. Then aggregates any attempt that had
+ * to wait for the lease.
  * @returns true if that ended the session.
  */
 function onLeaseEnded(context: StepContext): boolean {
@@ -367,7 +375,8 @@ function onAbandoned(context: StepContext, coordinator: PeerId): void {
 function onTakeover(context: StepContext): void {
   const { state, deps } = context;
   const idle = state.coordination === undefined && state.supersededBy === undefined;
-  // A holder that is still waiting for approval leaves coordination to those that can sign.
+  // A holder that is still waiting for its operator's approval leaves coordination to those that
+  // can sign.
   const able = state.session.start.share !== undefined || deps.self === state.session.proposer;
   if (!idle || !able || state.culprits.has(deps.self)) return;
   if (state.leasedTo !== undefined) {
@@ -397,8 +406,8 @@ function onGone(context: StepContext, peer: PeerId): void {
 }
 
 /**
- * Yields to another session: stops coordinating and declines coordinators. Committed nonces stay
- * unused.
+ * Yields to another session of the same request: stops coordinating and declines other
+ * coordinators. Nonces that were already committed to stay unused.
  */
 function onSuperseded(context: StepContext, { by, leased }: Supersession): void {
   const { state } = context;
@@ -413,7 +422,7 @@ function onSuperseded(context: StepContext, { by, leased }: Supersession): void 
   emit(context, 'superseded', { by });
 }
 
-/** Resumes after the other session ended without a result. */
+/** Resumes after the session that this one yielded to has ended without a result. */
 function onResumed(context: StepContext): void {
   const { state } = context;
   if (state.supersededBy === undefined) return;

@@ -1,10 +1,11 @@
 /**
  * Wire messages of a FROST signing session. Each message is a signed envelope. The signature domain
  * contains the cluster id and the payload contains the session id, so a message cannot be replayed
- * elsewhere. Only results are sent without this envelope, because they are already signed.
+ * elsewhere. Only results (records of a finished signature) are sent without this envelope, because
+ * they are already signed.
  *
  * The author of a message is always the signer of its envelope, never a field. The author's FROST
- * identifier is looked up in the key.
+ * identifier is looked up in the key's list of holders, the hosts that have its shares.
  * @module
  */
 
@@ -21,7 +22,7 @@ export interface Refusal {
   readonly code: ErrorCode;
   /** The policy rule that caused the refusal. */
   readonly rule?: string;
-  /** Text from the operator or the policy program, at most 256 characters. */
+  /** Text from the operator or the operator's policy program, at most 256 characters. */
   readonly reason?: string;
 }
 
@@ -40,10 +41,16 @@ const small = upTo(SMALL_ENVELOPE_BYTES);
 const packaged = upTo(PACKAGE_BYTES);
 const hash: z.ZodType<Uint8Array> = field.bytes(32);
 const element = upTo(ELEMENT_BYTES);
-/** Identifies a coordinator's attempt by its boot counter and a counter within that run. */
+/**
+ * Identifies a coordinator's signing attempt. `boot` counts the starts of the coordinator's daemon,
+ * and `counter` numbers the attempts since that start.
+ */
 const attempt = { boot: field.uint, counter: z.int().min(1) };
 
-/** A preprocessed commitment: nonce pair number `seq` from the holder's process run `boot`. */
+/**
+ * A commitment that a holder sent in advance (preprocessing). `seq` numbers the nonce pairs since
+ * the holder's start number `boot`.
+ */
 const pair = wireObject({
   holder: field.peerId,
   boot: field.uint,
@@ -73,7 +80,7 @@ const message = z.discriminatedUnion('kind', [
   wireObject({ kind: z.literal('commitRequest'), ...base, ...attempt }),
   /**
    * Holder to coordinator (RFC 9591 §5.1). `driver` is the wire name of the coordinator, and
-   * `holderBoot` is the holder's boot counter.
+   * `holderBoot` counts the starts of the holder's daemon.
    */
   wireObject({
     kind: z.literal('commitment'),

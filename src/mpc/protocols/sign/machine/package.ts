@@ -1,8 +1,9 @@
 /**
  * Validation of signing packages. A signing package is the list of nonce commitments that a
- * coordinator sends to its chosen signers (RFC 9591 §5.2). It embeds the holders' signed
- * commitments, so any receiver can check it, and an invalid package is evidence against the
- * coordinator that signed it.
+ * coordinator sends to its chosen signers (RFC 9591 §5.2). Each commitment is either signed by its
+ * holder (a host with a key share) for this attempt, or was sent in advance (preprocessed). Any
+ * receiver can check a package, and an invalid package is evidence against the coordinator that
+ * signed it.
  * @module
  */
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
@@ -18,7 +19,10 @@ export type ParsedPackage =
   | { readonly ok: true; readonly attempt: Attempt }
   | { readonly ok: false; readonly reason: string };
 
-/** Returns the slot (coordinator, boot counter and attempt counter) of a coordinator's message. */
+/**
+ * Returns the slot of a coordinator's message. A slot identifies a signing attempt by the
+ * coordinator, the number of its daemon's starts (`boot`), and a counter.
+ */
 export const slotOf = ({
   author,
   message,
@@ -26,7 +30,8 @@ export const slotOf = ({
   ({ coordinator: author, boot: message.boot, counter: message.counter }) satisfies Slot;
 
 /**
- * Returns an attempt's id in hex. It binds the session, the coordinator and the whole package (S2).
+ * Returns an attempt's id in hex. It binds the session, the coordinator and the whole package
+ * (invariant S2 in docs/invariants.md).
  * @param payload the signed payload of the package, which includes `boot` and `counter`.
  */
 export const attemptId = (sid: SessionId, coordinator: PeerId, payload: Uint8Array): string =>
@@ -77,9 +82,9 @@ export function readCommitment(
  * ascending index order, each either signed for this slot or preprocessed. All parties reach the
  * same result.
  *
- * Only its holder can tell whether a preprocessed commitment is genuine. A coordinator that forges
- * one only breaks its own attempt: the binding factors cover the whole list, and that holder will
- * not send a share.
+ * Only the holder named in a preprocessed commitment can tell whether it is genuine. A coordinator
+ * that forges a commitment only breaks its own attempt: the binding factors cover the whole list,
+ * and that holder will not send a share.
  */
 export function readPackage(
   session: Session,

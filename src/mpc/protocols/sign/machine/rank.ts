@@ -1,7 +1,8 @@
 /**
- * The order in which parties take over as coordinator of a signing session. The proposer comes
- * first, followed by the holders in rendezvous-hash order of the request id. Every party computes
- * the same order, and it varies by request, so no host is always second.
+ * The order in which hosts take over as coordinator of a signing session. The host that proposed
+ * the session comes first. The holders of the key's shares follow, ordered by rendezvous hashing on
+ * the request id. Every host computes the same order, and the order varies by request, so no host
+ * is always second.
  * @module
  */
 import type { PeerId, RequestId } from '../../../../base/brands.ts';

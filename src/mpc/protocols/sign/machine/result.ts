@@ -1,12 +1,12 @@
 /**
  * Result records: finished signatures as stored in the DHT. Identical requests have the same
  * request id on every node, so their results share one address no matter which host produced them
- * (S6).
+ * (invariant S6 in docs/invariants.md).
  *
- * A holder of the key signs the record, and it is checked in two stages. The DHT checks the schema,
- * author and address. A reader, which has the message and the key certificate, also verifies the
- * threshold signature and that the author is a holder. Never use a result that has passed only the
- * first stage.
+ * The record's author is a holder, a host with a share of the key. The author signs the record,
+ * which is then checked in two stages. The DHT checks the schema, author and address. A reader,
+ * which has the message and the key's list of holders, also verifies the threshold signature and
+ * that the author is a holder. Never use a result that has passed only the first stage.
  * @module
  */
 
@@ -32,8 +32,8 @@ const RESULT_TYPE = 'application/vnd.bzzz.result+cbor';
 export const resultDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/mpc/result/1`;
 
 /**
- * Encodes a request id for an address. It uses base32 (52 characters), because hex (64) is too
- * long.
+ * Encodes a request id for an address. It uses base32 (52 characters), because hex (64) is too long
+ * for a part of an address.
  */
 export function requestName(requestId: RequestId): string {
   const bytes = fromHex(requestId);
@@ -67,7 +67,8 @@ const schema = wireObject({
 });
 
 /**
- * The payload of a result. It includes the purpose so that any node can recompute the request id.
+ * The payload of a result. It includes the key's purpose, because the request id covers the purpose
+ * and any node must be able to recompute that id.
  */
 export type ResultRecord = Readonly<z.infer<typeof schema>>;
 
@@ -146,8 +147,8 @@ export function verifyResult(opened: OpenedResult, context: ResultContext): Veri
 }
 
 /**
- * Verifies a result against several epochs of a key, because a signature stays valid after a
- * reshare.
+ * Verifies a result against several epochs of a key. Each refresh or reshare starts a new epoch,
+ * which may have other holders, but earlier signatures stay valid.
  * @param epochs at least one epoch, the most likely first.
  * @throws the error of `verifyResult` for the first epoch whose holders match, or for the first
  * epoch if none does.
@@ -227,9 +228,9 @@ export const replacesAll = (envelope: Uint8Array, stored: readonly Uint8Array[])
 };
 
 /**
- * Picks the valid result with the smallest CID from the candidates at one address, so that all
- * readers pick the same one (S6).
- * @returns undefined if no candidate is valid for this key, message and purpose.
+ * Picks the valid result with the smallest CID from the records at one address, so that all readers
+ * pick the same result (invariant S6).
+ * @returns undefined if no record is valid for this key, message and purpose.
  */
 export function chooseResult(
   candidates: readonly Uint8Array[],
@@ -243,7 +244,7 @@ export function chooseResult(
       const result = verifyResult(openResult(candidate, clusterId, open), context);
       if (best === undefined || compareResults(result, best) < 0) best = result;
     } catch (error) {
-      // Any member can write a candidate, so skip invalid ones.
+      // Any member can write a record to this address, so skip invalid records.
       if (!isBadMessage(error)) throw error;
     }
   }

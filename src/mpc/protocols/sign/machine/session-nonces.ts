@@ -1,17 +1,19 @@
 /**
  * The secret FROST nonces of one signing session. They exist only in memory, in private fields, so
- * copying, printing or encoding the machine's state cannot expose them (N3).
+ * copying, printing or encoding the session's state cannot expose them (invariant N3 in
+ * docs/invariants.md).
  *
- * Successive states of the session share this object instead of copying it. With copies, stepping
- * an old state again would find a nonce that has already been used (N1, N2).
+ * Successive states of the session's state machine share this object instead of copying it. If each
+ * state had a copy, running a step on an old state could use a nonce a second time (invariants N1
+ * and N2).
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
 import type { NonceCommitment, SigningNonces } from '../../../suites/types.ts';
 
 /**
- * Identifies one attempt: the coordinator, its boot counter, and a counter within that run. Each
- * commitment is bound to one slot.
+ * Identifies one signing attempt: the coordinator, the number of its daemon's starts (`boot`), and
+ * a counter since that start. Each commitment is bound to one slot.
  */
 export interface Slot {
   readonly coordinator: PeerId;

@@ -1,11 +1,16 @@
 /**
  * FROST round two and aggregation (RFC 9591 §5.2 and §5.3). A signer creates its signature share,
- * collects the other shares and aggregates them. A nonce pair is never used for two shares.
+ * collects the other shares and aggregates them. A nonce pair is never used for two shares. The
+ * host that aggregates signs a result record with the signature, and only a holder (a host with a
+ * key share) may do so.
  *
- * A share is first sent only to the coordinator. If no result arrives within `exchangeMs`, it is
- * also sent to the other signers, so that any of them can finish. Broadcasting at once would take
- * t² signed messages, most of them unused. The exception is a coordinator that holds no key share:
- * it cannot sign the result record, so its signers exchange their shares immediately.
+ * A share is first sent only to the coordinator. If no result arrives within `exchangeMs`, the
+ * share is also sent to the other signers, so that any of them can finish. Broadcasting at once
+ * would take t² signed messages, most of them unused. If the coordinator is not a holder, it cannot
+ * finish, so its signers exchange their shares immediately.
+ *
+ * Sending a share grants the coordinator a short lease, during which the signer works for no other
+ * coordinator. This avoids two different signatures for one request.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
@@ -39,12 +44,14 @@ const ATTEMPTS_PER_COORDINATOR = 2;
 
 /**
  * Handles a signing package. The nonce pair is removed from its store before the package is
- * validated, so it yields at most one share whatever the package contains (N1, N2).
+ * validated, so it yields at most one share whatever the package contains (invariants N1 and N2 in
+ * docs/invariants.md).
  *
- * A preprocessed pair can be missing through no fault of the coordinator: after a restart, after
- * eviction from the nonce store, or if the holder reused a sequence number. The coordinator then
- * gets a `spent` reply and continues without this signer.
- * @throws BAD_MESSAGE if there is no unused nonce pair for the package, or it lacks our commitment.
+ * A preprocessed pair, whose commitment was sent in advance, can be missing through no fault of the
+ * coordinator: after a restart, after eviction from the nonce store, or if the holder reused a
+ * sequence number. The coordinator then gets a `spent` reply and continues without this signer.
+ * @throws BAD_MESSAGE if there is no unused nonce pair for the package, or the package lacks our
+ * commitment.
  */
 export function onPackage(context: StepContext, received: Received<PackageMessage>): void {
   const { state, deps } = context;
@@ -90,9 +97,10 @@ export function onPackage(context: StepContext, received: Received<PackageMessag
 }
 
 /**
- * Returns this party's takeover rank among the signers of a package. Signers take over before other
- * holders, because only they are sure to know about the session. Otherwise the only holders that
- * know might be those with the longest timers.
+ * Returns this party's position among the signers of a package, which determines how soon it takes
+ * over if the coordinator fails. Signers take over before other holders, because only the signers
+ * are sure to know about the session. If all holders were ranked together, the signers might come
+ * last and wait for hosts that never heard of the session.
  */
 function rankAmongSigners(
   ranked: readonly PeerId[],
@@ -158,7 +166,8 @@ function signShare(context: StepContext, attempt: Attempt, entry: TakenPair): vo
   }
   const bytes = deps.suite.signShare(key, share, entry.nonces, attempt.members, message);
   const { coordinator } = attempt.slot;
-  // A coordinator that is a holder can sign the result record, so at first only it needs the share.
+  // Grant the lease before sending. If the coordinator is a holder, it can sign the result record,
+  // so at first only the coordinator needs the share.
   if (coordinator !== deps.self) grantLease(context, coordinator);
   const coordinatorIsHolder = state.session.holders.has(coordinator);
   if (!coordinatorIsHolder)
@@ -169,7 +178,10 @@ function signShare(context: StepContext, attempt: Attempt, entry: TakenPair): vo
   addShare(context, attempt.id, own.index, { share: bytes });
 }
 
-/** Sends a share and reports the lease to the arbiter. */
+/**
+ * Sends a share. The `released` effect reports the lease to the arbiter, which chooses between
+ * several sessions of one request.
+ */
 function releaseShare(
   context: StepContext,
   { id, slot }: Pick<Attempt, 'id' | 'slot'>,
@@ -183,8 +195,8 @@ function releaseShare(
 
 /**
  * Sends our share to the other signers, because no result has arrived since we signed. A
- * coordinator sends its own share here for the first time, unless it has yielded to another session
- * or coordinator.
+ * coordinator sends its own share here for the first time, unless it has since given way to another
+ * session or coordinator.
  */
 export function onShareTimer(context: StepContext, id: string): void {
   const { state, deps } = context;
@@ -274,8 +286,8 @@ function addShare(context: StepContext, id: string, index: number, signed: Signe
 }
 
 /**
- * True if aggregation must wait, because we have since sent a share to another session or
- * coordinator that may still produce a signature (S6).
+ * True if aggregation must wait. That is the case if we have sent a share to another session or
+ * coordinator, which may still produce a signature (invariant S6).
  */
 const isBlockedByLease = (context: StepContext, attempt: Attempt): boolean =>
   (context.state.leased && attempt.slot.coordinator === context.deps.self) ||
@@ -317,7 +329,10 @@ export const AGGREGATE_TIMER_PREFIX = 'aggregate/';
 export const shareTimer = (id: string): string => SHARE_TIMER_PREFIX + id;
 const aggregateTimer = (id: string): string => AGGREGATE_TIMER_PREFIX + id;
 
-/** Aggregates as a fallback, because no earlier party has delivered a result. */
+/**
+ * Aggregates as a fallback, because no party that is earlier in {@link aggregators} has delivered a
+ * result.
+ */
 export function onAggregateTimer(context: StepContext, id: string): void {
   const attempt = context.state.attempts.get(id);
   if (attempt === undefined || attempt.failed || isLeasedElsewhere(context, attempt)) return;

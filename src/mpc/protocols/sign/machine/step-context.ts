@@ -98,11 +98,14 @@ export const canSign = ({ state, deps }: StepContext): boolean =>
 export const signersOf = ({ members }: Pick<Attempt, 'members'>): readonly PeerId[] =>
   members.map(({ author }) => author);
 
-/** Returns the holders that have neither refused nor been proven faulty, in index order. */
+/**
+ * Returns the holders of key shares that have neither refused nor been proven faulty, in index
+ * order.
+ */
 export const usableHolders = ({ state }: StepContext): readonly PeerId[] =>
   [...state.session.holders.keys()].filter(
     (peer) => !state.culprits.has(peer) && !state.refused.has(peer),
   );
 
-/** Formats a slot for messages and set keys. */
+/** Formats the counters that identify a coordinator's attempt, for error messages and set keys. */
 export const slotName = ({ boot, counter }: Slot): string => `${boot}/${counter}`;

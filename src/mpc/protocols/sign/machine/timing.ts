@@ -1,11 +1,15 @@
 /**
- * The timeouts of a signing session. Safety does not depend on them. They only determine how soon a
- * coordinator retries or another party takes over.
+ * The timeouts of a FROST signing session. Safety does not depend on them. They only determine how
+ * soon a coordinator retries, and how soon another host takes over from a coordinator that makes no
+ * progress.
  * @module
  */
 
 export interface SigningTiming {
-  /** The holder of rank r takes over as coordinator after r times this long without progress. */
+  /**
+   * Hosts take over in a fixed order. The r-th host in that order becomes a coordinator after r
+   * times this long without progress.
+   */
   readonly takeoverMs: number;
   /** Replaces `takeoverMs` once the connection to the coordinator is lost. */
   readonly fastTakeoverMs: number;
@@ -17,21 +21,25 @@ export interface SigningTiming {
   /** How long a coordinator waits for signature shares. Grows by half after each timeout. */
   readonly sharesMs: number;
   /**
-   * Duration of the lease that sending a share grants its coordinator. During the lease the signer
-   * refuses other coordinators. Longer than `sharesMs` and shorter than `takeoverMs`.
+   * After a signer has sent its signature share to a coordinator, it refuses other coordinators for
+   * this long. Longer than `sharesMs` and shorter than `takeoverMs`.
    */
   readonly leaseMs: number;
   readonly retryMaxMs: number;
-  /** A signer that has seen no result after this long sends its share to the other signers. */
+  /**
+   * A signer that has seen no finished signature after this long sends its share to the other
+   * signers.
+   */
   readonly exchangeMs: number;
   /**
-   * A signer with all shares aggregates them itself after this long, times its position among the
-   * signers.
+   * A signer that has all shares waits this long, multiplied by its position among the signers,
+   * before it aggregates them itself.
    */
   readonly aggregateMs: number;
   /**
-   * How many steps of one coordinator can postpone a takeover. The limit keeps a faulty coordinator
-   * from stalling the session until its deadline.
+   * Each new commitment request or signing package restarts the receiver's takeover timer, up to
+   * this many times per coordinator. The limit keeps a faulty coordinator from stalling the session
+   * until its deadline.
    */
   readonly maxProgressSteps: number;
 }
@@ -62,13 +70,16 @@ export const withRoundTrip = (timing: SigningTiming, roundTripMs: number): Signi
   aggregateMs: timing.aggregateMs + roundTripMs,
 });
 
-/** Extra allowance for back-off while hosts are slow to hash, as a multiple of `hashMs`. */
+/**
+ * Raises `retryMaxMs` by this multiple of `hashMs`, so that retries can back off further while
+ * hosts are busy hashing.
+ */
 const BUSY_PASSES = 8;
 
 /**
- * Extends the timeouts for a message above 1 MiB that a busy host needs `hashMs` to hash.
- * Abandoning an attempt too early would make all signers hash it again. `fastTakeoverMs` is
- * unchanged, because detecting a disconnect involves no hashing.
+ * Extends the timeouts for a message above 1 MiB, which a busy host needs `hashMs` to hash. If a
+ * coordinator retried too early, all signers would have to hash the message again. `fastTakeoverMs`
+ * is unchanged, because detecting a disconnect involves no hashing.
  */
 export const withHashTime = (timing: SigningTiming, hashMs: number): SigningTiming => ({
   ...withRoundTrip(timing, hashMs),

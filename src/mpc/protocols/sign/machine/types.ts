@@ -1,6 +1,8 @@
 /**
- * State, inputs and effects of the FROST signing state machine. Every holder runs one machine per
- * session. So does a proposer without a key share, which can coordinate but not sign.
+ * State, inputs and effects of the FROST signing state machine. The machine is pure, and its caller
+ * (the shell) performs the effects. Every holder of a key share runs one machine per session. So
+ * does the proposer, the host that started the session. A proposer without a key share can
+ * coordinate but not sign. A result is a signed record of the finished signature.
  *
  * | phase | input | next phase |
  * | --- | --- | --- |
@@ -17,8 +19,9 @@
  * | any final phase | anything else | unchanged |
  *
  * An attempt is one coordinator's run of the two FROST rounds. While `running`, a party can
- * coordinate an attempt, sign in other attempts, be leased to a single coordinator, or yield to
- * another session for the same request.
+ * coordinate an attempt, sign in other attempts, or yield to another session for the same request.
+ * A party that sends a signature share grants that coordinator a short lease, during which it signs
+ * for no other coordinator.
  * @module
  */
 
@@ -48,15 +51,18 @@ import type { SigningTiming } from './timing.ts';
 export interface SigningStart extends SigningRequest {
   readonly signed: SignedProposal<SignProposal>;
   /**
-   * The key share. Absent on a proposer without one and on a holder that is waiting for approval.
-   * The shell owns it and must wipe it.
+   * The key share. Absent on a proposer that has no share, and on a holder that is waiting for its
+   * operator's approval. The shell owns the share and must wipe it.
    */
   readonly share?: KeyShare;
-  /** This node's persistent boot counter, which distinguishes the runs of its process. */
+  /**
+   * This node's boot counter, which is stored on disk and increases with each start of the daemon.
+   */
   readonly boot: number;
   /**
-   * Offset for attempt counters, 0 by default. A session that is evicted and reopened in the same
-   * run must not reuse a counter, because two packages with the same counter prove equivocation.
+   * Offset for attempt counters, 0 by default. A session that is evicted from memory and reopened
+   * without a restart must not reuse a counter, because two packages with the same counter prove
+   * equivocation.
    */
   readonly countFrom?: number;
   /** A result for this request that the node already has. */
@@ -67,9 +73,12 @@ export interface SigningStart extends SigningRequest {
 export interface SigningDeps extends MachineDeps {
   readonly suite: Suite;
   readonly timing: SigningTiming;
-  /** Access to preprocessed nonces and commitments. Absent without a key share. */
+  /**
+   * Access to preprocessed nonces, whose commitments were exchanged in advance. Absent without a
+   * key share.
+   */
   readonly nonces?: NoncePort;
-  /** Returns the currently known epochs of the key, newest first. */
+  /** Returns the currently known epochs (generations of shares) of the key, newest first. */
   readonly epochs?: () => readonly KeyInfo[];
 }
 
@@ -151,7 +160,8 @@ export interface SigningState {
   readonly session: Session;
   readonly phase: SigningPhase;
   /**
-   * Multiplier for the takeover timer: this party's rank, or its position among the latest signers.
+   * Multiplier for the timer after which this party takes over as coordinator. It starts as `rank`,
+   * and becomes this party's position among the signers of the latest package.
    */
   readonly takeoverRank: number;
   /**
@@ -172,18 +182,26 @@ export interface SigningState {
   readonly silent: ReadonlySet<PeerId>;
   /** Parties that our attempts skip until the current wait ends. */
   readonly skipped: ReadonlySet<PeerId>;
-  /** Number of waits that were shortened because signers yielded. */
+  /**
+   * Number of waits that were shortened because signers were busy with another coordinator or
+   * session.
+   */
   readonly yields: number;
   /** Number of times that waiting for shares timed out. */
   readonly timeouts: number;
   readonly supersededBy: SessionId | undefined;
-  /** True if we have sent a share in the session that supersedes this one. */
+  /** True if we have sent a share in the session that this session has yielded to. */
   readonly leased: boolean;
-  /** The coordinator that holds our lease. Until it ends, we sign for no other coordinator. */
+  /**
+   * The coordinator that holds our lease. Until the lease ends, we sign for no other coordinator.
+   */
   readonly leasedTo: PeerId | undefined;
-  /** The coordinators that have had a lease. Each gets only one. */
+  /** The coordinators that have had a lease. Each gets only one lease. */
   readonly leasesGranted: ReadonlySet<PeerId>;
-  /** Each coordinator's steps that have postponed a takeover. A step counts only once. */
+  /**
+   * For each coordinator, the requests and packages that have restarted our takeover timer. Each
+   * counts only once.
+   */
   readonly progress: ReadonlyMap<PeerId, ReadonlySet<string>>;
   readonly timers: ReadonlySet<string>;
   readonly result: VerifiedResult | undefined;
@@ -220,10 +238,10 @@ export type SigningInput =
     }
   /** The last stream to a peer was closed. The peer may reconnect. */
   | { readonly type: 'gone'; readonly peer: PeerId }
-  /** The arbiter gave priority to another session for the same request. */
+  /** This session must yield, because another session for the same request has priority. */
   | ({ readonly type: 'superseded' } & Supersession)
   | { readonly type: 'resumed' }
-  /** This node will not sign, because of its policy or operator or because it is draining. */
+  /** This node will not sign, because of its policy or operator or because it is shutting down. */
   | ({ readonly type: 'withdraw' } & Refusal)
   /** This node may now sign, because its operator approved or its lost share was repaired. */
   | { readonly type: 'approved'; readonly share: KeyShare }
@@ -246,7 +264,10 @@ export type SigningEffect =
    */
   | { readonly type: 'challenge'; readonly groupCommitment: Uint8Array }
   | Released
-  /** The best valid result so far. The shell must store and publish it. */
+  /**
+   * The best valid result (the one with the smallest CID) so far. The shell must store and publish
+   * it.
+   */
   | { readonly type: 'record'; readonly result: VerifiedResult }
   /** A message was ignored without blame. It is logged and counted, but is not progress. */
   | { readonly type: 'ignored'; readonly from: PeerId; readonly reason: string }

@@ -1,15 +1,16 @@
 /**
  * Wire messages for FROST preprocessing, in which a coordinator collects nonce commitments before
- * it needs them. The coordinator sends a request, and the holder responds with a batch of
- * commitments under a single signature. The request is unsigned, because the stream authenticates
- * its sender.
+ * it needs them. The coordinator sends a request, and the holder of a key share responds with a
+ * batch of commitments under a single signature. The request is unsigned, because the stream
+ * authenticates its sender.
  *
  * | message | sender      | content                                                           |
  * | ------- | ----------- | ----------------------------------------------------------------- |
  * | request | coordinator | key, epoch, coordinator's boot counter, number of pairs           |
  * | batch   | holder      | key, epoch, coordinator, holder's boot counter, numbered pairs    |
  *
- * `driver` is the wire name of the coordinator.
+ * An epoch is a generation of the key's shares, and a boot counter counts the starts of a host's
+ * daemon. `driver` is the wire name of the coordinator.
  * @module
  */
 

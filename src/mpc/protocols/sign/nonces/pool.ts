@@ -1,15 +1,16 @@
 /**
- * The coordinator's side of FROST preprocessing: a pool of nonce commitments that holders have sent
- * in advance. To build a signing package, the coordinator takes one commitment per signer.
+ * The coordinator's side of FROST preprocessing: a pool of nonce commitments that the holders of
+ * key shares have sent in advance. To build a signing package, the coordinator takes one commitment
+ * per signer.
  *
- * Taking a commitment removes it, so an honest coordinator never uses one twice. The pool has only
- * public points. The secret nonces stay in each holder's nonce store.
+ * Taking a commitment removes it, so an honest coordinator never uses a commitment twice. The pool
+ * has only public points. The secret nonces stay on each holder.
  * @module
  */
 import type { PeerId } from '../../../../base/brands.ts';
 import type { KeyEpoch, NonceLimits, PooledCommitment } from './types.ts';
 
-/** One holder's commitments for one key epoch. */
+/** One holder's commitments for one key epoch (generation of shares). */
 interface HolderList {
   readonly keyEpoch: KeyEpoch;
   readonly holder: PeerId;

@@ -1,18 +1,18 @@
 /**
- * The holder's side of FROST preprocessing: the secret nonce pairs whose commitments this node has
+ * The signer's side of FROST preprocessing: the secret nonce pairs whose commitments this node has
  * sent to coordinators in advance.
  *
  * Nonces exist only in this in-memory store. They never appear in a message, log, file or any state
- * that is printed or encoded (N3). A pair is removed before it is used, so it cannot be taken twice
- * (N1, N2).
+ * that is printed or encoded (invariant N3 in docs/invariants.md). A pair is removed before it is
+ * used, so it cannot be taken twice (invariants N1 and N2).
  * @module
  */
 import type { KeyId, PeerId } from '../../../../base/brands.ts';
 import type { KeyEpoch, NonceLimits, TakenPair } from './types.ts';
 
-/** The pairs issued to one coordinator for one key epoch. */
+/** The pairs issued to one coordinator for one key epoch (generation of shares). */
 interface CoordinatorList {
-  /** The coordinator's boot counter when the pairs were issued. */
+  /** The number of times that the coordinator's daemon had started when the pairs were issued. */
   readonly coordinatorBoot: number;
   readonly keyId: KeyId;
   readonly epoch: number;
@@ -70,7 +70,7 @@ export class NonceStore {
     return seq;
   }
 
-  /** Removes and returns a pair. No later call can return it again (N1, N2). */
+  /** Removes and returns a pair. No later call can return it again (invariants N1 and N2). */
   take(keyEpoch: KeyEpoch, coordinator: PeerId, seq: number): TakenPair | undefined {
     const pairs = this.#lists.get(listKey(keyEpoch, coordinator))?.pairs;
     const pair = pairs?.get(seq);

@@ -3,8 +3,8 @@
  * requested, so signing takes one round trip instead of two (RFC 9591 §5.1). There are two
  * in-memory tables:
  *
- * - A holder's nonce store has its secret nonce pairs, each issued to one coordinator for one key
- *   epoch.
+ * - Each holder of a key share has a nonce store with its secret nonce pairs. A pair is issued to
+ *   one coordinator for one key epoch (generation of shares).
  * - A coordinator's commitment pool has the validated commitments to those pairs.
  *
  * | state of a pair | event                                                    | next state |
@@ -15,15 +15,19 @@
  * | used, wiped     | any                                                      | unchanged  |
  *
  * A holder numbers its pairs from 1 in each run of its process, with one counter for all keys and
- * coordinators. A number therefore never refers to two pairs, and a used pair cannot reappear.
- * Nothing is written to disk (N3), so a restart loses all pairs. An honest coordinator may thus
- * name a pair that is gone, and the holder then tells it so.
+ * coordinators. Within a run, a number therefore never refers to two pairs, and a used pair cannot
+ * reappear. Nothing is written to disk (invariant N3 in docs/invariants.md), so a restart loses all
+ * pairs. An honest coordinator may thus name a pair that is gone. The holder then replies that it
+ * no longer has the pair.
  * @module
  */
 import type { KeyId, PeerId } from '../../../../base/brands.ts';
 import type { NonceCommitment, SigningNonces } from '../../../suites/types.ts';
 
-/** One epoch of one key. A nonce pair is valid only for the epoch that it was issued for. */
+/**
+ * One epoch (generation of shares) of one key. A nonce pair is valid only for the epoch that it was
+ * issued for.
+ */
 export interface KeyEpoch {
   readonly keyId: KeyId;
   readonly epoch: number;
@@ -32,7 +36,10 @@ export interface KeyEpoch {
 /** A preprocessed commitment, as held in the pool and listed in signing packages. */
 export interface PooledCommitment extends NonceCommitment {
   readonly author: PeerId;
-  /** The holder's boot counter, which identifies the process run that has the pair. */
+  /**
+   * The number of times that the holder's daemon has started. It identifies the run that has the
+   * pair.
+   */
   readonly holderBoot: number;
   /** The pair's sequence number within that run. */
   readonly seq: number;
@@ -53,7 +60,7 @@ export interface NoncePort {
    */
   draw(usable: readonly PeerId[]): readonly PooledCommitment[] | undefined;
   /**
-   * Removes and returns a pair that this holder issued to `coordinator` (N1, N2).
+   * Removes and returns a pair that this holder issued to `coordinator` (invariants N1 and N2).
    * @returns undefined if the pair was used, wiped or never issued to that coordinator.
    */
   take(coordinator: PeerId, seq: number): TakenPair | undefined;
