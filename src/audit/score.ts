@@ -47,7 +47,11 @@ export interface Posture {
    * tolerates the loss of one.
    */
   readonly missingVoters: number;
-  /** Audit events lost since the start, plus rows dropped since the last archive. */
+  /**
+   * Events missing from the audit log, counted since the daemon started. An event is missing if it
+   * could not be written, or if it was deleted because the log was full. Archiving the log resets
+   * the count of deleted events.
+   */
   readonly lostActs: number;
 }
 

@@ -65,7 +65,10 @@ export async function loadHardState(store: KeyValue): Promise<HardState> {
   }
 }
 
-/** Terms of real elections that this host knows from sources other than its hard state. */
+/**
+ * The inputs for repairing an impossibly high term in the hard state. The terms here come from the
+ * roster and from the history of leaders, so an election really took place in each of them.
+ */
 export interface KnownTerms {
   readonly rosterTerm: Term;
   /** Terms in which this host saw a leader. There are a few hundred at most. */

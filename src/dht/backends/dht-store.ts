@@ -279,9 +279,10 @@ export class DhtStore implements RecordStore, Service {
     const { sizes } = result;
     let { holders } = result;
     if (options.breakerOpen?.aborted === true) {
-      // Store the record in the datastore too. Otherwise it might never be replicated after a
-      // restart: when the store is nearly full, a pass skips evictable records that are only in the
-      // journal.
+      // Store the record in the datastore too. Some records, such as published signatures, may be
+      // evicted to free space. When the datastore is nearly full, a pass skips such records if they
+      // are only in the journal. Without the datastore's copy, this record might therefore never be
+      // replicated after a restart.
       const isServed = await this.#replicas.storeOwn(key, merged);
       if (isServed || holders.length === 0) holders = [...new Set([self, ...holders])];
     } else if (!result.isAlone) this.#reportNetwork(started, noResponseReason(holders, self));

@@ -1,8 +1,8 @@
 /**
  * Eviction for a full record store. Only *evictable* records, such as published signatures, may be
  * deleted. The evictor picks the pair of writer and namespace that has the most such records, and
- * deletes the oldest tenth of them. It scans all records instead of keeping an index, which on
- * average costs a few dozen reads per new record.
+ * deletes the oldest tenth of them. The evictor keeps no index, so each eviction scans all records.
+ * The amortized cost of these scans is a few dozen reads per new record.
  * @module
  */
 import type { Logger } from '../../base/ports.ts';

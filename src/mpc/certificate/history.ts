@@ -8,8 +8,8 @@
  *
  * - The configuration (share holders, threshold and rules) with the number of changes so far, or
  *   "retired". It advances only through a change with consents (signed operator approvals) from a
- *   threshold of its own holders. Configurations are never ranked, so no certificate can roll one
- *   back or replace it.
+ *   threshold of its own holders. A host never adopts a configuration just because it looks newer,
+ *   so a certificate cannot roll back or replace the host's configuration.
  * - The current link: the record of the key generation, refresh or reshare that produced the
  *   current shares, signed by all holders. Each link has an epoch, and the highest epoch wins. That
  *   is safe, because a link cannot change the configuration.
@@ -170,9 +170,11 @@ export function advance(
   );
   const usable = [current, ...offered].filter((link) => epochOf(link) >= epochOf(current));
   const steps = followChanges(known, evidence, deps);
-  // A change of holders (a handover) needs an extra check, because the new holders can sign a link
-  // and further changes without the old holders. A handover counts only if its consents have not
-  // expired, or if the old holders dealt the new shares and so checked the consents at that time.
+  // Consents expire after a day, so that an abandoned change cannot be applied much later. Every
+  // change of holders (a handover) is checked for expiry. Otherwise the new holders could revive an
+  // abandoned handover, because they can sign a link and further changes without the old holders.
+  // An expired handover still counts if a threshold of the old holders dealt the new shares,
+  // because those holders checked the consents before dealing.
   const expired = steps.findIndex(
     (step) => isHandover(step) && !wasDealtByOldHolders(step, usable) && !isCurrent(step),
   );
@@ -187,8 +189,10 @@ export function advance(
       assert(step !== undefined, 'the link in force has the holders in force');
       continue;
     }
-    // Apart from handovers, only the last change needs unexpired consents. At least one honest
-    // holder consented to the last change, and that holder had accepted the earlier changes.
+    // Apart from handovers, only the last change needs unexpired consents. Fewer than a threshold
+    // of holders are assumed to be faulty, so an honest holder consented to the last change. That
+    // holder had already checked and applied the earlier changes, so their expiry no longer
+    // matters.
     if (step !== undefined && !isHandover(step) && !isCurrent(step)) continue;
     if (step === undefined && link === current) return known;
     const applied = steps.map(({ change, consents }) => ({

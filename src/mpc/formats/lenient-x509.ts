@@ -10,17 +10,19 @@
  *
  * 1. The message is a single value. Its length field covers exactly the rest of the message, or it
  *    is indefinite and the message ends with the zero byte of an end-of-contents marker.
- * 2. The value starts with four fields that fit inside it, or with three of which one is a time.
- *    Certificates have at least six fields. The smallest revocation list and OCSP response have
- *    three, including a time (RFC 5280 §5.1, RFC 6960 §4.2.1). A parser must read the tag of a
- *    time, because the tag says how many digits the year has.
+ * 2. The value starts with at least four fields that fit inside it. Three fields are enough if one
+ *    of the three is a time. The signed part of a certificate has at least six fields. The signed
+ *    part of a revocation list or OCSP response has at least three, including a time (RFC 5280
+ *    §5.1, RFC 6960 §4.2.1). A parser must read the tag of a time, because the tag says how many
+ *    digits the year has.
  *
  * We assume that a verifier reads lengths as BER defines them (X.690 §8.1.3), possibly truncated to
  * 32 bits, and that it supports multi-byte tags either everywhere or nowhere. A verifier that
  * checks the signature over its own re-encoding is covered, because that encoding is DER.
  *
- * A complete certificate, including its signature, has three top-level fields and no time among
- * them. So does a PKCS #12 file. Such files can therefore still be signed as `raw`.
+ * A complete certificate file does not meet condition 2, because it has only three top-level fields
+ * (the signed part, the algorithm and the signature), and none is a time. A PKCS #12 file does not
+ * meet the condition either. Both kinds of file can therefore still be signed as `raw`.
  * @module
  */
 import type { SniffCondition } from './types.ts';

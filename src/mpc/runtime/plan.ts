@@ -103,9 +103,11 @@ export const withLink = <P extends Proposal>(plan: Plan<P>, { epoch, sid }: KeyI
  * Removes the fields that a peer has not announced support for, because older releases reject
  * unknown fields.
  *
- * The exception is `shown`, the data behind a hash in the message to sign. It is always sent if the
- * key restricts the formats that it signs. All holders of such a key support the field, but this
- * host may have just started and not received their announcements yet.
+ * The field `shown` is an exception. If the message to sign contains a hash, `shown` carries the
+ * data that was hashed, so that signers can inspect that data. A key may have a list of allowed
+ * message formats (`allow`). All hosts with a share of such a key support `shown`, so the field is
+ * always sent to them. Relying on their announcements would drop the field when this host has just
+ * started and not yet received the announcements.
  */
 export function bodyFor(
   peer: PeerId,

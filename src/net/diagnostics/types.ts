@@ -93,7 +93,10 @@ export interface DaemonFacts {
   readonly group?: string;
   /** A socket where a daemon does respond, although the settings name a different one. */
   readonly other?: string;
-  /** The error from a `mute` daemon that names the limit it has reached, if it sent one. */
+  /**
+   * Why a `mute` daemon could not serve the query, if known. For example, the daemon is still
+   * starting or has too many connections.
+   */
   readonly busy?: ErrorShape;
   /** Whether the data directory has been set up for a cluster. */
   readonly hasNode: boolean;

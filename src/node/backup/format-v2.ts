@@ -8,7 +8,10 @@
  * plaintext = DAG-CBOR entries, each prefixed by its length (4 bytes): the head, then the items
  * ```
  *
- * Lengths are big-endian. Releases that know only version 1 report that the file is not a backup.
+ * The first entry, called the head, identifies the node and contains its private identity key.
+ * Unlike the header, the head is encrypted. Each later entry is an item: a database row or a key
+ * share. Lengths are big-endian. Releases that know only version 1 report that the file is not a
+ * backup.
  * @module
  */
 import { z } from 'zod';
@@ -40,7 +43,10 @@ import {
 } from './key.ts';
 
 const VERSION = 2;
-/** The largest entry: a row or share, plus overhead for its names. */
+/**
+ * The maximum size of an entry: the largest row value, plus room for the table name, the row's key
+ * and the CBOR encoding. A share is smaller.
+ */
 const ENTRY_BYTES = 2 * LIMITS.recordBytes + 2_048;
 
 const headerSchema = z.strictObject({

@@ -31,7 +31,10 @@ const isSecretName = (name: string): boolean => {
   return SECRET_NAMES.has(plain) || SECRET_PARTS.test(plain);
 };
 
-/** Matches a bearer credential, whether it is part of a token or stands alone. */
+/**
+ * Matches the `<id>.<secret>` part of an API token. That part also appears alone, in the
+ * `Authorization` header.
+ */
 const BEARER = /[0-9a-f]{16}\.[\w-]{43}/g;
 
 /**

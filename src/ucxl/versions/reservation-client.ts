@@ -82,7 +82,12 @@ export class ReservationClient {
     });
   }
 
-  /** Whether this host is a voter and confirms the version, which must be on its disk. */
+  /**
+   * Whether this host is a voter and confirms `version`. A voter confirms a version if it granted
+   * the reservation for that version and did not store a competing version first. The write
+   * succeeds once a majority of the voters confirm. The caller must store `version` on this host's
+   * disk before the call.
+   */
   async confirms(version: Version, voters: readonly PeerId[]): Promise<boolean> {
     return voters.includes(this.#deps.self) && this.#deps.voter.confirms(version);
   }

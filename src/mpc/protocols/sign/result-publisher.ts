@@ -135,7 +135,8 @@ export class ResultPublisher {
   async #publish({ address, record }: Result, how: 'complete' | 'keep' | 'publish'): Promise<void> {
     const { records, done } = this.#deps;
     try {
-      // The `witness` role stores the record locally, and the store replicates it later.
+      // The argument 'witness' makes `publish` write locally and replicate in the background. The
+      // author uses this mode too, when its queue is full and at shutdown.
       if (how === 'publish') await records.publish(address, record, 'witness');
       else if (how === 'complete') await records.complete(address, record);
       else await this.#keep({ address, record });
@@ -153,8 +154,9 @@ export class ResultPublisher {
 
   /**
    * Stores a local replica, and publishes the result if it sorts before those already stored. The
-   * result's author may have crashed before publishing it. Readers would then disagree, because
-   * only the hosts that know this result would choose it.
+   * witness publishes because the author may have crashed before doing so. If no host published
+   * this result, readers would disagree: hosts that have this result would choose it, and all other
+   * hosts would choose a different result.
    */
   async #keep({ address, record }: Result): Promise<void> {
     const { records } = this.#deps;
