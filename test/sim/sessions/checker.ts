@@ -9,11 +9,13 @@ import { isBadMessage } from '../../../src/base/errors.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { keyAtLink } from '../../../src/mpc/certificate/link.ts';
 import { sameHolders } from '../../../src/mpc/key-config.ts';
+import { isHolder } from '../../../src/mpc/keys/key-entry.ts';
 import { claimedEpoch } from '../../../src/mpc/keys/sharefile.ts';
-import { isReshare } from '../../../src/mpc/proposal.ts';
+import { dkgPeers, isReshare } from '../../../src/mpc/proposal.ts';
 import { openMessage, unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { isRefresh } from '../../../src/mpc/protocols/dkg/machine/reshare-rules.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import type { KeyInfo } from '../../../src/mpc/types.ts';
+import type { KeyInfo, ReshareProposal } from '../../../src/mpc/types.ts';
 import { type Invariant, Violation } from '../violation.ts';
 import { openEnvelope } from './envelope.ts';
 import type { Host } from './host.ts';
@@ -50,6 +52,8 @@ export class Checker {
   readonly #attested = new Map<Host, Set<SessionId>>();
   /** Each process's reported session outcomes. */
   readonly #ends = new WeakMap<Process, Map<string, string>>();
+  /** The sessions that each process has joined. Sessions resumed from disk are not included. */
+  readonly #joined = new WeakMap<Process, Set<SessionId>>();
   /** The key that each session certified. */
   readonly #keys = new Map<SessionId, KeyInfo>();
   /** The epoch and parties that each refresh or reshare was meant to produce. */
@@ -128,7 +132,10 @@ export class Checker {
       this.fail('K1', `${host.name} sent its statement without a share on disk`);
     }
     const all = this.#attested.get(host) ?? new Set();
-    if (!all.has(sid)) this.#checkNoRival(process, sid);
+    if (!all.has(sid)) {
+      this.#checkNoRival(process, sid);
+      for (const other of all) this.#checkEpochLock(process, sid, other);
+    }
     this.#attested.set(host, all.add(sid));
   }
 
@@ -139,6 +146,31 @@ export class Checker {
     const known = deps?.keyring.byId(change.keyId)?.key;
     if (known === undefined || known.epoch < change.epoch || known.sid === sid) return;
     this.fail('K4', `${host.name} attested a rival of epoch ${change.epoch}`);
+  }
+
+  /**
+   * K4: a host must not attest two running sessions for one epoch, unless one may override the
+   * other.
+   */
+  #checkEpochLock(process: Process, sid: SessionId, otherSid: SessionId): void {
+    const { host, deps } = process;
+    const [one, other] = [sid, otherSid].map((id) => this.#runningChange(process, id));
+    if (one === undefined || other === undefined || this.suspects.has(host.id)) return;
+    if (one.keyId !== other.keyId || one.keyEpoch !== other.keyEpoch) return;
+    const key = deps?.keyring.byId(one.keyId)?.key;
+    if (key === undefined || mayOverride(one, other, key) || mayOverride(other, one, key)) return;
+    this.fail('K4', `${host.name} attested two running sessions for epoch ${one.keyEpoch + 1}`);
+  }
+
+  /** Returns the proposal of a refresh or reshare that this process joined and that has not ended. */
+  #runningChange(process: Process, sid: SessionId): ReshareProposal | undefined {
+    const sessions = process.deps?.sessions;
+    const session = sessions?.get(sid);
+    if (session === undefined || this.#joined.get(process)?.has(sid) !== true) return undefined;
+    const hasEnded =
+      ENDS.includes(session.view.state) ||
+      sessions?.ownEvents(sid).some(({ event }) => ENDS.includes(event.kind));
+    return !hasEnded && isReshare(session.signed) ? session.signed.proposal : undefined;
   }
 
   /**
@@ -177,7 +209,7 @@ export class Checker {
   }
 
   /** True if a later epoch of the key is certified, so this epoch's shares may be erased. */
-  #isSuperseded({ keyId, epoch }: KeyInfo): boolean {
+  #isSuperseded({ keyId, epoch }: Pick<KeyInfo, 'keyId' | 'epoch'>): boolean {
     return [...this.#keys.values()].some((key) => key.keyId === keyId && key.epoch > epoch);
   }
 
@@ -248,11 +280,16 @@ export class Checker {
     return both.length > 0 && both.every((peer) => this.suspects.has(peer));
   }
 
-  /** K2, K4: a host must keep a share that it attested, even if others refuse. */
+  /**
+   * K2, K4: a host must keep a share that it attested, even if others refuse, until a later epoch
+   * is certified. The same holds for a session that was never certified because a rival won.
+   */
   #checkRetained(host: Host, sid: SessionId): void {
     if (this.suspects.has(host.id) || this.#holds(host, sid) || this.#isReplaced(host, sid)) return;
     const key = this.#keys.get(sid);
-    if (key !== undefined && (this.#isSuperseded(key) || this.losses.has(host, key))) return;
+    if (key !== undefined && this.losses.has(host, key)) return;
+    const target = key ?? this.#changes.get(sid);
+    if (target !== undefined && this.#isSuperseded(target)) return;
     this.fail('K2', `${host.name} has lost the share that it attested`);
   }
 
@@ -282,6 +319,10 @@ export class Checker {
     if (kind === 'key.repaired') this.losses.onRepaired(process, String(data.keyId) as KeyId);
     if (data.event === 'refused') this.refusals.add(`${data.sessionId} ${data.peerId}`);
     if (data.event === 'started') process.machines.add(String(data.sessionId));
+    if (kind === 'session.joined' && data.author === undefined) {
+      const joined = this.#joined.get(process) ?? new Set();
+      this.#joined.set(process, joined.add(String(data.sessionId) as SessionId));
+    }
     const [, end = ''] = kind.split('.');
     if (data.author !== undefined || !ENDS.includes(end)) return;
     const ends = this.#ends.get(process) ?? new Map<string, string>();
@@ -318,6 +359,18 @@ export class Checker {
     this.checkDisks();
     this.#world.trace(host, '   (disks checked)');
   }
+}
+
+/**
+ * True if a session may start while `other` runs. A reshare overrides a refresh, its proposer's own
+ * attempt with more participants, and a session whose proposer it removes if its own proposer stays.
+ */
+function mayOverride(wanted: ReshareProposal, other: ReshareProposal, key: KeyInfo): boolean {
+  if (isRefresh(wanted, key)) return false;
+  const isRetry =
+    other.proposer === wanted.proposer && dkgPeers(wanted).length < dkgPeers(other).length;
+  const isByOutsider = !isHolder(wanted, other.proposer) && isHolder(wanted, wanted.proposer);
+  return isRefresh(other, key) || isRetry || isByOutsider;
 }
 
 function attempt<T>(read: () => T): T | undefined {

@@ -102,7 +102,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['K2', 'K4'],
-    seed: 200,
+    seed: 130,
   },
   {
     name: 'a repaired share is not verified',

@@ -5,6 +5,7 @@
  */
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
+import { displacedId } from '../../../src/mpc/keys/pending-shares.ts';
 import { isReshare } from '../../../src/mpc/proposal.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
@@ -359,6 +360,20 @@ function isRival(sid: SessionId, deps: PartyDeps | undefined): boolean {
 }
 
 /**
+ * True if `id` names this host's share of a certified link that lost to a rival of the same epoch.
+ * A share that was already active becomes pending again under an id that is not its session's.
+ */
+function isDisplaced({ checker }: World, { id: self, process }: Host, id: SessionId): boolean {
+  return [...checker.keys.values()].some(({ keyId, epoch, sid, parties, verifyingShares }) => {
+    const current = process?.deps?.keyring.byId(keyId)?.key;
+    if (current?.epoch !== epoch || current.sid === sid) return false;
+    const party = parties.find(({ peerId }) => peerId === self);
+    const point = party && verifyingShares[party.index - 1];
+    return point !== undefined && displacedId(keyId, point) === id;
+  });
+}
+
+/**
  * K4: once all parties are up, either all hold the key or none does, so no share stays pending.
  * There are two exceptions. A share is kept after another party's refusal, in case that party lied.
  * A rival session's share is kept until the key has a later epoch.
@@ -367,12 +382,13 @@ async function checkNoPendingShares(world: World, alive: readonly Host[]): Promi
   const { checker } = world;
   if (alive.length < world.plan.hosts || checker.suspects.size > 0) return;
   const pending = (): readonly string[] =>
-    alive.flatMap(({ disk, name, process }) =>
-      disk
+    alive.flatMap((host) =>
+      host.disk
         .keys('shares!p/')
-        .filter((key) => !isRival(key.slice('shares!p/'.length) as SessionId, process?.deps))
-        .filter((key) => !disk.isSynced(`sessions!r/${key.slice('shares!p/'.length)}`))
-        .map((key) => `${name} ${key}`),
+        .map((key) => key.slice('shares!p/'.length) as SessionId)
+        .filter((id) => !isRival(id, host.process?.deps) && !isDisplaced(world, host, id))
+        .filter((id) => !host.disk.isSynced(`sessions!r/${id}`))
+        .map((id) => `${host.name} shares!p/${id}`),
     );
   if (pending().length === 0) return;
   // Inquiries are up to 30 s apart.
