@@ -245,7 +245,7 @@ describe('a slow signature', () => {
   function daemon(waitMs = 1) {
     const requests: (PromiseWithResolvers<object> & { signal: AbortSignal })[] = [];
     const fake = {
-      call: async () => [],
+      invoke: async () => [],
       until: (signal: AbortSignal) => ({
         invoke() {
           const request = { ...Promise.withResolvers<object>(), signal };
