@@ -46,7 +46,7 @@ const signing =
   };
 
 async function put(cluster: Cluster): Promise<string> {
-  const address = `ucxl://any:any@lab:bench/${randomBytes(8).toString('hex')}`;
+  const address = `ucxl://self:files@lab:bench/${randomBytes(8).toString('hex')}`;
   const bytes = randomBytes(1_024).toString('hex');
   await cluster.node(0).post('/v1/records/put', { address, bytes, ack: 'quorum' });
   return address;
