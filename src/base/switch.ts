@@ -12,6 +12,7 @@ import type { Backend } from './backend-names.ts';
 import { sha256, utf8Bytes } from './bytes.ts';
 import { BzzzError } from './errors.ts';
 import { LIMITS } from './limits.ts';
+import { Listeners } from './listeners.ts';
 import type { Cancel } from './ports.ts';
 
 export { BACKENDS, type Backend } from './backend-names.ts';
@@ -124,7 +125,7 @@ export interface SwitchChange {
 /** Holds the backend selection of one component and notifies listeners of changes. */
 export class Switch {
   readonly component: string;
-  readonly #listeners = new Set<(change: SwitchChange) => void>();
+  readonly #listeners = new Listeners<SwitchChange>();
   #state: SwitchState;
 
   constructor(component: string, chosen: Choice) {
@@ -152,14 +153,12 @@ export class Switch {
     if (after === before) return after;
     this.#state = after;
     const change = { component: this.component, command: command.kind, before, after };
-    for (const listener of [...this.#listeners]) listener(change);
+    this.#listeners.emit(change);
     return after;
   }
 
   /** Calls `listener` on each change, before `apply` returns. The listener must not throw. */
   onChange(listener: (change: SwitchChange) => void): Cancel {
-    const own = (change: SwitchChange): void => listener(change);
-    this.#listeners.add(own);
-    return () => void this.#listeners.delete(own);
+    return this.#listeners.add(listener);
   }
 }
