@@ -18,7 +18,8 @@ export const systemClock: Clock = {
       timer = setTimeout(() => (left > step ? wait(left - step) : fn()), step).unref();
     };
     wait(ms);
-    return () => clearTimeout(timer);
+    // Node still wakes up for a cleared timer, unless the timer was referenced.
+    return () => clearTimeout(timer.ref());
   },
 };
 
