@@ -1,9 +1,11 @@
 #!/usr/bin/env node
 /**
  * The `bzzz` executable of the client package. It runs on the system's Node, which may be as old as
- * version 20, so it adds the ES2024 functions that the program uses.
+ * version 20, so it adds the newer functions that the program uses.
  */
+import crypto from 'node:crypto';
 
+crypto.hash ??= (name, data, encoding) => crypto.createHash(name).update(data).digest(encoding);
 Promise.withResolvers ??= () => {
   const parts = {};
   parts.promise = new Promise((resolve, reject) => Object.assign(parts, { resolve, reject }));

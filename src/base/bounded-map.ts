@@ -6,6 +6,11 @@
 export class BoundedMap<K, V> {
   readonly #limit: number;
   readonly #entries = new Map<K, V>();
+  /**
+   * Points at the next entry to evict. A new iterator would have to skip the slots of all entries
+   * that were evicted since V8 last compacted the map.
+   */
+  #oldest: Iterator<K> | undefined;
 
   constructor(limit: number) {
     this.#limit = limit;
@@ -16,15 +21,16 @@ export class BoundedMap<K, V> {
   }
 
   set(key: K, value: V): void {
-    this.#entries.delete(key);
+    this.delete(key);
     this.#entries.set(key, value);
     if (this.#entries.size <= this.#limit) return;
-    const [oldest] = this.#entries.keys();
-    this.#entries.delete(oldest as K);
+    this.#oldest ??= this.#entries.keys();
+    this.#entries.delete(this.#oldest.next().value);
   }
 
   delete(key: K): void {
-    this.#entries.delete(key);
+    // An iterator that does not advance keeps every earlier table of the map in memory.
+    if (this.#entries.delete(key)) this.#oldest = undefined;
   }
 
   /** Returns the values, least recently written first. */

@@ -3,7 +3,7 @@
  * encoding and sort order everywhere.
  * @module
  */
-import { createHash } from 'node:crypto';
+import crypto from 'node:crypto';
 import { varint } from 'multiformats';
 import { base32 } from 'multiformats/bases/base32';
 
@@ -44,20 +44,57 @@ export const varintBytes = (n: number): Uint8Array =>
   varint.encodeTo(n, new Uint8Array(varint.encodingLength(n)));
 
 export const sha256 = (bytes: Uint8Array): Uint8Array =>
-  new Uint8Array(createHash('sha256').update(bytes).digest());
+  fromBinary(crypto.hash('sha256', bytes, 'binary'));
+
+/** A digest is cheaper to receive as a binary string than as a `Buffer`, which lives outside V8's heap. */
+function fromBinary(text: string): Uint8Array {
+  const bytes = new Uint8Array(text.length);
+  for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
+  return bytes;
+}
+
+/** A part of a tagged hash. Text stands for its UTF-8 encoding. */
+type HashPart = Uint8Array | string;
 
 /**
  * A domain-separated SHA-256 hash. The tag and each part are prefixed with their 32-bit big-endian
  * length, so two different lists of parts never produce the same input.
  */
-export function taggedHash(tag: string, ...parts: readonly Uint8Array[]): Uint8Array {
-  const hash = createHash('sha256');
-  for (const part of [utf8Bytes(tag), ...parts]) {
-    const length = new Uint8Array(4);
-    new DataView(length.buffer).setUint32(0, part.length);
+export const taggedHash = (tag: string, ...parts: readonly HashPart[]): Uint8Array =>
+  fromBinary(hashParts([tag, ...parts], 'binary'));
+
+/** {@link taggedHash} in lower-case hex. */
+export const taggedHashHex = (tag: string, ...parts: readonly HashPart[]): string =>
+  hashParts([tag, ...parts], 'hex');
+
+/** Short inputs are joined here and hashed in one call. It is wiped after each use. */
+const joined = Buffer.alloc(8_192);
+
+function hashParts(parts: readonly HashPart[], encoding: 'binary' | 'hex'): string {
+  // One UTF-16 code unit takes at most three bytes in UTF-8.
+  let most = 0;
+  for (const part of parts) most += 4 + part.length * (typeof part === 'string' ? 3 : 1);
+  if (most > joined.length) return hashLongParts(parts, encoding);
+  let end = 0;
+  for (const part of parts) {
+    const length = typeof part === 'string' ? joined.write(part, end + 4) : part.length;
+    if (typeof part !== 'string') joined.set(part, end + 4);
+    end = joined.writeUInt32BE(length, end) + length;
+  }
+  const input = new Uint8Array(joined.buffer, joined.byteOffset, end);
+  const digest = crypto.hash('sha256', input, encoding);
+  input.fill(0);
+  return digest;
+}
+
+function hashLongParts(parts: readonly HashPart[], encoding: 'binary' | 'hex'): string {
+  const hash = crypto.createHash('sha256');
+  const length = Buffer.alloc(4);
+  for (const part of parts) {
+    length.writeUInt32BE(Buffer.byteLength(part));
     hash.update(length).update(part);
   }
-  return new Uint8Array(hash.digest());
+  return hash.digest().toString(encoding);
 }
 
 /** Does not run in constant time. Never use it to compare secrets. */

@@ -12,11 +12,12 @@ import { z } from 'zod';
 import type { Epoch, PeerId, Term } from './brands.ts';
 import { equalBytes, flatText, sha256 } from './bytes.ts';
 import { BzzzError } from './errors.ts';
+import { readPlain, writePlain } from './plain-cbor.ts';
 
 const SHA2_256 = 0x12;
 
 /** Encodes a value deterministically. The value must not contain `undefined`. */
-export const encode = (value: unknown): Uint8Array => dagCbor.encode(value);
+export const encode = (value: unknown): Uint8Array => writePlain(value) ?? dagCbor.encode(value);
 
 /**
  * Decodes and validates untrusted bytes.
@@ -36,16 +37,21 @@ export function decode<T>(
       `${name}: size of ${bytes.length} bytes exceeds the limit of ${maxBytes}`,
     );
   }
-  let value: unknown;
+  const plain = readPlain(bytes);
+  return check(name, schema, plain === undefined ? readAny(name, bytes) : plain);
+}
+
+/** @throws BAD_MESSAGE if the bytes are not canonical DAG-CBOR. */
+function readAny(name: string, bytes: Uint8Array): unknown {
   try {
-    value = dagCbor.decode(bytes);
+    const value = dagCbor.decode(bytes);
     // The decoder accepts some non-canonical encodings. Reject them, or one value could have two
     // hashes.
     if (!equalBytes(dagCbor.encode(value), bytes)) throw new Error('encoding is not canonical');
+    return value;
   } catch (cause) {
     throw new BzzzError('BAD_MESSAGE', `${name}: invalid DAG-CBOR`, { cause });
   }
-  return check(name, schema, value);
 }
 
 /**
@@ -53,7 +59,7 @@ export function decode<T>(
  * @throws BAD_MESSAGE with the path of the first invalid field.
  */
 export function check<T>(name: string, schema: z.ZodType<T>, value: unknown): T {
-  const result = schema.safeParse(value);
+  const result = compiledIfBusy(schema).safeParse(value);
   if (result.success) return result.data;
   const issue = result.error.issues[0];
   const path = issue?.path.join('.') ?? '';
@@ -63,6 +69,20 @@ export function check<T>(name: string, schema: z.ZodType<T>, value: unknown): T 
     message,
     issue?.path.at(-1) === 'must' ? { hint: UPDATE } : {},
   );
+}
+
+/** Compiling costs as much as a few dozen parses, and memory, so rarely used schemas are spared. */
+const COMPILE_AFTER_USES = 32;
+
+/** For each schema, the number of its uses, and later its compiled form. */
+const usage = new WeakMap<z.ZodType, number | z.ZodType>();
+
+/** A compiled schema is a generated function. It falls back to the original to report errors. */
+function compiledIfBusy<T>(schema: z.ZodType<T>): z.ZodType<T> {
+  const known = usage.get(schema) ?? 0;
+  if (typeof known !== 'number') return known as z.ZodType<T>;
+  usage.set(schema, known < COMPILE_AFTER_USES ? known + 1 : z.compile(schema));
+  return schema;
 }
 
 const UPDATE = 'upgrade bzzz on the host that rejected the message';

@@ -18,7 +18,7 @@ import { publicKeyFromRaw } from '@libp2p/crypto/keys';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { BoundedMap } from './bounded-map.ts';
 import type { PeerId } from './brands.ts';
-import { equalBytes, taggedHash, toHex, utf8Bytes, varintBytes } from './bytes.ts';
+import { taggedHashHex, toHex, utf8Bytes, varintBytes } from './bytes.ts';
 import { BzzzError } from './errors.ts';
 import type { Signer } from './ports.ts';
 
@@ -130,6 +130,7 @@ interface Parts {
 const KEY_HEAD = Uint8Array.of(0x0a, 36, 0x08, 0x01, 0x12, 32);
 /** Protobuf field 2, the payload type. */
 const TYPE_FIELD = Uint8Array.of(0x12, PAYLOAD_TYPE.length, ...PAYLOAD_TYPE);
+const TYPE_PREFIXED = TYPE_FIELD.slice(1);
 const PAYLOAD_TAG = 0x1a;
 /** The start of protobuf field 5, the signature. */
 const SIGNATURE_HEAD = Uint8Array.of(0x2a, 64);
@@ -141,21 +142,36 @@ const HEAD_BYTES = KEY_HEAD.length + 32 + TYPE_FIELD.length;
  */
 function marshal({ publicKey, payload, signature }: Parts): Uint8Array {
   const { length } = payload;
-  const field = length === 0 ? [] : [Uint8Array.of(PAYLOAD_TAG), varintBytes(length), payload];
-  const parts = [KEY_HEAD, publicKey, TYPE_FIELD, ...field, SIGNATURE_HEAD, signature];
-  return new Uint8Array(Buffer.concat(parts));
+  const head = [KEY_HEAD, publicKey, TYPE_FIELD, payloadHead(length)];
+  return new Uint8Array(Buffer.concat([...head, payload, SIGNATURE_HEAD, signature]));
 }
+
+const payloadHead = (length: number): Uint8Array =>
+  length === 0 ? new Uint8Array() : Uint8Array.of(PAYLOAD_TAG, ...varintBytes(length));
 
 /**
  * Parses an envelope. Returns undefined unless the bytes are exactly what `marshal` produces.
  * Envelopes are therefore not malleable: nobody can re-encode a signature to get a different hash.
  */
 function unmarshal(bytes: Uint8Array): Parts | undefined {
-  const publicKey = bytes.subarray(KEY_HEAD.length, KEY_HEAD.length + 32);
-  const signature = bytes.subarray(-64);
   const end = bytes.length - SIGNATURE_HEAD.length - 64;
-  const parts = { publicKey, payload: bytes.subarray(payloadStart(bytes, end), end), signature };
-  return equalBytes(marshal(parts), bytes) ? parts : undefined;
+  const start = payloadStart(bytes, end);
+  if (end < HEAD_BYTES || start > end) return undefined;
+  const head = payloadHead(end - start);
+  const isCanonical =
+    hasAt(bytes, 0, KEY_HEAD) &&
+    hasAt(bytes, KEY_HEAD.length + 32, TYPE_FIELD) &&
+    start === HEAD_BYTES + head.length &&
+    hasAt(bytes, HEAD_BYTES, head) &&
+    hasAt(bytes, end, SIGNATURE_HEAD);
+  if (!isCanonical) return undefined;
+  const publicKey = bytes.subarray(KEY_HEAD.length, KEY_HEAD.length + 32);
+  return { publicKey, payload: bytes.subarray(start, end), signature: bytes.subarray(-64) };
+}
+
+function hasAt(bytes: Uint8Array, offset: number, expected: Uint8Array): boolean {
+  for (let i = 0; i < expected.length; i++) if (bytes[offset + i] !== expected[i]) return false;
+  return true;
 }
 
 /** Returns the offset of the payload, after its tag and length, or `end` if there is no payload. */
@@ -182,8 +198,7 @@ function verifySigner(domain: string, bytes: Uint8Array, parts: Parts): PeerId {
   return peerId;
 }
 
-const hashOf = (domain: string, envelope: Uint8Array): string =>
-  toHex(taggedHash(domain, envelope));
+const hashOf = (domain: string, envelope: Uint8Array): string => taggedHashHex(domain, envelope);
 
 /**
  * Caches the signers of envelopes that were verified or created here, by the hash of domain and
@@ -225,6 +240,7 @@ const base64url = (bytes: Uint8Array): string => Buffer.from(bytes).toString('ba
  * with its length as an unsigned varint.
  */
 function signedBytes(domain: string, payload: Uint8Array): Uint8Array {
-  const parts = [utf8Bytes(domain), PAYLOAD_TYPE, payload];
-  return new Uint8Array(Buffer.concat(parts.flatMap((part) => [varintBytes(part.length), part])));
+  const name = Buffer.from(domain);
+  const [nameLength, length] = [varintBytes(name.length), varintBytes(payload.length)];
+  return Buffer.concat([nameLength, name, TYPE_PREFIXED, length, payload]);
 }

@@ -6,7 +6,7 @@
  * @module
  */
 import type { PeerId } from './brands.ts';
-import { compareBytes, taggedHash, utf8Bytes } from './bytes.ts';
+import { compareBytes, taggedHash } from './bytes.ts';
 
 /**
  * The parameters of one use of the ranking. They must never change, or hosts that run different
@@ -30,7 +30,7 @@ export function rankPeers(
 ): readonly PeerId[] {
   const sign = first === 'smallest' ? 1 : -1;
   return [...peers]
-    .map((peer) => ({ peer, weight: taggedHash(tag, subject, utf8Bytes(peer)) }))
+    .map((peer) => ({ peer, weight: taggedHash(tag, subject, peer) }))
     .sort((a, b) => sign * compareBytes(a.weight, b.weight))
     .map(({ peer }) => peer);
 }

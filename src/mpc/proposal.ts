@@ -11,7 +11,7 @@
 
 import { z } from 'zod';
 import type { ClusterId, KeyId, PeerId, RequestId, SessionId } from '../base/brands.ts';
-import { taggedHash, toHex } from '../base/bytes.ts';
+import { taggedHashHex, toHex } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import type { OpenedEnvelope } from '../base/envelope.ts';
 import { openEnvelope } from '../base/envelope.ts';
@@ -273,7 +273,7 @@ export const isPerRequest = ({ proposal }: SignedProposal): boolean =>
 
 /** The session id is the tagged SHA-256 of the signed payload, in hex. */
 const sessionIdOf = (payload: Uint8Array): SessionId =>
-  toHex(taggedHash('bzzz/session/1', payload)) as SessionId;
+  taggedHashHex('bzzz/session/1', payload) as SessionId;
 
 /**
  * Signs a proposal of any kind.

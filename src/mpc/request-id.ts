@@ -5,7 +5,7 @@
  */
 
 import type { ClusterId, KeyId, RequestId } from '../base/brands.ts';
-import { taggedHash, toHex, utf8Bytes } from '../base/bytes.ts';
+import { taggedHashHex } from '../base/bytes.ts';
 import type { EcdsaOptions } from './types.ts';
 
 /** The values that identify a signing request. */
@@ -22,8 +22,7 @@ export interface RequestParts {
 /** Returns the tagged SHA-256 of the parts, in hex. */
 export function requestIdOf(request: RequestParts): RequestId {
   const { clusterId, keyId, purpose, messageHash, ecdsa } = request;
-  const parts = [utf8Bytes(clusterId), utf8Bytes(keyId), utf8Bytes(purpose), messageHash];
-  if (ecdsa === undefined) return toHex(taggedHash('bzzz/request/1', ...parts)) as RequestId;
-  const options = [ecdsa.hash, ecdsa.path.join('/')].map((text) => utf8Bytes(text));
-  return toHex(taggedHash('bzzz/request/2', ...parts, ...options)) as RequestId;
+  const parts = [clusterId, keyId, purpose, messageHash];
+  if (ecdsa === undefined) return taggedHashHex('bzzz/request/1', ...parts) as RequestId;
+  return taggedHashHex('bzzz/request/2', ...parts, ecdsa.hash, ecdsa.path.join('/')) as RequestId;
 }

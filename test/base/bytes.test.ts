@@ -1,6 +1,7 @@
 /** Tests byte encodings that other programs must be able to read. */
+import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { toHex, varintBytes } from '../../src/base/bytes.ts';
+import { taggedHash, taggedHashHex, toHex, varintBytes } from '../../src/base/bytes.ts';
 
 describe('an unsigned varint', () => {
   it.each([
@@ -14,5 +15,20 @@ describe('an unsigned varint', () => {
     [2 ** 31, '8080808008'],
   ])('encodes %i as in the specification', (n, hex) => {
     expect(toHex(varintBytes(n))).toBe(hex);
+  });
+});
+
+describe('a tagged hash', () => {
+  it.each([0, 1, 2_700, 8_100, 8_192, 20_000])('hashes parts of length %i with prefixes', (n) => {
+    for (const part of [new Uint8Array(n).fill(7), 'a'.repeat(n), '€'.repeat(n), '\ud800']) {
+      const expected = createHash('sha256');
+      for (const bytes of ['tag', part, 'end'].map((each) => Buffer.from(each))) {
+        expected.update(Buffer.from(bytes.length.toString(16).padStart(8, '0'), 'hex'));
+        expected.update(bytes);
+      }
+      const hex = expected.digest('hex');
+      expect(toHex(taggedHash('tag', part, 'end'))).toBe(hex);
+      expect(taggedHashHex('tag', part, 'end')).toBe(hex);
+    }
   });
 });

@@ -61,6 +61,20 @@ describe('signed envelope (libp2p RFC 0002)', () => {
     );
   });
 
+  it('is rejected if the length of its payload has another encoding', async () => {
+    const signer = await testSigner('a');
+    const lengthAt = 55;
+    const sealed = [...signer.seal('d', payload)];
+    expect(sealed[lengthAt]).toBe(payload.length);
+    const padded = sealed.toSpliced(lengthAt, 1, payload.length | 0x80, 0);
+    const empty = signer.seal('d', new Uint8Array());
+    expect(openEnvelope('d', empty).payload).toHaveLength(0);
+    const explicit = [...empty].toSpliced(lengthAt - 1, 0, 0x1a, 0);
+    for (const bytes of [padded, explicit]) {
+      expect(() => openEnvelope('d', Uint8Array.from(bytes))).toThrow(/malformed/);
+    }
+  });
+
   it('is rejected if bytes are appended, so that it is not malleable', async () => {
     const sealed = (await testSigner('a')).seal('d', payload);
     const longer = new Uint8Array([...sealed, 0x28, 0x01]);

@@ -6,7 +6,7 @@
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
-import { taggedHash, toHex } from '../../base/bytes.ts';
+import { taggedHashHex } from '../../base/bytes.ts';
 
 /** The point methods whose results are cached. */
 export interface MemoPoint {
@@ -68,7 +68,7 @@ export function memoiseVerify(
 ): typeof verify {
   const valid = new BoundedMap<string, true>(MEMO_SIGNATURES);
   return (groupKey, message, signature) => {
-    const name = toHex(taggedHash('bzzz/verified/1', groupKey, message, signature));
+    const name = taggedHashHex('bzzz/verified/1', groupKey, message, signature);
     if (valid.get(name) === true) return true;
     const isValid = verify(groupKey, message, signature);
     if (isValid) valid.set(name, true);

@@ -8,7 +8,7 @@
  */
 
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
-import { fromHex, taggedHash, toHex, utf8Bytes } from '../../../../base/bytes.ts';
+import { fromHex, taggedHashHex } from '../../../../base/bytes.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { type MessageOf, openKind, type PackageMessage, type Received } from './messages.ts';
 import type { Slot } from './session-nonces.ts';
@@ -37,7 +37,7 @@ export const slotOf = ({
  * @param payload the signed payload of the package, which includes `boot` and `counter`.
  */
 export const attemptId = (sid: SessionId, coordinator: PeerId, payload: Uint8Array): string =>
-  toHex(taggedHash('bzzz/sign/attempt/1', utf8Bytes(sid), utf8Bytes(coordinator), payload));
+  taggedHashHex('bzzz/sign/attempt/1', sid, coordinator, payload);
 
 export function attemptIdBytes(id: string): Uint8Array {
   const bytes = fromHex(id);
