@@ -37,6 +37,8 @@
  * - `approvers/1`: reads who made a request that needs approval (`origin`), and the reports of who
  *   approved or denied it (`mpc/decision`).
  * - `replace/1`: reads other hosts' decisions on a host replacement (`mpc/replace`).
+ * - `rest/1`: reads the time of the next heartbeat (`next`) from an idle leader, and the election
+ *   message `wake`. A host with explicit election timing withholds it (src/node/own-tags.ts).
  * @module
  */
 import type { PeerId } from './brands.ts';
@@ -63,6 +65,7 @@ export const TAGS = [
   'ecdsa/1',
   'decrypt/1',
   'replace/1',
+  'rest/1',
 ] as const;
 
 export type Tag = (typeof TAGS)[number];

@@ -34,6 +34,8 @@ const MAX_QUEUED_INPUTS = 2 * MAX_QUEUED_MESSAGES;
 const LATE_MS = 20;
 /** Number of event loop iterations to wait after a late timer. */
 const LATE_ITERATIONS = 3;
+/** A pending timer that is due this much too early is reset, which costs less than waking up. */
+const TOO_EARLY_MS = 500;
 
 export interface ActorDeps
   extends Pick<RunnerDeps<ElectionState, ElectionInput, ElectionEffect>, 'perform' | 'onCrash'> {
@@ -93,13 +95,14 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
   }
 
   /**
-   * Arms the timer. If the pending timer is due earlier, it is kept, and is set again after it
-   * fires. This avoids a reset on every heartbeat.
+   * Arms the timer. If the pending timer is due slightly earlier, it is kept, and is set again after
+   * it fires. This avoids a reset on every heartbeat.
    */
   protected override paused(): void {
     const at = wakeAt(this.state);
     if (this.#waking || this.#tickDue || at === Number.POSITIVE_INFINITY) return;
-    if (this.#timer.isPending && this.#timerAt <= at) return;
+    const earlyMs = at - this.#timerAt;
+    if (this.#timer.isPending && earlyMs >= 0 && earlyMs < TOO_EARLY_MS) return;
 
     this.#timerAt = at;
     const ms = Math.max(0, Math.ceil(at - this.#deps.clock.now()));

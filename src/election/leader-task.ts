@@ -28,6 +28,7 @@
  */
 
 import { type Millis, millis, type Term } from '../base/brands.ts';
+import { coarseClock } from '../base/coarse-clock.ts';
 import { type BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock, Env } from '../base/ports.ts';
@@ -223,7 +224,10 @@ export function taskFault(state: TaskState): TaskFault | undefined {
  */
 export type Progress = (waitMs?: number) => void;
 
-/** Sleeps inside a leader task, and declares the wait so that it does not count as a stall. */
+/**
+ * Sleeps inside a leader task, and declares the wait so that it does not count as a stall. A sleep
+ * of a second or more ends on a tick of the coarse clock.
+ */
 export function sleepInTask(
   clock: Clock,
   ms: number,
@@ -231,7 +235,7 @@ export function sleepInTask(
   progress: Progress,
 ): Promise<void> {
   progress(ms);
-  return pause(clock, ms, signal);
+  return pause(coarseClock(clock), ms, signal);
 }
 
 /** A task that runs as long as this node is the leader. */
@@ -262,6 +266,8 @@ export class LeaderTaskRunner {
   #state: TaskState = TASK_IDLE;
   #controller = new AbortController();
   readonly #timer: Timer;
+  /** The interval with which the timer was last set. */
+  #tickMs = 0;
   /** The last clock reading, and the corresponding value of `#now()`. */
   #readAt = 0;
   #time = 0;
@@ -277,7 +283,7 @@ export class LeaderTaskRunner {
     this.#task = task;
     this.#deps = deps;
     this.#limits = limits;
-    this.#timer = new Timer(deps.clock);
+    this.#timer = new Timer(coarseClock(deps.clock));
   }
 
   /** Starts a run for `term` as soon as any earlier run has ended. */
@@ -315,13 +321,13 @@ export class LeaderTaskRunner {
   }
 
   /**
-   * Returns monotonic time, excluding periods when the process was suspended. The timer ticks four
-   * times within the shortest watchdog limit. A gap longer than that limit therefore means that the
-   * process was not running, so the task could not report progress.
+   * Returns monotonic time, excluding periods when the process was suspended. A gap much longer
+   * than the timer's interval means that the process was not running, so the task could not report
+   * progress.
    */
   #now(): Millis {
     const now = this.#deps.clock.now();
-    this.#time += Math.min(now - this.#readAt, this.#shortestMs);
+    this.#time += Math.min(now - this.#readAt, Math.max(this.#shortestMs, 2 * this.#tickMs));
     this.#readAt = now;
     return millis(this.#time);
   }
@@ -377,9 +383,16 @@ export class LeaderTaskRunner {
 
   /** Keeps the watchdog's timer running unless the task is idle. */
   #watch(): void {
-    if (this.#state.phase === 'idle') this.#timer.clear();
-    else if (!this.#timer.isPending) {
-      this.#timer.set(Math.max(1, this.#shortestMs / 4), () => this.#feed({ type: 'tick' }));
+    const state = this.#state;
+    if (state.phase === 'idle') {
+      this.#timer.clear();
+      return;
     }
+    // A task that is under way can only stall, which has the longest limit.
+    const isUnderWay = state.phase === 'running' && state.started;
+    const tickMs = Math.max(1, (isUnderWay ? this.#limits.stallMs : this.#shortestMs) / 4);
+    if (this.#timer.isPending && tickMs === this.#tickMs) return;
+    this.#tickMs = tickMs;
+    this.#timer.set(tickMs, () => this.#feed({ type: 'tick' }));
   }
 }

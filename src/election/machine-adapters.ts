@@ -1,15 +1,16 @@
 /**
- * Adapts the roster (the cluster's membership log) and this node's signing key to the interfaces of
- * the election state machine. The machine uses only those interfaces, so the simulator can
- * substitute fakes.
+ * Adapts the roster (the cluster's membership log), the members' feature tags and this node's
+ * signing key to the interfaces of the election state machine. The machine uses only those
+ * interfaces, so the simulator can substitute fakes.
  * @module
  */
-import type { ClusterId } from '../base/brands.ts';
-import type { Signer } from '../base/ports.ts';
+import type { ClusterId, PeerId } from '../base/brands.ts';
+import type { Direct, Signer } from '../base/ports.ts';
+import type { TagSupport } from '../base/tags.ts';
 import type { Chain } from '../roster/chain.ts';
 import { assembleEntry, hashBody, openSignature, signBody } from '../roster/entry.ts';
 import { checkChange } from '../roster/membership.ts';
-import type { ElectionCrypto, RosterFacts } from './machine/types.ts';
+import type { ElectionCrypto, RestSupport, RosterFacts } from './machine/types.ts';
 import { openVote, signVote } from './machine/vote.ts';
 
 /**
@@ -38,6 +39,14 @@ function factsOf({ genesis, membership, view }: Chain): RosterFacts {
     members: membership.members,
     check: (change, invitationId) => checkChange(membership, genesis.policy, change, invitationId),
   };
+}
+
+export function restSupport(
+  tags: Pick<TagSupport, 'supports'>,
+  direct: Pick<Direct, 'connected'>,
+): RestSupport {
+  const supports = (peer: PeerId): boolean => tags.supports(peer, 'rest/1');
+  return { supports, allConnected: () => direct.connected().every(supports) };
 }
 
 /**

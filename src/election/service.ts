@@ -20,6 +20,7 @@ import { type Evidence, EvidenceStore } from './evidence.ts';
 import { TermHistory, type TermRecord } from './history.ts';
 import { LeaderRequests } from './leader-requests.ts';
 import { LeaderWatch } from './leader-watch.ts';
+import { isResting } from './machine/rest.ts';
 import type { Timing } from './machine/settings.ts';
 import type {
   ElectionContext,
@@ -27,10 +28,11 @@ import type {
   ElectionInput,
   HardState,
   Leadership,
+  RestSupport,
   RosterFacts,
   Trigger,
 } from './machine/types.ts';
-import { createElectionCrypto, rosterFacts } from './machine-adapters.ts';
+import { createElectionCrypto, restSupport, rosterFacts } from './machine-adapters.ts';
 import { Outgoing } from './outgoing.ts';
 import { PendingRequests } from './pending-requests.ts';
 import { ElectionReporter, type Emit, type LeadershipHooks } from './reporter.ts';
@@ -57,6 +59,8 @@ export interface ElectionDeps extends Env {
   /** Resolves after one event loop iteration. actor.ts explains why ticks wait for it. */
   readonly nextTurn: () => Promise<void>;
   readonly timing: Timing;
+  /** Whether this host announces the tag `rest/1`, which lets an idle election rest. */
+  readonly mayRest: boolean;
   /**
    * Returns the voters in the order in which they should campaign. Safety does not depend on it.
    */
@@ -117,6 +121,7 @@ export class ElectionService {
   readonly #pendingRequests: PendingRequests;
   readonly #requests: LeaderRequests;
   readonly #actor: ElectionActor;
+  readonly #rest: RestSupport | undefined;
   #subscriptions: Cancel[] = [];
   #phase: 'made' | 'running' | 'stopped' = 'made';
   #crash: string | undefined;
@@ -158,6 +163,7 @@ export class ElectionService {
       leaderWaitMs: SUCCESSION_TIMEOUTS * deps.timing.timeoutMs,
     });
     const crypto = createElectionCrypto(roster.view.clusterId, signer);
+    this.#rest = deps.mayRest ? restSupport(deps.tags, direct) : undefined;
     this.#actor = new ElectionActor(persisted.hard, {
       clock,
       nextTurn: deps.nextTurn,
@@ -233,6 +239,11 @@ export class ElectionService {
 
   get isLeader(): boolean {
     return this.#leaderWatch.current?.leader === this.#self;
+  }
+
+  /** Whether the leader has slowed its heartbeats because nothing needs it (machine/rest.ts). */
+  get isResting(): boolean {
+    return this.#leaderWatch.current !== undefined && isResting(this.#actor.state);
   }
 
   leader(): KnownLeader | undefined {
@@ -319,11 +330,20 @@ export class ElectionService {
   // -- requests
 
   /**
+   * Wakes a resting election, so that a silent leader is replaced one election timeout from now at
+   * the latest. Call it before sending a request to the leader. The methods below do so themselves.
+   */
+  wake(): void {
+    if (this.#phase === 'running') this.#actor.feed({ type: 'wake' });
+  }
+
+  /**
    * Asks the leader to commit a roster change, and resolves once this node has the new entry.
    * @throws NOT_A_VOTER unless this node is a voter or is removing itself; NO_LEADER or TIMEOUT,
    * after which the change may still be applied; the errors of roster/membership.ts.
    */
   propose(change: Change, invitationId?: Uint8Array): Promise<Epoch> {
+    this.wake();
     return this.#requests.propose(change, invitationId);
   }
 
@@ -338,6 +358,7 @@ export class ElectionService {
     to?: PeerId,
     options: { readonly force?: boolean } = {},
   ): Promise<{ readonly peerId: PeerId; readonly term: Term }> {
+    this.wake();
     const { leader, term } = await this.#requests.transfer(to, options.force ?? false);
     return { peerId: leader, term };
   }
@@ -347,6 +368,7 @@ export class ElectionService {
    * @throws the same errors as {@link transfer}.
    */
   stepDown(): Promise<{ readonly term: Term }> {
+    this.wake();
     return this.#requests.stepDown();
   }
 
@@ -409,7 +431,7 @@ export class ElectionService {
     const { clock, random, timing, ranking, roundTripMs } = this.#deps;
     const randomFraction = () => random.bytes(4).reduce((sum, byte) => (sum + byte) / 256, 0);
     const now = clock.now();
-    const seen = { ranking: ranking(), roundTripMs: roundTripMs() };
+    const seen = { ranking: ranking(), roundTripMs: roundTripMs(), rest: this.#rest };
     return { self: this.#self, now, random: randomFraction, timing, roster, crypto, ...seen };
   }
 

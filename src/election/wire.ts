@@ -28,7 +28,13 @@ const hash = field.bytes(32);
 export const acceptedSchema = z.strictObject({ ballot: term, body: bodySchema });
 
 const schema = z.discriminatedUnion('type', [
-  wireObject({ type: z.literal('beat'), term, round: field.uint, ...position }),
+  wireObject({
+    type: z.literal('beat'),
+    term,
+    round: field.uint,
+    next: field.uint.exactOptional(),
+    ...position,
+  }),
   wireObject({ type: z.literal('beat-reply'), term, round: field.uint, ...position }),
   wireObject({ type: z.literal('pre-vote'), term, ...position }),
   wireObject({ type: z.literal('pre-vote-reply'), term, refusal, ...position }),
@@ -55,6 +61,7 @@ const schema = z.discriminatedUnion('type', [
     entry: field.bytesUpTo(LIMITS.rosterEntryBytes),
   }),
   wireObject({ type: z.literal('stand'), term }),
+  wireObject({ type: z.literal('wake'), term }),
 ]);
 
 /** The result fits within {@link LIMITS.noteBytes}, because roster entries are bounded too. */

@@ -13,7 +13,6 @@ import { TokenStore } from '../auth/token-store.ts';
 import { createSigner } from '../base/envelope.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import type { Clock, Logger, Random } from '../base/ports.ts';
-import { TAGS } from '../base/tags.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import { LiveSettings } from '../config/live-settings.ts';
 import { checkAgainstRoster } from '../config/rules.ts';
@@ -42,6 +41,7 @@ import { BackupMaker } from './backup/maker.ts';
 import { announcedSettings } from './config-reload.ts';
 import { Leadership, PROTOCOLS } from './leader-tasks/leadership.ts';
 import { ownName } from './own-name.ts';
+import { ownTags } from './own-tags.ts';
 import { announcementView, type OwnStatus, reachPort } from './party-view.ts';
 import { Backends } from './records/backends.ts';
 import { planRecords, type Records, recordsPort } from './records/records.ts';
@@ -134,6 +134,7 @@ export async function assemble<N extends Assembled>(
     isRestored: abstention !== undefined,
     openSpoolFile: spoolFiles(files.paths.spool),
   });
+  const tags = ownTags(deps.effective);
   const networkStore = store.root.sub('network');
   const admittedAs = roster.view.members.get(roster.self)?.name;
   const bootstrap = await loadPeers(
@@ -155,7 +156,7 @@ export async function assemble<N extends Assembled>(
         partyReady: false,
         draining: false,
         suites: [...SUITE_TABLE.keys()],
-        protocols: [...PROTOCOLS, ...TAGS],
+        protocols: [...PROTOCOLS, ...tags],
         load: 0,
         ...announcedSettings(config),
       },
@@ -260,6 +261,7 @@ export async function assemble<N extends Assembled>(
     },
   );
   const leadership = await Leadership.open({
+    mayRest: tags.includes('rest/1'),
     config,
     roster,
     network,
@@ -326,7 +328,12 @@ function policyProgramOf(
 
 /** Gives the network access to the election, which is created later and so is looked up on use. */
 const lateElection = (node: () => Assembled | undefined) => ({
-  leader: () => node()?.leadership.election.leader()?.peerId,
+  leader() {
+    // The caller is about to forward a request to the leader.
+    const election = node()?.leadership.election;
+    election?.wake();
+    return election?.leader()?.peerId;
+  },
   handOver: async () => node()?.leadership.handOver(),
 });
 

@@ -200,6 +200,11 @@ export const METRICS: readonly MetricDefinition[] = [
   gauge('leader_known', 'Whether this host has a leader (1) or not (0)', ({ leadership }) =>
     leadership.isEnabled && leadership.election.leader() !== undefined ? 1 : 0,
   ),
+  gauge(
+    'election_resting',
+    'Whether the leader has slowed its heartbeats because the cluster is idle (1) or not (0)',
+    ({ leadership }) => (leadership.isEnabled && leadership.election.isResting ? 1 : 0),
+  ),
   counter(
     'duty_errors_total',
     "Total number of errors in the leader's background tasks",

@@ -122,6 +122,7 @@ export class ElectionLab {
       store: (settings.store ?? ((store) => store))(root.sub('election')),
       nextTurn: () => new Promise((resolve) => setImmediate(resolve)),
       timing: { ...TIMING, ...settings.timing },
+      mayRest: true,
       ranking: () => roster.view.voters,
       roundTripMs: () => 0,
       rttOf: () => null,

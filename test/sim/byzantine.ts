@@ -25,7 +25,15 @@ export function lie(world: World, liar: SimNode, node: SimNode): void {
   node.feed({ type: 'message', from: liar.id, message: forgeMessage(world, liar, node) });
 }
 
-function forgeMessage({ rng }: World, liar: SimNode, node: SimNode): Message {
+/** Wakes some followers but not the leader. That must do no harm, so it is not recorded as a fault. */
+export function wakeSome({ list, restRng }: World, liar: SimNode): void {
+  for (const node of list) {
+    if (node === liar || node.leads || !node.hasTag || restRng.chance(0.3)) continue;
+    node.feed({ type: 'message', from: liar.id, message: { type: 'wake', term: node.hard.term } });
+  }
+}
+
+function forgeMessage({ rng, restRng }: World, liar: SimNode, node: SimNode): Message {
   const { facts, bytes } = node.head;
   const term = Math.min(node.hard.term + rng.pick(JUMPS), LARGEST) as Term;
   const rosterPosition = { rosterTerm: facts.term, epoch: facts.epoch };
@@ -51,6 +59,10 @@ function forgeMessage({ rng }: World, liar: SimNode, node: SimNode): Message {
       return bytes === null ? { type: 'stand', term } : { type, term, entry: bytes };
     case 'stand':
       return { type, term };
+    case 'beat': {
+      const idle = node.hasTag && restRng.chance(0.5) ? { next: restRng.pick(JUMPS) } : {};
+      return { type, term, round, ...idle, ...rosterPosition };
+    }
     default:
       return { type, term, round, ...rosterPosition };
   }

@@ -31,7 +31,14 @@ export function runSeeds(options: CampaignOptions): Campaign {
   const { from, seeds, outcomes = false, only, keepGoing = false } = options;
   const began = performance.now();
   const failures: SeedResult[] = [];
-  const stats: Stats = { elections: 0, certified: 0, fenced: 0, crashes: 0 };
+  const stats: Stats = {
+    elections: 0,
+    certified: 0,
+    fenced: 0,
+    crashes: 0,
+    idle: 0,
+    replacedAtRest: 0,
+  };
   let events = 0;
   let ms = 0;
   let refusals = 0;
@@ -65,12 +72,13 @@ export function summary({
   refusals,
   failures,
 }: Campaign): string {
-  const { elections, certified, fenced, crashes } = stats;
+  const { elections, certified, fenced, crashes, idle, replacedAtRest } = stats;
   return [
     `${seeds} seeds in ${seconds.toFixed(1)} s: ${events} events,`,
     `${minutes.toFixed(0)} simulated minutes, ${elections} elections,`,
     `${certified} roster changes certified, ${refusals} requests refused,`,
-    `${fenced} stale messages fenced, ${crashes} crashes, ${failures.length} violations`,
+    `${fenced} stale messages fenced, ${crashes} crashes, ${idle} idle heartbeats,`,
+    `${replacedAtRest} leaders replaced at rest, ${failures.length} violations`,
   ].join(' ');
 }
 

@@ -24,6 +24,8 @@ export function electionHolds({ from, seeds }: Seeds): void {
   expect(campaign.stats.elections).toBeGreaterThan(2 * seeds);
   expect(campaign.stats.certified).toBeGreaterThan(2 * seeds);
   expect(campaign.stats.fenced).toBeGreaterThan(seeds / 2);
+  expect(campaign.stats.idle).toBeGreaterThan(2 * seeds);
+  expect(campaign.stats.replacedAtRest).toBeGreaterThan(seeds / 10);
 }
 
 type Simulated = 'keys' | 'sessions' | 'versions';

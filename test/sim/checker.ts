@@ -29,6 +29,7 @@ import { Churn, hasRunawayTerm } from './churn.ts';
 import { leaderOf } from './faults.ts';
 import type { SimNode } from './node.ts';
 import { RequestTracker } from './request-tracker.ts';
+import { RestChecker } from './rest-checker.ts';
 import { ancestor, indexOf, type Link, majorityOf } from './toy.ts';
 import { type Invariant, Violation } from './violation.ts';
 import type { World } from './world.ts';
@@ -38,6 +39,10 @@ export interface Stats {
   certified: number;
   fenced: number;
   crashes: number;
+  /** Rounds of idle heartbeats. */
+  idle: number;
+  /** Leaders that were failed at rest, and replaced in time. */
+  replacedAtRest: number;
 }
 
 /** The checker's record of one node. */
@@ -46,9 +51,9 @@ interface NodeRecord {
   readonly votes: Map<number, PeerId>;
   /** The entry hashes that the node has signed, keyed by `epoch ballot`. */
   readonly signed: Map<string, number>;
-  /** The term of the leader that the node follows, and when it last heard from that leader. */
+  /** The term of the leader that the node follows, and when that leader's silence begins to count. */
   led: { readonly term: Term; readonly at: Millis } | null;
-  /** For a leader: the local time of each member's last reply. */
+  /** For a leader: the local time from which each member's silence counts. */
   readonly replies: Map<PeerId, Millis>;
   /** The local time of its election, or of its latest roster change since then. */
   ledSince: Millis;
@@ -63,7 +68,14 @@ interface NodeRecord {
 }
 
 export class Checker {
-  readonly stats: Stats = { elections: 0, certified: 0, fenced: 0, crashes: 0 };
+  readonly stats: Stats = {
+    elections: 0,
+    certified: 0,
+    fenced: 0,
+    crashes: 0,
+    idle: 0,
+    replacedAtRest: 0,
+  };
   readonly #world: World;
   readonly #outcomes: boolean;
   readonly #records: NodeRecord[] = [];
@@ -76,6 +88,7 @@ export class Checker {
   readonly #links = new Map<number, Link>();
   readonly #churn: Churn;
   readonly requests: RequestTracker;
+  readonly rest: RestChecker;
   /** Set during the final phase, in which no election may happen. */
   quiet = false;
 
@@ -84,6 +97,7 @@ export class Checker {
     this.#outcomes = outcomes;
     const count = world.plan.peers.length;
     this.#churn = new Churn(world);
+    this.rest = new RestChecker(world);
     this.requests = new RequestTracker((invariant, message) => this.fail(invariant, message));
     for (let i = 0; i < count; i++) this.#records.push(newRecord());
     this.#links.set(indexOf(world.toy.genesis.hash), world.toy.genesis);
@@ -307,6 +321,7 @@ export class Checker {
     const { state } = step;
     const record = this.#record(node);
     record.isVoter = node.roster.facts.voters.includes(node.id);
+    if (this.rest.stepped(node, input, before, step)) this.#woken(node, record);
     if (state.role === 'leader') this.#checkSingleLeader(node, state.hard.term);
     if (input.type === 'message') this.#afterMessage(node, record, input, before, step);
     else if (input.type === 'link' && !input.live && before.leader?.leader === input.peer) {
@@ -326,6 +341,12 @@ export class Checker {
     if (before.role === 'leader' && state.role === 'leader') this.#checkQuorum(node, record, state);
   }
 
+  /** After a wake-up, silence counts from now at the latest. */
+  #woken({ localNow: now }: SimNode, record: NodeRecord): void {
+    if (record.led !== null && record.led.at > now) record.led = { ...record.led, at: now };
+    for (const [peer, at] of record.replies) if (at > now) record.replies.set(peer, now);
+  }
+
   #afterMessage(
     node: SimNode,
     record: NodeRecord,
@@ -340,9 +361,11 @@ export class Checker {
     else if (message.type === 'beat' || message.type === 'propose') {
       // A node has accepted a leader's message if it replies to it.
       const counts = step.effects.some((effect) => isReplyTo(effect, from));
-      if (counts) record.led = { term: message.term, at: node.localNow };
+      if (counts)
+        record.led = { term: message.term, at: this.rest.heardLeader(node, message, step) };
     } else if (message.type === 'beat-reply') {
-      record.replies.set(from, node.localNow);
+      const at = Math.max(node.localNow, this.rest.announcedIn(node, message.round));
+      if (at > (record.replies.get(from) ?? 0)) record.replies.set(from, at as Millis);
     } else if (message.type === 'stand' && step.state.hard.term > before.hard.term) {
       record.led = null;
       this.#churn.transferred(step.state.hard.term);
@@ -422,12 +445,17 @@ export class Checker {
     this.#roles.set(term, node.id);
   }
 
-  /** E4: a leader steps down if no majority has replied for one election timeout. */
+  /**
+   * E4: a leader steps down if no majority has replied for one election timeout. The reply to an
+   * idle heartbeat counts until the time that the heartbeat announced.
+   */
   #checkQuorum(node: SimNode, record: NodeRecord, state: ElectionState): void {
     const { heartbeatMs, timeoutMs } = this.#world.plan.timing;
     const slack = 2 * heartbeatMs;
     const now = node.localNow;
-    if (wakeAt(state) > now + slack) this.fail('E4', `${node.id} leads without a heartbeat timer`);
+    if (wakeAt(state) > Math.max(now + slack, this.rest.announced(node))) {
+      this.fail('E4', `${node.id} leads, and its next heartbeat is later than announced`);
+    }
     const earliest = now - timeoutMs - slack;
     if (record.ledSince > earliest || record.wokeAt > now - slack) return;
     const { voters } = node.head.facts;

@@ -52,7 +52,7 @@ export class Churn {
   /** A late vote or pre-vote may legitimately trigger an election long after it was sent. */
   late(a: number, b: number, message: Message): void {
     this.disturbPair(a, b);
-    const harmless = message.type === 'beat' || message.type === 'beat-reply';
+    const harmless = ['beat', 'beat-reply', 'wake'].includes(message.type);
     if (!harmless) this.#lateVoteAt = this.#world.now;
   }
 

@@ -16,6 +16,8 @@ it('produces the same trace for the same seed', () => {
 it.each([2265543, 2311039, 2490594, 2963646, 4084471, 4311466])(
   'upholds the invariants for regression seed %i',
   (seed) => {
-    expect(runSeed(seed, { trace: false, outcomes: false }).violation).toBeUndefined();
+    // These seeds reproduce their scenarios only with nodes that never rest.
+    const options = { trace: false, outcomes: false, neverRests: true };
+    expect(runSeed(seed, options).violation).toBeUndefined();
   },
 );

@@ -4,7 +4,7 @@
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import { equalBytes } from '../../src/base/bytes.ts';
 import type { Change, EntryBody } from '../../src/roster/entry.ts';
-import { damageDisk, lie } from './byzantine.ts';
+import { damageDisk, lie, wakeSome } from './byzantine.ts';
 import type { SimNode } from './node.ts';
 import type { Fault } from './plan.ts';
 import { pickWeighted } from './random.ts';
@@ -134,6 +134,12 @@ function injectFault(world: World, fault: Fault): void {
       return;
     case 'damage':
       damageDisk(world, anyone);
+      return;
+    case 'wake':
+      anyone.feed({ type: 'wake' });
+      return;
+    case 'wake-some':
+      wakeSome(world, anyone);
       return;
   }
 }

@@ -16,7 +16,7 @@ describe.each(MUTANTS)('$name', ({ name, edits, expects, outcomes, seeds = [1, 1
     (_how, expected, more, from) => {
       const flags = ['--only', expected.join(), ...more];
       const found = runMutant({ name, edits, from, script: 'test/sim/run.ts', flags });
-      expect(expected, found.output.slice(0, 2000)).toContain(found.violation?.slice(0, 2));
+      expect(expected, found.output.slice(0, 2000)).toContain(found.violation?.split(':')[0]);
     },
   );
 });

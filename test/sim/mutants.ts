@@ -241,4 +241,186 @@ export const MUTANTS: readonly Mutant[] = [
     outcomes: ['E4'],
     seeds: [4, 4],
   },
+  {
+    name: 'a leader never rests',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'const TIMEOUTS_BEFORE_REST = 3;',
+        replacement: 'const TIMEOUTS_BEFORE_REST = 3_000;',
+      },
+    ],
+    expects: ['REST'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a leader rests beside a node without the tag',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'rest?.allConnected() !== true',
+        replacement: 'rest === undefined',
+      },
+    ],
+    expects: ['REST'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'wake is sent to nodes without the tag',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'peer !== self && rest?.supports(peer)',
+        replacement: 'peer !== self',
+      },
+    ],
+    expects: ['REST'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a leader rests while a roster change is pending',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'hasPendingWork(step, state) || ',
+        replacement: '',
+      },
+    ],
+    expects: ['REST'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a leader counts its own pause as silence',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'restUntil: idle.until, ',
+        replacement: '',
+      },
+    ],
+    expects: ['E7'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a leader pauses before a majority has acknowledged',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'idle === null || acknowledgedAt < idle.since',
+        replacement: 'idle === null',
+      },
+    ],
+    expects: ['E4'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a leader pauses for longer than it announced',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'nextHeartbeatAt: idle.until }',
+        replacement: 'nextHeartbeatAt: idle.until + 300 }',
+      },
+    ],
+    expects: ['E4'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a woken leader does not resume its heartbeats',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'state.idle === null ? state.nextHeartbeatAt : context.now',
+        replacement: 'state.nextHeartbeatAt',
+      },
+    ],
+    expects: ['E4'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a resting voter grants pre-votes',
+    edits: [
+      {
+        file: 'src/election/machine/voter.ts',
+        snippet: 'later(state.leaderHeardAt, state.restUntil)',
+        replacement: 'state.leaderHeardAt',
+      },
+    ],
+    expects: ['E4'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a follower accepts a pause of any length',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'Math.min(next, timing.timeoutMs)',
+        replacement: 'next',
+      },
+    ],
+    expects: ['E6'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a woken follower rests again at once',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'now - state.wokenAt < timing.timeoutMs',
+        replacement: 'now < state.wokenAt',
+      },
+    ],
+    expects: ['E6'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a request wakes no other voter',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: "wasResting || source === 'local'",
+        replacement: "wasResting && source === 'member'",
+      },
+    ],
+    expects: ['E6'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'wake is not relayed',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: "wasResting || source === 'local'",
+        replacement: "source === 'local'",
+      },
+    ],
+    expects: ['E6'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
+  {
+    name: 'a woken voter keeps its late deadline',
+    edits: [
+      {
+        file: 'src/election/machine/rest.ts',
+        snippet: 'earlier(state.campaignAt, nextCampaignAt(step))',
+        replacement: 'state.campaignAt',
+      },
+    ],
+    expects: ['E6'],
+    outcomes: [],
+    seeds: [1, 1],
+  },
 ];

@@ -21,6 +21,8 @@ const LATE_MS = 40;
 export class Network extends LinkModel<number> {
   /** If true, the next TimeoutNow message is held back until a partition heals. */
   holdTimeoutNow = false;
+  /** Selects the `wake` messages to lose. Losing them does not count as a fault. */
+  losesWake: (from: SimNode, to: SimNode) => boolean = () => false;
   readonly #world: World;
   readonly #count: number;
   #held: Held[] = [];
@@ -44,6 +46,7 @@ export class Network extends LinkModel<number> {
     const target = nodes.get(to);
     if (source === undefined || target === undefined) return;
     if (!this.isOpen(source.index, target.index)) return;
+    if (message.type === 'wake' && this.losesWake(source, target)) return;
     if (this.holdTimeoutNow && message.type === 'stand') {
       this.holdTimeoutNow = false;
       this.#held.push({ from, to, message });

@@ -14,6 +14,7 @@ import type {
   ElectionState,
   ElectionStep,
   HardState,
+  RestSupport,
 } from '../../src/election/machine/types.ts';
 import type { CrashPoint } from './plan.ts';
 import { ancestor, type Link } from './toy.ts';
@@ -37,6 +38,8 @@ export class SimNode {
   // -- volatile state
   up = false;
   paused = false;
+  /** Whether the process that started last supports `rest/1`. */
+  hasTag = false;
   state: ElectionState | undefined;
   /** The local clock is `offset + rate * simulation time`. */
   rate: number;
@@ -84,6 +87,18 @@ export class SimNode {
     return this.up && this.state?.role === 'leader';
   }
 
+  /** What this node knows about the tags of the others. */
+  readonly rest: RestSupport = {
+    supports: (peer) => this.#world.nodes.get(peer)?.hasTag === true,
+    allConnected: () =>
+      this.#world.list.every(
+        (other) =>
+          other.hasTag ||
+          !this.head.facts.members.has(other.id) ||
+          !this.#world.net.isOpen(this.index, other.index),
+      ),
+  };
+
   get runs(): boolean {
     return this.up && !this.paused;
   }
@@ -95,8 +110,9 @@ export class SimNode {
     this.paused = false;
     this.offset = this.#world.rng.between(0, 10_000);
     this.#view = this.head;
+    this.hasTag = this.#world.restRng.chance(this.#world.plan.tagged);
     this.#world.checker.started(this);
-    this.#world.trace(this, 'starts');
+    this.#world.trace(this, this.hasTag ? 'starts' : 'starts without rest/1');
     this.#take(beginElection(this.hard, this.#context()));
     this.#pump();
   }
@@ -204,6 +220,7 @@ export class SimNode {
       crypto: this.crypto,
       ranking: this.#ranked.voters,
       roundTripMs: plan.measures ? 2 * plan.delay : 0,
+      rest: this.hasTag ? this.rest : undefined,
     };
   }
 

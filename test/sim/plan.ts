@@ -45,7 +45,9 @@ export type Fault =
   | 'late-stand'
   | 'propose-twice'
   | 'lie'
-  | 'damage';
+  | 'damage'
+  | 'wake'
+  | 'wake-some';
 
 export interface Plan extends NetworkConditions {
   readonly peers: readonly PeerId[];
@@ -87,6 +89,11 @@ export interface Plan extends NetworkConditions {
   /** Mean time between two faults. */
   readonly everyMs: number;
   readonly chaosMs: number;
+  /**
+   * The probability that a process supports `rest/1`. It is drawn at each start, so a value between
+   * 0 and 1 gives a mixed cluster with upgrades and downgrades.
+   */
+  readonly tagged: number;
 }
 
 type Weights = Readonly<Partial<Record<Fault, number>>>;
@@ -272,5 +279,34 @@ export function planOf(rng: Rng): Plan {
     faults: Object.entries(faults) as [Fault, number][],
     everyMs: rng.pick(every),
     chaosMs: rng.pick([4000, 8000, 12000]),
+    tagged: 0,
   };
+}
+
+/** The faults and requests that hit a resting cluster. */
+const IDLE_FAULTS: Weights = {
+  wake: 4,
+  'wake-some': 3,
+  'pause-leader': 3,
+  'crash-leader': 2,
+  'isolate-leader': 2,
+  'one-way': 2,
+  pause: 1,
+  crash: 1,
+  isolate: 1,
+  bridge: 1,
+  loss: 2,
+  change: 2,
+  'change-then-fault': 1,
+  transfer: 1,
+  campaign: 1,
+  lie: 2,
+};
+
+/** Lets the nodes of most plans rest, and gives some plans long idle periods between faults. */
+export function withRest(plan: Plan, rng: Rng): Plan {
+  const tagged = rng.pick([0, 0.7, 1, 1, 1]);
+  if (tagged === 0 || !rng.chance(0.3)) return { ...plan, tagged };
+  const faults = Object.entries(IDLE_FAULTS) as [Fault, number][];
+  return { ...plan, tagged, faults, everyMs: rng.pick(SELDOM), chaosMs: 12_000 };
 }

@@ -1,12 +1,13 @@
 /**
  * Runs the election simulator for one seed: first a phase of faults, then a fault-free phase that
- * checks liveness and stability.
+ * checks liveness and stability. If the cluster can rest, a last phase fails its resting leader.
  */
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import type { Stats } from './checker.ts';
 import { leaderOf, requestChange, scheduleFaults } from './faults.ts';
 import type { SimNode } from './node.ts';
+import { checkIdleCluster, failRestingLeader } from './rest-phase.ts';
 import { majorityOf } from './toy.ts';
 import { Violation } from './violation.ts';
 import { World, type WorldOptions } from './world.ts';
@@ -52,6 +53,7 @@ function checkLiveness(world: World): void {
   const { plan, checker } = world;
   const alive = survivors(world);
   endFaults(world, alive);
+  const faultsEndedAt = world.now;
   // Delayed messages from a dead leader may still arrive and postpone the election.
   const late = plan.straggle > 0 ? plan.straggleMs : 0;
   const timeoutMs = (5 * plan.timing.timeoutMs) / (1 - plan.skew) + 500 + late;
@@ -59,7 +61,7 @@ function checkLiveness(world: World): void {
   if (!world.run(timeoutMs, isLed) && hasMajority(alive)) {
     checker.fail('E6', `no leader after ${Math.round(timeoutMs)} ms without faults`);
   }
-  if (!canChangeRoster(world, alive, timeoutMs) && hasMajority(alive)) {
+  if (!canAdmit(world, alive, 'z' as PeerId, timeoutMs) && hasMajority(alive)) {
     checker.fail('E6', 'no roster change succeeds without faults');
   }
   world.run(plan.timing.timeoutMs);
@@ -74,6 +76,33 @@ function checkLiveness(world: World): void {
     new Set(alive.flatMap((node) => node.state?.leader?.leader ?? [])).size === 1;
   checker.quiet = world.run(plan.timing.timeoutMs, agree) && isLed();
   world.run(3 * plan.timing.timeoutMs);
+  checkRest(world, alive, faultsEndedAt + late);
+}
+
+/**
+ * E6, E7: an idle cluster rests, and replaces a leader that fails at rest.
+ * @param lateUntil the time by which all delayed messages have arrived.
+ */
+function checkRest(world: World, alive: readonly SimNode[], lateUntil: number): void {
+  const { plan, checker } = world;
+  if (!alive.every((node) => node.hasTag)) return;
+  world.run(Math.max(0, lateUntil - world.now));
+  const leader = stableLeader(world, alive);
+  if (leader === undefined || !checker.quiet) return;
+  const members = alive.filter((node) => leader.head.facts.members.has(node.id));
+  // A member with a damaged term does not follow the leader, and may keep it awake.
+  if (members.some((node) => node.hard.term !== leader.hard.term)) return;
+  checkIdleCluster(world, leader, members);
+  const others = members.filter((node) => node !== leader);
+  if (!hasMajority(others)) return;
+  failRestingLeader(world, leader, others);
+  // One election timeout has passed already.
+  if (
+    !canAdmit(world, others, 'y' as PeerId, (4 * plan.timing.timeoutMs) / (1 - plan.skew) + 500)
+  ) {
+    checker.fail('E6', 'no roster change succeeds after the resting leader has failed');
+  }
+  checker.stats.replacedAtRest++;
 }
 
 /**
@@ -139,8 +168,12 @@ function stableLeader(world: World, alive: readonly SimNode[]): SimNode | undefi
 }
 
 /** Admits a new host, retrying across leader changes. Returns whether that succeeded. */
-function canChangeRoster(world: World, alive: readonly SimNode[], timeoutMs: number): boolean {
-  const newcomer = 'z' as PeerId;
+function canAdmit(
+  world: World,
+  alive: readonly SimNode[],
+  newcomer: PeerId,
+  timeoutMs: number,
+): boolean {
   const change: Change = { kind: 'admit', peer: newcomer, role: 'observer', noVoter: true };
   const until = world.now + timeoutMs;
   const isDone = (): boolean => {

@@ -11,6 +11,8 @@ export type Invariant =
   | 'E6'
   | 'E7'
   | 'E8'
+  /** The rules for a resting election, which rest-checker.ts lists. */
+  | 'REST'
   | 'S1'
   | 'S2'
   | 'S3'

@@ -5,7 +5,7 @@ import type { Change } from '../../src/roster/entry.ts';
 import { Checker } from './checker.ts';
 import { Network } from './network.ts';
 import { SimNode } from './node.ts';
-import { type CrashPoint, type Plan, planOf } from './plan.ts';
+import { type CrashPoint, type Plan, planOf, withRest } from './plan.ts';
 import { createRng, type Rng } from './random.ts';
 import { VirtualTime } from './time.ts';
 import { changeText, type Link, Toy } from './toy.ts';
@@ -15,6 +15,8 @@ export interface WorldOptions {
   readonly trace: boolean;
   /** Turn off the white-box checks and report only externally visible harm (see checker.ts). */
   readonly outcomes: boolean;
+  /** No node supports `rest/1`. */
+  readonly neverRests?: boolean;
 }
 
 const MAX_CRASHES = 30;
@@ -23,6 +25,8 @@ const MAX_EVENTS = 60_000;
 
 export class World extends VirtualTime {
   readonly rng: Rng;
+  /** Draws the choices about resting, so that `neverRests` does not shift any other choice. */
+  readonly restRng: Rng;
   readonly plan: Plan;
   readonly toy: Toy;
   readonly net: Network;
@@ -44,7 +48,9 @@ export class World extends VirtualTime {
     super(MAX_EVENTS);
     this.#options = options;
     this.rng = createRng(seed);
-    this.plan = planOf(this.rng);
+    this.restRng = createRng(~seed);
+    const plan = planOf(this.rng);
+    this.plan = options.neverRests ? plan : withRest(plan, this.restRng);
     this.toy = new Toy(this.plan.peers[0] as PeerId);
     this.checker = new Checker(this, options.outcomes);
     this.net = new Network(this, this.plan.peers.length);
@@ -218,6 +224,7 @@ function messageText(toy: Toy, message: Message): string {
   const parts: string[] = [type, `term ${term}`];
   if ('epoch' in message) parts.push(`epoch ${message.epoch}`);
   if ('round' in message) parts.push(`round ${message.round}`);
+  if ('next' in message) parts.push(`next ${message.next}`);
   if ('refusal' in message) parts.push(message.refusal === null ? 'GRANTED' : message.refusal);
   if ('transfer' in message && message.transfer) parts.push('transfer');
   if (type === 'propose')

@@ -21,11 +21,13 @@ import { signSnapshot } from './snapshot.ts';
 import { Submitters } from './submitters.ts';
 import { type JobChange, type Submission, TableBatch, type TableStep } from './table.ts';
 import { takeOver } from './takeover.ts';
-import { EMPTY_TABLE, type Job, type JobKind, type JobTable } from './types.ts';
+import { EMPTY_TABLE, isEnded, type Job, type JobKind, type JobTable } from './types.ts';
 import { type AttemptRef, type AttemptStatus, jobRpc, type Report } from './wire.ts';
 
 /** How long to wait for the election to depose this node after a voter reports a newer term. */
 const DEMOTION_MS = 3_000;
+/** The longest sleep between two batches once all jobs have finished. */
+const IDLE_MS = 60_000;
 
 interface Pending {
   readonly change: JobChange;
@@ -126,10 +128,11 @@ export class JobLeader {
       progress(LIMITS.directRequestMs);
       await this.#takeOver();
       while (!this.#signal.aborted) {
-        progress(this.#options.tickMs);
+        progress();
         await this.#runBatch();
         if (this.#pending.length > 0) continue;
-        await pause(this.#deps.clock, this.#options.tickMs, this.#wake.signal);
+        const ms = [...this.#table.jobs.values()].every(isEnded) ? IDLE_MS : this.#options.tickMs;
+        await sleepInTask(this.#deps.clock, ms, this.#wake.signal, progress);
         if (this.#wake.signal.aborted) this.#wake = new AbortController();
       }
     } finally {
@@ -138,6 +141,11 @@ export class JobLeader {
       for (const { reject } of [...this.#inProgress, ...this.#pending.splice(0)])
         reject(leadershipLost());
     }
+  }
+
+  /** Runs the next batch without delay. */
+  wake(): void {
+    this.#wake.abort();
   }
 
   /**
@@ -184,7 +192,7 @@ export class JobLeader {
     const applied = new Promise<TableStep>((resolve, reject) => {
       this.#pending.push({ change, from, resolve, reject });
     });
-    this.#wake.abort();
+    this.wake();
     return applied;
   }
 

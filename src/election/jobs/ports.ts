@@ -45,6 +45,8 @@ export interface JobDeps extends Env {
   isReady(peer: PeerId): boolean;
   /** The leader as far as this node knows. */
   leader(): { readonly peerId: PeerId; readonly term: Term } | undefined;
+  /** Called before a request to the leader, so that a silent leader is replaced promptly. */
+  wakeElection(): void;
   /**
    * Checks `term` as a fencing token and persists it (see term-fence.ts).
    * @throws STALE_TERM if this node has seen a higher term; NOT_LEADER if it is implausibly high.
@@ -72,7 +74,7 @@ export interface JobOptions {
    * An owner that is disconnected for this long loses the jobs that it has begun. @default 5,000
    */
   readonly orphanMs: number;
-  /** How often the leader schedules when no change wakes it. @default 250 */
+  /** How often the leader schedules while any job is unfinished. @default 250 */
   readonly tickMs: number;
   /** Delay between attempts to reach a peer or the leader. @default 200 */
   readonly retryMs: number;

@@ -96,6 +96,11 @@ export class JobService implements Service {
     stop: (term: Term): Promise<void> => this.#runner.demote(term),
   } as const;
 
+  /** Call this when the voters may have changed, so that new voters get the job table. */
+  votersChanged(): void {
+    this.#leader?.wake();
+  }
+
   /** Returns the health of the scheduler, which runs only on the leader. */
   health(): LeaderTaskHealth {
     return this.#runner.health();
@@ -158,6 +163,7 @@ export class JobService implements Service {
 
   /** @throws NO_LEADER. */
   #currentLeader(): { readonly peerId: PeerId; readonly term: Term } {
+    this.#deps.wakeElection();
     const leader = this.#deps.leader();
     if (leader === undefined)
       throw new BzzzError('NO_LEADER', 'cannot schedule jobs: the cluster has no leader');

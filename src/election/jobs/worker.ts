@@ -9,6 +9,7 @@
  */
 
 import type { PeerId, Term } from '../../base/brands.ts';
+import { coarseClock } from '../../base/coarse-clock.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -22,7 +23,7 @@ import { type AssignedJob, type AttemptRef, type AttemptStatus, jobRpc } from '.
 
 export type WorkerDeps = Pick<
   JobDeps,
-  'voters' | 'leader' | 'fence' | 'store' | 'clock' | 'log' | 'executors'
+  'voters' | 'leader' | 'wakeElection' | 'fence' | 'store' | 'clock' | 'log' | 'executors'
 > & { readonly direct: Requester };
 
 interface Run {
@@ -56,8 +57,8 @@ export class JobWorker {
     this.#records = records;
 
     this.#direct = abortable(deps.direct, this.#stop.signal, 'DRAINING');
-    this.#beginTask = new Task(deps.clock, (task) => this.#beginLoop(task));
-    this.#reportTask = new Task(deps.clock, (task) => this.#reportLoop(task));
+    this.#beginTask = new Task(coarseClock(deps.clock), (task) => this.#beginLoop(task));
+    this.#reportTask = new Task(coarseClock(deps.clock), (task) => this.#reportLoop(task));
   }
 
   /** Loads the stored results. Attempts that were running when the process ended count as lost. */
@@ -178,6 +179,7 @@ export class JobWorker {
   }
 
   #leader(): { readonly peerId: PeerId; readonly term: Term } {
+    this.#deps.wakeElection();
     const leader = this.#deps.leader();
     if (leader === undefined) throw toBzzzError('no leader', 'NO_LEADER');
     return leader;

@@ -3,7 +3,7 @@
  * leadership transfer (Ongaro 2014, §3.10). It also proposes new entries of the roster (the
  * cluster's membership log, whose version number is the epoch), and sends missing entries to
  * members that lag behind. It steps down when it stops hearing from a majority (check-quorum,
- * invariant E4 in docs/reference/invariants.md).
+ * invariant E4 in docs/reference/invariants.md). rest.ts decides when it slows its heartbeats.
  *
  * | input                                    | next role | effects                             |
  * | ---------------------------------------- | --------- | ----------------------------------- |
@@ -20,13 +20,16 @@ import type { Millis, PeerId, Term } from '../../base/brands.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { majority } from '../../roster/entry.ts';
+import { idlePeriod, pauseHeartbeats, wakeLeader } from './rest.ts';
 import { proposeNext, resendProposal } from './roster-entries.ts';
 import {
   adoptTerm,
   asFollower,
   depose,
+  earlier,
   isOnlyVoter,
   isVoter,
+  later,
   NEVER,
   ownPosition,
   refuse,
@@ -42,7 +45,7 @@ type Input<T extends ElectionInput['type']> = Extract<ElectionInput, { type: T }
 
 /** Number of recent heartbeat rounds whose send time is kept. */
 const REMEMBERED_ROUNDS = 64;
-/** Non-voters receive only every fifth heartbeat. */
+/** Non-voters receive only every fifth heartbeat, and the first one of each idle period. */
 const NON_VOTER_ROUNDS = 5;
 /** Number of heartbeat rounds before missing entries are resent to a member. */
 const RESEND_ROUNDS = 5;
@@ -64,6 +67,7 @@ export function becomeLeader(step: StepContext, candidacy: Candidate): void {
     round: 0,
     sent: new Map(),
     nextHeartbeatAt: now,
+    idle: null,
     acks: new Map([...candidacy.upToDate].map((peer) => [peer, { ...vote, epoch }])),
     proposal: null,
     inherited,
@@ -81,23 +85,24 @@ export function becomeLeader(step: StepContext, candidacy: Candidate): void {
 export function sendHeartbeats(step: StepContext): void {
   const { state, context } = step;
   if (state.role !== 'leader') return;
-  const { now, timing, roster, self } = context;
+  const { now, timing, roster, self, rest } = context;
   const round = state.round + 1;
   const sent = new Map(state.sent).set(round, now);
   sent.delete(round - REMEMBERED_ROUNDS);
-  const next: Leader = {
-    ...state,
-    round,
-    sent,
-    nextHeartbeatAt: timeAfter(step, timing.heartbeatMs),
-  };
+  const idle = idlePeriod(step, state, quorumAt(step, state));
+  const nextHeartbeatAt = earlier(timeAfter(step, timing.heartbeatMs), idle?.until ?? NEVER);
+  const next: Leader = { ...state, round, sent, idle, nextHeartbeatAt };
   step.state = next;
   const message = { type: 'beat', term: state.hard.term, round, ...ownPosition(step) } as const;
+  const idleMessage = idle === null ? null : { ...message, next: Math.ceil(idle.until - now) };
+  const toAll = round % NON_VOTER_ROUNDS === 1 || idle?.since === now;
   for (const peer of roster.members.keys()) {
-    if (peer === self) continue;
-    if (isVoter(step, peer) || round % NON_VOTER_ROUNDS === 1) send(step, peer, message);
+    if (peer === self || !(toAll || isVoter(step, peer))) continue;
+    send(step, peer, idleMessage !== null && rest?.supports(peer) ? idleMessage : message);
   }
   resendProposal(step, next);
+  // A sole voter is a majority by itself.
+  if (idle !== null) pauseHeartbeats(step, next, heardMajorityAt(step, next));
 }
 
 /** Records a member's acknowledgement and roster epoch, and sends it any entries that it lacks. */
@@ -121,7 +126,10 @@ export function onHeartbeatReply(
   const due = known === undefined || state.round - known.entriesSentRound >= RESEND_ROUNDS;
   const offered = behind && due ? state.round : (known?.entriesSentRound ?? 0);
   const ack: Ack = { round: reply.round, sentAt, epoch, entriesSentRound: offered };
-  step.state = { ...state, acks: new Map(state.acks).set(from, ack) };
+  const next: Leader = { ...state, acks: new Map(state.acks).set(from, ack) };
+  step.state = next;
+  if (epoch !== context.roster.epoch) wakeLeader(step);
+  else if (next.idle !== null) pauseHeartbeats(step, next, heardMajorityAt(step, next));
   if (behind && due) sendEntries(step, from, epoch + 1, state.hard.term);
   if (epoch > context.roster.epoch) step.effects.push({ type: 'exchange', with: from });
   proposeNext(step);
@@ -133,7 +141,7 @@ export const sendEntries = (step: StepContext, to: PeerId, epoch: number, term: 
 /** Checks the quorum, then expires an overdue transfer, then sends heartbeats if they are due. */
 export function onLeaderTick(step: StepContext, state: Leader): void {
   const { now, timing } = step.context;
-  if (now - heardMajorityAt(step, state) > timing.timeoutMs) {
+  if (now - quorumAt(step, state) > timing.timeoutMs) {
     depose(step, state, 'quorum');
     return;
   }
@@ -144,6 +152,10 @@ export function onLeaderTick(step: StepContext, state: Leader): void {
   }
   if (now >= state.nextHeartbeatAt) sendHeartbeats(step);
 }
+
+/** Returns the time from which the silence of the majority counts. */
+const quorumAt = (step: StepContext, state: Leader): Millis =>
+  later(heardMajorityAt(step, state), state.restUntil);
 
 /**
  * Returns the send time of the latest heartbeat that a majority, including this node, acknowledged.
@@ -269,7 +281,12 @@ function isReady({ context }: StepContext, state: Leader, peer: PeerId): boolean
   const { roster, self, now, timing } = context;
   const ack = state.acks.get(peer);
   if (peer === self || ack === undefined || !roster.voters.includes(peer)) return false;
-  return ack.epoch >= roster.epoch && now - ack.sentAt < timing.timeoutMs;
+  // At rest, a voter has nothing to acknowledge for up to one election timeout.
+  const silentSince = Math.max(
+    ack.sentAt,
+    Math.min(state.restUntil, ack.sentAt + timing.timeoutMs),
+  );
+  return ack.epoch >= roster.epoch && now - silentSince < timing.timeoutMs;
 }
 
 function invalidTargetError(step: StepContext, to: PeerId | undefined): BzzzError {

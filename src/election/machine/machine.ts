@@ -2,8 +2,8 @@
  * The election state machine: a pure function from (state, input) to (state, effects). It
  * implements Raft leader election and certifies entries of the roster, the cluster's membership
  * log, by collecting the signatures of a majority of the voters. This file dispatches inputs and
- * holds the logic that all roles share. The roles are in candidate.ts, voter.ts and leader.ts, and
- * certification is in roster-entries.ts.
+ * holds the logic that all roles share. The roles are in candidate.ts, voter.ts and leader.ts,
+ * certification is in roster-entries.ts, and the slow heartbeats of an idle cluster are in rest.ts.
  *
  * A leader's messages are handled according to their term:
  *
@@ -38,6 +38,7 @@ import {
   sendHeartbeatTo,
   trackNewVoters,
 } from './leader.ts';
+import { acceptRest, onWake, wakeLeader } from './rest.ts';
 import {
   finishProposal,
   onAbandon,
@@ -89,6 +90,8 @@ export function beginElection(hard: HardState, context: ElectionContext): Electi
     lost: null,
     leader: null,
     leaderHeardAt: context.now,
+    restUntil: context.now,
+    wokenAt: Number.NEGATIVE_INFINITY as Millis,
     campaignAt: NEVER,
     failures: 0,
     seenVotes: new Map(),
@@ -113,8 +116,20 @@ export function stepElection(
   return { state: step.state, effects: step.effects };
 }
 
+/** The inputs that end a leader's rest, besides `wake` and some messages. */
+const WAKING_INPUTS: ReadonlySet<ElectionInput['type']> = new Set([
+  'link',
+  'roster',
+  'propose',
+  'transfer',
+]);
+
 function handleInput(step: StepContext, input: ElectionInput): void {
+  if (WAKING_INPUTS.has(input.type)) wakeLeader(step);
   switch (input.type) {
+    case 'wake':
+      onWake(step, 'local');
+      break;
     case 'tick':
       onTick(step);
       break;
@@ -160,7 +175,12 @@ function onMessage(step: StepContext, from: PeerId, reported: Message): void {
   const message = admitMessage(step, from, reported);
   if (message === undefined) return;
   switch (message.type) {
+    case 'wake':
+      onWake(step, 'member');
+      break;
     case 'pre-vote':
+      // The sender has missed heartbeats.
+      wakeLeader(step);
       onPreVote(step, from, message);
       break;
     case 'pre-vote-reply':
@@ -211,7 +231,8 @@ function onLeaderMessage(step: StepContext, from: PeerId, message: LeaderMessage
     step.effects.push({ type: 'append', entry: message.entry });
     return;
   }
-  followLeader(step, from);
+  const next = message.type === 'beat' ? message.next : undefined;
+  followLeader(step, from, acceptRest(step, from, next));
   if (message.type === 'propose') onPropose(step, from, message);
   else onHeartbeat(step, from, message);
 }

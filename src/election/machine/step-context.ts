@@ -89,6 +89,15 @@ export function rankOf({ context, state }: StepContext): number {
 export const timeAfter = ({ context }: StepContext, ms: number): Millis =>
   (context.now + ms) as Millis;
 
+export const earlier = (a: Millis, b: Millis): Millis => (a < b ? a : b);
+export const later = (a: Millis, b: Millis): Millis => (a > b ? a : b);
+
+/** Makes silence count from now at the latest. */
+export function endRest(step: StepContext): void {
+  const { state, context } = step;
+  if (state.restUntil > context.now) step.state = { ...state, restUntil: context.now };
+}
+
 /** Non-voters get fewer heartbeats, so they wait this many election timeouts for the leader. */
 export const NON_VOTER_TIMEOUTS = 3;
 
@@ -96,8 +105,9 @@ export const NON_VOTER_TIMEOUTS = 3;
 export function nextCampaignAt(step: StepContext): Millis {
   const { timeoutMs } = step.context.timing;
   if (isOnlyVoter(step)) return step.context.now;
-  if (isVoter(step)) return timeAfter(step, timeoutMs + rankDelay(step));
-  return step.state.leader === null ? NEVER : timeAfter(step, NON_VOTER_TIMEOUTS * timeoutMs);
+  const from = later(step.context.now, step.state.restUntil);
+  if (isVoter(step)) return (from + (timeoutMs + rankDelay(step))) as Millis;
+  return step.state.leader === null ? NEVER : ((from + NON_VOTER_TIMEOUTS * timeoutMs) as Millis);
 }
 
 /** Returns the delay in ms that staggers campaigns by rank, with jitter. */
@@ -141,13 +151,25 @@ export function setLeader(
 
 /** Returns the current state converted to a follower's. Emits no effects. */
 export function asFollower(step: StepContext, campaignAt: Millis): Follower {
-  const { hard, lost, leader, leaderHeardAt, failures, seenVotes } = step.state;
-  return { role: 'follower', hard, lost, leader, leaderHeardAt, campaignAt, failures, seenVotes };
+  const { hard, lost, leader, leaderHeardAt, restUntil, wokenAt, failures, seenVotes } = step.state;
+  return {
+    role: 'follower',
+    hard,
+    lost,
+    leader,
+    leaderHeardAt,
+    restUntil,
+    wokenAt,
+    campaignAt,
+    failures,
+    seenVotes,
+  };
 }
 
 /** Forgets the leader, which allows this node to vote for another candidate. */
 export function loseLeader(step: StepContext, trigger: Trigger): void {
   step.state = { ...step.state, lost: trigger };
+  endRest(step);
   setLeader(step, null, trigger);
 }
 
@@ -182,14 +204,24 @@ export function adoptTerm(
   if (state.role === 'leader') depose(step, state, trigger);
   else if (state.role !== 'follower') step.state = asFollower(step, nextCampaignAt(step));
   step.state = { ...step.state, seenVotes: new Map() };
+  endRest(step);
   persist(step, { ...step.state.hard, term, votedFor });
 }
 
-/** Follows `from` after a valid message from it as leader of the current term. */
-export function followLeader(step: StepContext, from: PeerId): void {
+/**
+ * Follows `from` after a valid message from it as leader of the current term.
+ * @param restUntil the time from which its silence counts.
+ */
+export function followLeader(step: StepContext, from: PeerId, restUntil: Millis): void {
   const { hard, lost } = step.state;
   const { now } = step.context;
-  step.state = { ...asFollower(step, NEVER), leaderHeardAt: now, lost: null, failures: 0 };
+  step.state = {
+    ...asFollower(step, NEVER),
+    leaderHeardAt: now,
+    restUntil,
+    lost: null,
+    failures: 0,
+  };
   setLeader(step, { leader: from, term: hard.term }, lost ?? 'start');
   step.state = { ...step.state, campaignAt: nextCampaignAt(step) };
 }

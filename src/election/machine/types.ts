@@ -88,6 +88,13 @@ export interface ElectionCrypto {
   assemble(body: EntryBody, ballot: Term, signatures: readonly Uint8Array[]): Uint8Array;
 }
 
+/** Reports which hosts announce the tag `rest/1`, and so understand the messages of rest.ts. */
+export interface RestSupport {
+  supports(peer: PeerId): boolean;
+  /** Whether every connected member does. */
+  allConnected(): boolean;
+}
+
 export interface ElectionContext {
   readonly self: PeerId;
   /** Monotonic clock of this node. */
@@ -103,6 +110,8 @@ export interface ElectionContext {
   readonly ranking: readonly PeerId[];
   /** Measured round-trip time to a majority of the voters, or 0 if unknown. */
   readonly roundTripMs: number;
+  /** Undefined if this node never rests. */
+  readonly rest?: RestSupport | undefined;
 }
 
 // -- messages; the transport authenticates the sender
@@ -150,7 +159,13 @@ export type Message =
       readonly accepted: Accepted | null;
     } & RosterPosition)
   /** A heartbeat. */
-  | ({ readonly type: 'beat'; readonly term: Term; readonly round: number } & RosterPosition)
+  | ({
+      readonly type: 'beat';
+      readonly term: Term;
+      readonly round: number;
+      /** Set while the leader rests (rest.ts): the time until the next heartbeat, in ms. */
+      readonly next?: number;
+    } & RosterPosition)
   | ({ readonly type: 'beat-reply'; readonly term: Term; readonly round: number } & RosterPosition)
   | { readonly type: 'propose'; readonly term: Term; readonly body: EntryBody }
   | {
@@ -165,7 +180,9 @@ export type Message =
   /** A certified entry, sent to all members. */
   | { readonly type: 'entry'; readonly term: Term; readonly entry: Uint8Array }
   /** Raft's TimeoutNow: the leader asks this voter to start an election immediately. */
-  | { readonly type: 'stand'; readonly term: Term };
+  | { readonly type: 'stand'; readonly term: Term }
+  /** A member needs the leader (rest.ts). The receiver never adopts the term. */
+  | { readonly type: 'wake'; readonly term: Term };
 
 // -- inputs
 
@@ -182,6 +199,8 @@ export type Trigger =
 
 export type ElectionInput =
   | { readonly type: 'tick' }
+  /** A request on this node needs the leader. */
+  | { readonly type: 'wake' }
   | { readonly type: 'message'; readonly from: PeerId; readonly message: Message }
   /** A leader's message from outside the election, such as a job assignment, carried this term. */
   | { readonly type: 'act'; readonly from: PeerId; readonly term: Term }
@@ -285,6 +304,10 @@ interface Common {
   readonly leader: Leadership | null;
   /** When the leader was last heard from, or when this node started. */
   readonly leaderHeardAt: Millis;
+  /** Silence before this time does not count, because the leader announced it (rest.ts). */
+  readonly restUntil: Millis;
+  /** When this node last learned that the leader is needed. */
+  readonly wokenAt: Millis;
   /** The election deadline: a voter campaigns at this time unless it hears from a leader first. */
   readonly campaignAt: Millis;
   /** Consecutive failed elections since a leader was last heard. Timeouts grow with this count. */
@@ -323,6 +346,13 @@ export interface Ack {
   readonly epoch: Epoch;
   /** The last round in which missing entries were sent to the member, or 0. */
   readonly entriesSentRound: number;
+}
+
+/** A pause between heartbeats that a resting leader has announced. */
+export interface IdlePeriod {
+  /** When the first heartbeat that announced it was sent. */
+  readonly since: Millis;
+  readonly until: Millis;
 }
 
 export interface Follower extends Common {
@@ -367,6 +397,8 @@ export interface Leader extends Common {
   /** Send times of recent heartbeat rounds. */
   readonly sent: ReadonlyMap<number, Millis>;
   readonly nextHeartbeatAt: Millis;
+  /** null unless the leader rests. */
+  readonly idle: IdlePeriod | null;
   readonly acks: ReadonlyMap<PeerId, Ack>;
   readonly proposal: PendingProposal | null;
   /** An entry that voters accepted from an earlier leader. It must be proposed before any other. */

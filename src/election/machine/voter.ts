@@ -24,6 +24,7 @@ import {
   asFollower,
   countFailure,
   isVoter,
+  later,
   nextCampaignAt,
   ownPosition,
   persist,
@@ -154,7 +155,8 @@ const keepsCampaigning = (
  */
 function hasLiveLeader({ state, context }: StepContext): boolean {
   if (state.role === 'leader') return true;
-  return state.lost === null && context.now - state.leaderHeardAt < context.timing.timeoutMs;
+  const silentMs = context.now - later(state.leaderHeardAt, state.restUntil);
+  return state.lost === null && silentMs < context.timing.timeoutMs;
 }
 
 /**

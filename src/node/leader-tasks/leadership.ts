@@ -10,6 +10,7 @@
  */
 
 import type { PeerId } from '../../base/brands.ts';
+import { coarseClock } from '../../base/coarse-clock.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
@@ -53,6 +54,8 @@ export interface LeadershipDeps {
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   /** Set on a voter that was restored from a backup, which must not take part in elections. */
   readonly silence: Abstention | undefined;
+  /** Whether this host announces the tag `rest/1`. */
+  readonly mayRest: boolean;
 }
 
 interface Elected {
@@ -166,6 +169,7 @@ export class Leadership {
       nextTurn,
       emit,
       timing: timingOf(config),
+      mayRest: deps.mayRest,
       ranking: () => ranking?.order() ?? roster.view.voters,
       roundTripMs: () => ranking?.roundTripMs() ?? 0,
       rttOf: (voter) => network.peers().find(({ peerId }) => peerId === voter)?.rttMs ?? null,
@@ -227,7 +231,9 @@ export class Leadership {
       },
     });
     await election.start();
-    this.#leaderCheck = every(clock, LEADER_LOST_MS, () => this.#checkLeader(election));
+    this.#leaderCheck = every(coarseClock(clock), LEADER_LOST_MS, () =>
+      this.#checkLeader(election),
+    );
     this.#warmUp();
   }
 
@@ -314,10 +320,12 @@ function jobsOf(election: ElectionService, deps: LeadershipDeps): JobService {
     members: () => [...roster.view.members.keys()] as readonly PeerId[],
     isReady: (peer) => network.announcer.isReady(peer),
     leader: () => election.leader(),
+    wakeElection: () => election.wake(),
     fence: (from, term) => election.fence(from, term),
     admit: (from, job) => checkSubmission(party(), from, job),
     executors: executorsOf(records, party, () => repairs),
   });
+  roster.onChange(() => jobs.votersChanged());
   const repairs: Repairs = new Repairs({
     self: roster.self,
     clock,

@@ -2,7 +2,8 @@
  * The leader task `voters`, a loop that runs only on the Raft leader. It promotes and demotes
  * members to maintain the desired number of voters. Voters are also scored by their suitability as
  * leader, and this task transfers leadership to a voter that has clearly outscored the leader for
- * long enough.
+ * long enough. It runs when the roster, a connection or an announcement changes, and rarely
+ * otherwise.
  * @module
  */
 import { millis, type Term } from '../../base/brands.ts';
@@ -13,6 +14,7 @@ import { type TransferWatch, transferTarget } from '../../election/machine/score
 import { planVoters } from '../../election/machine/voters.ts';
 import type { ElectionService } from '../../election/service.ts';
 import type { Network } from '../../net/network.ts';
+import type { Change } from '../../roster/entry.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { VoterRanking } from './voter-ranking.ts';
 
@@ -33,8 +35,12 @@ export interface VotersTaskDeps extends Pick<Env, 'clock' | 'log'> {
   readonly jobsReplicated: () => boolean;
 }
 
-/** Interval between checks. */
+/** Interval between checks while a voter change or a transfer is outstanding. */
 const INTERVAL_MS = 500;
+/** Interval between checks otherwise. Scores and absences change without an event. */
+const IDLE_INTERVAL_MS = 5_000;
+/** Delay from an event to its check, so that a burst of events causes one check. */
+const DEBOUNCE_MS = 100;
 /**
  * The interval right after a change. Voters change one at a time, so their number is even between
  * two changes. This interval keeps that period short.
@@ -45,35 +51,54 @@ const FAST_PERIOD_MS = 2_000;
 
 /** The task runs until its signal aborts, which happens when this node stops leading. */
 export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): LeaderTask {
-  const { clock } = deps;
+  const { clock, roster, network } = deps;
   return {
     name: 'voters',
     async run(term, signal, progress) {
       let watch: TransferWatch = new Map();
       let fastUntil = clock.now();
-      while (!signal.aborted) {
-        const changed =
-          options.autoPromote() && deps.jobsReplicated() && (await adjustVoters(deps, progress));
-        if (changed) fastUntil = millis(clock.now() + FAST_PERIOD_MS);
-        watch = await considerTransfer(watch, term, options.minTermMs, deps, progress);
-        await sleepInTask(
-          clock,
-          clock.now() < fastUntil ? FAST_INTERVAL_MS : INTERVAL_MS,
-          signal,
-          progress,
-        );
+      /** Aborted by the first event after a check has begun. */
+      let event = new AbortController();
+      const onEvent = (): void => event.abort();
+      signal.addEventListener('abort', onEvent, { once: true });
+      const subscriptions = [
+        roster.onChange(onEvent),
+        network.direct.onPeer(onEvent),
+        network.announcer.onChange(onEvent),
+      ];
+      const sleep = (ms: number): Promise<void> => sleepInTask(clock, ms, signal, progress);
+      try {
+        while (!signal.aborted) {
+          if (event.signal.aborted) event = new AbortController();
+          const change = options.autoPromote() ? nextChange(deps) : undefined;
+          if (
+            change !== undefined &&
+            deps.jobsReplicated() &&
+            (await propose(change, deps, progress))
+          ) {
+            fastUntil = millis(clock.now() + FAST_PERIOD_MS);
+          }
+          watch = await considerTransfer(watch, term, options.minTermMs, deps, progress);
+          if (clock.now() < fastUntil) await sleep(FAST_INTERVAL_MS);
+          else if (change !== undefined || watch.size > 0) await sleep(INTERVAL_MS);
+          else {
+            await sleepInTask(clock, IDLE_INTERVAL_MS, event.signal, progress);
+            if (event.signal.aborted) await sleep(DEBOUNCE_MS);
+          }
+        }
+      } finally {
+        for (const unsubscribe of subscriptions) unsubscribe();
       }
     },
   };
 }
 
-/** Proposes the next voter change, if one is needed. Returns whether the voters changed. */
-async function adjustVoters(deps: VotersTaskDeps, progress: Progress): Promise<boolean> {
-  const { roster, network, election, log } = deps;
+/** Returns the next voter change, if one is needed. */
+function nextChange({ roster, network }: VotersTaskDeps): Change | undefined {
   const { view, chain } = roster;
   const peers = new Map(network.peers().map((peer) => [peer.peerId, peer]));
   const connected = [...peers.values()].filter((peer) => peer.connected && peer.fresh);
-  const change = planVoters({
+  return planVoters({
     self: roster.self,
     voters: view.voters,
     members: [...view.members.values()].filter(({ peerId }) => network.announcer.isReady(peerId)),
@@ -83,7 +108,11 @@ async function adjustVoters(deps: VotersTaskDeps, progress: Progress): Promise<b
     absentMs: (peer) => network.presence.absentMs(peer),
     maxVoters: chain.genesis.policy.maxVoters,
   });
-  if (change === undefined) return false;
+}
+
+/** Returns whether the change was applied. */
+async function propose(change: Change, deps: VotersTaskDeps, progress: Progress): Promise<boolean> {
+  const { roster, election, log } = deps;
   progress(election.longestRequestMs);
   try {
     await roster.propose(change);

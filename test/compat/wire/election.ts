@@ -38,25 +38,39 @@ const report = { ...attempt, outcome: 'done', text: 'refreshed' } as const;
 const time = new Date(timeMs).toISOString();
 
 export const topics: Record<string, Samples> = {
-  election: variants('type', encodeMessage, decodeMessage, [
-    { type: 'beat', term, round: 1, ...rosterPosition },
-    { type: 'beat-reply', term, round: 1, ...rosterPosition },
-    { type: 'pre-vote', term, ...rosterPosition },
-    { type: 'pre-vote-reply', term, refusal: 'behind', ...rosterPosition },
-    { type: 'vote', term, transfer: true, ...rosterPosition },
-    {
-      type: 'vote-reply',
-      term,
-      refusal: null,
-      vote: bytes(9),
-      accepted: { ballot: term, body },
-      ...rosterPosition,
-    },
-    { type: 'propose', term, body },
-    { type: 'propose-reply', term, hash: bytes(32), signature: bytes(9), standing: rosterPosition },
-    { type: 'entry', term, entry: bytes(9) },
-    { type: 'stand', term },
-  ]),
+  election: {
+    ...variants('type', encodeMessage, decodeMessage, [
+      { type: 'beat', term, round: 1, ...rosterPosition },
+      { type: 'beat-reply', term, round: 1, ...rosterPosition },
+      { type: 'pre-vote', term, ...rosterPosition },
+      { type: 'pre-vote-reply', term, refusal: 'behind', ...rosterPosition },
+      { type: 'vote', term, transfer: true, ...rosterPosition },
+      {
+        type: 'vote-reply',
+        term,
+        refusal: null,
+        vote: bytes(9),
+        accepted: { ballot: term, body },
+        ...rosterPosition,
+      },
+      { type: 'propose', term, body },
+      {
+        type: 'propose-reply',
+        term,
+        hash: bytes(32),
+        signature: bytes(9),
+        standing: rosterPosition,
+      },
+      { type: 'entry', term, entry: bytes(9) },
+      { type: 'stand', term },
+      { type: 'wake', term },
+    ]),
+    'idle-beat': sample(
+      { type: 'beat', term, round: 1, next: 1_000, ...rosterPosition } as const,
+      encodeMessage,
+      decodeMessage,
+    ),
+  },
   'election/propose': {
     request: coded(leaderWire.propose, {
       change,

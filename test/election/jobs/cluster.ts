@@ -121,6 +121,7 @@ export class JobCluster {
         members: () => this.nodes.map(({ peerId }) => peerId),
         isReady: () => true,
         leader: () => node.leader,
+        wakeElection: () => undefined,
         fence: async (_from, term) => {
           if (term < node.term.highest) throw new BzzzError('STALE_TERM', 'fenced');
           node.term.highest = term;

@@ -412,6 +412,7 @@ describe('new voters', () => {
       expect(cluster.node(0).service.isReplicated).toBe(true);
       cluster.voters = cluster.nodes.slice(0, 3).map(({ peerId }) => peerId);
       expect(cluster.node(0).service.isReplicated).toBe(false);
+      cluster.node(0).service.votersChanged();
       await until('spread', () => cluster.node(0).service.isReplicated);
       await until('done', () => allDone(cluster, 1, ['a'])() && allDone(cluster, 2, ['a'])());
       cluster.kill(cluster.node(0));

@@ -39,6 +39,7 @@ class Host {
     const options = { ...JOB_DEFAULTS, retryMs: 2, concurrency: 2 };
     host.worker = await JobWorker.open(options, {
       voters: () => [L],
+      wakeElection: () => undefined,
       leader: () => ({ peerId: L, term: 5 as Term }),
       fence: async (_from, term) => {
         if (term < host.fenced) throw new BzzzError('STALE_TERM', 'fenced');

@@ -109,11 +109,13 @@ describe('the voters task', () => {
         view: { voters: [A], members, epoch: 2 },
         chain: { genesis: { policy: { maxVoters: 5 } } },
         propose: () => propose(clock),
+        onChange: () => () => {},
       },
       network: {
         peers: () =>
           [B, C].map((peerId) => ({ peerId, connected: true, fresh: true, announcement })),
-        announcer: { isReady: () => true },
+        announcer: { isReady: () => true, onChange: () => () => {} },
+        direct: { onPeer: () => () => {} },
         presence: { absentMs: () => 0 },
       },
     };

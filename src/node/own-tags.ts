@@ -1,0 +1,16 @@
+/**
+ * Chooses the feature tags (base/tags.ts) that this host announces. A host withholds a tag if the
+ * feature would override a setting that its operator has set explicitly. Other members then treat
+ * it like a host that runs an older release.
+ * @module
+ */
+import { TAGS, type Tag } from '../base/tags.ts';
+import { type EffectiveConfig, isGiven } from '../config/config.ts';
+
+/** The settings that make a host withhold each tag, even if they are set to their default value. */
+const WITHHELD_BY: Readonly<Partial<Record<Tag, readonly Parameters<typeof isGiven>[1][]>>> = {
+  'rest/1': ['heartbeatInterval', 'electionTimeout'],
+};
+
+export const ownTags = (effective: Pick<EffectiveConfig, 'origins'>): readonly Tag[] =>
+  TAGS.filter((tag) => !WITHHELD_BY[tag]?.some((key) => isGiven(effective, key)));
