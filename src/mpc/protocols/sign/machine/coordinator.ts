@@ -49,10 +49,52 @@ import type { Attempt, Commitment, Coordination, SignedCommitment, SigningState 
  */
 const MAX_EXCUSED_YIELDS = 3;
 
-/**
- * Starts this host's next attempt. Uses commitments that holders sent in advance (preprocessed
- * commitments) if there are enough, and otherwise requests new ones.
- */
+/** How a protocol chooses the signers of an attempt and sends them its package. */
+interface Selection {
+  /** Sends the package without asking the holders first. Returns false if it cannot. */
+  startAtOnce(context: StepContext, slot: Slot): boolean;
+  /** Returns this host's own commitment, if the protocol has commitments. */
+  commit(context: StepContext, slot: Slot): SignedCommitment | undefined;
+  /**
+   * Sends the package if the responses to the `commitRequest` allow it. Returns false otherwise.
+   * @param isTimeout true if the wait for more responses has just timed out.
+   */
+  startIfReady(context: StepContext, coordination: Coordination, isTimeout: boolean): boolean;
+}
+
+const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
+  frost: {
+    startAtOnce: startPooled,
+    commit: (context, slot) => (canSign(context) ? makeCommitment(context, slot) : undefined),
+    startIfReady(context, coordination, isTimeout) {
+      const { silent, session } = context.state;
+      const usable = candidates(context, coordination).filter(
+        ({ author }) => isTimeout || !silent.has(author),
+      );
+      const isEnough = usable.length >= session.start.key.threshold;
+      if (isEnough) sendPackage(context, coordination, usable);
+      return isEnough;
+    },
+  },
+  ecdsa: {
+    startAtOnce(context, slot) {
+      recordFailure(context);
+      const signers = directSigners(context, freeHolders(context));
+      if (signers !== undefined) sendSigners(context, newCoordination(slot), signers);
+      return signers !== undefined;
+    },
+    commit: () => undefined,
+    startIfReady(context, coordination) {
+      const signers = readySigners(context, coordination);
+      if (signers !== undefined) sendSigners(context, coordination, signers);
+      return signers !== undefined;
+    },
+  },
+};
+
+const selectionOf = ({ deps }: StepContext): Selection => SELECTIONS[deps.suite.use];
+
+/** Starts this host's next attempt, at once if possible and otherwise with a `commitRequest`. */
 export function startAttempt(context: StepContext): void {
   const { state, deps } = context;
   const { boot, countFrom = 0 } = state.session.start;
@@ -61,18 +103,15 @@ export function startAttempt(context: StepContext): void {
   const slot = { coordinator: deps.self, boot, counter };
   clearTimer(context, 'takeover');
   emit(context, 'driving', { attempt: state.counter });
-  const isEcdsa = deps.suite.use === 'ecdsa';
-  if (isEcdsa) recordFailure(context);
-  if (isEcdsa ? startDirect(context, slot) : startPooled(context, slot)) return;
+  const selection = selectionOf(context);
+  if (selection.startAtOnce(context, slot)) return;
   const request = send(context, usableHolders(context), { kind: 'commitRequest', boot, counter });
-  const own = !isEcdsa && canSign(context) ? makeCommitment(context, slot) : undefined;
+  const own = selection.commit(context, slot);
   const commitments = new Map(own === undefined ? [] : [[own.author, own]]);
-  // Without its own entry, this host would count itself as unresponsive and the session as stuck.
-  const ready = new Map(isEcdsa && canSign(context) ? [[deps.self, usableHolders(context)]] : []);
   // Back off while every set of ECDSA signers keeps failing.
   const { commitRetryMs, retryMaxMs } = deps.timing;
   const waitMs = Math.min(retryMaxMs, commitRetryMs * 1.5 ** state.history.passes);
-  state.coordination = { ...newCoordination(slot), request, commitments, ready, waitMs };
+  state.coordination = { ...newCoordination(slot), request, commitments, waitMs };
   setTimer(context, 'coordinator', waitMs);
 }
 
@@ -85,13 +124,6 @@ const newCoordination = (slot: Slot): Coordination => ({
   waitMs: 0,
   attempt: undefined,
 });
-
-/** Starts an ECDSA attempt without asking the holders first. Returns false if it cannot. */
-function startDirect(context: StepContext, slot: Slot): boolean {
-  const signers = directSigners(context, freeHolders(context));
-  if (signers !== undefined) sendSigners(context, newCoordination(slot), signers);
-  return signers !== undefined;
-}
 
 /** Starts an ECDSA attempt and waits for the signers' fragments. */
 function sendSigners(
@@ -113,7 +145,10 @@ function sendSigners(
   if (signers.includes(deps.self)) startRounds(context, attempt);
 }
 
-/** Skips round one by using preprocessed commitments. Returns false if there are too few. */
+/**
+ * Skips round one by using commitments that holders sent in advance (preprocessed commitments).
+ * Returns false if there are too few.
+ */
 function startPooled(context: StepContext, slot: Slot): boolean {
   const { deps } = context;
   if (deps.nonces === undefined || !canSign(context)) return false;
@@ -287,16 +322,7 @@ export function advanceCoordination(context: StepContext): void {
   const attempt = state.attempts.get(state.coordination.attempt ?? '');
   if (attempt !== undefined && hasFaultySigner(context, attempt)) startAttempt(context);
   if (state.coordination.attempt !== undefined) return;
-  if (context.deps.suite.use === 'ecdsa') {
-    const signers = readySigners(context, state.coordination);
-    if (signers !== undefined) sendSigners(context, state.coordination, signers);
-    return;
-  }
-  const { threshold } = state.session.start.key;
-  const ready = candidates(context, state.coordination).filter(
-    ({ author }) => !state.silent.has(author),
-  );
-  if (ready.length >= threshold) sendPackage(context, state.coordination, ready);
+  selectionOf(context).startIfReady(context, state.coordination, false);
 }
 
 const hasFaultySigner = ({ state }: StepContext, attempt: Attempt): boolean =>
@@ -378,18 +404,10 @@ export function onCoordinatorTimer(context: StepContext): void {
     setTimer(context, 'coordinator', deps.timing.sharesMs / 2);
     return;
   }
-  if (coordination.attempt === undefined && deps.suite.use === 'ecdsa') {
-    const timedOut = { ...coordination, hasTimedOut: true };
-    const signers = readySigners(context, timedOut);
-    if (signers === undefined) repeatCommitRequest(context, timedOut);
-    else sendSigners(context, timedOut, signers);
-    return;
-  }
   if (coordination.attempt === undefined) {
-    const enough = candidates(context, coordination);
-    if (enough.length >= state.session.start.key.threshold)
-      sendPackage(context, coordination, enough);
-    else repeatCommitRequest(context, coordination);
+    const timedOut = { ...coordination, hasTimedOut: true };
+    const hasStarted = selectionOf(context).startIfReady(context, timedOut, true);
+    if (!hasStarted) repeatCommitRequest(context, timedOut);
     return;
   }
   const attempt = state.attempts.get(coordination.attempt);
@@ -428,7 +446,10 @@ function markSilent(
   state.skipped.clear();
 }
 
-/** Returns the holders that have missed at least one full timeout. */
+/**
+ * Returns the holders that have missed at least one full timeout. This host does not send itself a
+ * response, so it counts as responsive whenever it has its share.
+ */
 export function unresponsiveHolders(
   { session, coordination, silent }: SigningState,
   { commitRetryMs }: SigningTiming,
@@ -437,10 +458,11 @@ export function unresponsiveHolders(
     coordination !== undefined &&
     coordination.attempt === undefined &&
     coordination.waitMs > commitRetryMs;
-  const missing = [...session.holders.keys()].filter(
-    (peer) => coordination === undefined || !hasResponded(session, coordination, peer),
+  if (!hasRetried) return silent;
+  const missing = [...session.holders].flatMap(([peer, index]) =>
+    index === session.start.share?.index || hasResponded(session, coordination, peer) ? [] : [peer],
   );
-  return new Set([...silent, ...(hasRetried ? missing : [])]);
+  return new Set([...silent, ...missing]);
 }
 
 function repeatCommitRequest(context: StepContext, coordination: Coordination): void {

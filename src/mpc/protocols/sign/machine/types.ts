@@ -155,9 +155,9 @@ export interface Coordination {
   readonly request: Uint8Array | undefined;
   /** The first valid commitment of each holder, in order of arrival. */
   readonly commitments: ReadonlyMap<PeerId, SignedCommitment>;
-  /** ECDSA: for each holder that has responded, the peers with which it has an OT setup. */
+  /** ECDSA: for each other holder that has responded, the peers with which it has an OT setup. */
   readonly ready: ReadonlyMap<PeerId, readonly PeerId[]>;
-  /** ECDSA: true once the wait for those responses has timed out. */
+  /** True once the wait for responses to the request has timed out. */
   readonly hasTimedOut: boolean;
   /** ECDSA: the signers, set once their list has been sent. */
   readonly signers?: readonly PeerId[];
