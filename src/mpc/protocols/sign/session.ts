@@ -147,7 +147,10 @@ export class SigningSession extends Session<SigningTypes> {
     this.#approval = this.#createApproval();
     this.#openedAtMs = context.deps.clock.wallMs();
     // Large messages would distort the key's latency estimate.
-    this.#latency = body.pieces === undefined ? context.latency.reader(key.keyId) : () => {};
+    this.#latency =
+      body.pieces === undefined
+        ? context.latency.reader(key.keyId, start.ecdsa !== undefined)
+        : () => {};
     const { message } = start;
     this.#releaseMessage = message instanceof Uint8Array ? () => {} : context.large.use(message);
   }
@@ -602,7 +605,10 @@ function machineDeps(context: SignContext, body: ProposeBody, start: SigningStar
       ot: otSetups.portFor(key),
       // Follows the load, which changes during a session.
       get timing() {
-        return withEcdsaRounds(timing, key.threshold, roundTripMs, otSetups.runningAttempts);
+        return withEcdsaRounds(timing, key.threshold, roundTripMs, {
+          runningAttempts: otSetups.runningAttempts,
+          medianMs: context.latency.recentMedianMs(key.keyId),
+        });
       },
     };
   }

@@ -13,6 +13,8 @@ import type { SigningTiming } from './timing.ts';
 export type AttemptTimes = readonly number[];
 
 const WINDOW_SIZE = 9;
+/** A full window of zeros. Starting from it, one slow attempt does not become the median. */
+export const NO_LOAD: AttemptTimes = Array.from({ length: WINDOW_SIZE }, () => 0);
 /** An attempt times out after this multiple of the median. */
 const MEDIAN_FACTOR = 2;
 /**
@@ -34,11 +36,12 @@ export const addAttempt = (times: AttemptTimes | undefined, ms: number): Attempt
   ms,
 ];
 
+export const medianOf = (times: AttemptTimes): number =>
+  times.toSorted((a, b) => a - b)[times.length >> 1] ?? 0;
+
 /** Returns a time within which nearly all attempts finish. */
-function attemptMs(times: AttemptTimes): number {
-  const median = [...times].sort((a, b) => a - b)[times.length >> 1] ?? 0;
-  return Math.min(MAX_ESTIMATE_MS, MEDIAN_FACTOR * median);
-}
+const attemptMs = (times: AttemptTimes): number =>
+  Math.min(MAX_ESTIMATE_MS, MEDIAN_FACTOR * medianOf(times));
 
 /**
  * Returns a time within which nearly all sessions finish. It is twice the time for an attempt,

@@ -91,25 +91,41 @@ export const withHashTime = (timing: SigningTiming, hashMs: number): SigningTimi
 const ECDSA_PEER_MS = 100;
 /** Limits how far coordinators that never finish their attempts can extend the timeouts. */
 const MAX_COUNTED_ATTEMPTS = 16;
+/** An ECDSA attempt may take this multiple of the time that recent attempts spent computing. */
+const ECDSA_MEDIAN_FACTOR = 3;
+/** Limits how far signers that delay their attempts can extend the timeouts. */
+const MAX_MEASURED_WORK_MS = 8_000;
+
+export interface EcdsaLoad {
+  /** The number of attempts in all sessions that this host is working on. */
+  readonly runningAttempts: number;
+  /** The median duration of the key's recent attempts, including those that timed out, or 0. */
+  readonly medianMs: number;
+}
 
 /**
  * Extends the timeouts for ECDSA. An attempt takes a second round trip, and each signer's work grows
  * with the number of other signers. Neither affects the response to a `commitRequest`.
  *
- * Concurrent attempts share the processor, and an attempt that times out loses its work. With fixed
- * timeouts, an overloaded host would spend its time on retries that time out again.
- * @param runningAttempts the number of attempts in all sessions that this host is working on.
+ * An attempt that times out loses its work. With fixed timeouts, an overloaded host would spend its
+ * time on retries that time out again (congestion collapse). The number of running attempts predicts
+ * the load of a burst, and the median covers hosts that are short of CPU for any other reason. While
+ * most attempts time out, the median is the timeout itself, so the timeouts back off exponentially
+ * across all sessions of the key. A few attempts with a dead signer do not move the median.
  */
 export const withEcdsaRounds = (
   timing: SigningTiming,
   threshold: number,
   roundTripMs: number,
-  runningAttempts: number,
+  { runningAttempts, medianMs }: EcdsaLoad,
 ): SigningTiming => {
   const attempts = Math.min(MAX_COUNTED_ATTEMPTS, Math.max(1, runningAttempts));
-  const workMs = attempts * (threshold - 1) * ECDSA_PEER_MS;
+  const predictedMs = attempts * (threshold - 1) * ECDSA_PEER_MS;
+  const computingMs = medianMs - 2 * roundTripMs;
+  const measuredMs = Math.min(MAX_MEASURED_WORK_MS, ECDSA_MEDIAN_FACTOR * computingMs);
+  const excessMs = Math.max(0, measuredMs - predictedMs);
   return {
-    ...withRoundTrip(withHashTime(timing, workMs), roundTripMs),
+    ...withRoundTrip(withHashTime(timing, predictedMs), roundTripMs + excessMs),
     fastTakeoverMs: timing.fastTakeoverMs,
     commitRetryMs: timing.commitRetryMs,
   };
