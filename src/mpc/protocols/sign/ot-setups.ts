@@ -15,9 +15,12 @@
  * | the connection closes                       | is wiped                                   |
  * | the peer fails a check                      | is wiped, and the next is delayed (rule 9) |
  *
- * A retired setup serves the attempts that already use it, and is wiped when they end. There are no
- * timers: a missing setup is requested when the peer connects or announces itself, and whenever a
- * session needs it.
+ * A retired setup serves the attempts that already use it, and is wiped when they end. A missing
+ * setup is requested when the peer connects or announces itself, and whenever a session needs it.
+ *
+ * Any member can change shares by creating or refreshing its own keys. So that it cannot keep two
+ * hosts from ever having a setup, these renewals are rate-limited. Above the limit, the setup stops
+ * serving the changed keys at once, and serves the others until the next renewal is due.
  * @module
  */
 import { z } from 'zod';
@@ -53,6 +56,8 @@ export const offerRpc = rpc(TOPICS.otSetup, offerCodec, offerCodec);
  * peer restart or reconnect several times in a row without delaying signatures.
  */
 const EXCHANGE_RATE: Rate = { burst: 16, everyMs: 2_000 };
+/** The rate at which changes of shares replace the setup with one peer. */
+export const RENEWAL_RATE: Rate = { burst: 8, everyMs: 3_000 };
 const MAX_RATE_LIMITED_PEERS = 1_024;
 /** The minimum time before an offer that got no response is sent again. */
 const RESEND_MS = 250;
@@ -91,6 +96,8 @@ interface PeerState {
   readonly lent: Map<OtSetup, number>;
   /** True if the next exchange follows a change of shares, which the rate limit must not delay. */
   isExempt: boolean;
+  /** A renewal that waits for the rate limit, with the keys that the setup must not serve. */
+  renewal: { readonly keys: Set<KeyId>; readonly cancel: () => void } | undefined;
   penalty: { readonly at: number; readonly ms: number } | undefined;
   slowUntil: number;
 }
@@ -111,6 +118,7 @@ export class OtSetups {
   /** The number of running attempts of each coordinator. */
   readonly #attempts = new Map<PeerId, number>();
   readonly #rates = new TokenBuckets(MAX_RATE_LIMITED_PEERS);
+  readonly #renewalRates = new TokenBuckets(MAX_RATE_LIMITED_PEERS);
   /** Runs one computation at a time, so that many peers do not add up to a long stall. */
   readonly #queue = new SerialQueue();
   /** True if a session is waiting because a coordinator has too many running attempts. */
@@ -141,6 +149,13 @@ export class OtSetups {
     return this.#peers.get(peer)?.current?.id;
   }
 
+  /** Returns how much longer a peer is excluded because it failed a check, or 0. */
+  exclusionMs(peer: PeerId): number {
+    const penalty = this.#peers.get(peer)?.penalty;
+    if (penalty === undefined) return 0;
+    return Math.max(0, penalty.at + penalty.ms - this.#deps.clock.now());
+  }
+
   onPeer(peer: PeerId, connected: boolean): void {
     const state = this.#peers.get(peer);
     if (!connected && state !== undefined) this.#wipe(state);
@@ -152,13 +167,13 @@ export class OtSetups {
     const before = this.#keys.get(entry.key.keyId);
     const now = this.#track(entry);
     if (before?.sid === now?.sid && before?.cosigners.length === now?.cosigners.length) return;
-    this.#renew([...(before?.cosigners ?? []), ...(now?.cosigners ?? [])]);
+    this.#renew(entry.key.keyId, [...(before?.cosigners ?? []), ...(now?.cosigners ?? [])]);
     this.#notify();
   }
 
   /** Must be called when this host's share of a key is erased or restored within one epoch. */
   onShareChanged(keyId: KeyId): void {
-    this.#renew(this.#keys.get(keyId)?.cosigners ?? []);
+    this.#renew(keyId, this.#keys.get(keyId)?.cosigners ?? []);
   }
 
   /** Starts or continues an exchange if a setup with this peer is needed and allowed. */
@@ -178,14 +193,19 @@ export class OtSetups {
   portFor(key: KeyInfo): OtPort {
     const holders = key.parties.map(({ peerId }) => peerId);
     const isStale = (): boolean => this.#keys.get(key.keyId)?.sid !== key.sid;
+    const hasSetup = (peer: PeerId): boolean => {
+      const state = this.#peers.get(peer);
+      return state?.current !== undefined && state.renewal?.keys.has(key.keyId) !== true;
+    };
     return {
       isStale,
       peers: (coordinator) => {
         if (isStale() || !this.#hasRoomFor(coordinator)) return [];
         for (const peer of holders) this.ensure(peer);
-        return holders.filter((peer) => this.idOf(peer) !== undefined);
+        return holders.filter(hasSetup);
       },
-      borrow: (coordinator, peers) => (isStale() ? undefined : this.#lend(coordinator, peers)),
+      borrow: (coordinator, peers) =>
+        isStale() || !peers.every(hasSetup) ? undefined : this.#lend(coordinator, peers),
       ranked: () => this.#rank(holders, key.threshold),
       slow: (peer) => {
         this.#stateOf(peer).slowUntil = this.#deps.clock.now() + SLOW_MS;
@@ -214,6 +234,7 @@ export class OtSetups {
       current: undefined,
       lent: new Map(),
       isExempt: false,
+      renewal: undefined,
       penalty: undefined,
       slowUntil: 0,
     };
@@ -234,12 +255,11 @@ export class OtSetups {
 
   /** Charges a new exchange to the peer. Returns 0 if it may start, or else the time to wait. */
   #admit(state: PeerState): number {
-    const { peer, penalty, isExempt } = state;
-    const now = this.#deps.clock.now();
-    const penaltyMs = penalty === undefined ? 0 : penalty.at + penalty.ms - now;
+    const { peer, isExempt } = state;
+    const penaltyMs = this.exclusionMs(peer);
     if (penaltyMs > 0) return penaltyMs;
     state.isExempt = false;
-    return isExempt ? 0 : this.#rates.take(peer, EXCHANGE_RATE, now);
+    return isExempt ? 0 : this.#rates.take(peer, EXCHANGE_RATE, this.#deps.clock.now());
   }
 
   #begin(state: PeerState): Exchange {
@@ -332,7 +352,9 @@ export class OtSetups {
 
   /** Abandons the exchange and stops lending the current setup. Running attempts may finish. */
   #retire(state: PeerState): void {
-    const { exchange, current, lent } = state;
+    const { exchange, current, lent, renewal } = state;
+    renewal?.cancel();
+    state.renewal = undefined;
     state.exchange = undefined;
     state.current = undefined;
     exchange?.ot.wipe();
@@ -345,13 +367,30 @@ export class OtSetups {
     for (const setup of state.lent.keys()) setup.wipe();
   }
 
-  #renew(peers: readonly PeerId[]): void {
+  #renew(keyId: KeyId, peers: readonly PeerId[]): void {
     for (const peer of new Set(peers)) {
       const state = this.#stateOf(peer);
-      this.#retire(state);
-      state.isExempt = true;
-      this.ensure(peer);
+      if (state.exchange === undefined || !this.#isCosigner(peer)) this.#replace(state);
+      else if (state.renewal !== undefined) state.renewal.keys.add(keyId);
+      else this.#replaceWhenDue(state, new Set([keyId]));
     }
+  }
+
+  #replaceWhenDue(state: PeerState, keys: Set<KeyId>): void {
+    const { clock } = this.#deps;
+    const waitMs = this.#renewalRates.take(state.peer, RENEWAL_RATE, clock.now());
+    if (waitMs === 0) {
+      this.#replace(state);
+      return;
+    }
+    const cancel = clock.after(waitMs, () => this.#replaceWhenDue(state, keys));
+    state.renewal = { keys, cancel };
+  }
+
+  #replace(state: PeerState): void {
+    this.#retire(state);
+    state.isExempt = true;
+    this.ensure(state.peer);
   }
 
   #onFault(state: PeerState, setup: OtSetup, fault: SetupFault): void {

@@ -39,7 +39,7 @@ export const ECDSA_MUTANTS: readonly SessionMutant[] = [
   ]),
   mutant('a refresh keeps the setups', ['OT'], 1, [
     'ot-setups.ts',
-    '      this.#retire(state);\n      state.isExempt = true;\n',
+    '    this.#retire(state);\n    state.isExempt = true;\n',
     '',
   ]),
   mutant('a different setup id is blamed on the peer', ['S5'], 27, [

@@ -7,6 +7,7 @@ import { ROUND_1 } from '../../../../../src/mpc/protocols/sign/dkls/signer.ts';
 import {
   ATTEMPTS_PER_COORDINATOR,
   offerRpc,
+  RENEWAL_RATE,
 } from '../../../../../src/mpc/protocols/sign/ot-setups.ts';
 import { forever, type TestNode, until } from '../../../service/cluster.ts';
 import { complete, must, random } from '../dkls/parties.ts';
@@ -121,6 +122,30 @@ describe('OT setups', { timeout: 120_000 }, () => {
     expect(setup.isUsable).toBe(true);
     loan.release();
     expect(setup.isUsable).toBe(false);
+  });
+
+  it('keep serving a key while the shares of another key change continuously (rule 19)', async () => {
+    const participants = [a.peerId, b.peerId];
+    const request = { name: 'restless', suite: 'ecdsa-p256', threshold: 2, participants };
+    await a.party.createKey(request, forever());
+    const restless = a.deps.keyring.get('restless').key;
+    const change = () => setupsOf(a).onShareChanged(restless.keyId);
+    for (let i = 0; i < RENEWAL_RATE.burst; i++) change();
+    const changes = setInterval(change, 1);
+    try {
+      await sign(a, 30_000);
+      await until('a setup', () => setupId(a, b) !== undefined);
+    } finally {
+      clearInterval(changes);
+    }
+    const { loan, setup } = borrow();
+    loan.release();
+    const port = setupsOf(a).portFor(restless);
+    expect(port.peers(a.peerId)).toEqual([]);
+    expect(port.borrow(a.peerId, [b.peerId])).toBeUndefined();
+    await until('the delayed renewal', () => !setup.isUsable);
+    await until('a setup for the changed key', () => port.peers(a.peerId).length > 0);
+    await a.party.stopKey('restless');
   });
 
   it('serve eight attempts of one coordinator at a time', () => {
