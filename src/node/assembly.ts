@@ -192,6 +192,7 @@ export async function assemble<N extends Assembled>(
   );
   const keyring: Keyring = await Keyring.open({
     kv: store.root.sub('keys'),
+    local: store.root.sub('node'),
     wallMs: () => clock.wallMs(),
     self,
     clusterId,

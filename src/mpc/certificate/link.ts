@@ -12,7 +12,7 @@ import { z } from 'zod';
 import type { ClusterId, KeyId, SessionId } from '../../base/brands.ts';
 import { equalBytes, fromHex, taggedHash, toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { type OpenedEnvelope, openEnvelope } from '../../base/envelope.ts';
+import { type OpenedEnvelope, openEnvelope, readStoredEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { keyConfigOf, sameHolders } from '../key-config.ts';
@@ -20,7 +20,7 @@ import { dkgPeers, isDkg, openProposal } from '../proposal.ts';
 import { SUITE_TABLE, suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
 import type { DkgProposal, ImportedKey, KeyConfig, KeyInfo, SignedProposal } from '../types.ts';
-import { openStatement, type Statement } from './statement.ts';
+import { keygenDomain, openStatement, type Statement } from './statement.ts';
 
 const linkSchema = z.strictObject({
   v: z.literal(1),
@@ -32,10 +32,15 @@ const linkSchema = z.strictObject({
     .max(2 * LIMITS.parties),
 });
 
-/** Overrides for tests and the simulator. The defaults are the real functions and suites. */
+/** How certificates are verified. Tests and the simulator override the functions and suites. */
 export interface CertificateDeps {
   readonly open?: (domain: string, envelope: Uint8Array) => OpenedEnvelope;
   readonly suites?: Suites;
+  /**
+   * Set only for a certificate that this host verified before it stored it. Its signatures and curve
+   * points are then not checked again.
+   */
+  readonly isVerified?: boolean;
   /** Maximum size of an encoded certificate. @default LIMITS.recordBytes */
   readonly maxBytes?: number;
 }
@@ -86,8 +91,10 @@ export const encodeCertificate = (
 export function openLink(
   bytes: Uint8Array,
   clusterId: ClusterId,
-  { open = openEnvelope, suites = SUITE_TABLE }: CertificateDeps = {},
+  deps: CertificateDeps = {},
 ): VerifiedLink {
+  const { isVerified = false, suites = SUITE_TABLE } = deps;
+  const { open = isVerified ? readStoredEnvelope : openEnvelope } = deps;
   const raw = decode('key certificate', linkSchema, bytes, LIMITS.recordBytes);
   const signed = openProposal(raw.proposal, clusterId, open);
   if (!isDkg(signed))
@@ -96,11 +103,16 @@ export function openLink(
   const participants = dkgPeers(proposal);
   if (raw.statements.length !== participants.length)
     rejectCertificate('the number of statements does not match the number of participants');
-  const statements = raw.statements.map((envelope) => openStatement(clusterId, open, envelope));
-  const [first] = statements;
-  assert(first !== undefined, 'proposal must have participants');
-  for (const [i, { author, bytes: signedBytes }] of statements.entries()) {
-    if (author !== participants[i])
+  const [envelope] = raw.statements;
+  assert(envelope !== undefined, 'proposal must have participants');
+  // All statements must have the same bytes, so only the first is decoded.
+  const first = openStatement(clusterId, open, envelope);
+  for (const [i, statement] of raw.statements.entries()) {
+    const { signer, payload: signedBytes } =
+      i === 0
+        ? { signer: first.author, payload: first.bytes }
+        : open(keygenDomain(clusterId, 'statement'), statement);
+    if (signer !== participants[i])
       rejectCertificate(`statement ${i + 1} is not signed by participant ${i + 1}`);
     if (!equalBytes(signedBytes, first.bytes)) {
       rejectCertificate(`statement ${i + 1} differs from the first statement`);
@@ -115,7 +127,8 @@ export function openLink(
   if (imported !== undefined && !matchesImport(imported, payload)) {
     rejectCertificate('the key does not match the imported key');
   }
-  suiteOf(suite, suites).checkPublic(threshold, parties.length, payload);
+  const ciphersuite = suiteOf(suite, suites);
+  if (!isVerified) ciphersuite.checkPublic(threshold, parties.length, payload);
   const hash = taggedHash('bzzz/certificate/1', decodeHexId(sid), first.bytes);
   return { signed, statement: payload, hash, bytes: new Uint8Array(bytes) };
 }

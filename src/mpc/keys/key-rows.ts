@@ -12,6 +12,11 @@
  * A certificate row becomes the key's state only if there is no state row. Otherwise the
  * certificate is validated as if it came from a peer, because after a downgrade an earlier release
  * may have updated it with weaker checks.
+ *
+ * A state row is written only after its certificate has been verified, so startup checks just the
+ * checksum. Rows from a backup are the exception, and an earlier release restores them without
+ * setting `restored`. Startup therefore verifies every row until it has set the row `keys-verified`,
+ * which is in a namespace that no release backs up.
  * @module
  */
 import { z } from 'zod';
@@ -45,6 +50,7 @@ const STATE = 'h/';
 const CERTIFICATE = { first: 'c/', version3: 'd/' } as const;
 const FORGOTTEN = 'f/';
 const RESTORED = 'restored';
+const VERIFIED = 'keys-verified';
 const ROW_BYTES = 2 * LIMITS.recordBytes;
 
 const certificateSchema = z.strictObject({
@@ -71,6 +77,8 @@ type Writes = Parameters<KeyValue['batch']>[0];
 
 export interface RowDeps extends HistoryDeps {
   readonly kv: KeyValue;
+  /** A namespace that is not backed up. Without it, every startup verifies all certificates. */
+  readonly local?: KeyValue;
   readonly self: PeerId;
   readonly log: Logger;
 }
@@ -140,11 +148,14 @@ export interface StoredKeys {
 
 /** Loads all keys and migrates rows from earlier releases. Logs and skips corrupt rows. */
 export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
-  const { kv, self, log } = deps;
+  const { kv, local, self, log } = deps;
+  const isRestored = (await kv.get(RESTORED)) !== undefined;
+  const wasVerified = (await local?.get(VERIFIED)) !== undefined;
+  const stateDeps = { ...deps, isVerified: wasVerified && !isRestored };
   const stored = new Map<string, KeyEntry>();
   const damaged = new Set<string>();
   for await (const [row, bytes] of kv.entries(STATE)) {
-    const entry = skipIfCorrupt(row, log, () => readState(bytes, deps));
+    const entry = skipIfCorrupt(row, log, () => readState(bytes, stateDeps));
     if (entry === undefined) damaged.add(row.slice(STATE.length));
     else stored.set(entry.key.keyId, entry);
   }
@@ -158,7 +169,6 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
       if (entry !== undefined) entries.set(entry.key.keyId, entry);
     }
   }
-  const isRestored = (await kv.get(RESTORED)) !== undefined;
   const all = [...entries.values()].map((entry) => {
     // A state rebuilt from a certificate row may be outdated, so treat it like a restored backup.
     const mayBeOutdated = isRestored || damaged.has(entry.key.keyId);
@@ -166,11 +176,16 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   });
   const writes = all.filter((entry) => entry !== stored.get(entry.key.keyId)).flatMap(putEntry);
   if (isRestored) writes.push({ type: 'del', key: RESTORED });
-  if (writes.length > 0) {
-    await kv.batch(writes, { sync: true }).catch((error: unknown) => {
-      // A full disk must not stop the daemon. The next startup derives the same entries again.
-      log.error({ error: errorText(error), hint: CHECK_DISK }, 'failed to store key state');
-    });
+  // A rejected row may have a valid checksum, so it must be verified again until it is replaced.
+  const isVerified = stateDeps.isVerified || [...damaged].every((id) => entries.has(id));
+  try {
+    if (wasVerified && !isVerified)
+      await local?.batch([{ type: 'del', key: VERIFIED }], { sync: true });
+    if (writes.length > 0) await kv.batch(writes, { sync: true });
+    if (isVerified && !wasVerified) await local?.put(VERIFIED, new Uint8Array(1));
+  } catch (error) {
+    // A full disk must not stop the daemon. The next startup derives the same entries again.
+    log.error({ error: errorText(error), hint: CHECK_DISK }, 'failed to store key state');
   }
   const forgotten = new Set<string>();
   for await (const [row] of kv.entries(FORGOTTEN)) forgotten.add(row.slice(FORGOTTEN.length));

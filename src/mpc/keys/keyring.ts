@@ -67,6 +67,8 @@ export type { KeyEntry } from './key-entry.ts';
 
 export interface KeyringDeps {
   readonly kv: KeyValue;
+  /** A namespace that is not backed up. Without it, every startup verifies all certificates. */
+  readonly local?: KeyValue;
   readonly self: PeerId;
   readonly clusterId: ClusterId;
   readonly roster: () => Membership;

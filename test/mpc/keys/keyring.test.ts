@@ -10,7 +10,7 @@ import type { KeyValue, Signer } from '../../../src/base/ports.ts';
 import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { KeyAdmission, type Membership } from '../../../src/mpc/keys/key-admission.ts';
-import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
+import { markKeysRestored, putEntry } from '../../../src/mpc/keys/key-rows.ts';
 import { type KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
 import type { DkgProposal, KeyConfig } from '../../../src/mpc/types.ts';
 import type { Member, Role } from '../../../src/roster/types.ts';
@@ -40,9 +40,10 @@ function certificate(name: string, holders = [a, b, c]): Uint8Array {
   return made!.certificate;
 }
 
-const open = (kv: KeyValue, { self = c, wallMs = (): number => 1_000 } = {}) =>
+const open = (kv: KeyValue, { self = c, wallMs = (): number => 1_000 } = {}, local?: KeyValue) =>
   Keyring.open({
     kv,
+    ...(local === undefined ? {} : { local }),
     self: self.peerId,
     clusterId,
     roster: () => roster,
@@ -165,6 +166,83 @@ describe('stored rows', () => {
       await ring.confirm(keyId);
       expect((await open(kv, { self })).get(keyId).isRestored).toBe(false);
     }
+  });
+});
+
+describe('startup', () => {
+  /** A host that has stored two keys and has been restarted. */
+  async function host() {
+    const rows = new Map<string, Uint8Array>();
+    const local = memoryKeyValue();
+    const start = (own = local) => open(memoryKeyValue(rows), {}, own);
+    const ring = await start();
+    const { entry } = await ring.add(certificate('a'));
+    await ring.add(certificate('b'));
+    const names = async (own = local) => (await start(own)).list().map(({ key }) => key.name);
+    const { keyId } = entry.key;
+    /** Stores key `a` with an invalid signature and a valid checksum, which only verifying finds. */
+    const forge = () =>
+      memoryKeyValue(rows).batch(putEntry({ ...entry, certificate: forged(entry.certificate) }));
+    return { rows, start, names, entry, keyId, forge };
+  }
+
+  /** Changes the signature of the last statement. */
+  function forged(bytes: Uint8Array): Uint8Array {
+    const copy = bytes.slice();
+    copy[copy.length - 40]! ^= 1;
+    return copy;
+  }
+
+  it('reads its own rows without verifying their signatures again', async () => {
+    const { start, names, entry, forge } = await host();
+    expect((await start()).get('a')).toEqual(entry);
+    await forge();
+    expect(await names()).toEqual(['a', 'b']);
+  });
+
+  it('notices a damaged row by its checksum', async () => {
+    const { rows, names, entry, keyId } = await host();
+    const row = Buffer.from(rows.get(`h/${keyId}`)!);
+    row.set(forged(entry.certificate), row.indexOf(entry.certificate));
+    rows.set(`h/${keyId}`, new Uint8Array(row));
+    rows.delete(`c/${keyId}`);
+    expect(await names()).toEqual(['b']);
+  });
+
+  it('verifies restored rows, and keeps doing so while a rejected one remains', async () => {
+    const { rows, names, forge } = await host();
+    await forge();
+    await markKeysRestored(memoryKeyValue(rows));
+    expect([await names(), await names()]).toEqual([['b'], ['b']]);
+  });
+
+  it('verifies rows that an earlier release restored into a new database', async () => {
+    const { names, forge } = await host();
+    await forge();
+    const empty = memoryKeyValue();
+    expect([await names(empty), await names(empty)]).toEqual([['b'], ['b']]);
+  });
+
+  it('verifies the certificates that a downgraded release wrote', async () => {
+    const { rows, start, entry, keyId } = await host();
+    const [added] = manyCertificates(1, clusterId, [a, b, c], random, { outcome });
+    rows.set(`c/${added!.keyId}`, rowOf(forged(added!.certificate)));
+    const change = agreed(entry, { policy: 'approve' });
+    const amended = (consents: Uint8Array[]) =>
+      rowOf(encode({ v: 3, links: [entry.certificate], changes: [{ ...change, consents }] }));
+    rows.set(`d/${keyId}`, amended(change.consents.map(forged)));
+    const doubting = await start();
+    expect([doubting.size, doubting.get('a').key.policy]).toEqual([2, 'auto']);
+
+    rows.set(`c/${added!.keyId}`, rowOf(added!.certificate));
+    rows.set(`d/${keyId}`, amended(change.consents));
+    const ring = await start();
+    expect([ring.size, ring.get('a').key.policy]).toEqual([3, 'approve']);
+  });
+
+  it("verifies a peer's certificate afterwards", async () => {
+    const ring = await (await host()).start();
+    await expect(ring.add(forged(certificate('c')))).rejects.toThrow('invalid message signature');
   });
 });
 
