@@ -34,6 +34,15 @@ const AGE_PLUGIN = 'age-plugin/main';
 /** tiny-secp256k1 reads this file from the folder of its own code. */
 const SECP256K1 = join(root, 'node_modules/tiny-secp256k1/lib');
 
+/** A plugin that bundles libsecp256k1, which the sources load from node_modules on first use. */
+const bundledSecp256k1 = {
+  name: 'bundled-secp256k1',
+  load: (id: string) =>
+    id === join(root, 'src/mpc/suites/libsecp256k1.ts')
+      ? "import * as library from 'tiny-secp256k1'; export const libsecp256k1 = () => library;"
+      : null,
+};
+
 /**
  * Bundles the command line and the age plugin.
  * @returns the source files whose code is included.
@@ -48,6 +57,7 @@ async function addProgram(stage: Stage): Promise<readonly string[]> {
     },
     platform: 'node',
     transform: { target: 'node20' },
+    plugins: [bundledSecp256k1],
     external: ['level'],
   });
   // Names are kept, so that stack traces stay readable.

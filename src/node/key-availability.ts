@@ -41,8 +41,14 @@ function availabilityOf(summary: KeySummary, self: string, online: OnlineMembers
   return { name, keyId, ...use, threshold, holders, spare, own };
 }
 
+let collator: Intl.Collator | undefined;
+
 /** Natural sort order: `device-2` before `device-10`. */
-const names = new Intl.Collator('en', { numeric: true });
+function compareNames(a: string, b: string): number {
+  // Created on first use, because its tables take 2 MB of memory.
+  collator ??= new Intl.Collator('en', { numeric: true });
+  return collator.compare(a, b);
+}
 
 /** The most key names listed per host. */
 const MAX_NAMES = 8;
@@ -87,7 +93,7 @@ export function memoizedAvailability(): (
     memoized([summaries, self, [...online].sort().join()], () => {
       const keys = summaries
         .map((summary) => availabilityOf(summary, self, online))
-        .sort((a, b) => a.spare - b.spare || names.compare(a.name, b.name));
+        .sort((a, b) => a.spare - b.spare || compareNames(a.name, b.name));
       return { keys, neededFor: neededFor(keys) };
     });
 }

@@ -5,12 +5,12 @@
  * @module
  */
 import { createHmac } from 'node:crypto';
-import * as secp256k1 from 'tiny-secp256k1';
 import { taggedHash } from '../../base/bytes.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { MAX_PATH_INDEX, MAX_PATH_STEPS } from '../suite-sizes.ts';
 import type { KeyInfo } from '../types.ts';
 import { type DerivationPath, formatPath } from './ecdsa-encoding.ts';
+import { libsecp256k1 } from './libsecp256k1.ts';
 import { bigEndian } from './verifier-field.ts';
 
 const ORDER = 0xfffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141n;
@@ -41,7 +41,7 @@ export function deriveKey(
     const mac = new Uint8Array(createHmac('sha512', key.chainCode).update(data).digest());
     const offset = mac.subarray(0, 32);
     const publicKey =
-      bigEndian(offset) < ORDER ? secp256k1.pointAddScalar(key.publicKey, offset, true) : null;
+      bigEndian(offset) < ORDER ? libsecp256k1().pointAddScalar(key.publicKey, offset, true) : null;
     if (publicKey === null) {
       throw new BzzzError('BAD_REQUEST', `no key exists at path ${formatPath(path)}`, {
         hint: 'use the next index',

@@ -7,13 +7,13 @@
 import { createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { p256 } from '@noble/curves/nist.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
-import * as libsecp256k1 from 'tiny-secp256k1';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import type { EcdsaHash, EcdsaSuiteName } from '../types.ts';
 import { sharingOf } from './create-suite.ts';
 import { decodeSignature, messageDigest } from './ecdsa-encoding.ts';
 import { ecdsaSpki } from './ecdsa-public-key.ts';
+import { libsecp256k1 } from './libsecp256k1.ts';
 import type { EcdsaSuite, FrostSuite } from './types.ts';
 import { p256Suite, secp256k1Suite } from './weierstrass.ts';
 
@@ -66,7 +66,7 @@ export function verifyEcdsa(
   // Ids 2 and 3 mean that x(R) exceeds the group order, which has a probability below 2^-127.
   // Ethereum cannot express them.
   if (recovery !== 0 && recovery !== 1) return false;
-  const recovered = libsecp256k1.recover(digest, compact, recovery, true);
+  const recovered = libsecp256k1().recover(digest, compact, recovery, true);
   return recovered !== null && equalBytes(recovered, publicKey);
 }
 

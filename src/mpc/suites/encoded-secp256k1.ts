@@ -4,10 +4,11 @@
  * arithmetic of noble-curves, so the verifier is independent of that code.
  * @module
  */
-import * as secp256k1 from 'tiny-secp256k1';
+
 import { scalarBytes, sha256, utf8Bytes } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { encodedGroup } from './encoded.ts';
+import { libsecp256k1 } from './libsecp256k1.ts';
 import { bigEndian } from './verifier-field.ts';
 
 const POINT_BYTES = 33;
@@ -26,16 +27,16 @@ function element(point: Uint8Array | null): Uint8Array {
 function add(a: Uint8Array, b: Uint8Array): Uint8Array {
   if (isIdentity(a)) return b;
   if (isIdentity(b)) return a;
-  return secp256k1.pointAdd(a, b, true) ?? IDENTITY;
+  return libsecp256k1().pointAdd(a, b, true) ?? IDENTITY;
 }
 
 /** The group from SEC 2 v2 §2.4.1 with compressed points (RFC 9591 §6.5). */
 export const encodedSecp256k1 = encodedGroup({
   pointBytes: POINT_BYTES,
-  base: (scalar) => element(secp256k1.pointFromScalar(scalar, true)),
-  multiply: (scalar, point) => element(secp256k1.pointMultiply(point, scalar, true)),
+  base: (scalar) => element(libsecp256k1().pointFromScalar(scalar, true)),
+  multiply: (scalar, point) => element(libsecp256k1().pointMultiply(point, scalar, true)),
   add,
-  isValid: (point) => secp256k1.isPointCompressed(point),
+  isValid: (point) => libsecp256k1().isPointCompressed(point),
 });
 
 /** A BIP 340 tagged hash starts with two copies of the tag's hash. */
@@ -63,7 +64,9 @@ export function verifyBip340(
   const negated = (ORDER - (bigEndian(digest) % ORDER)) % ORDER;
   const nonce = add(
     s === 0n ? IDENTITY : encodedSecp256k1.multiplyBase(new Uint8Array(response)),
-    negated === 0n ? IDENTITY : element(secp256k1.pointMultiply(key, scalarBytes(negated), true)),
+    negated === 0n
+      ? IDENTITY
+      : element(libsecp256k1().pointMultiply(key, scalarBytes(negated), true)),
   );
   // BIP 340 requires R to have an even y and the x given in the signature.
   return nonce[0] === 2 && Buffer.compare(nonce.subarray(1), x) === 0;

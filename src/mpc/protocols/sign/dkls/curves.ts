@@ -10,9 +10,9 @@ import type { IField } from '@noble/curves/abstract/modular.js';
 import type { WeierstrassPoint } from '@noble/curves/abstract/weierstrass.js';
 import { p256 } from '@noble/curves/nist.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
-import { pointFromScalar, pointMultiply } from 'tiny-secp256k1';
 import { scalarBytes } from '../../../../base/bytes.ts';
 import { assert } from '../../../../base/errors.ts';
+import { libsecp256k1 } from '../../../suites/libsecp256k1.ts';
 import { reduceWide, toBigInt, WIDE_BYTES } from './bytes.ts';
 import { expand } from './hash.ts';
 
@@ -47,7 +47,11 @@ function secp256k1Point(bytes: Uint8Array | null): Point {
  * total time, but not from one who can trace both multiplications through a shared CPU cache.
  * @param multiply lets a test observe the library's arguments.
  */
-export function multiplySecp256k1(k: bigint, point: Point, multiply = pointMultiply): Point {
+export function multiplySecp256k1(
+  k: bigint,
+  point: Point,
+  multiply = libsecp256k1().pointMultiply,
+): Point {
   const { Fn, ZERO } = secp256k1.Point;
   if (k === 0n) return ZERO;
   const encoded = pointBytes(point);
@@ -87,7 +91,9 @@ export const CURVES: Readonly<Record<CurveName, Curve>> = {
     Fn: secp256k1.Point.Fn,
     decode: (bytes) => secp256k1.Point.fromBytes(bytes),
     base: (k) =>
-      k === 0n ? secp256k1.Point.ZERO : secp256k1Point(pointFromScalar(scalarBytes(k), false)),
+      k === 0n
+        ? secp256k1.Point.ZERO
+        : secp256k1Point(libsecp256k1().pointFromScalar(scalarBytes(k), false)),
     multiply: multiplySecp256k1,
   },
   p256: {
