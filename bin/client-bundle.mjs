@@ -65,30 +65,55 @@ export async function writePage(dir) {
   return written;
 }
 
-/**
- * Returns the modules that every command loads. They go into one chunk, because for a short command
- * each extra file costs as much as the code in it. The entry module is excluded to avoid a
- * deadlock: it awaits the command, whose modules would in turn wait for the chunk.
- */
-function modulesOf(entry, graph) {
-  const modules = new Set(graph.getModuleInfo(entry).importedIds);
+/** Returns `roots` and the modules that they import statically, directly or not. */
+function withImports(roots, graph) {
+  const modules = new Set(roots);
   for (const id of modules) {
     for (const next of graph.getModuleInfo(id)?.importedIds ?? []) modules.add(next);
   }
   return modules;
 }
 
+/**
+ * For a short command, each extra file costs as much as the code in it. Each of these chunks
+ * therefore holds modules that many commands load together, with their imports. The chunk `always`
+ * comes before them and holds what every command loads.
+ */
+const SHARED_CHUNKS = {
+  connection: ['terminal/connection.ts', 'terminal/input.ts', 'terminal/setting-options.ts'],
+  sessions: [
+    'commands/signing/session-progress.ts',
+    'terminal/confirm.ts',
+    'terminal/while-waiting.ts',
+  ],
+};
+
 /** Output options for the command line, whose main module is `entry`. */
 export function programOutput(entry) {
-  let always;
-  const chunkOf = (id, graph) => {
-    always ??= modulesOf(entry, graph);
-    return always.has(id) ? 'always' : null;
+  const group = (name, roots) => {
+    let modules;
+    const chunkOf = (id, graph) => {
+      modules ??= withImports(roots, graph);
+      // The entry module is excluded to avoid a deadlock: it awaits the command, whose modules
+      // would in turn wait for the chunk.
+      return modules.has(id) && id !== entry ? name : null;
+    };
+    return { debugName: name, name: chunkOf };
   };
+  const shared = Object.entries(SHARED_CHUNKS).map(([name, files]) =>
+    group(
+      name,
+      files.map((file) => path(`src/cli/${file}`)),
+    ),
+  );
   return {
     format: 'esm',
     entryFileNames: '[name].js',
     chunkFileNames: '[name]-[hash].js',
-    codeSplitting: { groups: [{ debugName: 'always', name: chunkOf }] },
+    // V8 keeps the text of every loaded file in memory, with two bytes per character if a single one
+    // is not Latin-1. Names and line breaks remain, for stack traces.
+    comments: { legal: true, annotation: false, jsdoc: false },
+    charset: 'ascii',
+    codeSplitting: { groups: [group('always', [entry]), ...shared] },
   };
 }

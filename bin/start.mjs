@@ -6,11 +6,11 @@
  * the default in /tmp. It is stored next to the installed code, or else in the home directory. /usr
  * belongs to the package manager, so even root does not write there.
  */
-import { constants, enableCompileCache } from 'node:module';
-import { fileURLToPath } from 'node:url';
 
 // An `import` would evaluate every export of the module, and some of them load a lot of code.
 const { lstatSync, mkdirSync } = process.getBuiltinModule('node:fs');
+const { constants, enableCompileCache } = process.getBuiltinModule('node:module');
+const { fileURLToPath } = process.getBuiltinModule('node:url');
 
 const root = new URL('..', import.meta.url);
 

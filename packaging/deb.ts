@@ -67,9 +67,9 @@ function addProgram(stage: Stage, cpu: string, scratch: string): void {
 }
 
 /** Adds the files generated from the program's command and setting definitions. */
-function addGenerated(stage: Stage): void {
+async function addGenerated(stage: Stage): Promise<void> {
   const io = { out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} };
-  const program = buildProgram(() => async () => undefined, io);
+  const program = await buildProgram(() => async () => undefined, io);
   const manual = manualPage(program, manifest.version);
   stage.write('usr/share/man/man1/bzzz.1.gz', gzipSync(manual, { level: 9 }));
   const gitManual = gitManualPage(manifest.version);
@@ -154,11 +154,11 @@ function targets(): readonly (readonly [architecture: string, cpu: string])[] {
 }
 
 /** @returns the path of the package. */
-function build(architecture: string, cpu: string, scratch: string): string {
+async function build(architecture: string, cpu: string, scratch: string): Promise<string> {
   progress(`${architecture}: collecting files`);
   const stage = new Stage(mkdtempSync(join(scratch, `${architecture}-`)));
   addProgram(stage, cpu, scratch);
-  addGenerated(stage);
+  await addGenerated(stage);
   addDocuments(stage);
   stage.copy(join(root, 'packaging/bzzz.service'), 'usr/lib/systemd/system/bzzz.service');
   stage.copy(join(root, 'packaging/sysusers.conf'), 'usr/lib/sysusers.d/bzzz.conf');
@@ -190,7 +190,7 @@ try {
     stdio: ['ignore', 'ignore', 'inherit'],
   });
   for (const [architecture, cpu] of chosen) {
-    process.stdout.write(`${build(architecture, cpu, scratch)}\n`);
+    process.stdout.write(`${await build(architecture, cpu, scratch)}\n`);
   }
 } finally {
   rmSync(scratch, { recursive: true, force: true });

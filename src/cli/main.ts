@@ -20,7 +20,7 @@ const { code, exitNow } = await run(process.argv.slice(2), {
     return process.stdin;
   },
   env: process.env,
-  startupMs: performance.now(),
+  startupMs: process.uptime() * 1_000,
 });
 process.exitCode = code;
 if (exitNow) process.exit();

@@ -5,42 +5,14 @@
  */
 import { CommanderError, Option } from 'commander';
 import { BzzzError } from '../base/errors.ts';
-import { addAgent } from './commands/agent.ts';
-import { addAudit } from './commands/audit.ts';
-import { addBackends } from './commands/backends.ts';
-import { addBackup } from './commands/backup.ts';
-import { addBundle } from './commands/bundle.ts';
-import { addCertificates } from './commands/certificates/cert.ts';
-import { addDiff } from './commands/content/diff.ts';
-import { addFinding } from './commands/content/discover.ts';
-import { addEditing } from './commands/content/edit.ts';
-import { addPut } from './commands/content/put.ts';
-import { addVersions } from './commands/content/versions.ts';
-import { addDecisions } from './commands/decisions.ts';
-import { addDoctor } from './commands/doctor.ts';
-import { addJobs } from './commands/jobs.ts';
-import { addKeys } from './commands/keys.ts';
-import { addLeader } from './commands/leader.ts';
-import { addLocal } from './commands/local.ts';
-import { addMcp } from './commands/mcp.ts';
-import { addNode } from './commands/node.ts';
-import { addQueue } from './commands/queue.ts';
-import { addRecords } from './commands/records.ts';
-import { addRoster } from './commands/roster.ts';
-import { addSessions } from './commands/sessions.ts';
-import { addSetup } from './commands/setup.ts';
-import { addGitSign } from './commands/signing/git-sign.ts';
-import { addSigning } from './commands/signing/signing.ts';
-import { addTokens } from './commands/tokens.ts';
-import { addTop } from './commands/top.ts';
-import { addUi } from './commands/ui.ts';
+import { COMMAND_MODULES, moduleFor } from './commands/index.ts';
 import type { Act } from './terminal/command.ts';
 import { createAct } from './terminal/command.ts';
 import type { Io } from './terminal/context.ts';
 import { addExamples, Command, namesOf } from './terminal/examples.ts';
 import { failureJson, failureLines } from './terminal/failure-text.ts';
 import { groupCommands, HELP_COMMAND, type HelpGroups } from './terminal/help-groups.ts';
-import { normalizeArgs, usageError } from './terminal/usage.ts';
+import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.ts';
 
 /** The grace period after Ctrl-C. The demo needs a longer one to stop its daemons. */
 const INTERRUPT_MS = 500;
@@ -79,8 +51,15 @@ const GROUPS: HelpGroups = {
   'Other commands': ['job', 'backend', 'isolate', 'completion', 'version'],
 };
 
-/** Registers all commands. */
-export function buildProgram(act: Act, io: Io): Command {
+/**
+ * Defines the global options and the commands.
+ * @param argv a command line. If it is given, commands that it does not need may be left out.
+ */
+export async function buildProgram(
+  act: Act,
+  io: Io,
+  argv: readonly string[] = [],
+): Promise<Command> {
   const program = new Command('bzzz')
     .description('Threshold signing for small clusters, without a central server')
     .examples(
@@ -119,36 +98,10 @@ export function buildProgram(act: Act, io: Io): Command {
       helpWidth: 100,
       subcommandTerm: (command) => namesOf(command).join(', '),
     });
-  addSetup(program, act);
-  addNode(program, act);
-  addTop(program, act);
-  addUi(program, act);
-  addDoctor(program, act);
-  addBundle(program, act);
-  addLeader(program, act);
-  addRoster(program, act);
-  addKeys(program, act);
-  addSigning(program, act);
-  addCertificates(program, act);
-  addAgent(program, act);
-  addGitSign(program, act);
-  addSessions(program, act);
-  addRecords(program, act);
-  addEditing(program, act);
-  addPut(program, act);
-  addVersions(program, act);
-  addDiff(program, act);
-  addFinding(program, act);
-  addDecisions(program, act);
-  addJobs(program, act);
-  addBackends(program, act);
-  addBackup(program, act);
-  addAudit(program, act);
-  addTokens(program, act);
-  addQueue(program, act);
-  addMcp(program, act);
-  addLocal(program, act);
-  groupCommands(program, GROUPS);
+  const named = moduleFor(program, argv);
+  const modules = named === undefined ? COMMAND_MODULES : [named];
+  for (const add of await Promise.all(modules.map(([, load]) => load()))) add(program, act);
+  if (named === undefined) groupCommands(program, GROUPS);
   addExamples(program);
   return program;
 }
@@ -200,11 +153,12 @@ export async function run(
     }
     return interrupt.signal;
   };
-  const program = buildProgram(
+  const program = await buildProgram(
     createAct(io, signal, (given) => {
       code = given;
     }),
     io,
+    withVersionCommand(words),
   );
   const argv = normalizeArgs(words, program);
   try {

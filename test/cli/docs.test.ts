@@ -13,7 +13,7 @@ import { currentPage, generatedPage } from '../support/settings-page.ts';
 const text = readPage('docs/reference/cli.md');
 
 const silent = { write: () => true };
-const program = buildProgram(() => async () => undefined, {
+const program = await buildProgram(() => async () => undefined, {
   out: silent,
   err: silent,
   env: {},

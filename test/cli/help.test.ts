@@ -25,7 +25,7 @@ const run = (...args: readonly string[]): Promise<Ran> =>
   inProcess(args, { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
 
 const io = { out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} };
-const program = buildProgram(() => async () => undefined, io);
+const program = await buildProgram(() => async () => undefined, io);
 const visibleCommands = (command: Command): readonly Command[] =>
   command.createHelp().visibleCommands(command);
 const allCommands = (command: Command): readonly Command[] =>

@@ -1,21 +1,24 @@
 /**
  * The packed program in each package manager's layout. It must find a runtime or name the one it
- * needs.
+ * needs, and load no more code than a command uses.
  */
+import { isAscii } from 'node:buffer';
 import { execFileSync } from 'node:child_process';
 import {
+  appendFileSync,
   chmodSync,
   cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { projectRoot, run } from '../support/cluster.ts';
 
@@ -23,10 +26,10 @@ const RUNTIME = `node-linux-${process.arch}`;
 const modules = join(projectRoot, 'node_modules');
 /** Contains a space and a non-ASCII letter, like many home directories, and URL metacharacters. */
 const home = mkdtempSync(join(tmpdir(), 'bzzz my täpps 100%25 #1?-'));
+const tree = join(home, 'tree');
 const packed = join(home, 'packed/package');
 
 beforeAll(() => {
-  const tree = join(home, 'tree');
   for (const name of ['bin', 'src', 'bootstrap', 'docs', 'package.json', 'README.md']) {
     cpSync(join(projectRoot, name), join(tree, name), { recursive: true });
   }
@@ -127,5 +130,59 @@ describe('without the pinned runtime', () => {
     for (const have of ['v24.7.0', 'v25.0.0', 'v100.1.0']) {
       expect((await version(command, hostNode(`has-${have}`, have))).stderr).toBe('');
     }
+  });
+});
+
+describe('the bundle', () => {
+  /** Preloaded into a process. It prints the files and built-in modules that were loaded. */
+  const PROBE = `
+    const files = [];
+    process.getBuiltinModule('node:module').registerHooks({
+      load: (url, context, next) => (url.startsWith('file:') && files.push(url), next(url, context)),
+    });
+    process.on('exit', () => console.error(JSON.stringify([files, process.moduleLoadList])));`;
+
+  async function loadedBy(command: string, args: readonly string[]) {
+    const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(PROBE)}`;
+    const { stderr } = await run(command, args, { env: { NODE_OPTIONS, HOME: home } });
+    const [urls, modules] = JSON.parse(stderr.trim().split('\n').at(-1) ?? '') as string[][];
+    return {
+      urls: urls!,
+      files: urls!.map((url) => basename(url).replace(/(-[\w-]{8})?\.m?js$/, '')),
+      builtIn: modules!.map((name) => name.replace('NativeModule ', '')),
+    };
+  }
+
+  const bzzz = join(tree, 'bin/bzzz');
+  const chunks = () => readdirSync(join(tree, 'dist')).filter((name) => name.endsWith('.js'));
+
+  it.each(['version', '--version'])('loads four files for %s', async (word) => {
+    const { files, builtIn } = await loadedBy(bzzz, [word]);
+    expect(files).toEqual(['start', 'main', 'always', 'version']);
+    const unused = ['http', 'crypto', 'zlib', 'child_process', 'fs/promises', 'perf_hooks'];
+    expect(builtIn.filter((name) => unused.includes(name))).toEqual([]);
+  });
+
+  it('loads few files for a command that calls the daemon', async () => {
+    const { files, builtIn } = await loadedBy(bzzz, ['status', '--data-dir', join(home, 'none')]);
+    expect(builtIn).toContain('http');
+    expect(builtIn.filter((name) => ['crypto', 'zlib', 'tls'].includes(name))).toEqual([]);
+    expect(files.length, files.join(' ')).toBeLessThanOrEqual(10);
+  });
+
+  it("does not load libsecp256k1 with the daemon's code", async () => {
+    const daemon = chunks().find((name) => name.startsWith('daemon-')) ?? '';
+    const { urls } = await loadedBy(process.execPath, [join(tree, 'dist', daemon)]);
+    expect(urls.join()).toContain('libsodium');
+    expect(urls.join()).not.toContain('tiny-secp256k1');
+  });
+
+  it('is ASCII, which V8 stores with one byte per character', () => {
+    expect(chunks().filter((name) => !isAscii(readFileSync(join(tree, 'dist', name))))).toEqual([]);
+  });
+
+  it('is not used in a clone after a source file was edited', async () => {
+    appendFileSync(join(tree, 'src/cli/commands/version.ts'), "process.stdout.write('edited ');");
+    expect((await run(bzzz, ['version'])).stdout).toMatch(/^edited bzzz /);
   });
 });

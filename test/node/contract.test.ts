@@ -87,7 +87,7 @@ function routeNames({ paths, components }: OpenApi): string[] {
   return names;
 }
 
-const program = buildProgram(() => async () => undefined, {
+const program = await buildProgram(() => async () => undefined, {
   out: process.stdout,
   err: process.stderr,
   stdin: process.stdin,

@@ -12,7 +12,7 @@ import { normalizeArgs } from '../../src/cli/terminal/usage.ts';
 import { loadConfig } from '../../src/config/load.ts';
 
 const io = { out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} };
-const program = buildProgram(() => async () => undefined, io);
+const program = await buildProgram(() => async () => undefined, io);
 
 it('the manual page has every command and every option', () => {
   const page = manualPage(program, '1.2.3').replaceAll('\\-', '-');
@@ -51,7 +51,11 @@ it('every command has examples, and they all parse', async () => {
   expect(bare.map(pathOf)).toEqual([]);
   for (const command of leaves(program)) {
     for (const example of examplesOf(command)) {
-      const one = buildProgram(() => async () => undefined, { ...io, out: quiet, err: quiet });
+      const one = await buildProgram(() => async () => undefined, {
+        ...io,
+        out: quiet,
+        err: quiet,
+      });
       expect(example.startsWith(`bzzz ${pathOf(command)}`), example).toBe(true);
       const typed = (example.match(/"[^"]*"|\S+/g) ?? []).map((word) => word.replaceAll('"', ''));
       const words = normalizeArgs(typed.slice(1), one);

@@ -13,7 +13,7 @@ export const MISSING_ARGUMENT = /missing required argument|required option/;
  */
 export async function usageError(args: readonly string[]): Promise<string | undefined> {
   const silent = { write: () => true };
-  const program = buildProgram(() => async () => undefined, {
+  const program = await buildProgram(() => async () => undefined, {
     out: silent,
     err: silent,
     env: {},

@@ -9,11 +9,12 @@ import type { BackupSummary, DecryptedBackup } from '../../node/backup/contents.
 import type { BackupSource } from '../../node/backup/format-v2.ts';
 import { exists, prepareDataDir } from '../../storage/datadir.ts';
 import type { ControlClient } from '../terminal/client.ts';
-import { type Act, settingOptions } from '../terminal/command.ts';
+import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import type { RouteInput } from '../terminal/routes.ts';
+import { settingOptions } from '../terminal/setting-options.ts';
 import { fields } from '../terminal/text.ts';
 import { ownSettings } from './local-node.ts';
 import { restorePrompt } from './prompts.ts';

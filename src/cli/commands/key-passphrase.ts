@@ -7,9 +7,10 @@ import { resolve } from 'node:path';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { checkPrivateDir, dataDirPaths, exists } from '../../storage/datadir.ts';
-import { type Act, settingOptions } from '../terminal/command.ts';
+import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
+import { settingOptions } from '../terminal/setting-options.ts';
 import { fields } from '../terminal/text.ts';
 import { ownSettings } from './local-node.ts';
 

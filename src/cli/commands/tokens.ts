@@ -9,8 +9,9 @@ import type { TokenView } from '../../node/schemas/token-schemas.ts';
 import { writePrivateFile } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
-import { commaList, durationMs } from '../terminal/input.ts';
+import { commaList } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
 
 interface CreateOptions {

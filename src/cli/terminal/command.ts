@@ -1,11 +1,10 @@
 /**
  * Adapts command handlers to the commander library: each handler gets a `Context`, and its return
- * value becomes the exit code. This file also generates command-line flags from the setting
- * definitions.
+ * value becomes the exit code.
  * @module
  */
 import { type Command, Option } from 'commander';
-import { SETTING_LIST, SETTINGS, type SettingKey } from '../../config/config.ts';
+import type { SettingKey } from '../../config/config.ts';
 import type { RawValue } from '../../config/values.ts';
 import { Context, type Io, type SharedOptions } from './context.ts';
 import { withPlainPaths } from './file-arguments.ts';
@@ -24,30 +23,14 @@ export type Handler<O> = (
 /** Wraps a handler for commander: `program.command('x').action(act(async (context) => ...))`. */
 export type Act = <O = object>(handler: Handler<O>) => (...all: unknown[]) => Promise<void>;
 
-/** Settings whose flags are global options. */
-const SHARED: ReadonlySet<SettingKey> = new Set(['dataDir', 'configFile', 'controlSocket']);
-
 /** The flag of a setting. Other options may have the same name, such as `agent --listen`. */
-class SettingOption extends Option {
+export class SettingOption extends Option {
   readonly key: SettingKey;
 
-  constructor(key: SettingKey, description: string) {
-    super(`${SETTINGS[key].flag} <value>`, description);
+  constructor(key: SettingKey, flag: string, description: string) {
+    super(`${flag} <value>`, description);
     this.key = key;
   }
-}
-
-/**
- * Adds a flag for each setting to a command.
- * @param only limits the flags to these settings.
- */
-export function settingOptions<C extends Command>(command: C, only?: readonly SettingKey[]): C {
-  for (const [key, setting] of SETTING_LIST) {
-    if (SHARED.has(key) || (only !== undefined && !only.includes(key))) continue;
-    const text = `${setting.doc} [${setting.env}, default: ${setting.defaultText}]`;
-    command.addOption(new SettingOption(key, text).hideHelp(setting.clientOnly));
-  }
-  return command;
 }
 
 /** Returns the settings that were given to `command` as flags. */

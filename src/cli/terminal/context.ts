@@ -5,21 +5,12 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import { CLIENT_HEADER } from '../../base/token-text.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
-import { type EffectiveConfig, isGiven, type SettingKey } from '../../config/config.ts';
-import { loadConfig } from '../../config/load.ts';
+import type { EffectiveConfig, SettingKey } from '../../config/config.ts';
 import type { RawValue } from '../../config/values.ts';
-import {
-  dataDirOfSocket,
-  findSocket,
-  hasIdentity,
-  isNodeNamed,
-} from '../../node/control-socket/find-socket.ts';
 import { isClientPackage } from '../../system/version.ts';
-import { ControlClient } from './client.ts';
-import { userHeaders } from './identity.ts';
-import { durationMs } from './input.ts';
+import type { ControlClient } from './client.ts';
+import { durationMs } from './duration.ts';
 import { cutMiddle, visible, WIDTH } from './text.ts';
 
 /** The global options, as parsed by commander. */
@@ -175,12 +166,13 @@ export class Context {
    * @param fileText replaces the contents of the configuration file.
    * @throws BAD_CONFIG.
    */
-  settings(env = this.io.env, fileText?: string): Promise<EffectiveConfig> {
+  async settings(env = this.io.env, fileText?: string): Promise<EffectiveConfig> {
     const { socket, dataDir, config } = this.options;
     const flags = new Map(this.#flags);
     if (socket !== undefined) flags.set('controlSocket', socket);
     if (dataDir !== undefined) flags.set('dataDir', dataDir);
     if (config !== undefined) flags.set('configFile', config);
+    const { loadConfig } = await import('./connection.ts');
     return loadConfig({ flags, env, ...(fileText === undefined ? {} : { fileText }) });
   }
 
@@ -191,6 +183,15 @@ export class Context {
 
   /** Like {@link client}, but creates a client for every host in the token file. */
   async clients(options: ConnectOptions): Promise<readonly [ControlClient, ...ControlClient[]]> {
+    const {
+      CLIENT_HEADER,
+      ControlClient,
+      dataDirOfSocket,
+      findSocket,
+      hasIdentity,
+      isGiven,
+      userHeaders,
+    } = await import('./connection.ts');
     const timeoutMs = options.timeoutMs ?? this.callTimeoutMs(0);
     const effective = await this.settings();
     const startWaitMs = Math.max(START_WAIT.minMs, START_WAIT.starts * (this.io.startupMs ?? 0));
@@ -227,6 +228,7 @@ export class Context {
   async isRemote(effective?: EffectiveConfig): Promise<boolean> {
     const { endpoint, tokenFile } = this.options;
     if (endpoint !== undefined || tokenFile !== undefined) return true;
+    const { isNodeNamed } = await import('./connection.ts');
     const settings = effective ?? (await this.settings());
     return (
       settings.config.connectorTokenFile !== undefined &&

@@ -232,19 +232,6 @@ export function parseInteger(option: string, text: string): number {
 }
 
 /**
- * Parses a duration to ms.
- * @throws BAD_USAGE, which names the option.
- */
-export function durationMs(option: string, text: string): number {
-  const ms = parseDuration(text);
-  if (ms !== undefined && ms >= 1) return ms;
-  throw usage(
-    `invalid duration "${text}" for ${option}`,
-    'specify a duration such as 1h, 5m or 30s, or a number of milliseconds',
-  );
-}
-
-/**
  * Parses an absolute time, or a duration before now, to ISO 8601.
  * @throws BAD_USAGE, which names the option.
  */

@@ -15,12 +15,14 @@ const VERSION = new Set(['-v', '-V', '--version']);
 
 /** Replaces `--version` by `version`, and `help key create` by `key create --help`. */
 export function normalizeArgs(argv: readonly string[], program: Command): readonly string[] {
-  const [first = '', ...rest] = argv;
-  if (VERSION.has(first)) return ['version', ...rest];
-  const isAll = argv.every((word) => word.startsWith('-'));
-  const at = isAll ? argv.findIndex((word) => VERSION.has(word)) : -1;
-  if (at > 0) return ['version', ...argv.filter((_, i) => i !== at)];
-  return first === 'help' ? helpArgs(rest, program) : argv;
+  return argv[0] === 'help' ? helpArgs(argv.slice(1), program) : withVersionCommand(argv);
+}
+
+/** Replaces `--version` by `version` if it comes first, or if there are only options. */
+export function withVersionCommand(argv: readonly string[]): readonly string[] {
+  const at = argv.findIndex((word) => VERSION.has(word));
+  const isCommand = at === 0 || (at > 0 && argv.every((word) => word.startsWith('-')));
+  return isCommand ? ['version', ...argv.filter((_, i) => i !== at)] : argv;
 }
 
 /**

@@ -10,6 +10,7 @@ import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
+import { durationMs } from '../../terminal/duration.ts';
 import type { Command } from '../../terminal/examples.ts';
 import {
   displayName,
@@ -18,7 +19,7 @@ import {
   withPath,
 } from '../../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
-import { durationMs, parseOptionalTime } from '../../terminal/input.ts';
+import { parseOptionalTime } from '../../terminal/input.ts';
 import { printPages } from '../../terminal/pagination.ts';
 import { table, visible } from '../../terminal/text.ts';
 import { loadEncryption } from './read.ts';

@@ -1,13 +1,10 @@
 /**
- * Commands that need no running daemon: `config show`, `config check`, `demo`, `completion` and
- * `version`.
+ * The `config` command, with `config show` and `config check`, which need no running daemon.
  * @module
  */
 import { stat } from 'node:fs/promises';
-import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { shellQuote } from '../../base/shell-quote.ts';
 import {
   type Config,
   describeConfig,
@@ -17,11 +14,10 @@ import {
 import { settingRows } from '../../config/format.ts';
 import { productionWarnings } from '../../config/mock-backends.ts';
 import { exists } from '../../storage/datadir.ts';
-import { programVersion } from '../../system/version.ts';
-import { type Act, settingOptions } from '../terminal/command.ts';
+import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { parseInteger } from '../terminal/input.ts';
+import { settingOptions } from '../terminal/setting-options.ts';
 import { table, visible } from '../terminal/text.ts';
 import { settingsToShow } from './local-node.ts';
 import { addSettings } from './settings.ts';
@@ -115,26 +111,7 @@ async function ignoredPeers({
   return ignored;
 }
 
-/** Returns the instructions for using and removing a demo cluster that was kept running. */
-function afterDemo(folder: string): string {
-  const host = shellQuote(join(folder, 'node1'));
-  return `The demo cluster is still running. Its data and logs are in ${visible(folder)}.
-To use the cluster, set this variable and run a command such as \`bzzz sign demo --message hello\`:
-  export BZZZ_DATA_DIR=${host}
-To stop and delete the cluster:
-  bzzz demo --end ${shellQuote(folder)}`;
-}
-
-async function endDemo(context: Context, folder: string): Promise<void> {
-  const { endDemo: end } = await import('../demo/end.ts');
-  const ended = await end(folder);
-  context.result(
-    ended,
-    ({ daemons }) => `stopped ${counted(daemons, 'daemon')} and deleted ${folder}\n`,
-  );
-}
-
-export function addLocal(program: Command, act: Act): void {
+export function addConfig(program: Command, act: Act): void {
   const config = program.command('config').description('Show, check and change settings');
   const show = config
     .command('show')
@@ -150,58 +127,4 @@ export function addLocal(program: Command, act: Act): void {
     .examples('bzzz config check');
   settingOptions(check).action(act((context) => checkConfig(context)));
   addSettings(config, act);
-
-  program
-    .command('demo')
-    .description('Run a demo cluster on this machine')
-    .examples('bzzz demo', 'bzzz demo --keep', 'bzzz demo --end /tmp/bzzz-demo-x1Y2z3')
-    .option('--nodes <n>', 'Number of holders, from 5 to 10', '5')
-    .option('--keep', 'Leave the cluster running after the demo')
-    .option('--end <dir>', 'Stop and delete a cluster that was started with --keep')
-    .action(
-      act<{ nodes: string; keep?: boolean; end?: string }>(async (context, options) => {
-        if (options.end !== undefined) return endDemo(context, options.end);
-        const nodes = parseInteger('--nodes', options.nodes);
-        // The progress lines are the command's output, except with `--json`.
-        const print = (line: string): void =>
-          context.json ? context.inform(line) : context.data(`${line}\n`);
-        const { runDemo } = await import('../demo/demo.ts');
-        const { signal } = context;
-        const report = await runDemo({ nodes, keep: options.keep === true, signal, print });
-        if (context.json) context.result(report, () => '');
-        else if (report.folder !== undefined) print(afterDemo(report.folder));
-      }),
-    );
-  program
-    .command('completion')
-    .description('Print a shell completion script')
-    .examples('bzzz completion bash')
-    .argument('<shell>', 'Shell name: bash, zsh or fish')
-    .action(
-      act(async (context, _o, [shell = '']) => {
-        // Completion scripts call this command to get the names of keys and hosts.
-        const { completionWords } = await import('../terminal/completion-words.ts');
-        const words = await completionWords(context, shell);
-        if (words !== undefined) {
-          context.data(words.map((word) => `${word}\n`).join(''));
-          return;
-        }
-        const { completionScript } = await import('../terminal/completion.ts');
-        context.data(completionScript(program, shell));
-      }),
-    );
-  program
-    .command('version')
-    .description('Print the bzzz version')
-    .examples('bzzz version')
-    .action(
-      act(async (context) => {
-        const document = { version: programVersion(), node: process.version };
-        context.result(
-          document,
-          (v) => `bzzz ${v.version} (node ${v.node})\n`,
-          ({ version }) => [version],
-        );
-      }),
-    );
 }
