@@ -87,6 +87,7 @@ export const TOPIC_BUDGETS = {
   'jobs/state': row(JOBS, size(FRAME, 128), STEADY),
   'jobs/chunk': row(JOBS, size(FRAME, 128), BULK),
   'jobs/store': row(size(FRAME, 128), size(256 * KIB, 8_192), BULK),
+  'records/store': row(size(144 * KIB, 128), size(144 * KIB, 128), STEADY),
   'records/repair': row(size(4 * KIB, 256), SMALL, RARE),
   'mpc/propose': row(size(FRAME, 128), size(64 * KIB, 128), BULK),
   'mpc/pieces': row(size(64 * KIB, 128), SMALL, STEADY),

@@ -8,6 +8,7 @@ import { varint } from 'multiformats';
 import { base32 } from 'multiformats/bases/base32';
 
 const utf8 = new TextEncoder();
+const BASE32_ALPHABET = 'abcdefghijklmnopqrstuvwxyz234567';
 
 /** Encodes bytes as lower-case hex. */
 export const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
@@ -19,7 +20,17 @@ export function fromHex(text: string): Uint8Array | undefined {
 }
 
 /** RFC 4648 base32, lower case, no padding, no multibase prefix. */
-export const toBase32 = (bytes: Uint8Array): string => flatText(base32.baseEncode(bytes));
+export function toBase32(bytes: Uint8Array): string {
+  // Addresses and record keys need this many times per signature, and the library's encoder builds
+  // its string one character at a time.
+  const text = Buffer.allocUnsafe(Math.ceil((bytes.length * 8) / 5));
+  for (let i = 0; i < text.length; i++) {
+    const at = (i * 5) >> 3;
+    const pair = ((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0);
+    text[i] = BASE32_ALPHABET.charCodeAt((pair >> (11 - ((i * 5) & 7))) & 31);
+  }
+  return text.toString('latin1');
+}
 
 /**
  * Copies ASCII text into a flat string. V8 stores a string that was built one character at a time

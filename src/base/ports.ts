@@ -29,6 +29,11 @@ export interface Random {
 /** With `sync`, a write resolves only after the data has been flushed to disk (fsync). */
 export interface WriteOptions {
   readonly sync?: boolean;
+  /**
+   * Start the write at once if the store is idle, instead of waiting for other writes to join it.
+   * The write then overlaps with the computation that follows the call.
+   */
+  readonly immediate?: boolean;
 }
 
 export type KeyValueOp =

@@ -39,6 +39,7 @@
  * - `replace/1`: reads other hosts' decisions on a host replacement (`mpc/replace`).
  * - `rest/1`: reads the time of the next heartbeat (`next`) from an idle leader, and the election
  *   message `wake`. A host with explicit election timing withholds it (src/node/own-tags.ts).
+ * - `replicas/1`: stores batches of DHT records and returns what it reads back (`records/store`).
  * @module
  */
 import type { PeerId } from './brands.ts';
@@ -66,6 +67,7 @@ export const TAGS = [
   'decrypt/1',
   'replace/1',
   'rest/1',
+  'replicas/1',
 ] as const;
 
 export type Tag = (typeof TAGS)[number];

@@ -55,7 +55,7 @@ const SUFFIX = '[A-Za-z0-9._~-]{1,128}';
 const UCXL_KEY = new RegExp(`^/ucxl/(${NAME})/(${SUFFIX})$`);
 const PROBE_KEY = new RegExp(`^/probe/(${SUFFIX})$`);
 /** Length of the longest key, rounded up. */
-const MAX_KEY_BYTES = 160;
+export const MAX_KEY_BYTES = 160;
 
 /** Builds the rules for `namespaces` and for the health check namespace. */
 export function createRules(namespaces: readonly Namespace[]): Rules {

@@ -272,7 +272,7 @@ export const isPerRequest = ({ proposal }: SignedProposal): boolean =>
   proposalType(proposal).perRequest === true;
 
 /** The session id is the tagged SHA-256 of the signed payload, in hex. */
-const sessionIdOf = (payload: Uint8Array): SessionId =>
+export const sessionIdOf = (payload: Uint8Array): SessionId =>
   taggedHashHex('bzzz/session/1', payload) as SessionId;
 
 /**

@@ -1,11 +1,13 @@
 /**
- * Group commit for LevelDB: writes that arrive during a commit are merged into the next one. A
- * write never fails because of another write in its group.
+ * Group commit for LevelDB: the writes of one turn of the event loop, and those that arrive during
+ * a commit, are merged into one commit. A write never fails because of another write in its group.
  *
  * Handing a write to LevelDB's thread costs more than the write itself, especially on a busy
  * machine. One signature causes six writes on each host, most of them at the same time.
  * @module
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { WriteOptions } from '../base/ports.ts';
 import type { Database } from './reopen-after-failure.ts';
 
 /** Within a group, the last change to a key wins. */
@@ -35,11 +37,14 @@ class GroupCommitter {
   }
 
   /** Resolves when the changes are in the database and, with `sync`, fsynced. */
-  write(changes: readonly Change[], { sync = false }: Options): Promise<void> {
+  write(
+    changes: readonly Change[],
+    { sync = false, immediate = false }: WriteOptions,
+  ): Promise<void> {
     return new Promise((done, failed) => {
       this.#pending.push({ changes, done, failed });
       this.#sync ||= sync;
-      this.#running ??= this.#run();
+      this.#running ??= this.#run(immediate);
     });
   }
 
@@ -48,10 +53,11 @@ class GroupCommitter {
     await this.#running;
   }
 
-  async #run(): Promise<void> {
-    // Let the other writes of this tick join the first group.
-    await Promise.resolve();
-    while (this.#pending.length > 0) {
+  async #run(immediate: boolean): Promise<void> {
+    for (let waits = !immediate; this.#pending.length > 0; waits = true) {
+      // The writes that one event causes arrive over several microtasks. Wait for all of them, or a
+      // caller would wait for two commits.
+      if (waits) await nextTurn();
       const group = this.#pending;
       const options = { sync: this.#sync };
       this.#pending = [];
@@ -86,11 +92,11 @@ class GroupCommitter {
 export function commitInGroups(db: Database): () => Promise<void> {
   const batch = db.batch.bind(db) as (changes: Change[], options: Options) => Promise<void>;
   const committer = new GroupCommitter((changes, options) => batch([...changes], options));
-  db.put = ((key: string, value: Uint8Array, options: Options = {}) =>
+  db.put = ((key: string, value: Uint8Array, options: WriteOptions = {}) =>
     committer.write([{ type: 'put', key, value }], options)) as Database['put'];
-  db.del = ((key: string, options: Options = {}) =>
+  db.del = ((key: string, options: WriteOptions = {}) =>
     committer.write([{ type: 'del', key }], options)) as Database['del'];
-  db.batch = ((changes: readonly Change[], options: Options = {}) =>
+  db.batch = ((changes: readonly Change[], options: WriteOptions = {}) =>
     committer.write(changes, options)) as unknown as Database['batch'];
   return () => committer.idle();
 }

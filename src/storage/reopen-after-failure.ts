@@ -83,7 +83,7 @@ export function reopenAfterFailure(
     }
   };
   const write = async (work: () => Promise<void>): Promise<void> => {
-    await settled();
+    if (reopening !== undefined) await settled();
     if (failure !== undefined) await reopen();
     const before = failures;
     try {

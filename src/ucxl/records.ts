@@ -19,8 +19,9 @@
  */
 import { CID } from 'multiformats/cid';
 import { z } from 'zod';
+import { BoundedMap } from '../base/bounded-map.ts';
 import type { PeerId } from '../base/brands.ts';
-import { compareBytes, compareText } from '../base/bytes.ts';
+import { compareBytes, compareText, equalBytes } from '../base/bytes.ts';
 import { contentPin, decode, encode, field } from '../base/codec.ts';
 import { BzzzError, isBadMessage } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
@@ -94,6 +95,18 @@ const perAuthorSchema = z.strictObject({
     .refine(isSortedByAuthor, { message: 'expected one candidate per author, sorted by author' }),
 });
 
+interface VerifiedSet {
+  readonly kind: RecordKind;
+  readonly value: Uint8Array;
+  readonly records: readonly VerifiedRecord[];
+}
+
+/**
+ * The candidate sets that this host encoded last, by store key. Every signature creates one, and
+ * the journal, the datastore and each read-back would otherwise decode and verify it again.
+ */
+const ownSets = new BoundedMap<string, VerifiedSet>(256);
+
 /**
  * Encodes a verified record for the store.
  * @throws BAD_MESSAGE if its author was never a member, since other nodes would reject the record
@@ -103,15 +116,20 @@ export function encodeRecord(
   rules: RecordRules,
   kind: RecordKind,
   address: Address,
-  { writer, bytes }: VerifiedRecord,
+  record: VerifiedRecord,
 ): Uint8Array {
+  const { writer, bytes } = record;
   const hasAuthor = kind.cardinality === 'perAuthor' || kind.cardinality === 'trace';
   if (!hasAuthor || writer === null) return encodeOne(series(address), bytes);
   if (!rules.isKnown(writer)) throw nonMemberError(writer);
   if (kind.cardinality === 'trace') {
     return encode({ v: 1, series: series(address), author: writer, body: bytes });
   }
-  return encodeCandidates(series(address), [{ author: writer, body: bytes }]);
+  const value = encodeCandidates(series(address), [{ author: writer, body: bytes }]);
+  // Cache copies, because the caller may modify its arrays.
+  const records = [{ ...record, bytes: new Uint8Array(bytes) }];
+  ownSets.set(seriesId(series(address)), { kind, value: new Uint8Array(value), records });
+  return value;
 }
 
 export const encodeOne = (canonicalSeries: string, body: Uint8Array): Uint8Array =>
@@ -229,12 +247,19 @@ export function openCandidates(
   suffix: string,
   value: Uint8Array,
 ): VerifiedRecord[] {
+  const own = ownSets.get(suffix);
+  if (own !== undefined && isStillValid(rules, own) && equalBytes(own.value, value))
+    return own.records.map((record) => ({ ...record, bytes: new Uint8Array(record.bytes) }));
   const stored = decodeCandidates(value);
   const address = boundAddress(stored.series, suffix);
   const kind = kindAt(rules.kinds, address, 'perAuthor');
   const records = stored.candidates.map((candidate) => openSigned(rules, kind, address, candidate));
   return records.sort((a, b) => comparePins(a.pin, b.pin));
 }
+
+const isStillValid = (rules: RecordRules, { kind, records }: VerifiedSet): boolean =>
+  rules.kinds.includes(kind) &&
+  records.every(({ writer }) => writer !== null && rules.isKnown(writer));
 
 /**
  * Verifies content against its store key, which is its CID.

@@ -1,7 +1,16 @@
 /** Tests byte encodings that other programs must be able to read. */
 import { createHash } from 'node:crypto';
+import { base32 } from 'multiformats/bases/base32';
 import { describe, expect, it } from 'vitest';
-import { taggedHash, taggedHashHex, toHex, varintBytes } from '../../src/base/bytes.ts';
+import { taggedHash, taggedHashHex, toBase32, toHex, varintBytes } from '../../src/base/bytes.ts';
+
+it('base32 matches the library for every length of the last group', () => {
+  const digest = createHash('sha512').update('base32').digest();
+  for (let length = 0; length <= digest.length; length++) {
+    const bytes = digest.subarray(0, length);
+    expect(toBase32(bytes)).toBe(base32.baseEncode(bytes));
+  }
+});
 
 describe('an unsigned varint', () => {
   it.each([

@@ -6,10 +6,11 @@
 import { signCheckpoint } from '../../src/audit/checkpoint.ts';
 import type { ChangeId, Epoch, KeyId, SessionId, Term, VersionId } from '../../src/base/brands.ts';
 import type { Topic } from '../../src/base/budgets.ts';
-import { sha256 } from '../../src/base/bytes.ts';
+import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import { contentPin, encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { encodeBlockList } from '../../src/dht/blocks/list.ts';
+import { BATCH_RECORDS, storeRpc } from '../../src/dht/kad/replica-batches.ts';
 import { signSnapshot } from '../../src/election/jobs/snapshot.ts';
 import { jobRpc } from '../../src/election/jobs/wire.ts';
 import { leaderWire } from '../../src/election/leader-wire.ts';
@@ -273,6 +274,19 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       });
     },
     () => jobRpc.store.response.encode({ v: 1, missing: junk(4_096, 32) }),
+  ),
+  'records/store': ask(
+    (n) => {
+      const records = many(BATCH_RECORDS, (i) => {
+        const value = hash(n * BATCH_RECORDS + i);
+        // The first record is valid, and the others are not stored under their hash.
+        const key = utf8Bytes(`/ucxl/m/${contentPin(i === 0 ? value : hash(n))}`);
+        return { key, value, ageMs: 0 };
+      });
+      return storeRpc.request.encode({ v: 1, records });
+    },
+    () => storeRpc.response.encode({ v: 1, values: junk(BATCH_RECORDS, 4_096) }),
+    { storedBytes: 1_024 },
   ),
   'records/repair': ask(
     (n, { honest }) => encode({ v: 1, changed: [honest.peerId], n }),

@@ -106,7 +106,10 @@ export const TAGGED: Namespace = {
   requiredTag: () => 'keys/2',
 };
 
-export const NAMESPACES = [CONTENT, SEQUENCE, UNION, EVICTABLE, TAGGED];
+/** An evictable grow-only set, like the results of a signing request. */
+const RESULTS: Namespace = { ...EVICTABLE, ...UNION, name: 'r' };
+
+export const NAMESPACES = [CONTENT, SEQUENCE, UNION, EVICTABLE, TAGGED, RESULTS];
 export const RULES = createRules(NAMESPACES);
 export const content = (text: string): { suffix: string; value: Uint8Array } => {
   const value = encode({ text });
@@ -268,6 +271,7 @@ export async function storeNode(
     datastore?: DatastoreOptions;
     tags?: TagSupport;
     refused?: DhtDeps['refused'];
+    direct?: (self: PeerId) => NonNullable<DhtDeps['direct']>;
   } = {},
 ): Promise<Node> {
   const disk = await openDisk();
@@ -289,6 +293,7 @@ export async function storeNode(
       members,
       supports: (options.tags ?? allTagsSupported).supports,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
+      ...(options.direct === undefined ? {} : { direct: options.direct(bare.id) }),
       datastore,
       journal,
       kad: bare.dht,

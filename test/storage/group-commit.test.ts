@@ -1,4 +1,5 @@
 /** Tests group commit against a fake database that can block, and that rejects certain keys. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { commitInGroups } from '../../src/storage/group-commit.ts';
 import type { Database } from '../../src/storage/reopen-after-failure.ts';
@@ -22,7 +23,8 @@ class SlowDatabase {
 
   async release(): Promise<void> {
     this.#held.shift()?.();
-    for (let i = 0; i < 20; i++) await Promise.resolve();
+    await nextTurn();
+    await nextTurn();
   }
 }
 
@@ -41,7 +43,7 @@ const settledBy = async (work: Promise<unknown>): Promise<boolean> =>
 describe('writes', () => {
   it('in the same tick form one group, and those that arrive during its commit form the next', async () => {
     const first = [db.put('a', bytes), db.put('b', bytes), db.del('c')];
-    await Promise.resolve();
+    await nextTurn();
     const second = [db.put('d', bytes), db.batch([{ type: 'del', key: 'e' }])];
     expect(slow.groups).toEqual([{ keys: 'a b -c', sync: false }]);
     await slow.release();
@@ -53,15 +55,35 @@ describe('writes', () => {
     expect(slow.groups).toHaveLength(2);
   });
 
+  it('that one event causes form one group, however many microtasks lie between them', async () => {
+    const first = db.put('a', bytes);
+    for (let i = 0; i < 20; i++) await Promise.resolve();
+    const second = db.put('b', bytes);
+    await nextTurn();
+    await slow.release();
+    expect(slow.groups).toEqual([{ keys: 'a b', sync: false }]);
+    await Promise.all([first, second]);
+  });
+
+  it('start before the call returns if they are immediate, but never overtake another write', async () => {
+    const all = [db.put('a', bytes, { immediate: true } as object)];
+    expect(slow.groups).toEqual([{ keys: 'a', sync: false }]);
+    all.push(db.put('b', bytes), db.put('c', bytes, { immediate: true } as object));
+    await slow.release();
+    await slow.release();
+    await Promise.all(all);
+    expect(slow.groups.map(({ keys }) => keys)).toEqual(['a', 'b c']);
+  });
+
   it('are all fsynced before they are acknowledged if any write in the group asks for it', async () => {
     const both = [db.put('a', bytes), db.put('b', bytes, { sync: true })];
-    await Promise.resolve();
+    await nextTurn();
     expect(slow.groups).toEqual([{ keys: 'a b', sync: true }]);
     expect(await settledBy(Promise.all(both))).toBe(false);
     await slow.release();
     await Promise.all(both);
     const after = db.put('c', bytes);
-    await Promise.resolve();
+    await nextTurn();
     expect(slow.groups[1]).toEqual({ keys: 'c', sync: false });
     await slow.release();
     await after;
@@ -69,7 +91,7 @@ describe('writes', () => {
 
   it('to the same key in one group keep only the last', async () => {
     const all = [db.put('a', bytes), db.del('a'), db.put('b', bytes), db.put('a', bytes)];
-    await Promise.resolve();
+    await nextTurn();
     expect(slow.groups[0]?.keys).toBe('a b');
     await slow.release();
     await Promise.all(all);
@@ -78,7 +100,7 @@ describe('writes', () => {
   it('are retried individually if their group fails', async () => {
     const good = [db.put('a', bytes), db.put('c', bytes)];
     const bad = db.put('bad', bytes).catch((error: Error) => error.message);
-    await Promise.resolve();
+    await nextTurn();
     for (let i = 0; i < 4; i++) await slow.release();
     await Promise.all(good);
     expect(await bad).toBe('refused: bad');
@@ -88,6 +110,7 @@ describe('writes', () => {
   it('can be awaited before the database is closed', async () => {
     const write = db.put('a', bytes);
     const over = idle();
+    await nextTurn();
     expect(await settledBy(over)).toBe(false);
     await slow.release();
     await Promise.all([write, over]);

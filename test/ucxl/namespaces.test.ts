@@ -6,6 +6,7 @@ import { contentCid, encode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { type Address, series, seriesId } from '../../src/ucxl/address.ts';
+import { prepareRecord } from '../../src/ucxl/locations.ts';
 import { recordNamespaces } from '../../src/ucxl/namespaces.ts';
 import {
   certificateAddress,
@@ -49,6 +50,18 @@ const resultOf = (author = ada, text = ''): Candidate => ({
   body: signBody(author, request + text),
 });
 const candidates = (...list: Candidate[]): Uint8Array => encodeCandidates(series(resultAt), list);
+
+test('A3: the cache of verified candidate sets accepts only the same bytes, key and rules', () => {
+  const { value, location } = prepareRecord(rules, resultAt, resultOf(ada).body);
+  const { suffix } = location;
+  expect(openCandidates(rules, suffix, value)).toMatchObject([{ writer: ada.peerId }]);
+  expect(() => openCandidates(rules, suffixOf(proposalAt), value)).toThrow(/record key/);
+  expect(() => openCandidates({ ...rules, kinds: [] }, suffix, value)).toThrow(/wrong format/);
+  expect(() => openCandidates({ ...rules, isKnown: () => false }, suffix, value)).toThrow(/member/);
+  const inSignature = Buffer.from(value).indexOf(resultOf(ada).body.subarray(-8));
+  value[inSignature]! ^= 1;
+  expect(() => openCandidates(rules, suffix, value)).toThrow(/signature/);
+});
 
 describe('the validator rejects immutable records that do not match their key (A3)', () => {
   const good = encodeOne(series(proposalAt), proposal);

@@ -21,7 +21,7 @@ import { deadline } from '../../base/deadline.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { Listeners } from '../../base/listeners.ts';
-import type { Cancel, Env, Service } from '../../base/ports.ts';
+import type { Cancel, Direct, Env, Service } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { AntiEntropy } from '../anti-entropy/anti-entropy.ts';
 import type { Repairer } from '../anti-entropy/repair.ts';
@@ -32,6 +32,7 @@ import { toHealthStatus } from '../health.ts';
 import { attributeWrites, createPeerRequests, type PeerRequests } from '../kad/peer-requests.ts';
 import { Providers } from '../kad/providers.ts';
 import { readNetwork } from '../kad/read-network.ts';
+import { ReplicaBatches } from '../kad/replica-batches.ts';
 import { Replicas } from '../kad/replicas.ts';
 import { PROBE, probeValue } from '../probe.ts';
 import { outcomeOf, type QuorumSizes, requireAck } from '../quorum.ts';
@@ -96,6 +97,8 @@ export interface DhtDeps extends Env {
   readonly journal: Journal;
   /** Created from `kadInit`, on top of `datastore`. */
   readonly kad: KadDHT;
+  /** Carries batches of replicas. Without it, every replica travels over kad-dht. */
+  readonly direct?: Pick<Direct, 'request' | 'handle'>;
   /** Shared with the datastore. */
   readonly counters: Counters;
   /** Called for each invalid record that a peer sends. */
@@ -156,7 +159,7 @@ export class DhtStore implements RecordStore, Service {
 
   /** @throws INTERNAL if `deps.kad` is an unsupported version of kad-dht. */
   constructor(options: DhtOptions, deps: DhtDeps) {
-    const { clock, counters, log } = deps;
+    const { clock, counters, log, direct } = deps;
     this.#options = { ...DEFAULTS, ...options };
     this.#deps = deps;
     this.counters = counters;
@@ -167,13 +170,15 @@ export class DhtStore implements RecordStore, Service {
       { requestMs: this.#options.requestMs, parallel: PARALLEL, waiting: WAITING },
       { clock, onBusy: () => counters.add('busy') },
     );
+    const refused = (peer: PeerId, thrown: unknown): void => {
+      if (refusalOf(thrown) === 'invalid') deps.refused?.(peer, toBzzzError(thrown).message);
+    };
     attributeWrites(deps.kad, {
       sentBy: (peer, work, ageMs) => deps.datastore.sentBy(peer, work, ageMs),
-      refused: (peer, thrown) => {
-        if (refusalOf(thrown) === 'invalid') deps.refused?.(peer, toBzzzError(thrown).message);
-      },
+      refused,
     });
-    this.#replicas = new Replicas(this.#options, { ...deps, requests: this.#requests });
+    const batches = direct && new ReplicaBatches(this.#options, { ...deps, direct, refused });
+    this.#replicas = new Replicas(this.#options, { ...deps, requests: this.#requests, batches });
     this.providers = new Providers(deps, this.#options);
     deps.datastore.beforeEviction((dropped) => deps.journal.drop(dropped));
     this.#antiEntropy = new AntiEntropy(this.#options, {

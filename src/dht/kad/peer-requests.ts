@@ -114,7 +114,7 @@ function ageIn(message: unknown): number {
 }
 
 /** Ten years. A larger value in the time field is a Unix timestamp, not an age. */
-const MAX_AGE_MS = 10 * 365 * 24 * 3_600_000;
+export const MAX_AGE_MS = 10 * 365 * 24 * 3_600_000;
 /** An arbitrary ID. The library can only list peers by their distance from some ID. */
 const ANY_ID = new Uint8Array(32);
 

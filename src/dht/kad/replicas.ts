@@ -6,6 +6,7 @@
  */
 
 import type { PeerId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import type { Counters } from '../counters.ts';
@@ -16,6 +17,7 @@ import type { ValidatingDatastore } from '../storage/validating-datastore.ts';
 import { fanOut } from './fan-out.ts';
 import { BUCKET_SIZE } from './kad-internals.ts';
 import type { OutgoingRecord, PeerRequests } from './peer-requests.ts';
+import type { ReplicaBatches } from './replica-batches.ts';
 
 export interface ReplicasOptions {
   readonly replication: number;
@@ -35,6 +37,7 @@ export interface ReplicasDeps {
   readonly rules: Rules;
   readonly datastore: ValidatingDatastore;
   readonly requests: PeerRequests;
+  readonly batches?: ReplicaBatches | undefined;
   readonly clock: Clock;
   readonly counters: Counters;
 }
@@ -62,7 +65,8 @@ export const isBelowQuorum = ({ holders, sizes }: ReplicationResult): boolean =>
 export interface ReplicateOptions {
   /**
    * `write` sends the value right away. `ask` reads from each member first and sends the value only
-   * if needed, which is cheaper when most members already have it.
+   * if needed, which is cheaper when most members already have it. With `ask`, small evictable
+   * records travel in batches instead, which is cheaper still.
    */
   readonly first: 'write' | 'ask';
   /**
@@ -87,8 +91,11 @@ export class Replicas {
 
   /** Like `sizes`, but ignores hosts whose older release cannot store this record. */
   sizesFor(key: Uint8Array, value: Uint8Array): QuorumSizes {
-    const capable = this.#deps.members().filter(this.#canHold(key, value));
-    return quorumSizes(this.#options.replication, capable.length);
+    return this.#sizesAmong(this.#canHold(key, value));
+  }
+
+  #sizesAmong(canHold: (peer: PeerId) => boolean): QuorumSizes {
+    return quorumSizes(this.#options.replication, this.#deps.members().filter(canHold).length);
   }
 
   #canHold(key: Uint8Array, value: Uint8Array): (peer: PeerId) => boolean {
@@ -127,7 +134,7 @@ export class Replicas {
     const { rules, clock, self } = this.#deps;
     const rule = rules.of(key);
     const canHold = this.#canHold(key, value);
-    const sizes = this.sizesFor(key, value);
+    const sizes = this.#sizesAmong(canHold);
     const outgoing = { key, value, ageMs };
     const held = await fanOut<boolean>({
       peers: nearest(key, [self, ...this.candidates(key).filter(canHold)]),
@@ -160,13 +167,18 @@ export class Replicas {
    * @throws PEER_UNREACHABLE, TIMEOUT.
    */
   async fetch(peer: PeerId, key: Uint8Array, signal: AbortSignal): Promise<PeerReplica> {
-    const { requests, rules, counters } = this.#deps;
-    const response = await requests.fetch(peer, key, signal);
+    const response = await this.#deps.requests.fetch(peer, key, signal);
     if (response.kind === 'none') return response;
+    return this.#validated(key, response.kind === 'value' ? response.value : undefined);
+  }
+
+  /** @param value undefined if the peer returned a record with the wrong key. */
+  #validated(key: Uint8Array, value: Uint8Array | undefined): PeerReplica {
+    const { rules, counters } = this.#deps;
     try {
-      if (response.kind === 'value') {
-        rules.check(key, response.value);
-        return { kind: 'valid', value: response.value };
+      if (value !== undefined) {
+        rules.check(key, value);
+        return { kind: 'valid', value };
       }
     } catch {
       // Fall through: an invalid value is counted like a record with the wrong key.
@@ -184,7 +196,7 @@ export class Replicas {
     try {
       const rule = rules.of(key);
       await datastore.store(key, value);
-      const readBack = await datastore.load(key);
+      const readBack = await datastore.stored(key);
       return readBack !== undefined && rules.covers(rule, readBack, value);
     } catch {
       // The datastore has counted the rejection. The value is not lost: a node also keeps its own
@@ -212,13 +224,20 @@ export class Replicas {
     first: 'write' | 'ask',
     signal: AbortSignal,
   ): Promise<boolean> {
-    const { requests, rules, counters } = this.#deps;
+    const { requests, batches, rules, counters } = this.#deps;
     const { key, value } = outgoing;
     if (first === 'ask') {
-      const seen = await this.fetch(peer, key, signal);
+      const offered = rule.namespace.isEvictable && (await batches?.offer(peer, outgoing));
+      // Our own value is valid, so an equal one needs no validation.
+      if (offered && equalBytes(offered, value)) return true;
+      const seen = offered ? this.#validated(key, offered) : await this.fetch(peer, key, signal);
       if (seen.kind === 'valid') {
-        if (rules.covers(rule, seen.value, value)) return true;
+        const isCovered = rules.covers(rule, seen.value, value);
+        // A batch has already merged our value into the peer's, so its response may cover ours and
+        // still have data that this node lacks.
+        if (isCovered && !offered) return true;
         if (!rules.covers(rule, value, seen.value)) await this.#storeReceived(key, seen.value);
+        if (isCovered) return true;
       }
     }
     await requests.store(peer, outgoing, signal);

@@ -353,7 +353,7 @@ export class ValidatingDatastore extends LevelDatastore {
     value: Uint8Array,
   ): Promise<Uint8Array> {
     const raw = await this.#raw(path);
-    const current = this.#checked(key, (await this.#read(path))?.value);
+    const current = this.#checked(key, this.#parse(path, raw)?.value);
     const merged = current === undefined ? value : this.#deps.rules.merge(rule, current, value);
     if (current !== undefined && equalBytes(merged, current)) {
       this.#deps.counters.add('absorbed');
@@ -440,7 +440,11 @@ export class ValidatingDatastore extends LevelDatastore {
   }
 
   async #read(path: string): Promise<StoredRecord | undefined> {
-    const raw = await this.#raw(path);
+    return this.#parse(path, await this.#raw(path));
+  }
+
+  /** @returns undefined if the record is missing, corrupt or expired. */
+  #parse(path: string, raw: Uint8Array | undefined): StoredRecord | undefined {
     const record = raw === undefined ? undefined : readStored(raw);
     if (record === undefined || datastoreKey(KAD_PREFIX, record.key) !== path) return undefined;
     const since = this.#expiring.get(path);

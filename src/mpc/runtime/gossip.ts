@@ -2,13 +2,17 @@
  * Gossips proposals (the signed requests that start sessions) and session events in batches, so
  * that every member can list the cluster's sessions. The gossip contains hashes but never a message
  * to sign. It is best-effort: no session depends on it.
+ *
+ * The transport verifies the publisher's signature on a batch. That signature also authenticates
+ * the publisher's own events in the batch, so only events of other authors are verified one by one.
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';
+import { type OpenedEnvelope, openEnvelope, readStoredEnvelope } from '../../base/envelope.ts';
 import { errorText, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Timer } from '../../base/task.ts';
-import { openProposal } from '../proposal.ts';
+import { openProposal, sessionIdOf } from '../proposal.ts';
 import { type OpenedEvent, openEvent } from '../sessions/events.ts';
 import { knowsSuite, suiteTag } from '../suite-support.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
@@ -131,8 +135,11 @@ export class SessionGossip {
 
   async #receive(from: PeerId, body: Uint8Array): Promise<void> {
     const batch = wire.readGossip(body);
-    for (const bytes of batch.proposals) await this.#guard(from, () => this.#onProposal(bytes));
-    for (const bytes of batch.events) await this.#guard(from, () => this.#onEvent(bytes));
+    // Handle the items concurrently, so that they share one disk write.
+    const each = (items: readonly Uint8Array[], handle: (bytes: Uint8Array) => Promise<void>) =>
+      Promise.all(items.map((bytes) => this.#guard(from, () => handle(bytes))));
+    await each(batch.proposals, (bytes) => this.#onProposal(bytes));
+    await each(batch.events, (bytes) => this.#onEvent(from, bytes));
   }
 
   /** Logs and swallows BAD_MESSAGE, so that one invalid item does not discard its batch. */
@@ -147,8 +154,9 @@ export class SessionGossip {
 
   async #onProposal(bytes: Uint8Array): Promise<void> {
     const { clusterId, sessions, roster, onProposal } = this.#deps;
+    // Holders already know most sessions, and recognize them by their hash alone.
+    if (sessions.get(sessionIdOf(readStoredEnvelope('', bytes).payload)) !== undefined) return;
     const signed = openProposal(bytes, clusterId);
-    if (sessions.get(signed.sid) !== undefined) return;
     if (roster().statusOf(signed.proposal.proposer) !== 'member') return;
     const participants = this.#deps.participants(signed.proposal);
     if (participants === undefined) return;
@@ -159,9 +167,12 @@ export class SessionGossip {
     onProposal(signed);
   }
 
-  async #onEvent(bytes: Uint8Array): Promise<void> {
+  async #onEvent(from: PeerId, bytes: Uint8Array): Promise<void> {
     const { clusterId, sessions, onEvent, onUnknownEvent } = this.#deps;
-    const opened = openEvent(bytes, clusterId);
+    const opened = openEvent(bytes, clusterId, (domain, envelope): OpenedEnvelope => {
+      const unverified = readStoredEnvelope(domain, envelope);
+      return unverified.signer === from ? unverified : openEnvelope(domain, envelope);
+    });
     if (await sessions.addEvent(opened)) onEvent(opened);
     else if (sessions.get(opened.event.sid) === undefined) onUnknownEvent(opened);
   }

@@ -117,6 +117,10 @@ export class ApprovalStore {
     return store;
   }
 
+  get isEmpty(): boolean {
+    return this.#rows.size === 0;
+  }
+
   /**
    * Returns the decision that applies to a proposal (the signed request that starts a session), or
    * undefined if the operator must be asked.

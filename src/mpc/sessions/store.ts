@@ -234,7 +234,11 @@ export class SessionStore {
         : { ...before.record, taking: true };
     this.#set({ signed, record, meta, chains: before?.chains ?? new Map() });
     try {
-      const stored = this.#deps.kv.put(recordKey(signed), encode(record), { sync: options.sync });
+      // A signing session computes its first messages during this write. With a `meta` row, one
+      // commit for both rows is faster.
+      const immediate = options.participating && meta === before?.meta;
+      const how = { sync: options.sync, immediate };
+      const stored = this.#deps.kv.put(recordKey(signed), encode(record), how);
       await Promise.all([stored, storeMeta(), this.#evict()]);
     } catch (error) {
       this.#undoRegister(sid, before?.record.taking);
@@ -450,6 +454,7 @@ export class SessionStore {
    * needs that session's id to revoke the approval.
    */
   #approved(): ReadonlySet<SessionId> {
+    if (this.approvals.isEmpty) return new Set();
     const last = new Map<string, SessionId>();
     for (const [sid, { signed }] of this.#entries) {
       if (!isSigning(signed)) continue;

@@ -179,6 +179,7 @@ export function planRecords(deps: RecordsDeps): RecordsPlan {
               ...shared,
               journal: ownWrites,
               kad,
+              direct: network.direct,
               members,
               refused: deps.refused,
               supports: network.tags.supports,

@@ -5,6 +5,7 @@ import * as witness from '../../../src/audit/witness.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { kadInit } from '../../../src/dht/kad/kad-init.ts';
+import { storeRpc } from '../../../src/dht/kad/replica-batches.ts';
 import {
   type Announcement,
   signAnnouncement,
@@ -30,6 +31,7 @@ import {
   bytes,
   chain,
   clusterId,
+  coded,
   epoch,
   peer,
   plain,
@@ -178,6 +180,13 @@ export const topics: Record<string, Samples> = {
       dialled: { address: '192.0.2.1:4750', reach: 'open' },
     }),
     'response, not dialled': plain(dialBack.responseSchema, { dialled: null }),
+  },
+  'records/store': {
+    request: coded(storeRpc.request, {
+      v: 1,
+      records: [{ key: bytes(8), value: bytes(16), ageMs: 9 }],
+    }),
+    response: coded(storeRpc.response, { v: 1, values: [bytes(16), null] }),
   },
   'records/repair': {
     request: plain(repairs.orderSchema, { v: 1, changed: [peer] }),

@@ -8,6 +8,7 @@ import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { signEvent } from '../../../src/mpc/sessions/events.ts';
 import type {
   KeygenProposal,
   KeyInfo,
@@ -226,6 +227,23 @@ describe('a malicious member', () => {
     const node = cluster.node(2);
     expect(node.party.timers).toBeLessThanOrEqual(131);
     await until('forgotten', () => node.party.timers === 0);
+  });
+
+  it("can gossip its own events and relay another host's, but cannot forge them", async () => {
+    const { sid, envelope } = signProposal(signing(), evil);
+    const note = (signer: Signer) =>
+      signEvent(clusterId, signer, sid, undefined, { kind: 'note', timeMs: 1, data: {} }).envelope;
+    const [relayed, framed] = [cluster.node(0), cluster.node(2)];
+    const forged = new Uint8Array(note(framed.signer));
+    forged[forged.length - 1]! ^= 1;
+    const events = [forged, note(relayed.signer), note(evil)];
+    const endpoint = cluster.net.join(evil.peerId);
+    direct = endpoint.direct;
+    await endpoint.gossip.publish(TOPICS.session, wire.gossip({ proposals: [envelope], events }));
+    const { sessions } = cluster.node(1).deps;
+    const authors = () => sessions.get(sid)?.view.events.map(({ event }) => event.author) ?? [];
+    await until('its event is stored', () => authors().includes(evil.peerId));
+    expect(authors().sort()).toEqual([evil.peerId, relayed.peerId].sort());
   });
 
   it("cannot cancel, fetch or read another host's session", async () => {

@@ -2,15 +2,17 @@
 import { describe, expect, it } from 'vitest';
 import { compareBytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
+import { BATCH_RECORDS } from '../../../src/dht/kad/replica-batches.ts';
 import { ResultPublisher } from '../../../src/mpc/protocols/sign/result-publisher.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 
 /** Creates a publisher whose store takes `takesMs` per record. */
-function setup(takesMs: number, busy: () => boolean, stored: readonly Uint8Array[] = []) {
+function setup(takesMs: number, busy: () => boolean) {
   const clock = testClock();
   const published: number[] = [];
   const kept: string[] = [];
   const spread: Uint8Array[] = [];
+  const stored = new Map<string, Uint8Array>();
   const publisher = new ResultPublisher({
     clock,
     log: quietLogger,
@@ -22,9 +24,13 @@ function setup(takesMs: number, busy: () => boolean, stored: readonly Uint8Array
           published.push(clock.now());
           clock.after(takesMs, done);
         }),
-      keep: async (address) => {
+      keep: async (address, record) => {
         kept.push(address);
-        return stored;
+        const existing = stored.get(address);
+        if (existing !== undefined) return [existing];
+        await new Promise<void>((done) => clock.after(takesMs, done));
+        stored.set(address, record);
+        return [];
       },
       publish: async (_address, record) => void spread.push(record),
       candidates: async () => [],
@@ -42,22 +48,35 @@ function setup(takesMs: number, busy: () => boolean, stored: readonly Uint8Array
 }
 
 describe('unpublished results', () => {
-  it('are all published, using at most 1/30 of the time while this node is signing', async () => {
+  it('are all published in batches, using at most 1/30 of the time while this node is signing', async () => {
     const { publisher, published, result, pass } = setup(20, () => true);
-    for (let i = 0; i < 5; i++) publisher.author(result(i));
+    for (let i = 0; i < 5 * BATCH_RECORDS; i++) publisher.author(result(i));
     await pass(1_200);
-    expect(published).toHaveLength(2);
+    expect(published).toHaveLength(2 * BATCH_RECORDS);
+    expect(new Set(published).size).toBe(2);
     await pass(3_000);
-    expect(published).toHaveLength(5);
+    expect(published).toHaveLength(5 * BATCH_RECORDS);
+    publisher.close();
+  });
+
+  it('P3: are published without pauses while the queue is nearly full', async () => {
+    const { publisher, published, spread, result, pass } = setup(20, () => true);
+    for (let i = 0; i < 2 * BATCH_RECORDS; i++) publisher.author(result(i));
+    await pass(100);
+    // The publisher is now in a pause of 600 ms.
+    for (let i = 2 * BATCH_RECORDS; i < 3_072 + 5 * BATCH_RECORDS; i++) publisher.author(result(i));
+    await pass(400);
+    expect(published).toHaveLength(5 * BATCH_RECORDS);
+    expect(spread).toEqual([]);
     publisher.close();
   });
 
   it('are published without pauses while this node is not signing', async () => {
     const { publisher, published, result, pass } = setup(20, () => false);
-    for (let i = 0; i < 5; i++) publisher.author(result(i));
+    for (let i = 0; i < 5 * BATCH_RECORDS; i++) publisher.author(result(i));
     // Publishing starts at most half a second after the latest result.
     await pass(1_300);
-    expect(published).toHaveLength(5);
+    expect(published).toHaveLength(5 * BATCH_RECORDS);
     publisher.close();
   });
 
@@ -66,7 +85,8 @@ describe('unpublished results', () => {
     for (let i = 0; i < 5; i++) publisher.witness(result(i));
     await pass(2_900);
     expect(kept).toEqual([]);
-    await pass(200);
+    // All five start before the first one is on disk.
+    await pass(110);
     expect(kept).toEqual([0, 1, 2, 3, 4].map((i) => `ucxl://${i}`));
     expect(published).toEqual([]);
     expect(publisher.timers).toBe(0);
@@ -76,9 +96,9 @@ describe('unpublished results', () => {
   it('S6: are published by a witness if they replace the stored result', async () => {
     const cidOf = (i: number) => contentCid(Uint8Array.of(i)).bytes;
     const [small, middle, large] = [0, 1, 2].sort((a, b) => compareBytes(cidOf(a), cidOf(b)));
-    const stored = [Uint8Array.of(middle!)];
-    const { publisher, spread, result, pass } = setup(20, () => true, stored);
-    for (const i of [small, middle, large]) publisher.witness(result(i!));
+    const { publisher, spread, result, pass } = setup(20, () => true);
+    // All three are in one batch, and the first becomes the stored result.
+    for (const i of [middle, small, large]) publisher.witness({ ...result(i!), address: 'one' });
     await pass(3_100);
     expect(spread).toEqual([Uint8Array.of(small!)]);
     publisher.close();

@@ -2,9 +2,9 @@
  * Publishes signing results (records of finished signatures) in the DHT in the background, after
  * the client has its response.
  *
- * Replicating a record costs more than the signature itself, so only the result's author, the host
- * that made it, writes all replicas. The author publishes one result at a time, and pauses between
- * results while it is busy signing.
+ * Only the result's author, the host that made it, writes all replicas. It publishes results in
+ * batches, whose records share disk writes and requests. While it is busy signing it pauses between
+ * batches, unless its queue is filling up.
  *
  * Every other host that has the result is called a witness. After a few seconds, a witness stores a
  * local replica unless the author's replica has arrived. If the author fails, the DHT's
@@ -14,8 +14,10 @@
  * @module
  */
 import { errorText } from '../../../base/errors.ts';
+import { KeyQueue } from '../../../base/key-queue.ts';
 import type { Clock, Logger } from '../../../base/ports.ts';
 import { Timer } from '../../../base/task.ts';
+import { BATCH_RECORDS } from '../../../dht/kad/replica-batches.ts';
 import { refusalOf } from '../../../dht/rules.ts';
 import type { RecordsPort } from '../../runtime/ports.ts';
 import { replacesAll } from './machine/result.ts';
@@ -24,11 +26,9 @@ import { replacesAll } from './machine/result.ts';
 const PUBLISH_DELAY_MS = 15;
 /** This host counts as signing while sessions run, and for this long after a result. */
 const SIGNING_MS = 500;
-/** The minimum and maximum pause between publications while this host is signing. */
+/** The minimum and maximum pause between batches while this host is signing. */
 const PAUSE_MS = [200, 3_000] as const;
-/**
- * The pause is this multiple of the last publication's duration, so slower machines pause longer.
- */
+/** The pause is this multiple of the last batch's duration, so slower machines pause longer. */
 const PAUSE_FACTOR = 30;
 /** How long a witness waits for the author's replica. On an idle network it arrives much sooner. */
 const WITNESS_MS = 3_000;
@@ -37,6 +37,8 @@ const WITNESS_MS = 3_000;
  * own bounded queue for replication.
  */
 const MAX_BACKLOG = 4_096;
+/** Above this many queued results, the author stops pausing and keeps up with signing. */
+const URGENT_BACKLOG = 3_072;
 
 interface Result {
   readonly address: string;
@@ -61,6 +63,8 @@ export class ResultPublisher {
   readonly #deps: PublisherDeps;
   readonly #waiting: Result[] = [];
   readonly #watched: Result[] = [];
+  /** Orders the results at one address, so that each is compared with those before it. */
+  readonly #addresses = new KeyQueue();
   #publishing = false;
   #newest = Number.NEGATIVE_INFINITY;
   readonly #pause: Timer;
@@ -85,6 +89,7 @@ export class ResultPublisher {
     }
     this.#waiting.push(result);
     this.#newest = this.#deps.clock.now();
+    if (this.#waiting.length === URGENT_BACKLOG + 1) this.#pause.clear();
     this.#arm(PUBLISH_DELAY_MS);
   }
 
@@ -111,25 +116,31 @@ export class ResultPublisher {
     if (this.#publishing || this.#pause.isPending || this.#closed) return;
     if (this.#waiting.length === 0) return;
     this.#pause.set(ms, () => {
-      const next = this.#waiting.shift();
-      if (next === undefined) return;
+      const batch = this.#waiting.splice(0, BATCH_RECORDS);
       const { clock, busy } = this.#deps;
       const started = clock.now();
       this.#publishing = true;
-      void this.#publish(next, 'complete').then(() => {
+      void this.#publishAll(batch, 'complete').then(() => {
         this.#publishing = false;
         const now = clock.now();
         const signing = busy() || now - this.#newest < SIGNING_MS;
-        this.#arm(signing ? pauseAfter(now - started) : 0);
+        const mayPause = signing && this.#waiting.length <= URGENT_BACKLOG;
+        this.#arm(mayPause ? pauseAfter(now - started) : 0);
       });
     });
   }
 
   /** Stores a local replica of each witnessed result. */
   async #keepDue(): Promise<void> {
-    for (const result of this.#watched.splice(0)) {
-      if (!this.#closed) await this.#publish(result, 'keep');
-    }
+    const due = this.#watched.splice(0);
+    while (due.length > 0 && !this.#closed)
+      await this.#publishAll(due.splice(0, BATCH_RECORDS), 'keep');
+  }
+
+  async #publishAll(batch: readonly Result[], how: 'complete' | 'keep'): Promise<void> {
+    const publish = (result: Result): Promise<void> =>
+      this.#addresses.run(result.address, () => this.#publish(result, how));
+    await Promise.all(batch.map(publish));
   }
 
   async #publish({ address, record }: Result, how: 'complete' | 'keep' | 'publish'): Promise<void> {

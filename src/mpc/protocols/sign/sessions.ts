@@ -126,7 +126,7 @@ export class SigningSessions {
     { message, shown }: ProposeBody,
     first: Uint8Array,
   ): Promise<boolean> {
-    const { deps, clusterId } = this.#context;
+    const { deps, clusterId, background } = this.#context;
     const record = unpackResult(first);
     if (message === null || record === undefined) return false;
     const key = deps.keyring.byId(signed.proposal.keyId)?.key;
@@ -144,7 +144,8 @@ export class SigningSessions {
     this.learnResult(signed, result, request);
     const parties = key.parties.map(({ peerId }) => peerId);
     const options = { participating: false, sync: false, evidence: true };
-    await deps.sessions.register(signed, parties, key.threshold, options);
+    // Do not wait for the disk, so that consecutive results can share one write.
+    background('store a session', deps.sessions.register(signed, parties, key.threshold, options));
     return true;
   }
 

@@ -1,0 +1,87 @@
+/**
+ * A burst of signatures is published in batches. The results must reach every replica, including a
+ * host of release 7c34aee0, even if their author is killed first. Only `author` and `cosigner` hold
+ * the key, so the other hosts get the results by publication alone.
+ */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { SignResponse } from '../../src/mpc/api/responses.ts';
+import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
+import { LONG_TIMEOUTS, mapConcurrently } from '../support/records.ts';
+
+const RELEASE = '7c34aee0';
+const missing = oldReleaseMissing(RELEASE);
+if (missing !== undefined) console.warn(`skipped: result batches: ${missing}`);
+
+const TIMEOUT_MS = 120_000;
+/** More than one batch. */
+const BURST = 40;
+
+describe.skipIf(missing !== undefined)('the results of a burst of signatures', () => {
+  let old: OldRelease;
+  let cluster: Cluster;
+  let [author, cosigner, newHost, oldHost] = [] as unknown as [
+    TestNode,
+    TestNode,
+    TestNode,
+    TestNode,
+  ];
+
+  const sign = (node: TestNode, message: string) =>
+    node.post<SignResponse>(
+      '/v1/sign',
+      { key: 'burst', message, encoding: 'utf8', timeoutMs: TIMEOUT_MS },
+      TIMEOUT_MS,
+    );
+  const messages = (name: string, count: number) =>
+    Array.from({ length: count }, (_, i) => `${name} ${i}`);
+  const signAll = (node: TestNode, all: readonly string[]) =>
+    mapConcurrently(all, 8, (message) => sign(node, message));
+
+  /** The resolver reads only the local disk, so a result resolves only where it has a replica. */
+  async function replicatedTo(nodes: readonly TestNode[], signed: readonly SignResponse[]) {
+    for (const node of nodes) {
+      for (const { address } of signed) {
+        const path = `/v1/records/resolve?address=${encodeURIComponent(String(address))}`;
+        await until(`${address} on ${node.name}`, () => node.get(path), TIMEOUT_MS);
+      }
+    }
+  }
+
+  beforeAll(async () => {
+    old = openOldRelease(RELEASE);
+    cluster = await Cluster.start(4, { ...LONG_TIMEOUTS, BZZZ_RESOLVER_BACKEND: 'local' });
+    [author, cosigner, newHost, oldHost] = [
+      cluster.node(0),
+      cluster.node(1),
+      cluster.node(2),
+      cluster.node(3),
+    ];
+    await oldHost.kill('SIGTERM');
+    oldHost.program = old.program;
+    await oldHost.start();
+    await cluster.meshed();
+    const participants = [author.peerId, cosigner.peerId];
+    const key = { name: 'burst', suite: 'ed25519', threshold: 2, participants };
+    await until('a key', () => author.post('/v1/keys', key, TIMEOUT_MS), TIMEOUT_MS);
+  }, 300_000);
+
+  afterAll(async () => {
+    await cluster?.stop();
+    old?.remove();
+  });
+
+  it('reach new and old hosts', async () => {
+    await replicatedTo([cosigner, newHost, oldHost], await signAll(author, messages('a', BURST)));
+  }, 300_000);
+
+  it('P2, S6: reach them after their author is killed and restarted', async () => {
+    const all = messages('b', BURST);
+    const signed = await signAll(author, all);
+    await author.kill('SIGKILL');
+    await author.start();
+    await replicatedTo([author, newHost, oldHost], signed);
+    const again = await signAll(cosigner, all);
+    expect(again).toMatchObject(signed.map(({ signature }) => ({ signature, cached: true })));
+  }, 300_000);
+});
