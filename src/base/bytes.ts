@@ -57,8 +57,11 @@ export const varintBytes = (n: number): Uint8Array =>
 export const sha256 = (bytes: Uint8Array): Uint8Array =>
   fromBinary(crypto.hash('sha256', bytes, 'binary'));
 
+export const sha512 = (bytes: Uint8Array): Uint8Array<ArrayBuffer> =>
+  fromBinary(crypto.hash('sha512', bytes, 'binary'));
+
 /** A digest is cheaper to receive as a binary string than as a `Buffer`, which lives outside V8's heap. */
-function fromBinary(text: string): Uint8Array {
+function fromBinary(text: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(text.length);
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);
   return bytes;

@@ -43,6 +43,7 @@ import { DIAL_TIMEOUT_MS } from './peering/peering-core.ts';
 import { PingService } from './ping.ts';
 import { relayTransport } from './relay.ts';
 import { type HttpHandler, sharedPort } from './shared-port.ts';
+import { withNoiseTuning } from './wire/noise-tuning.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
 import { type StreamOpener, StreamPool } from './wire/stream-pool.ts';
 import { sendFewerWindowUpdates } from './wire/window-updates.ts';
@@ -127,7 +128,7 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
       relayTransport(options.names.relay, deps),
     ],
     streamMuxers: [yamux()],
-    connectionEncrypters: [withWriteCoalescing(noise())],
+    connectionEncrypters: [withWriteCoalescing(withNoiseTuning(noise()))],
     connectionGater: { denyDialPeer: (peer) => !deps.mayDial(idOf(peer)), ...limitHandshakes() },
     // By default an address expires an hour after it was first seen, even for a connected peer, and
     // the DHT then omits it from responses.

@@ -8,11 +8,12 @@ import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';
 import { expect, it, onTestFinished } from 'vitest';
+import { withNoiseTuning } from '../../src/net/wire/noise-tuning.ts';
 import { withWriteCoalescing } from '../../src/net/wire/write-coalescing.ts';
 
 const PROTOCOL = '/test/echo/1';
 const ENCRYPTERS = {
-  current: [withWriteCoalescing(noise())],
+  current: [withWriteCoalescing(withNoiseTuning(noise()))],
   released: [withWriteCoalescing(releasedNoise())],
 } satisfies Record<string, Libp2pOptions['connectionEncrypters']>;
 
@@ -36,14 +37,17 @@ it.each([
     stream.addEventListener('message', ({ data }) => stream.send(data));
   });
   const stream = await dialer.dialProtocol(listener.getMultiaddrs(), PROTOCOL);
-  // Longer than the 65,535 bytes of one Noise message.
-  const sent = randomBytes(150_000);
-  stream.send(sent);
-  let echoed = Buffer.alloc(0);
-  for await (const chunk of stream) {
-    echoed = Buffer.concat([echoed, chunk.subarray()]);
-    if (echoed.length >= sent.length) break;
+  const chunks = stream[Symbol.asyncIterator]();
+  // With yamux's header and the tag, the middle lengths cross the point where the cipher changes.
+  // The last is longer than the 65,535 bytes of one Noise message.
+  for (const length of [1, 1_171, 1_172, 1_187, 1_188, 150_000]) {
+    const sent = randomBytes(length);
+    stream.send(sent);
+    let echoed = Buffer.alloc(0);
+    while (echoed.length < length) {
+      echoed = Buffer.concat([echoed, (await chunks.next()).value.subarray()]);
+    }
+    expect(echoed.equals(sent)).toBe(true);
   }
-  expect(echoed.equals(sent)).toBe(true);
   expect(listener.getPeers().map(String)).toEqual([String(dialer.peerId)]);
 });

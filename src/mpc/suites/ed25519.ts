@@ -7,7 +7,7 @@ import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto
 import { createFROST } from '@noble/curves/abstract/frost.js';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { BoundedMap } from '../../base/bounded-map.ts';
-import { toHex } from '../../base/bytes.ts';
+import { sha512, toHex } from '../../base/bytes.ts';
 import { createSuite } from './create-suite.ts';
 import { encodedEd25519 } from './encoded-sodium.ts';
 import { decodePoint, type Group } from './group.ts';
@@ -32,9 +32,6 @@ class Point extends ed25519.Point {
     return value instanceof ed25519.Point;
   }
 }
-
-const sha512 = (bytes: Uint8Array): Uint8Array<ArrayBuffer> =>
-  new Uint8Array(createHash('sha512').update(bytes).digest());
 
 const toScalar = (digest: Uint8Array): bigint =>
   Point.Fn.create(BigInt(`0x${Buffer.from(digest).reverse().toString('hex')}`));
