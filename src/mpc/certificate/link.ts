@@ -108,11 +108,11 @@ export function openLink(
   // All statements must have the same bytes, so only the first is decoded.
   const first = openStatement(clusterId, open, envelope);
   for (const [i, statement] of raw.statements.entries()) {
-    const { signer, payload: signedBytes } =
+    const { signer: author, payload: signedBytes } =
       i === 0
         ? { signer: first.author, payload: first.bytes }
         : open(keygenDomain(clusterId, 'statement'), statement);
-    if (signer !== participants[i])
+    if (author !== participants[i])
       rejectCertificate(`statement ${i + 1} is not signed by participant ${i + 1}`);
     if (!equalBytes(signedBytes, first.bytes)) {
       rejectCertificate(`statement ${i + 1} differs from the first statement`);
