@@ -222,7 +222,10 @@ export class AuditLog {
     this.#head = { seq: row.seq, hash: hashOf(bytes) };
     this.#bytes += bytes.length + KEY_BYTES;
     this.#queued.push({ type: 'put', key: rowKey(row.seq), value: bytes });
-    if (isSignature(event) && this.#queued.length < BATCH_SIZE) this.#writeSoon();
+    // A host that signed for a peer is writing the session's result right now, so a row that is
+    // written at once shares that commit.
+    const isFree = event.action === 'key.signed' && event.actor !== 'self' && !this.#writing;
+    if (isSignature(event) && !isFree && this.#queued.length < BATCH_SIZE) this.#writeSoon();
     else this.#writeNow();
     this.#scheduleCheckpoint();
   }

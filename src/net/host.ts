@@ -28,6 +28,7 @@ import { yamux } from '@libp2p/yamux';
 import { CODE_P2P, type Multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';
 import type { PeerId } from '../base/brands.ts';
+import { toHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { systemReason } from '../base/system-reason.ts';
@@ -237,6 +238,9 @@ const pubsub = gossipsub({
   allowPublishToZeroTopicPeers: true,
   emitSelf: false,
   doPX: false,
+  // Drop a duplicate before its signature is verified. Gossipsub remembers an ID only once a message
+  // with it has passed verification, so a forgery cannot suppress the real message.
+  fastMsgIdFn: ({ from, seqno }) => (from && seqno ? `${toHex(from)}/${toHex(seqno)}` : ''),
   // More than ten members on one IP address is normal on a container host, so do not penalize it.
   scoreParams: { IPColocationFactorWeight: 0 },
   allowedTopics: [],

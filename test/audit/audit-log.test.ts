@@ -71,6 +71,10 @@ describe('the audit log', () => {
     log.append(event('key.stop'));
     await turn();
     expect(rows()).toBe(3);
+    // A cosigner's row joins the commit of the session's result.
+    log.append(event('key.signed', { actor: bob.peerId }));
+    await turn();
+    expect(rows()).toBe(4);
   });
 
   it('signs a checkpoint once a minute, not for each event', async () => {

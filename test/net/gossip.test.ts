@@ -70,6 +70,32 @@ describe('gossip', () => {
     expect(ada.network.gossip.counters.rejected).toBeGreaterThan(0);
   });
 
+  it('is verified only once, and a forged copy does not suppress it', async () => {
+    const [ada, received] = await listener('ada', undefined);
+    const [ben] = await listener('ben', ada);
+    await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, GOSSIP) === 1);
+    type Validate = (from: unknown, message: { topic: string }) => Promise<{ code: string }>;
+    const pubsub = ada.network.host.services.pubsub as unknown as {
+      validateReceivedMessage: Validate;
+    };
+    const validate = pubsub.validateReceivedMessage.bind(pubsub);
+    const codes: string[] = [];
+    pubsub.validateReceivedMessage = async (from, message) => {
+      if (!message.topic.includes(`/${GOSSIP}/`)) return validate(from, message);
+      const forged = { ...message, data: text('forged') };
+      const before = await validate(from, forged);
+      const real = await validate(from, message);
+      // Verification would find this copy invalid.
+      const after = await validate(from, forged);
+      codes.push(before.code, real.code, after.code);
+      return real;
+    };
+    await ben.network.gossip.publish(GOSSIP, text('hello'));
+    await until('heard', () => received.length > 0);
+    expect(codes.slice(0, 3)).toEqual(['invalid', 'valid', 'duplicate']);
+    expect(received).toEqual([{ from: ben.peerId, body: 'hello' }]);
+  });
+
   it('is rejected by the sender and by every receiver if it is too large', async () => {
     const [ada, received] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
