@@ -60,7 +60,7 @@ export const sha256 = (bytes: Uint8Array): Uint8Array =>
 export const sha512 = (bytes: Uint8Array): Uint8Array<ArrayBuffer> =>
   fromBinary(crypto.hash('sha512', bytes, 'binary'));
 
-/** A digest is cheaper to receive as a binary string than as a `Buffer`, which lives outside V8's heap. */
+/** A digest is cheaper to receive as a string than as a `Buffer`, which is outside V8's heap. */
 function fromBinary(text: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(text.length);
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i);

@@ -130,6 +130,7 @@ interface Parts {
 const KEY_HEAD = Uint8Array.of(0x0a, 36, 0x08, 0x01, 0x12, 32);
 /** Protobuf field 2, the payload type. */
 const TYPE_FIELD = Uint8Array.of(0x12, PAYLOAD_TYPE.length, ...PAYLOAD_TYPE);
+/** The payload type with its length, as it is signed. */
 const TYPE_PREFIXED = TYPE_FIELD.slice(1);
 const PAYLOAD_TAG = 0x1a;
 /** The start of protobuf field 5, the signature. */
