@@ -44,6 +44,7 @@ const WAITING = {
     'log',
     'old-hosts',
     'page',
+    'quiet',
     'records',
     'roles',
     'scenarios',

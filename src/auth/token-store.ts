@@ -11,10 +11,12 @@
  * if they find a scope that they do not know, and they never read that namespace.
  * @module
  */
+
 import { timingSafeEqual } from 'node:crypto';
 import { z } from 'zod';
 import type { KeyId } from '../base/brands.ts';
 import { compareText, sha256, toHex, utf8Bytes } from '../base/bytes.ts';
+import { coarseClock } from '../base/coarse-clock.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { durationText } from '../base/duration-text.ts';
 import { BzzzError } from '../base/errors.ts';
@@ -101,7 +103,7 @@ export class TokenStore {
     this.#deps = deps;
     this.#entries = entry;
     this.#expiry = new Timer(deps.clock);
-    this.#stopSweep = every(deps.clock, SWEEP_MS, () => {
+    this.#stopSweep = every(coarseClock(deps.clock), SWEEP_MS, () => {
       this.#expire();
       void this.#saveLastUses();
     });

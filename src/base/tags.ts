@@ -40,6 +40,8 @@
  * - `rest/1`: reads the time of the next heartbeat (`next`) from an idle leader, and the election
  *   message `wake`. A host with explicit election timing withholds it (src/node/own-tags.ts).
  * - `replicas/1`: stores batches of DHT records and returns what it reads back (`records/store`).
+ * - `on-change/1`: sends each change of its announcement directly to the connected members, and
+ *   treats the last announcement of a connected member that has this tag as current.
  * @module
  */
 import type { PeerId } from './brands.ts';
@@ -68,6 +70,7 @@ export const TAGS = [
   'replace/1',
   'rest/1',
   'replicas/1',
+  'on-change/1',
 ] as const;
 
 export type Tag = (typeof TAGS)[number];

@@ -236,12 +236,11 @@ export const HOST = {
   announceInterval: defineSetting(
     'discovery.announce_interval',
     'BZZZ_ANNOUNCE_INTERVAL',
-    // Each host periodically announces itself to its peers. The next announcement must arrive
-    // before the previous one expires.
-    is.duration(100, LIMITS.announceAgeMs - S),
-    10 * S,
-    'Interval at which this host announces itself to the cluster',
-    { defaultText: '10s', live: true },
+    // The next announcement must arrive before the previous one expires.
+    optional(is.duration(100, LIMITS.announceAgeMs - S)),
+    undefined,
+    'Fixed interval at which this host announces itself to the cluster, even if nothing has changed',
+    { defaultText: 'on change', live: true },
   ),
 
   discoveryBackend: defineSetting<Backend>(

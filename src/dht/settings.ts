@@ -52,9 +52,9 @@ export const DHT_SETTINGS = {
     'dht.health_check_interval',
     'BZZZ_HEALTH_CHECK_INTERVAL',
     is.duration(100, D),
-    30 * S,
-    'Interval between backend health checks',
-    { defaultText: '30s', live: true },
+    300 * S,
+    'Interval between backend health checks; a check also runs when a host disconnects',
+    { defaultText: '5m', live: true },
   ),
   rolloutPercent: defineSetting(
     'dht.rollout_percent',

@@ -1,9 +1,9 @@
 /**
- * Looks up a member's latest announcement, the signed message in which it periodically publishes
+ * Looks up a member's latest announcement, the signed message in which it publishes
  * its addresses and state. Clients read it as the record `…:node@<cluster>:registry/self`.
  *
- * Unlike other records, announcements are not stored in the DHT, because each would be replaced
- * every 10 s and every host already caches them from gossip. If the cached announcement is stale,
+ * Unlike other records, announcements are not stored in the DHT, because every host already
+ * caches them. If the cached announcement is stale,
  * this host asks the member itself and a few other members for their latest copy.
  * @module
  */
@@ -156,8 +156,8 @@ export class AnnouncementLookup {
       if (announcement.peerId !== peer) {
         throw new BzzzError('BAD_MESSAGE', `${holder} returned the announcement of the wrong host`);
       }
-      const receivedAt = clock.now() - heard.age;
-      const entry = { announcement, signed: new Uint8Array(heard.sealed), receivedAt };
+      const currentAt = clock.now() - heard.age;
+      const entry = { announcement, signed: new Uint8Array(heard.sealed), currentAt };
       return { holder, result: this.#toResult(entry, holder) };
     } catch (thrown) {
       log.debug(
@@ -175,9 +175,10 @@ export class AnnouncementLookup {
 
 /**
  * Whether the first announcement is later than the second. Compares their signed counters, not
- * their reported ages, so that a peer cannot pass off an old announcement as the latest.
+ * their reported ages, so that a peer cannot pass off an old announcement as the latest. Of two
+ * copies of one announcement, the one that was current more recently counts as later.
  */
 function isLater({ entry: a }: LookupResult, { entry: b }: LookupResult): boolean {
   const [one, other] = [a.announcement, b.announcement];
-  return (one.boot - other.boot || one.seq - other.seq) > 0;
+  return (one.boot - other.boot || one.seq - other.seq || a.currentAt - b.currentAt) > 0;
 }

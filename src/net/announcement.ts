@@ -1,5 +1,5 @@
 /**
- * The announcement, a signed message in which a member periodically publishes its addresses,
+ * The announcement, a signed message in which a member publishes its addresses,
  * readiness and capabilities. This file has its wire format and a table of each peer's latest
  * announcement.
  *
@@ -184,13 +184,13 @@ export function verifyAnnouncement(clusterId: ClusterId, signed: Uint8Array): An
 export interface AnnouncementEntry {
   readonly announcement: Announcement;
   readonly signed: Uint8Array;
-  /** On this host's monotonic clock, in ms. */
-  readonly receivedAt: number;
+  /** When it was last known to be current, on this host's monotonic clock. Its age counts from then. */
+  readonly currentAt: number;
 }
 
 /** The age of an announcement, in ms. */
-export const ageOf = ({ receivedAt }: AnnouncementEntry, nowMs: number): number =>
-  Math.max(0, Math.round(nowMs - receivedAt));
+export const ageOf = ({ currentAt }: AnnouncementEntry, nowMs: number): number =>
+  Math.max(0, Math.round(nowMs - currentAt));
 
 export interface AddResult {
   /** Whether this became the peer's latest announcement. */
@@ -227,6 +227,7 @@ const MAX_RUNS = 4;
  *
  * | Announcement | Accepted |
  * | --- | --- |
+ * | known run, same `seq`, from the peer itself | yes, or renewed if it is the stored one |
  * | known run, `seq` not higher | no |
  * | `boot` higher or equal | yes; among duplicate processes, the last one to announce wins |
  * | `boot` lower, from the peer itself | yes: its data directory was rolled back |
@@ -254,18 +255,28 @@ export class AnnouncementTable {
     const runs = new Map(known?.runs);
     const latest = known?.entry.announcement;
     const inOrder = latest === undefined || boot >= latest.boot || own;
-    const isNew = inOrder && seq > (runs.get(run) ?? -1);
-    const isDuplicate =
-      latest !== undefined && inOrder && boot <= latest.boot && toHex(latest.run) !== run;
+    const lastSeq = runs.get(run) ?? -1;
+    const isOtherRun = latest !== undefined && toHex(latest.run) !== run;
+    const isNew = inOrder && (seq > lastSeq || (own && isOtherRun && seq === lastSeq));
+    const isDuplicate = isOtherRun && inOrder && boot <= latest.boot;
     if (isNew) {
       runs.delete(run);
       runs.set(run, seq);
       const [oldest] = runs.keys();
       if (runs.size > MAX_RUNS && oldest !== undefined) runs.delete(oldest);
-      const entry = { announcement, signed, receivedAt: nowMs - Math.max(0, ageMs) };
+      const entry = { announcement, signed, currentAt: nowMs - Math.max(0, ageMs) };
       this.#peers.set(peerId, { entry, runs });
+    } else if (own && seq === lastSeq) {
+      this.renew(peerId, nowMs);
     }
     return { isNew, isDuplicate };
+  }
+
+  /** Records that the peer's latest announcement is still current. */
+  renew(peer: PeerId, nowMs: number): void {
+    const known = this.#peers.get(peer);
+    if (known === undefined) return;
+    this.#peers.set(peer, { ...known, entry: { ...known.entry, currentAt: nowMs } });
   }
 
   /** The peer's latest announcement, regardless of age. */
@@ -273,15 +284,21 @@ export class AnnouncementTable {
     return this.#peers.get(peer)?.entry;
   }
 
+  /** The stored announcement that has exactly these signed bytes, if there is one. */
+  findCopy(signed: Uint8Array): Announcement | undefined {
+    const isCopy = ({ entry }: PeerRecord): boolean => Buffer.compare(entry.signed, signed) === 0;
+    return [...this.#peers.values()].find(isCopy)?.entry.announcement;
+  }
+
   isFresh(peer: PeerId, nowMs: number): boolean {
     const entry = this.get(peer);
-    return entry !== undefined && nowMs - entry.receivedAt < this.#maxAgeMs;
+    return entry !== undefined && nowMs - entry.currentAt < this.#maxAgeMs;
   }
 
   /** All announcements that have not expired. */
   fresh(nowMs: number): readonly AnnouncementEntry[] {
     const entries = [...this.#peers.values()].map(({ entry }) => entry);
-    return entries.filter((entry) => nowMs - entry.receivedAt < this.#maxAgeMs);
+    return entries.filter((entry) => nowMs - entry.currentAt < this.#maxAgeMs);
   }
 
   /** Drops peers that are no longer members. */

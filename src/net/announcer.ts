@@ -1,14 +1,30 @@
 /**
  * Publishes this node's signed announcement (addresses, readiness, capabilities) and collects those
- * of the other members. Announcements are gossiped every 10 s by default, and after each change.
- * Two members also exchange all their fresh announcements when they connect, so a new node learns
- * every address from its first connection. Signatures are verified before anything is forwarded.
+ * of the other members. Changes are sent directly to the connected members, and most are gossiped.
+ * Two members exchange all their fresh announcements when they connect, so a new node learns every
+ * address from its first connection. Signatures are verified before anything is forwarded.
+ *
+ * An announcement expires 30 s after it was last known to be current. Because changes are sent
+ * directly, an open stream shows that a member's last announcement is still current. Every 10 s,
+ * this node therefore *renews* the announcements of the connected members that have the tag
+ * `on-change/1`, and handles each as if it had arrived again. It repeats its own announcement only
+ * if one of these holds:
+ *
+ * | Condition | Reason |
+ * | --- | --- |
+ * | a connected member lacks the tag | that member does not renew announcements |
+ * | a member is online but not connected | that member depends on gossip |
+ * | the last gossip probe was not acknowledged | the health check needs another one |
+ * | two minutes have passed | resource usage changes, and gossip may have broken |
+ * | `discovery.announce_interval` is set | the operator asked for repeats |
  * @module
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import type { PeerId, Term } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
+import { coarseClock } from '../base/coarse-clock.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -29,6 +45,7 @@ import {
   signAnnouncement,
   verifyAnnouncement,
 } from './announcement.ts';
+import { batchingMs } from './common/batching.ts';
 import type { NetEnv } from './common/env.ts';
 import { GossipProbe } from './gossip-probe.ts';
 
@@ -77,7 +94,9 @@ export interface AnnouncerDeps extends NetEnv {
    * this function is absent, no probes are sent.
    */
   readonly supportsProbe?: (peer: PeerId) => boolean;
-  /** Called for each new announcement from a member. */
+  /** Whether a member has the tag `on-change/1`. If this function is absent, none has. */
+  readonly announcesOnChange?: (peer: PeerId) => boolean;
+  /** Called for each new or renewed announcement from a member. */
   readonly onAnnouncement: (announcement: Announcement) => void;
   /** Called when two processes share an identity. `peer` may be this node itself. */
   readonly onDuplicateIdentity: (peer: PeerId) => void;
@@ -96,6 +115,15 @@ export interface AnnouncerCounters {
 const MAX_ADDRESS_CHARS = 2_048;
 /** Changes within this window go out in one announcement. */
 const COALESCE_MS = 50;
+/** The interval between renewals, and between repeats while those are needed. */
+const INTERVAL_MS = 10_000;
+/** The longest time between two announcements. */
+const MAX_QUIET_MS = 120_000;
+/**
+ * The fields that change on all hosts at once. A change of only these is batched, and is not
+ * gossiped, which would deliver it to every member several times.
+ */
+const COUNTERS: ReadonlySet<string> = new Set(['rosterEpoch', 'term']);
 const TOPIC = 'announce';
 const SYNC = 'announce/sync';
 const ACK = 'announce/heard';
@@ -120,6 +148,9 @@ export const ackSchema = wireObject({ seq: field.uint });
  */
 const ACK_TTL_MS = 500;
 
+/** An announcement without the fields that differ each time. */
+type AnnouncedState = Omit<Announcement, 'seq' | 'echo' | 'resources'>;
+
 /** The constructor registers the handlers. Announcing begins at `start`. */
 export class Announcer {
   readonly #options: AnnouncerOptions;
@@ -137,16 +168,22 @@ export class Announcer {
   #seq = 0;
   /** This node's latest announcement. */
   #own: AnnouncementEntry | undefined;
-  readonly #tick: Timer;
+  #publishedAt = Number.NEGATIVE_INFINITY;
+  /** The members to which the latest announcement could not be sent. */
+  readonly #undelivered = new Set<PeerId>();
+  /** The members that were connected or had a fresh announcement one interval ago. */
+  #online: ReadonlySet<PeerId> = new Set();
+  #cancelTick: Cancel | undefined;
   readonly #soon: Timer;
+  readonly #batch: Timer;
   #cleanups: readonly Cancel[] = [];
   #stopped = false;
 
   constructor(options: AnnouncerOptions, deps: AnnouncerDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#tick = new Timer(deps.clock);
     this.#soon = new Timer(deps.clock);
+    this.#batch = new Timer(deps.clock);
     this.#state = options.state;
 
     this.probe = new GossipProbe({
@@ -184,8 +221,9 @@ export class Announcer {
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#tick.clear();
+    this.#cancelTick?.();
     this.#soon.clear();
+    this.#batch.clear();
     for (const cleanup of this.#cleanups) cleanup();
   }
 
@@ -196,14 +234,16 @@ export class Announcer {
   }
 
   /**
-   * Schedules an announcement. Call it when this node's addresses or role, or the roster (the list
+   * Schedules an announcement, unless it would repeat the last one. Call it when this node's addresses or role, or the roster (the list
    * of members), change.
    */
   announceSoon(): void {
     if (this.#stopped || this.#soon.isPending) return;
     this.#soon.set(COALESCE_MS, () => {
-      this.#publish();
-      this.#sendDirectly();
+      const delayMs = batchingMs(this.#deps.roster().members.size);
+      if (delayMs === 0 || this.#changedFields().some((name) => !COUNTERS.has(name))) {
+        this.#announceChange();
+      } else if (!this.#batch.isPending) this.#batch.set(delayMs, () => this.#announceChange());
     });
   }
 
@@ -215,7 +255,7 @@ export class Announcer {
     await Promise.allSettled(direct.connected().map((peer) => this.#sendAll(peer, 500)));
   }
 
-  /** The other members' announcements that are at most 30 s old. */
+  /** The other members' announcements that have not expired. */
   fresh(): readonly Announcement[] {
     return this.#table.fresh(this.#deps.clock.now()).map((entry) => entry.announcement);
   }
@@ -243,14 +283,20 @@ export class Announcer {
     return state === undefined || (state.partyReady && !state.draining);
   }
 
-  /** Subscribes to new announcements. Expiry does not notify listeners: poll `fresh` for that. */
+  /** Subscribes to new and renewed announcements. Expiry does not notify listeners: poll `fresh` for that. */
   onChange(listener: (announcement: Announcement) => void): Cancel {
     return this.#listeners.add(listener);
   }
 
   /** Builds this node's current announcement. */
   self(): Announcement {
-    const { signer, roster, addrs, resources, supportsNewFields } = this.#deps;
+    const { resources } = this.#deps;
+    const sampled = resources === undefined ? {} : { resources: boundedResources(resources()) };
+    return { ...this.#describe(), seq: this.#seq, ...sampled };
+  }
+
+  #describe(): AnnouncedState {
+    const { signer, roster, addrs, supportsNewFields } = this.#deps;
     const { boot, run, version, name } = this.#options;
     const { partyReady, draining, suites, protocols, load, term, configHash } = this.#state;
     const {
@@ -268,7 +314,6 @@ export class Announcer {
       v: 1,
       peerId: signer.peerId,
       boot,
-      seq: this.#seq,
       run,
       addrs: addresses,
       role: view.members.get(signer.peerId)?.role ?? null,
@@ -277,7 +322,6 @@ export class Announcer {
       capabilities: { suites, protocols },
       load,
       ...(term === undefined ? {} : { term }),
-      ...(resources === undefined ? {} : { resources: boundedResources(resources()) }),
       rosterEpoch: view.epoch,
       configHash,
       version,
@@ -301,11 +345,72 @@ export class Announcer {
 
   #tickNow(): void {
     if (this.#stopped) return;
-    this.#publish();
-    this.#tick.set(this.#deps.settings.current.announceInterval, () => this.#tickNow());
+    const { clock, direct, settings } = this.#deps;
+    const { announceInterval } = settings.current;
+    this.#cancelTick?.();
+    this.#cancelTick =
+      announceInterval === undefined
+        ? coarseClock(clock).after(INTERVAL_MS, () => this.#tickNow())
+        : clock.after(announceInterval, () => this.#tickNow());
+    const isRepeatDue = this.#needsRepeat(this.#renew()) || announceInterval !== undefined;
+    const missed = direct.connected().filter((peer) => this.#undelivered.has(peer));
+    this.#undelivered.clear();
+    // Some changes are reported by no event, such as a new address on a network interface.
+    if (this.#changedFields().length > 0) this.#announceChange(isRepeatDue);
+    else {
+      if (isRepeatDue) this.#publish();
+      this.#sendDirectly(missed);
+    }
+  }
+
+  /** Renews this node's announcement and those of other members. @returns those members. */
+  #renew(): ReadonlySet<PeerId> {
+    const { clock, direct, announcesOnChange } = this.#deps;
+    const now = clock.now();
+    this.#own &&= { ...this.#own, currentAt: now };
+    const peers = direct.connected().filter((peer) => announcesOnChange?.(peer) === true);
+    for (const peer of peers) {
+      this.#table.renew(peer, now);
+      const entry = this.#table.get(peer);
+      if (entry !== undefined) this.#deliver(entry.announcement);
+    }
+    return new Set(peers);
+  }
+
+  /** A member that has just come online gets one interval to connect before it causes repeats. */
+  #needsRepeat(renewed: ReadonlySet<PeerId>): boolean {
+    const { clock, direct, supportsNewFields } = this.#deps;
+    const wasOnline = this.#online;
+    this.#online = new Set([...direct.connected(), ...this.fresh().map(({ peerId }) => peerId)]);
+    return (
+      [...this.#online].some((peer) => wasOnline.has(peer) && !renewed.has(peer)) ||
+      (!this.probe.hasPassed && supportsNewFields()) ||
+      clock.now() - this.#publishedAt >= MAX_QUIET_MS
+    );
+  }
+
+  /** The fields in which this node's state differs from its latest announcement. */
+  #changedFields(): readonly string[] {
+    const { seq, echo, resources, ...last }: Partial<Announcement> = this.#own?.announcement ?? {};
+    const [before, now] = [
+      new Map(Object.entries(last)),
+      new Map(Object.entries(this.#describe())),
+    ];
+    const fields = new Set([...before.keys(), ...now.keys()]);
+    return [...fields].filter((name) => !isDeepStrictEqual(before.get(name), now.get(name)));
+  }
+
+  /** Sends the changed state to the connected members, and gossips it if others may need it. */
+  #announceChange(mustGossip = false): void {
+    const fields = this.#changedFields();
+    if (fields.length === 0) return;
+    if (mustGossip || fields.some((name) => !COUNTERS.has(name))) this.#publish();
+    else this.#sign();
+    this.#sendDirectly(this.#deps.direct.connected());
   }
 
   #publish(): void {
+    this.#publishedAt = this.#deps.clock.now();
     const isMember = this.#isMember(this.#deps.signer.peerId);
     const echo =
       isMember && this.#deps.supportsNewFields() ? this.probe.begin(this.#seq + 1) : undefined;
@@ -319,15 +424,12 @@ export class Announcer {
     });
   }
 
-  /**
-   * Sends this node's announcement directly to each connected member, because gossip may not reach
-   * every member yet.
-   */
-  #sendDirectly(): void {
+  #sendDirectly(peers: readonly PeerId[]): void {
     const { direct, log } = this.#deps;
     const body = encode([{ age: 0, sealed: (this.#own ?? this.#sign()).signed }]);
-    for (const peer of direct.connected()) {
+    for (const peer of peers) {
       direct.send(peer, SYNC, body).catch((thrown: unknown) => {
+        this.#undelivered.add(peer);
         log.debug(
           { peer, error: errorText(thrown) },
           'failed to send an updated announcement to host',
@@ -345,7 +447,7 @@ export class Announcer {
     const { roster, signer } = this.#deps;
     const announcement = { ...this.self(), ...(echo === undefined ? {} : { echo }) };
     const signed = signAnnouncement(roster().clusterId, signer, announcement);
-    this.#own = { announcement, signed, receivedAt: this.#deps.clock.now() };
+    this.#own = { announcement, signed, currentAt: this.#deps.clock.now() };
     return this.#own;
   }
 
@@ -364,7 +466,7 @@ export class Announcer {
         await direct.send(peer, SYNC, encode(all.slice(at, at + BATCH_SIZE)), ttlMs);
       }
     } catch (thrown) {
-      // No retry is needed: all announcements are sent again when the member's stream reopens.
+      this.#undelivered.add(peer);
       log.debug(
         { peer, error: errorText(thrown) },
         'failed to send announcements to a newly connected host',
@@ -374,10 +476,21 @@ export class Announcer {
 
   // -- receiving
 
+  /**
+   * Skips the signature check for an exact copy of a stored announcement. Every new connection
+   * brings a copy for each member.
+   * @throws BAD_MESSAGE.
+   */
+  #verify(signed: Uint8Array): Announcement {
+    return (
+      this.#table.findCopy(signed) ?? verifyAnnouncement(this.#deps.roster().clusterId, signed)
+    );
+  }
+
   /** Gossipsub validator: forward an announcement only if its publisher also signed it. */
   #validate(from: PeerId, body: Uint8Array): boolean {
     try {
-      return verifyAnnouncement(this.#deps.roster().clusterId, body).peerId === from;
+      return this.#verify(body).peerId === from;
     } catch {
       this.counters.forged++;
       return false;
@@ -424,7 +537,7 @@ export class Announcer {
   #receive(signed: Uint8Array, ageMs: number, from?: PeerId): Announcement {
     let announcement: Announcement;
     try {
-      announcement = verifyAnnouncement(this.#deps.roster().clusterId, signed);
+      announcement = this.#verify(signed);
     } catch (thrown) {
       this.counters.forged++;
       throw thrown;
@@ -448,9 +561,13 @@ export class Announcer {
     // interval would leave several hosts sending the same notifications.
     const isWithheld = this.#state.notify !== undefined && !this.#own?.announcement.notify;
     if (isWithheld && this.#deps.supportsNewFields()) this.announceSoon();
+    this.#deliver(announcement);
+    return announcement;
+  }
+
+  #deliver(announcement: Announcement): void {
     this.#deps.onAnnouncement(announcement);
     this.#listeners.emit(announcement);
-    return announcement;
   }
 
   /** Inspects an announcement signed with this node's own key, to detect a duplicate process. */

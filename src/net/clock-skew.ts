@@ -10,6 +10,7 @@
  */
 
 import type { PeerId } from '../base/brands.ts';
+import { coarseClock } from '../base/coarse-clock.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Cancel, Direct } from '../base/ports.ts';
 import { every } from '../base/task.ts';
@@ -70,7 +71,7 @@ export class ClockSkew {
     const broadcast = (): void => this.#send(direct.connected());
     this.#cleanups = [
       direct.onPeer((peer, live) => (live ? this.#send([peer]) : this.#reported.delete(peer))),
-      every(clock, INTERVAL_MS, broadcast),
+      every(coarseClock(clock), INTERVAL_MS, broadcast),
     ];
     broadcast();
   }

@@ -5,14 +5,14 @@
  * It replaces libp2p's monitor, which opens a stream for each ping. Negotiating that stream and
  * updating the peer store would be most of an idle node's work. Here a ping is a five-byte
  * best-effort message on the direct stream, the long-lived stream that carries all point-to-point
- * messages between two members. A received ping also proves liveness, so usually only one of the
- * two hosts pings.
+ * messages between two members. Any frame on that stream proves liveness, so hosts that exchange
+ * other messages ping only to measure. On a quiet stream, the host with the smaller peer id pings.
  *
  * | Peer | Checked | Action |
  * | --- | --- | --- |
- * | has just sent a ping or pong | every `everyMs` | ping only if the round-trip time is stale |
+ * | sent a frame in the last two rounds | every `everyMs` | ping only if the round-trip time is stale |
  * | has not | every `everyMs` | ping |
- * | is silent | after `deadMs` | disconnect |
+ * | is silent, and has ignored two pings | after `deadMs` | disconnect |
  * | is connected without a direct stream | after `noStreamMs` | disconnect |
  *
  * If this process itself was paused, the timeouts start over.
@@ -20,10 +20,12 @@
  */
 
 import type { PeerId } from '../base/brands.ts';
+import { coarseClock } from '../base/coarse-clock.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { Cancel, Direct } from '../base/ports.ts';
+import type { Cancel } from '../base/ports.ts';
 import { every } from '../base/task.ts';
 import type { NetEnv } from './common/env.ts';
+import type { DirectService } from './direct/direct.ts';
 
 export interface ConnectionMonitorOptions {
   readonly everyMs: number;
@@ -34,7 +36,8 @@ export interface ConnectionMonitorOptions {
 }
 
 export interface ConnectionMonitorDeps extends NetEnv {
-  readonly direct: Pick<Direct, 'note' | 'onNote' | 'connected' | 'onPeer'>;
+  readonly self: PeerId;
+  readonly direct: Pick<DirectService, 'note' | 'onNote' | 'connected' | 'onPeer' | 'lastFrameAt'>;
   /** The members with a libp2p connection, with or without a direct stream. */
   readonly connectedMembers: () => readonly PeerId[];
   /** Aborts all connections to the peer. */
@@ -43,8 +46,10 @@ export interface ConnectionMonitorDeps extends NetEnv {
 
 /** The state of one connected peer. Times are monotonic, in ms. */
 interface PeerState {
-  /** When the last ping or pong arrived. Before the first, when the stream opened. */
-  lastSeenAt: number;
+  /** When the stream opened or this process resumed. Silence counts from then at the earliest. */
+  watchedSince: number;
+  /** When the last two pings were sent, newest first. */
+  pingedAt: readonly number[];
   /** The send time of each unanswered ping, by sequence number. A slow link may have several. */
   readonly pending: Map<number, number>;
   /** Recent round-trip times in ms, newest first. */
@@ -57,6 +62,11 @@ const TOPIC = 'pulse';
 const PING = 0;
 const PONG = 1;
 const RTT_SAMPLES = 5;
+/**
+ * The silence, in rounds, after which a host pings. The host with the smaller peer id thus pings in
+ * every second round, and the other only if those pings stop.
+ */
+const QUIET_ROUNDS = { smallerId: 1.25, largerId: 2.25 };
 
 /** Wire format: one byte for ping or pong, then a 32-bit sequence number. The topic is `pulse`. */
 export class ConnectionMonitor {
@@ -84,7 +94,7 @@ export class ConnectionMonitor {
       if (live) this.#ping(peer, clock.now());
     });
     this.#lastTick = clock.now();
-    this.#timer = every(clock, this.#options.everyMs, () => this.tick());
+    this.#timer = every(coarseClock(clock), this.#options.everyMs, () => this.tick());
   }
 
   stop(): void {
@@ -105,10 +115,12 @@ export class ConnectionMonitor {
     return rtts.length < RTT_SAMPLES ? null : Math.min(...rtts);
   }
 
-  /** Time since the peer's last ping or pong in ms, or null if it has no stream. */
+  /** Time since the peer's last frame in ms, or null if it has no stream. */
   silentMs(peer: PeerId): number | null {
     const state = this.#peers.get(peer);
-    return state === undefined ? null : Math.max(0, this.#deps.clock.now() - state.lastSeenAt);
+    return state === undefined
+      ? null
+      : Math.max(0, this.#deps.clock.now() - this.#lastSeenAt(peer, state));
   }
 
   /** Runs one round: sends the pings that are due and disconnects silent peers. */
@@ -121,10 +133,9 @@ export class ConnectionMonitor {
     const live = new Set(direct.connected());
     for (const peer of live) {
       const state = this.#peers.get(peer);
-      if (state !== undefined && paused) state.lastSeenAt = now;
-      if (state !== undefined && now - state.lastSeenAt > this.#options.deadMs)
-        this.#disconnect(peer, state);
-      else if (state === undefined || this.#isDue(state, now)) this.#ping(peer, now);
+      if (state !== undefined && paused) state.watchedSince = now;
+      if (state !== undefined && this.#isDead(peer, state, now)) this.#disconnect(peer, state);
+      else if (state === undefined || this.#isDue(peer, state, now)) this.#ping(peer, now);
     }
     for (const peer of this.#peers.keys()) if (!live.has(peer)) this.#peers.delete(peer);
     this.#disconnectStreamless(
@@ -150,29 +161,47 @@ export class ConnectionMonitor {
     }
   }
 
-  #disconnect(peer: PeerId, { lastSeenAt }: PeerState): void {
-    const silentMs = Math.round(this.#deps.clock.now() - lastSeenAt);
+  #lastSeenAt(peer: PeerId, { watchedSince }: PeerState): number {
+    return Math.max(watchedSince, this.#deps.direct.lastFrameAt(peer));
+  }
+
+  /** A stall of this process can use up the timeout before the peer has been pinged at all. */
+  #isDead(peer: PeerId, state: PeerState, now: number): boolean {
+    const lastSeenAt = this.#lastSeenAt(peer, state);
+    const [, secondLastPingAt = Number.NEGATIVE_INFINITY] = state.pingedAt;
+    return now - lastSeenAt > this.#options.deadMs && secondLastPingAt >= lastSeenAt;
+  }
+
+  #disconnect(peer: PeerId, state: PeerState): void {
+    const silentMs = Math.round(this.#deps.clock.now() - this.#lastSeenAt(peer, state));
     this.#peers.delete(peer);
     this.#deps.log.info({ peer, silentMs }, 'disconnecting unresponsive host');
     this.#deps.disconnect(peer, new BzzzError('PEER_UNREACHABLE', `${peer} is not responding`));
   }
 
-  #isDue({ lastSeenAt, rtts, measuredAt }: PeerState, now: number): boolean {
+  #isDue(peer: PeerId, state: PeerState, now: number): boolean {
     const { everyMs, measureMs } = this.#options;
-    return (
-      now - lastSeenAt > everyMs / 2 || rtts.length < RTT_SAMPLES || now - measuredAt > measureMs
-    );
+    const rounds = this.#deps.self < peer ? QUIET_ROUNDS.smallerId : QUIET_ROUNDS.largerId;
+    const isQuiet = now - this.#lastSeenAt(peer, state) > rounds * everyMs;
+    return isQuiet || state.rtts.length < RTT_SAMPLES || now - state.measuredAt > measureMs;
   }
 
   #ping(peer: PeerId, now: number): void {
     const known = this.#peers.get(peer);
-    const state = known ?? { lastSeenAt: now, pending: new Map(), rtts: [], measuredAt: now };
+    const state = known ?? {
+      watchedSince: now,
+      pingedAt: [],
+      pending: new Map(),
+      rtts: [],
+      measuredAt: now,
+    };
     this.#peers.set(peer, state);
     this.#seq = (this.#seq + 1) >>> 0;
     for (const [seq, at] of state.pending) {
       if (now - at > this.#options.deadMs) state.pending.delete(seq);
     }
     state.pending.set(this.#seq, now);
+    state.pingedAt = [now, ...state.pingedAt].slice(0, 2);
     this.#deps.direct.note(peer, TOPIC, frame(PING, this.#seq));
   }
 
@@ -183,7 +212,6 @@ export class ConnectionMonitor {
     const seq = Buffer.from(body).readUInt32BE(1);
     const state = this.#peers.get(from);
     const now = this.#deps.clock.now();
-    if (state !== undefined) state.lastSeenAt = now;
     if (body[0] === PING) this.#deps.direct.note(from, TOPIC, frame(PONG, seq));
     else if (state !== undefined) recordPong(state, seq, now);
   }

@@ -1,6 +1,6 @@
 /**
- * Checks that this node's gossip reaches other members. The node periodically gossips an
- * announcement of its state. A probe is an announcement that names one member, the target, which
+ * Checks that this node's gossip reaches other members. The node gossips announcements of its
+ * state. A probe is an announcement that names one member, the target, which
  * acknowledges it in a direct message. The target rotates round-robin, so one unreachable member is
  * not mistaken for a broken network.
  * @module
@@ -41,6 +41,7 @@ export class GossipProbe {
   readonly #deps: GossipProbeDeps;
   #pending: Probe | undefined;
   #last: PeerId | undefined;
+  #isAcknowledged = false;
   #state: GossipProbeState = {
     roundTripMs: undefined,
     answeredAt: undefined,
@@ -64,6 +65,7 @@ export class GossipProbe {
     const peer = all.find((candidate) => candidate > after) ?? all[0];
     if (peer === undefined) return undefined;
     this.#last = peer;
+    this.#isAcknowledged = false;
     this.#pending = { peer, seq, sentAt: this.#deps.clock.now() };
     return peer;
   }
@@ -75,12 +77,18 @@ export class GossipProbe {
     if (pending?.peer !== peer || pending.seq !== seq) return;
     const { clock } = this.#deps;
     this.#pending = undefined;
+    this.#isAcknowledged = true;
     this.#state = {
       ...this.#state,
       roundTripMs: clock.now() - pending.sentAt,
       answeredAt: clock.wallMs(),
       silent: [],
     };
+  }
+
+  /** Whether the last probe was acknowledged, or there is no member to probe. */
+  get hasPassed(): boolean {
+    return this.#isAcknowledged || this.#deps.candidates().length === 0;
   }
 
   get state(): GossipProbeState {

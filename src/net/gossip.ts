@@ -23,6 +23,7 @@ import type { Gossip } from '../base/ports.ts';
 import { checkTopic, type PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
 import { runAs } from '../system/limits/sender.ts';
 import type { NetEnv } from './common/env.ts';
+import { GossipHeartbeat } from './wire/gossip-heartbeat.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
 import { tooLong } from './wire/too-long.ts';
 
@@ -85,11 +86,17 @@ export class GossipService implements Gossip {
   readonly counters: GossipCounters = { rejected: 0, ignored: 0, flooded: 0 };
   /** When each peer's last complete frame arrived, on the monotonic clock. */
   readonly #frames = new Map<string, number>();
+  /** The number of frames received from all peers. */
+  framesReceived = 0;
+  readonly #heartbeat: GossipHeartbeat;
   #started = false;
 
   constructor(deps: GossipDeps) {
     this.#deps = deps;
+    this.#heartbeat = new GossipHeartbeat(deps.pubsub, deps);
     installRateLimit(deps, this.counters, (peer, rpc) => {
+      this.framesReceived++;
+      this.#heartbeat.wake();
       this.#frames.set(peer, deps.clock.now());
       this.#checkTopics(peer as PeerId, rpc);
     });
@@ -106,11 +113,13 @@ export class GossipService implements Gossip {
   /** Call after the libp2p host has started. Gossipsub rejects subscriptions before that. */
   start(): void {
     this.#started = true;
+    this.#heartbeat.start();
     for (const name of this.#handlers.keys()) this.#deps.pubsub.subscribe(name);
   }
 
   stop(): void {
     this.#started = false;
+    this.#heartbeat.stop();
     this.#deps.pubsub.removeEventListener('message', this.#onMessage);
   }
 
@@ -119,6 +128,7 @@ export class GossipService implements Gossip {
     if (body.length > LIMITS.gossipBytes) {
       throw tooLong(topic, body, LIMITS.gossipBytes);
     }
+    this.#heartbeat.wake();
     await this.#deps.pubsub.publish(this.#deps.names.topic(topic), body);
   }
 
@@ -155,14 +165,19 @@ export class GossipService implements Gossip {
 
   /**
    * Removes outbound streams that were reset before gossipsub attached its close listener.
-   * Gossipsub would otherwise keep writing to them forever. It opens new streams when it is next
-   * notified of the connected members, which happens periodically.
+   * Gossipsub would otherwise keep writing to them forever. It opens a new stream when the gate's
+   * next sweep reports the member again.
    */
   dropDeadStreams(): void {
     const { streamsOutbound } = internalsOf(this.#deps.pubsub);
     for (const [peer, { rawStream }] of streamsOutbound) {
       if (rawStream.status !== 'open') streamsOutbound.delete(peer);
     }
+  }
+
+  /** Whether gossipsub has a stream on which it can send to the peer. */
+  hasStream(peer: PeerId): boolean {
+    return internalsOf(this.#deps.pubsub).streamsOutbound.has(peer);
   }
 
   /** Counts a message on an unsubscribed topic as a violation. Gossipsub only ignores it. */

@@ -128,8 +128,9 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
       deps.onHttp === undefined ? tcp() : sharedPort(tcp(), deps.onHttp),
       relayTransport(options.names.relay, deps),
     ],
-    streamMuxers: [yamux()],
     connectionEncrypters: [withWriteCoalescing(withNoiseTuning(noise()))],
+    // The connection monitor already keeps the connections to members alive.
+    streamMuxers: [yamux({ enableKeepAlive: false })],
     connectionGater: { denyDialPeer: (peer) => !deps.mayDial(idOf(peer)), ...limitHandshakes() },
     // By default an address expires an hour after it was first seen, even for a connected peer, and
     // the DHT then omits it from responses.

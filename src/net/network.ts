@@ -69,6 +69,9 @@ const REMOVAL_GRACE_MS = 300;
 /** `deadMs` is long enough for a busy host, and short enough to notice an unplugged one. */
 const MONITOR_OPTIONS = { everyMs: 1_000, deadMs: 5_000, noStreamMs: 10_000, measureMs: 10_000 };
 
+/** kad-dht's default. */
+const KAD_BUCKET_SIZE = 20;
+
 export interface NetworkOptions {
   readonly key: Ed25519PrivateKey;
   /** The boot counter, which is stored on disk and incremented on every start. */
@@ -197,6 +200,7 @@ export class Network implements Service {
     });
     this.#monitor = new ConnectionMonitor(MONITOR_OPTIONS, {
       ...env,
+      self,
       direct: this.direct,
       connectedMembers: () => this.#connectedMembers(),
       disconnect: (peer, reason) => {
@@ -264,6 +268,7 @@ export class Network implements Service {
       self,
       roster: () => roster.view,
       isConnected: (peer) => this.peering.isConnected(peer),
+      isAnnounced: (peer) => this.announcer.latest(peer)?.fresh === true,
       finder: finderOf(host.services.dht),
       store: deps.store,
       onPeerFound: (peer, fresh) => this.peering.hint(peer, fresh),
@@ -309,6 +314,7 @@ export class Network implements Service {
         resources: ownResources,
         supportsNewFields: () => this.tags.allSupport('wire/2'),
         supportsProbe: (peer) => this.tags.supports(peer, 'echo/1'),
+        announcesOnChange: (peer) => this.tags.supports(peer, 'on-change/1'),
         onAnnouncement: (announcement) => this.#onAnnouncement(announcement),
         onDuplicateIdentity: (peer) => this.duplicateIdentities.report(peer),
       },
@@ -334,7 +340,8 @@ export class Network implements Service {
     // The host's callbacks need the network, which is created later. None fires before `start`.
     const late: { network?: Network } = {};
     const beforeSweep = () => late.network?.sweepStreams();
-    const gate = new MemberGate({ ...deps, beforeSweep });
+    const isLost = (peer: PeerId) => late.network?.isLost(peer) ?? false;
+    const gate = new MemberGate({ ...deps, beforeSweep, isLost });
     const host = await createHost(
       {
         key: options.key,
@@ -412,6 +419,18 @@ export class Network implements Service {
   sweepStreams(): void {
     this.gossip.dropDeadStreams();
     this.#unread.sweep();
+  }
+
+  /**
+   * Whether gossipsub has no stream to a connected member, or kad-dht's routing table lacks it
+   * although no bucket can be full.
+   */
+  isLost(peer: PeerId): boolean {
+    if (!this.gossip.hasStream(peer)) return true;
+    const { size, kb } = routingTableOf(this.host.services.dht);
+    return (
+      size < KAD_BUCKET_SIZE && ![...kb.toIterable()].some(({ peerId }) => idOf(peerId) === peer)
+    );
   }
 
   /** This node's multiaddrs, including its peer id. */
@@ -507,7 +526,8 @@ export class Network implements Service {
     const { peerId, addrs, rosterEpoch, name } = announcement;
     this.names.record(peerId, name);
     this.discovery.record('announce', peerId, addrs);
-    if (rosterEpoch !== this.#deps.roster.view.epoch) void this.admission.exchange(peerId);
+    // A member that is behind starts the exchange itself, when it gets this node's announcement.
+    if (rosterEpoch > this.#deps.roster.view.epoch) void this.admission.exchange(peerId);
   }
 
   #onJoinRefused(reason: BzzzError): void {

@@ -1,6 +1,6 @@
 /**
  * The status of another member as the network layer sees it, for `bzzz peers` and for choosing the
- * voters in elections. An announcement is a member's periodic report of its state. The direct
+ * voters in elections. An announcement is a member's signed report of its state. The direct
  * stream carries point-to-point messages between two members.
  * @module
  */
@@ -19,11 +19,11 @@ export interface PeerStatus {
   readonly rttMs: number | null;
   /** The minimum of the last five round-trip times; null until there are five. */
   readonly minRttMs: number | null;
-  /** Time since the last ping or pong on the direct stream; null if there is no stream. */
+  /** Time since the last frame on the direct stream; null if there is no stream. */
   readonly silentMs: number | null;
   readonly sources: readonly Source[];
   readonly announcement: Announcement | undefined;
-  /** Whether the announcement is at most 30 s old. */
+  /** Whether the announcement was known to be current within the last 30 s. */
   readonly fresh: boolean;
   /** How far the member's clock is ahead of the majority's, in ms; 0 if the skew is tolerable. */
   readonly clockErrorMs: number;

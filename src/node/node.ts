@@ -13,6 +13,7 @@ import type { Cancel } from '../base/ports.ts';
 import { Timer } from '../base/task.ts';
 import type { LiveSettings } from '../config/live-settings.ts';
 import type { Party } from '../mpc/service/party.ts';
+import { batchingMs } from '../net/common/batching.ts';
 import { DialBack } from '../net/diagnostics/dial-back.ts';
 import type { Network } from '../net/network.ts';
 import type { InvitationStore } from '../roster/invitation-store.ts';
@@ -191,7 +192,7 @@ export class Node {
       }),
       network.direct.onPeer((peer, live) => {
         if (live) party.peerConnected(peer);
-        this.#probeSoon();
+        if (!live || records.backends.health.status !== 'healthy') this.#probeSoon();
       }),
       records.backends.choice.onChange(() => this.#probeSoon()),
       this.#publishRoster(),
@@ -294,7 +295,7 @@ export class Node {
   }
 
   #probeSoon(ms = PROBE_SOON_MS): void {
-    this.#probe.set(ms, () => this.#probeNow());
+    this.#probe.set(ms + batchingMs(this.roster.view.members.size), () => this.#probeNow());
   }
 
   #probeEvery(): void {

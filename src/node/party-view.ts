@@ -1,7 +1,7 @@
 /**
  * Adapters that give the party service (which runs the threshold protocols) its view of the
  * network: which members can take part in a protocol session, and how to reach them. Members report
- * their state to each other in periodic announcements.
+ * their state to each other in announcements.
  * @module
  */
 
@@ -15,10 +15,10 @@ import type { ReadinessMonitor } from './readiness/monitor.ts';
 
 /**
  * A member that has been silent this long is chosen for a session only as a last resort. Connected
- * hosts ping every second, so the member may be unplugged, but confirming that takes 5 s. One
+ * hosts are heard every two seconds, so the member may be unplugged, but confirming that takes 5 s. One
  * unplugged participant would make a key generation fail.
  */
-const SILENT_MS = 2_500;
+const SILENT_MS = 3_000;
 
 /** The state that decides whether this node can be a participant. */
 export interface OwnStatus {

@@ -134,6 +134,13 @@ export const METRICS: readonly MetricDefinition[] = [
     'peer',
   ),
   counter(
+    'frames_received_total',
+    'Total number of frames received from other hosts on direct and gossip streams',
+    ({ network }) =>
+      counts({ direct: network.direct.framesReceived, gossip: network.gossip.framesReceived }),
+    'stream',
+  ),
+  counter(
     'direct_events_total',
     'Total number of dropped, duplicate or late direct messages, and of streams closed as a result',
     ({ network }) => counts(network.direct.counters),

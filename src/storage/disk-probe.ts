@@ -14,6 +14,11 @@ const INTERVAL_MS = 30_000;
 /** The interval while the disk is failing, so that the node notices a recovery quickly. */
 const URGENT_INTERVAL_MS = 2_000;
 
+/** The interval between measurements of the free space, each of which wakes a worker thread. */
+const FREE_SPACE_INTERVAL_MS = 10_000;
+/** Below this much free space, every tick measures it. */
+const LOW_SPACE_BYTES = 256 * 1_048_576;
+
 export interface DiskState {
   /** Infinity until the first measurement. */
   readonly freeBytes: number;
@@ -30,6 +35,7 @@ export class DiskProbe {
   #lastMs: readonly number[] = [];
   #freeBytes = Number.POSITIVE_INFINITY;
   #isReading = false;
+  #readAt = Number.NEGATIVE_INFINITY;
   #writingSince: number | undefined;
   #wroteAt = Number.NEGATIVE_INFINITY;
 
@@ -47,9 +53,10 @@ export class DiskProbe {
     };
   }
 
-  /** Measures the free space, and writes if a write is due. */
+  /** Measures the free space and writes, each if it is due. */
   tick(isUrgent: boolean): void {
-    void this.#readFreeSpace();
+    const isReadDue = this.#clock.now() - this.#readAt >= FREE_SPACE_INTERVAL_MS;
+    if (isReadDue || isUrgent || this.#freeBytes < LOW_SPACE_BYTES) void this.#readFreeSpace();
     const idleMs = this.#clock.now() - this.#wroteAt;
     if (this.#writingSince !== undefined || idleMs < (isUrgent ? URGENT_INTERVAL_MS : INTERVAL_MS))
       return;
@@ -60,6 +67,7 @@ export class DiskProbe {
     // Allow one call at a time. On a hung disk, each would block one of libuv's few worker threads.
     if (this.#isReading) return;
     this.#isReading = true;
+    this.#readAt = this.#clock.now();
     try {
       this.#freeBytes = await this.#store.freeBytes();
     } catch {

@@ -126,7 +126,7 @@ describe('when the network fails, the hybrid store', () => {
   it('detects the failure by probing when there are no calls', async () => {
     const at = await hybridFixture();
     at.network.mode = 'down';
-    await at.advance(29_000, 1_000);
+    await at.advance(301_000, 1_000);
     expect(at.store.hasFallenBack).toBe(false);
     await at.advance(3_500);
     expect(at.store.hasFallenBack).toBe(true);

@@ -7,7 +7,7 @@ import { ConnectionMonitor } from '../../src/net/connection-monitor.ts';
 import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
-const OPTIONS = { everyMs: 1_000, deadMs: 3_000, noStreamMs: 10_000, measureMs: 10_000 };
+const OPTIONS = { everyMs: 1_000, deadMs: 5_000, noStreamMs: 10_000, measureMs: 10_000 };
 const A = 'a' as PeerId;
 const B = 'b' as PeerId;
 
@@ -18,8 +18,14 @@ function pair(travelMs = 4) {
   const cuts: string[] = [];
   const sent: PeerId[] = [];
   const handlers = new Map<PeerId, NoteHandler>();
+  const lastFrames = new Map<PeerId, number>();
+  const deliver = (to: PeerId, from: PeerId, body: Uint8Array): void => {
+    lastFrames.set(to, clock.now());
+    handlers.get(to)?.(from, body);
+  };
   const side = (self: PeerId, other: PeerId): ConnectionMonitor =>
     new ConnectionMonitor(OPTIONS, {
+      self,
       clock,
       log: quietLogger,
       settings: testSettings(),
@@ -27,11 +33,12 @@ function pair(travelMs = 4) {
       disconnect: (peer, reason) => void cuts.push(`${self} cuts ${peer}: ${reason.message}`),
       direct: {
         connected: () => (state.streams ? [other] : []),
+        lastFrameAt: () => lastFrames.get(self) ?? Number.NEGATIVE_INFINITY,
         onPeer: () => () => undefined,
         onNote: (_topic, handler) => void handlers.set(self, handler),
         note(to, _topic, body) {
           sent.push(self);
-          if (!state.cut) clock.after(travelMs, () => handlers.get(to)?.(self, body));
+          if (!state.cut) clock.after(travelMs, () => deliver(to, self, body));
           return true;
         },
       },
@@ -41,7 +48,7 @@ function pair(travelMs = 4) {
   // Real hosts never start at the same instant.
   clock.advance(300);
   b.start();
-  return { clock, state, cuts, sent, a, b };
+  return { clock, state, cuts, sent, lastFrames, a, b };
 }
 
 describe('ConnectionMonitor', () => {
@@ -55,22 +62,34 @@ describe('ConnectionMonitor', () => {
   it('reports how long a peer has been silent before it disconnects it', () => {
     const { clock, state, cuts, a } = pair();
     clock.advance(60_000);
-    expect(a.silentMs(B)).toBeLessThan(1_100);
+    expect(a.silentMs(B)).toBeLessThan(2_100);
     state.cut = true;
     clock.advance(2_600);
     expect([a.silentMs(B) ?? 0, cuts.length]).toEqual([expect.any(Number), 0]);
     expect(a.silentMs(B)).toBeGreaterThan(2_500);
   });
 
-  it('sends about two messages per second, and measures on both sides', () => {
+  it('sends about one message per second, and measures on both sides', () => {
     const { clock, sent, a, b } = pair();
     clock.advance(60_000);
     sent.length = 0;
     clock.advance(60_000);
-    // One ping and pong per second, plus the other side's own ping every eleventh second.
-    expect(sent.length).toBeGreaterThan(110);
-    expect(sent.length).toBeLessThan(140);
+    // One ping and pong in every second round, plus the other side's own ping every ten seconds.
+    expect(sent.length).toBeGreaterThan(55);
+    expect(sent.length).toBeLessThan(75);
     expect([a.rtt(B), b.rtt(A)]).toEqual([8, 8]);
+  });
+
+  it('pings only to measure while other frames arrive', () => {
+    const { clock, cuts, sent, lastFrames } = pair();
+    clock.advance(60_000);
+    sent.length = 0;
+    for (let second = 0; second < 60; second++) {
+      for (const host of [A, B]) lastFrames.set(host, clock.now());
+      clock.advance(1_000);
+    }
+    expect(sent.length).toBeLessThanOrEqual(2 * 2 * 6);
+    expect(cuts).toEqual([]);
   });
 
   it('measures round trips that are longer than the ping interval', () => {
@@ -83,10 +102,10 @@ describe('ConnectionMonitor', () => {
   });
 
   it('disconnects an unplugged peer after the timeout, and not before', () => {
-    const { clock, state, cuts } = pair();
+    const { clock, state, cuts, a, b } = pair();
     clock.advance(10_000);
     state.cut = true;
-    clock.advance(2_900);
+    clock.advance(4_900 - Math.max(a.silentMs(B) ?? 0, b.silentMs(A) ?? 0));
     expect(cuts).toEqual([]);
     clock.advance(2_000);
     expect(cuts.slice(0, 2).sort()).toEqual([
@@ -104,13 +123,14 @@ describe('ConnectionMonitor', () => {
     expect(cuts).toContain('a cuts b: b did not open a direct stream');
   });
 
-  it('does not disconnect peers after a pause of its own process', () => {
+  it.each([4_900, 60_000])('keeps its peers after its own process stalls for %d ms', (ms) => {
     const { clock, cuts, a } = pair();
-    clock.advance(5_000);
+    clock.advance(20_000);
+    while ((a.silentMs(B) ?? 0) < 900 || clock.now() % 1_000 !== 0) clock.advance(100);
     const stop = clock.now.bind(clock);
     let ahead = 0;
     clock.now = () => (stop() + ahead) as ReturnType<typeof stop>;
-    ahead = 60_000;
+    ahead = ms;
     a.tick();
     expect(cuts).toEqual([]);
   });

@@ -111,10 +111,11 @@ describe('members', () => {
     ben.network.direct.handle(ECHO, async (_from, body) => body);
     const body = Uint8Array.of(1);
     expect(await ada.network.direct.request(ben.peerId, ECHO, body)).toEqual(body);
-    const before = ben.network.announcer.latest(ada.peerId)?.announcement.seq ?? 0;
+    const before = ben.network.gossip.framesReceived;
+    let load = 0;
     await until('gossip flows', () => {
-      ada.network.announcer.announceSoon();
-      return (ben.network.announcer.latest(ada.peerId)?.announcement.seq ?? 0) > before;
+      ada.network.announcer.update({ load: ++load });
+      return ben.network.gossip.framesReceived > before + 3;
     });
   });
 

@@ -3,6 +3,7 @@
  * that a renewed certificate takes effect without a restart.
  * @module
  */
+import { coarseClock } from '../../base/coarse-clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Env } from '../../base/ports.ts';
 import { every } from '../../base/task.ts';
@@ -32,7 +33,8 @@ export class TlsIdentityWatcher {
     this.#current = current;
     this.#deps = deps;
     // A self-generated identity never changes, so it needs no polling.
-    if (current.valid !== undefined) every(deps.clock, POLL_MS, () => void this.#reload());
+    if (current.valid !== undefined)
+      every(coarseClock(deps.clock), POLL_MS, () => void this.#reload());
   }
 
   /** @throws the errors of `loadTlsIdentity`. */

@@ -11,6 +11,7 @@
 
 import { backoff } from '../../base/backoff.ts';
 import type { PeerId } from '../../base/brands.ts';
+import { coarseClock } from '../../base/coarse-clock.ts';
 import { Listeners } from '../../base/listeners.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
@@ -129,7 +130,7 @@ export class Repairer {
     this.#stop = new AbortController();
     const { self, members, clock } = this.#deps;
     this.#state = initialRepairState(members().filter((peer) => peer !== self));
-    this.#cancel = every(clock, this.#options.tickMs, () => {
+    this.#cancel = every(coarseClock(clock), this.#options.tickMs, () => {
       const present = new Set(this.#deps.present().filter((peer) => peer !== self));
       this.#step({ type: 'tick', now: clock.now(), present, leader: this.#orders.leader() });
     });

@@ -23,7 +23,9 @@ export function withDefaults(options: HybridOptions): MonitorOptions {
     thresholdErrors: all.fallbackThresholdErrors,
     backoffMs: all.fallbackBackoff,
     maxBackoffMs: Math.min(all.openIntervalMs, all.healthCheckInterval),
-    intervalMs: all.healthCheckInterval,
+    // Each health check of the node restarts the breaker's timer, which therefore expires only if
+    // those checks stop.
+    intervalMs: all.healthCheckInterval + all.probeMs,
     probeMs: all.probeMs,
   };
 }

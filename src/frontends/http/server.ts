@@ -122,12 +122,13 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
     {
       headersTimeout: headerMs,
       requestTimeout: 0,
-      // With Node's default of 30 s, header timeouts would be noticed far too late.
-      connectionsCheckingInterval: Math.max(50, Math.floor(headerMs / 5)),
+      connectionsCheckingInterval: LIMITS.timerMs,
       maxHeaderSize: MAX_HEADER_BYTES,
     },
     serve,
   );
+  // With Node's default of 30 s, header timeouts would be noticed far too late.
+  checkWhileConnected(server, Math.max(50, Math.floor(headerMs / 5)));
   server.on('checkContinue', (incoming, outgoing) => serve(incoming, outgoing, true));
   server.on('clientError', (error, socket) => refuse(error, socket as Socket));
   const group = createEntry({ allowHalfOpen: true, noDelay: true }, (socket) => {
@@ -164,6 +165,23 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
       await Promise.all([close(server, group, graceMs), network?.listener.stop(graceMs)]);
     },
   };
+}
+
+/**
+ * Lets Node check for header timeouts only while a client is connected, so that the check does not
+ * wake an idle daemon. Node restarts that timer with the current interval on each `listening` event.
+ */
+function checkWhileConnected(server: Server, intervalMs: number): void {
+  let connections = 0;
+  const checkEvery = (connectionsCheckingInterval: number): void => {
+    if (server.listening) Object.assign(server, { connectionsCheckingInterval }).emit('listening');
+  };
+  server.on('connection', (socket) => {
+    if (connections++ === 0) checkEvery(intervalMs);
+    socket.once('close', () => {
+      if (--connections === 0) checkEvery(LIMITS.timerMs);
+    });
+  });
 }
 
 /**

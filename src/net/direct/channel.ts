@@ -56,6 +56,8 @@ export interface ChannelDeps extends HandlerCallsDeps {
 
   /** Opens a stream over an existing connection. */
   readonly open: () => Promise<Stream>;
+  /** Called when frames of any kind arrive. */
+  readonly onFrames: (count: number) => void;
   readonly onLiveChange: (live: boolean) => void;
   readonly anomaly: (kind: 'two-runs' | 'boot-not-higher') => void;
   /** Called when the peer violates the stream protocol. */
@@ -306,6 +308,7 @@ export class DirectChannel {
   #onFrames(link: DirectLink, frames: readonly Frame[]): void {
     const { instance } = link;
     if (instance === undefined) return;
+    this.#deps.onFrames(frames.length);
     let toAcknowledge = 0;
     for (const frame of frames) {
       if (frame.kind === 'hello')

@@ -67,6 +67,9 @@ export class DirectService implements Direct {
     lostNotes: 0,
     idleNotes: 0,
   };
+  /** The number of frames received from all peers. */
+  framesReceived = 0;
+  readonly #lastFrameAt = new Map<PeerId, number>();
   #stopped = false;
 
   constructor(options: DirectOptions, deps: DirectDeps) {
@@ -107,6 +110,7 @@ export class DirectService implements Direct {
     for (const [peer, channel] of this.#channels) {
       if (this.#deps.isMember(peer)) continue;
       this.#channels.delete(peer);
+      this.#lastFrameAt.delete(peer);
       channel.close(new BzzzError('NOT_A_MEMBER', `${peer} is no longer a member of the cluster`));
     }
   }
@@ -173,6 +177,11 @@ export class DirectService implements Direct {
     return [...this.#channels].flatMap(([peer, channel]) => (channel.live ? [peer] : []));
   }
 
+  /** When the peer's last frame arrived, on the monotonic clock; -Infinity if none has. */
+  lastFrameAt(peer: PeerId): number {
+    return this.#lastFrameAt.get(peer) ?? Number.NEGATIVE_INFINITY;
+  }
+
   onPeer(listener: (peer: PeerId, live: boolean) => void): Cancel {
     return this.#listeners.add(listener);
   }
@@ -214,6 +223,10 @@ export class DirectService implements Direct {
         handlers: this.#handlers,
         noteHandlers: this.#noteHandlers,
         open: () => this.#open(peer),
+        onFrames: (count) => {
+          this.framesReceived += count;
+          this.#lastFrameAt.set(peer, this.#deps.clock.now());
+        },
         onLiveChange: (live) => this.#onLiveChange(peer, live),
         anomaly: (kind) => anomaly(peer, kind),
         onFault: (reason) => violations.recordFault(peer, reason),

@@ -8,6 +8,7 @@
 
 import { networkInterfaces } from 'node:os';
 import type { PeerId } from '../../base/brands.ts';
+import { coarseClock } from '../../base/coarse-clock.ts';
 import { Timer } from '../../base/task.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
 import type { NetEnv } from '../common/env.ts';
@@ -91,7 +92,7 @@ export class MdnsService {
   constructor(options: MdnsOptions, deps: MdnsServiceDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#scanTimer = new Timer(deps.clock);
+    this.#scanTimer = new Timer(coarseClock(deps.clock));
     this.#wake = new Timer(deps.clock);
     this.#port = options.port ?? 5_353;
   }

@@ -24,6 +24,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import type { MemberStatus } from '../../roster/types.ts';
+import { batchingMs } from '../common/batching.ts';
 import { idOf, openConnections, type ProtocolHost } from '../common/connections.ts';
 import type { NetEnv } from '../common/env.ts';
 import { frameStream } from '../wire/frames.ts';
@@ -100,6 +101,9 @@ export class Admission implements MembershipCheck {
   readonly #onClose = (event: CustomEvent<Connection>): void => this.#closed(event.detail);
   #unsubscribe: (() => void) | undefined;
   readonly #push: Timer;
+  #pushAt = 0;
+  /** The members before the latest roster change. */
+  #members: readonly PeerId[] = [];
   #stopped = false;
 
   constructor(options: AdmissionOptions, deps: AdmissionDeps) {
@@ -124,6 +128,7 @@ export class Admission implements MembershipCheck {
     });
     host.addEventListener('connection:open', this.#onOpen);
     host.addEventListener('connection:close', this.#onClose);
+    this.#members = [...roster.view().members.keys()];
     this.#unsubscribe = roster.onChange(() => this.#changed());
   }
 
@@ -358,8 +363,23 @@ export class Admission implements MembershipCheck {
         void this.exchange(state.peer);
       }
     }
-    if (this.#push.isPending) return;
-    this.#push.set(PUSH_MS, () => {
+    this.#schedulePush();
+  }
+
+  /**
+   * Every host pushes a removal at once. In a large cluster, only the voters push other changes, in
+   * batches. A host that no voter reaches fetches them when a member announces a later epoch.
+   */
+  #schedulePush(): void {
+    const { members, voters } = this.#deps.roster.view();
+    const isRemoval = this.#members.some((peer) => !members.has(peer));
+    this.#members = [...members.keys()];
+    const delayMs = isRemoval ? 0 : batchingMs(members.size);
+    if (delayMs > 0 && !voters.includes(this.#options.self)) return;
+    const dueAt = this.#deps.clock.now() + PUSH_MS + delayMs;
+    if (this.#push.isPending && this.#pushAt <= dueAt) return;
+    this.#pushAt = dueAt;
+    this.#push.set(PUSH_MS + delayMs, () => {
       for (const state of this.#peers.values()) {
         const status = this.#deps.roster.view().statusOf(state.peer);
         if (status === 'member') void this.exchange(state.peer);

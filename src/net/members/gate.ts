@@ -1,9 +1,9 @@
 /**
  * Restricts kad-dht, gossipsub and our own protocols to cluster members. The gate resets streams
  * from non-members and reports only members to the services' topologies. `Admission` decides who is
- * a member, after the two peers have exchanged their rosters (signed member lists). A periodic
- * sweep reports the connected members to the topologies again, so that the services replace broken
- * streams.
+ * a member, after the two peers have exchanged their rosters (signed member lists). A sweep
+ * reports a member to the topologies again if its connection is new or a service has lost it, so that
+ * the services replace broken streams.
  *
  * Each restricted service gets a proxy of libp2p's registrar that wraps its stream handlers and
  * topologies. Identify, ping, the roster exchange and the join protocol are open to any peer and
@@ -22,6 +22,7 @@ import type {
   Topology,
 } from '@libp2p/interface';
 import type { PeerId } from '../../base/brands.ts';
+import { coarseClock } from '../../base/coarse-clock.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
 import type { Cancel } from '../../base/ports.ts';
@@ -41,6 +42,8 @@ export interface RegistrarLike {
 export interface MemberGateDeps extends NetEnv {
   /** Called before each sweep. */
   readonly beforeSweep?: () => void;
+  /** Whether a service has lost track of this connected member. */
+  readonly isLost?: (peer: PeerId) => boolean;
 }
 
 /** A service's topology, and a connection to each peer that supports its protocol. */
@@ -53,6 +56,13 @@ interface GuardedTopology {
 
 /** Interval between sweeps, which replace broken gossip and DHT streams. */
 const SWEEP_MS = 2_000;
+/**
+ * The sweeps that report a peer after one of its connections has opened or closed. Later sweeps skip
+ * it, because a report costs kad-dht a read of the peer store and several timers.
+ */
+const SWEEPS_AFTER_CHANGE = 3;
+/** One sweep in this many reports every member, in case a service lost one unnoticed. */
+const FULL_SWEEP_EVERY = 150;
 /** If one of two connections to a peer closes, extra sweeps run after these delays, in ms. */
 const EXTRA_SWEEP_MS = [100, 500];
 
@@ -70,6 +80,9 @@ export class MemberGate {
   readonly #connections = new Map<PeerId, Connection>();
   /** Each peer's connection id at the last sweep. */
   readonly #swept = new Map<PeerId, string>();
+  /** For each peer that changed recently, the number of sweeps that must still report it. */
+  readonly #changed = new Map<PeerId, number>();
+  #sweeps = 0;
   #refused = 0;
 
   constructor(deps: MemberGateDeps) {
@@ -87,7 +100,13 @@ export class MemberGate {
   }
 
   start(): void {
-    this.#cancelSweep = every(this.#deps.clock, SWEEP_MS, () => this.sweep());
+    this.#cancelSweep = every(coarseClock(this.#deps.clock), SWEEP_MS, () => {
+      this.#sweep(++this.#sweeps % FULL_SWEEP_EVERY === 0);
+      for (const [peer, left] of this.#changed) {
+        if (left > 1) this.#changed.set(peer, left - 1);
+        else this.#changed.delete(peer);
+      }
+    });
   }
 
   stop(): void {
@@ -185,6 +204,7 @@ export class MemberGate {
   /** Call when a connection opens. */
   connected(connection: Connection): void {
     const peer = idOf(connection.remotePeer);
+    this.#changed.set(peer, SWEEPS_AFTER_CHANGE);
     const known = this.#connections.get(peer);
     if (known?.status === 'open') return;
     this.#connections.set(peer, connection);
@@ -213,6 +233,7 @@ export class MemberGate {
    */
   closed(closed: Connection, remaining: readonly Connection[]): void {
     const peer = idOf(closed.remotePeer);
+    this.#changed.set(peer, SWEEPS_AFTER_CHANGE);
     const next = remaining.find((c) => c.id !== closed.id && c.status === 'open');
     if (next === undefined) this.#lost(peer, closed);
     else this.#connections.set(peer, next);
@@ -250,18 +271,19 @@ export class MemberGate {
   #sweepAfter(ms: number): void {
     const cancel = this.#deps.clock.after(ms, () => {
       this.#extraSweeps.delete(cancel);
-      this.sweep();
+      this.#sweep(false);
     });
     this.#extraSweeps.add(cancel);
   }
 
   /**
-   * Reports every connected member to every topology again. Gossipsub and kad-dht ignore the report
+   * Reports connected members to every topology again. Gossipsub and kad-dht ignore the report
    * if they have a working stream to the peer, and otherwise open a new one. A stream breaks, for
    * example, if the peer resets it because it does not know yet that this node is a member. The
    * sweep also reports members whose identify never finished, which happens on busy hosts.
+   * @param isFull whether to include the members for which nothing has changed.
    */
-  sweep(): void {
+  #sweep(isFull: boolean): void {
     this.#deps.beforeSweep?.();
     for (const [peer, connection] of this.#connections) {
       if (this.#swept.get(peer) === connection.id) this.#addCandidate(peer, connection);
@@ -270,10 +292,14 @@ export class MemberGate {
     for (const guarded of this.#guarded) {
       for (const [peer, connection] of guarded.candidates) {
         if (connection.status !== 'open') continue;
-        if (this.isMember(peer)) this.#reportConnect(guarded, peer);
-        else this.#reportDisconnect(guarded, peer, connection.remotePeer);
+        if (!this.isMember(peer)) this.#reportDisconnect(guarded, peer, connection.remotePeer);
+        else if (isFull || this.#needsReport(guarded, peer)) this.#reportConnect(guarded, peer);
       }
     }
+  }
+
+  #needsReport({ admitted }: GuardedTopology, peer: PeerId): boolean {
+    return !admitted.has(peer) || this.#changed.has(peer) || this.#deps.isLost?.(peer) === true;
   }
 
   #reportConnect(guarded: GuardedTopology, peer: PeerId): void {

@@ -34,6 +34,7 @@ import type { Cancel, KeyValue } from '../../base/ports.ts';
 import { type Backend, mainBackend, Switch } from '../../base/switch.ts';
 import { Timer } from '../../base/task.ts';
 import type { RosterView } from '../../roster/types.ts';
+import { batchingMs } from '../common/batching.ts';
 import type { NetEnv } from '../common/env.ts';
 import { rendezvousCid } from '../wire/protocols.ts';
 import { AddressBook, isClaim, type Source } from './address-book.ts';
@@ -52,6 +53,8 @@ export interface DiscoveryDeps extends NetEnv {
   readonly self: PeerId;
   readonly roster: () => RosterView;
   readonly isConnected: (peer: PeerId) => boolean;
+  /** Whether a member has a fresh announcement, which lists its addresses. */
+  readonly isAnnounced?: (peer: PeerId) => boolean;
   readonly finder: Finder;
   /** Persists the members' addresses across restarts. */
   readonly store: KeyValue;
@@ -178,7 +181,8 @@ export class Discovery {
 
   /** Schedules an early search. Call when the membership changes. */
   searchSoon(): void {
-    if (!this.#isSearching) this.#scheduleSearch(FIRST_SEARCH_MS);
+    const delayMs = FIRST_SEARCH_MS + batchingMs(this.#deps.roster().members.size);
+    if (!this.#isSearching) this.#scheduleSearch(delayMs);
   }
 
   // -- searching
@@ -208,6 +212,10 @@ export class Discovery {
     }
   }
 
+  #isAnnounced(peer: PeerId): boolean {
+    return this.choice.backendFor(peer) !== 'mock' && this.#deps.isAnnounced?.(peer) === true;
+  }
+
   #missing(): readonly PeerId[] {
     return [...this.#deps.roster().members.keys()].filter(
       (peer) => peer !== this.#deps.self && !this.#deps.isConnected(peer),
@@ -230,7 +238,8 @@ export class Discovery {
     try {
       if (finder.size() > 0) {
         await this.#provide();
-        answered = await this.#searchMissing(missing);
+        // A lookup queries up to twenty hosts, and cannot improve on a member's own announcement.
+        answered = await this.#searchMissing(missing.filter((peer) => !this.#isAnnounced(peer)));
       }
     } catch (thrown) {
       // The other sources still work, and the next search retries the DHT.

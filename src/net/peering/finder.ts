@@ -11,6 +11,7 @@ import type { Finder } from './discovery.ts';
 /** kad-dht's routing table, which its public type does not expose. */
 export interface RoutingTable {
   readonly size: number;
+  readonly kb: { toIterable(): Iterable<{ readonly peerId: LibPeerId }> };
   remove(peer: LibPeerId): Promise<void>;
 }
 

@@ -6,6 +6,7 @@
  */
 
 import { z } from 'zod';
+import { coarseClock } from '../../base/coarse-clock.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import type { Cancel, Clock, KeyValue } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
@@ -92,7 +93,7 @@ const CHECK_MS = 60_000;
 /** Checks for a backup gap now, after each backup and every minute, until cancelled. */
 export function watchBackup({ clock, keys, backups, ignored, onChange }: WatchDeps): Cancel {
   let reported: BackupGap | undefined;
-  const timer = new Timer(clock);
+  const timer = new Timer(coarseClock(clock));
   const check = (): void => {
     const found = overdueBackup(keys(), backups.last);
     const gap = ignored().includes(found === 'missing' ? 'no-backup' : 'backup')

@@ -4,6 +4,7 @@
  * it to the other members.
  * @module
  */
+import { coarseClock } from '../../base/coarse-clock.ts';
 import type { Cancel, Env } from '../../base/ports.ts';
 import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
@@ -88,7 +89,7 @@ export class ReadinessMonitor {
       if (failures.length === 0) log.info({}, 'disk, clock and network checks are passing again');
       changed();
     }
-    this.#timer = clock.after(TICK_MS, () => this.#tick());
+    this.#timer = coarseClock(clock).after(TICK_MS, () => this.#tick());
   }
 
   #links(): Omit<Links, 'isolatedMs'> {

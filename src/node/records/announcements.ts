@@ -1,7 +1,7 @@
 /**
  * Exposes each member's latest announcement as a read-only record at
  * `ucxl://n-…:node@<cluster>:registry/self`. An announcement is the signed message in which a
- * member periodically gossips its addresses and state. Announcements are not stored in the DHT, but
+ * member publishes its addresses and state. Announcements are not stored in the DHT, but
  * looked up on the hosts that received them.
  * @module
  */
@@ -97,8 +97,8 @@ export class Announcements {
   }
 
   /**
-   * Looks up an announcement. In the result, `time` is when the announcement was made, by this
-   * host's clock. `stale` means that it has expired and no newer one was found.
+   * Looks up an announcement. In the result, `time` is when it was last known to be current, by
+   * this host's clock. `stale` means that it has expired and no newer one was found.
    * @throws NOT_FOUND if none of the queried hosts has it; TEMPORAL_OUT_OF_RANGE; NO_QUORUM.
    */
   async open(address: ConcreteAddress, backend: Backend): Promise<Opened> {
@@ -143,6 +143,6 @@ export class Announcements {
 
   #time({ entry }: LookupResult): string {
     const { clock } = this.#deps;
-    return new Date(clock.wallMs() - (clock.now() - entry.receivedAt)).toISOString();
+    return new Date(clock.wallMs() - (clock.now() - entry.currentAt)).toISOString();
   }
 }

@@ -8,7 +8,9 @@
  * has forgotten what was reported, and this order makes it the last choice.
  * @module
  */
+
 import { compareText, sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
+import { coarseClock } from '../../base/coarse-clock.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
@@ -100,7 +102,10 @@ class Notifier {
     this.#webhook = new Webhook(url, node.notifications, env);
     this.#timer = new Timer(clock);
     const queue = events.subscribe();
-    this.#cleanups = [() => events.release(queue), every(clock, CHECK_MS, () => this.#check())];
+    this.#cleanups = [
+      () => events.release(queue),
+      every(coarseClock(clock), CHECK_MS, () => this.#check()),
+    ];
     void (async () => {
       for await (const item of queue) {
         if (item.kind === 'item' && item.value.kind === 'approval.pending')

@@ -12,6 +12,7 @@
  */
 
 import type { PeerId } from '../../base/brands.ts';
+import { coarseClock } from '../../base/coarse-clock.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
@@ -81,7 +82,7 @@ export class AntiEntropy {
       else if (this.#current?.peer === peer) this.#current.end.abort(disconnected(peer));
     });
     for (const peer of direct.connected()) onConnect(peer);
-    this.#stopInterval = every(clock, INTERVAL_MS, () => this.#syncNext());
+    this.#stopInterval = every(coarseClock(clock), INTERVAL_MS, () => this.#syncNext());
   }
 
   /** Aborts the current sync and waits for its writes to finish. */

@@ -55,6 +55,7 @@ function noteLink() {
       handler = registered;
     },
     connected: () => [peer],
+    lastFrameAt: () => 0,
     onPeer: () => () => {},
   };
   return { direct, sent, receive: (body: Uint8Array) => handler(peer, body) };
@@ -90,6 +91,7 @@ function pinging() {
   const monitor = new ConnectionMonitor(
     { everyMs: 1_000, deadMs: 5_000, noStreamMs: 5_000, measureMs: 5_000 },
     {
+      self: peer,
       direct: link.direct,
       clock,
       log: quietLogger,

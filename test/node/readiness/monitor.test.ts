@@ -75,7 +75,7 @@ it('detects a hanging disk and its recovery', async () => {
 it('detects a full disk and its recovery', async () => {
   const { room: free, pass, kinds } = host();
   free.bytes = 0;
-  await pass(3);
+  await pass(12);
   free.bytes = 1e9;
   await pass(3);
   expect(kinds).toEqual(['disk', '']);
