@@ -9,6 +9,7 @@ for (const [program = '', ...options] of [
   ['sessions.ts', '--shapes', '2/3,3/5', '--seconds', '6'],
   ['ecdsa.ts'],
   ['node.ts'],
+  ['idle-cost.ts'],
   ['failover.ts', '--only', 'kill,stop,term,etcd', '--kills', '15'],
   ['records.ts', '--nodes', '5'],
   ['files.ts'],

@@ -1,6 +1,7 @@
-/** Reads the CPU time and memory of processes from /proc. */
+/** Reads the CPU time, wake-ups and memory of processes from /proc. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { mean, round } from './stats.ts';
 
 const tickMs = 1_000 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
@@ -12,6 +13,44 @@ export function cpuMs({ pid }: { readonly pid: number }): number {
   return (Number(fields[11]) + Number(fields[12])) * tickMs;
 }
 
+/**
+ * Returns how often a process's threads have gone to sleep, and so how often they were woken.
+ * Threads that have ended are not included.
+ */
+export function wakeUps({ pid }: { readonly pid: number }): number {
+  const threads = readdirSync(`/proc/${pid}/task`).map((thread) => {
+    const status = readFileSync(`/proc/${pid}/task/${thread}/status`, 'utf8');
+    return Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(status)?.[1]);
+  });
+  return threads.reduce((sum, count) => sum + count, 0);
+}
+
 /** Returns a process's resident memory in MB. */
 export const residentMb = ({ pid }: { readonly pid: number }): number =>
   Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024;
+
+/** The means of a group of processes. */
+export interface Usage {
+  readonly cpu_ms_per_second: number;
+  /** The busiest process, which is usually the leader. */
+  readonly max_cpu_ms_per_second: number;
+  readonly wake_ups_per_second: number;
+  readonly resident_mb: number;
+}
+
+/** Starts measuring a group of processes. @returns a function that reports their usage so far. */
+export function watchUsage(processes: readonly { readonly pid: number }[]): () => Usage {
+  const started = performance.now();
+  const before = processes.map((one) => ({ one, cpu: cpuMs(one), woken: wakeUps(one) }));
+  return () => {
+    const seconds = (performance.now() - started) / 1_000;
+    const cpu = before.map(({ one, cpu }) => (cpuMs(one) - cpu) / seconds);
+    const woken = before.map(({ one, woken }) => (wakeUps(one) - woken) / seconds);
+    return {
+      cpu_ms_per_second: round(mean(cpu)),
+      max_cpu_ms_per_second: round(Math.max(...cpu)),
+      wake_ups_per_second: round(mean(woken), 1),
+      resident_mb: round(mean(processes.map(residentMb)), 1),
+    };
+  };
+}

@@ -1,6 +1,6 @@
 /**
- * Runs an etcd cluster on loopback as the baseline for the failover and file benchmarks. Uses the
- * `etcd` on the PATH, such as Debian's etcd-server, through its HTTP gateway (v3 JSON).
+ * Runs an etcd cluster on loopback as the baseline for the idle, failover and file benchmarks. Uses
+ * the `etcd` on the PATH, such as Debian's etcd-server, through its HTTP gateway (v3 JSON).
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -11,6 +11,9 @@ export interface Quantiles {
 
 export const round = (x: number, digits = 2): number => Number(x.toFixed(digits));
 
+export const mean = (values: readonly number[]): number =>
+  values.reduce((sum, value) => sum + value, 0) / values.length;
+
 /** Nearest-rank quantiles. */
 export function quantiles(values: readonly number[]): Quantiles {
   const sorted = [...values].sort((a, b) => a - b);
