@@ -117,6 +117,8 @@ describe('transactions', () => {
     ['chain 0', typed([...fields.with(0, '0x'), []]), 'no chain ID'],
     ['type 4', typed([...fields, []], '0x04'), 'type 0, 1 or 2'],
     ['an EIP-7702 authorization', typed(['0x01', TO, '0x'], '0x05'), 'type 0, 1 or 2'],
+    ['many small items', typed([...fields, Array(8_183).fill('0x01')]), '8,192 RLP items'],
+    ['many empty lists', typed([...fields, Array(8_183).fill([])]), '8,192 RLP items'],
     ['no bytes', '0x', 'type 0, 1 or 2'],
   ])('does not decode %s', (_, message, problem) => {
     expect(parse(typed([...fields, []])).form).toBe('eth-tx');
@@ -125,6 +127,13 @@ describe('transactions', () => {
       text: expect.stringContaining(problem),
     });
     expect(refusal('eth-tx raw', message as Hex)).toContain('only the Ethereum formats');
+  });
+
+  it('decodes the largest call data and access list', () => {
+    const slots = Array(3_900).fill(`0x${'01'.repeat(32)}`);
+    const data: Hex = `0x${'01'.repeat(130_000)}`;
+    expect(parse(typed([...fields, [[TO, slots]]])).form).toBe('eth-tx');
+    expect(parse(typed([...fields.with(7, data), []])).form).toBe('eth-tx');
   });
 
   it('reads every modified transaction differently or not at all', () => {
@@ -182,7 +191,7 @@ describe('the hash separates the formats', () => {
     );
   });
 
-  it('raw allows neither Keccak-256 nor a bare digest', () => {
+  it('raw allows neither Keccak-256 nor a bare digest (rule 18)', () => {
     const digest: Hex = `0x${'07'.repeat(32)}`;
     expect(refusal('raw', digest, undefined, 'sha256')).toBeUndefined();
     expect(refusal('raw', digest)).toContain('only the Ethereum formats');
@@ -298,6 +307,20 @@ describe('typed data', () => {
     expect(parse(signed, json.replace(from, to))).toMatchObject({
       form: 'raw',
       fields: { problem: expect.stringContaining(problem) },
+    });
+  });
+
+  it('does not hash a large type once for each of many structs', () => {
+    const names = Array.from({ length: 60 }, (_, i) => `T${i}`);
+    const each = (value: unknown) => Object.fromEntries(names.map((name) => [name, value]));
+    const types = {
+      Root: names.map((name) => ({ name, type: name })),
+      Large: names.map((name) => ({ name: name.padEnd(64, 'x'), type: 'bool' })),
+      ...each([{ name: 'list', type: 'Large[]' }]),
+    };
+    const data = { types, primaryType: 'Root', domain: {}, message: each({ list: [] }) };
+    expect(parse(signed, JSON.stringify(data)).fields).toMatchObject({
+      problem: 'the encoded types are larger than 64 KiB',
     });
   });
 

@@ -10,10 +10,16 @@ import { ensure, Undecodable } from './undecodable.ts';
 
 /** Execution clients do not relay larger transactions. */
 const MAX_BYTES = 131_072;
+/** The number of RLP items. Nearly all are the addresses and storage keys of the access list. */
+const MAX_ITEMS = 8_192;
 const ADDRESS_BYTES = 20;
 const WORD_BYTES = 32;
 /** RLP lists start with a byte from this value up. Lower values are transaction types (EIP-2718). */
 const RLP_LIST = 0xc0;
+/** A lower byte is a string by itself, without a prefix. */
+const RLP_STRING = 0x80;
+/** A prefix holds lengths up to this one. For longer items, it holds the size of the length. */
+const RLP_MAX_SHORT = 55;
 
 export interface Transaction {
   readonly type: 0 | 1 | 2;
@@ -57,7 +63,28 @@ function integerOf(item: unknown, name: string): bigint {
   return BigInt(`0x0${toHex(bytes)}`);
 }
 
+/**
+ * Counts the items of an RLP encoding without validating it. One byte can be an item, and decoding
+ * allocates memory for each, so they are counted first.
+ */
+function countItems(bytes: Uint8Array): number {
+  let items = 0;
+  for (let at = 0; at < bytes.length; items++) {
+    const prefix = bytes[at++] ?? 0;
+    if (prefix < RLP_STRING) continue;
+    const isList = prefix >= RLP_LIST;
+    let length = prefix - (isList ? RLP_LIST : RLP_STRING);
+    if (length > RLP_MAX_SHORT) {
+      const end = at + length - RLP_MAX_SHORT;
+      for (length = 0; at < end; at++) length = 256 * length + (bytes[at] ?? 0);
+    }
+    if (!isList) at += length;
+  }
+  return items;
+}
+
 function decodeRlp(bytes: Uint8Array): unknown {
+  ensure(countItems(bytes) <= MAX_ITEMS, 'the transaction has more than 8,192 RLP items');
   try {
     const item = RLP.decode(bytes);
     if (equalBytes(RLP.encode(item), bytes)) return item;

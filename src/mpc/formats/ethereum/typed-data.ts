@@ -20,6 +20,8 @@ const MAX_TYPES = 64;
 /** The number of members of all struct types together. */
 const MAX_MEMBERS = 512;
 const MAX_VALUES = 4_096;
+/** The total length of the hashed type encodings. Each repeats all types that it refers to. */
+const MAX_ENCODED_TYPE_BYTES = 65_536;
 /** The length of a value's path, such as `to.wallets[0]`. This also bounds the nesting. */
 const MAX_PATH = 200;
 
@@ -177,10 +179,17 @@ function hashStruct(
   const values = new Map<string, string>();
   const typeHashes = new Map<string, Uint8Array>();
   let count = 0;
+  let encodedTypeBytes = 0;
+
+  function hashType(type: string): Uint8Array {
+    const encoded = Buffer.from(signaturesOf(type, types).join(''));
+    encodedTypeBytes += encoded.length;
+    ensure(encodedTypeBytes <= MAX_ENCODED_TYPE_BYTES, 'the encoded types are larger than 64 KiB');
+    return keccak_256(encoded);
+  }
 
   function encodeStruct(type: string, value: unknown, path: string): Uint8Array {
-    const typeHash =
-      typeHashes.get(type) ?? keccak_256(Buffer.from(signaturesOf(type, types).join('')));
+    const typeHash = typeHashes.get(type) ?? hashType(type);
     typeHashes.set(type, typeHash);
     const [members, given] = [types.get(type) ?? [], membersOf(value, path || type)];
     const hash = keccak_256.create().update(typeHash);
