@@ -199,7 +199,7 @@ export class SignRequests {
     return waitForEnd(session, either, onLeave)
       .catch((thrown: unknown) => {
         if (signal.aborted) throw thrown;
-        throw noSignature(session.sid, request, session.silent, this.#context.deps);
+        throw noSignature(session, request, session.silent, this.#context);
       })
       .finally(stop);
   }
@@ -327,7 +327,7 @@ export class SignRequests {
   ): Promise<SignResult> {
     const outcome = await this.#endOf(session, request, signal, onLeave);
     if (outcome.state === 'expired') {
-      throw noSignature(session.sid, request, outcome.silent, this.#context.deps);
+      throw noSignature(session, request, outcome.silent, this.#context);
     }
     if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
     const { result, attempts } = outcome;

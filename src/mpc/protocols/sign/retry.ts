@@ -12,13 +12,14 @@
  * run older releases ask their operators again.
  * @module
  */
-import type { PeerId, SessionId } from '../../../base/brands.ts';
+import type { PeerId } from '../../../base/brands.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { BzzzError, ERRORS } from '../../../base/errors.ts';
-import type { PartyDeps } from '../../runtime/ports.ts';
 import { connectedPeers } from '../../runtime/presence.ts';
 import type { KeyInfo } from '../../types.ts';
+import type { SignContext } from './context.ts';
 import type { CheckedRequest } from './plan-signature.ts';
+import type { SigningSession } from './session.ts';
 
 /** The refusal of one holder of a key share, as it appears in an error's `details.refused`. */
 interface Refused {
@@ -52,24 +53,49 @@ export function nextStep(
 const APPROVAL_HINT =
   'this key requires approval by operators; retry with a longer --timeout (up to 24h)';
 
+/** Explains why holders that are connected and responsive could not sign with an ECDSA key. */
+function otProblems(
+  { content, unpaired }: SigningSession,
+  { otSetups }: SignContext,
+): ReadonlyMap<PeerId, string> {
+  const problems = new Map<PeerId, string>();
+  if (content.ecdsa === undefined) return problems;
+  for (const { peerId } of content.key.parties) {
+    const waitMs = otSetups.exclusionMs(peerId);
+    if (waitMs > 0) {
+      const wait = durationText(waitMs);
+      problems.set(peerId, `violated the ECDSA signing protocol and is excluded for another ${wait}`);
+    } else if (unpaired.includes(peerId)) {
+      problems.set(peerId, 'responded, but has no usable OT setup with enough other holders');
+    }
+  }
+  return problems;
+}
+
+const OT_HINT =
+  'search the logs of the holders for "violated the ECDSA signing protocol", and try again later';
+
 /**
  * Builds the error for a request whose deadline has passed.
  * @param silent the holders that did not respond.
  */
 export function noSignature(
-  sid: SessionId,
+  session: SigningSession,
   { key, timeoutMs }: Pick<CheckedRequest, 'key' | 'timeoutMs'>,
   silent: readonly PeerId[],
-  deps: PartyDeps,
+  context: SignContext,
 ): BzzzError {
-  const connected = connectedPeers(deps);
+  const { sid } = session;
+  const connected = connectedPeers(context.deps);
+  const problems = [...otProblems(session, context)].filter(([peer]) => connected.has(peer));
   const [present, away] = [
-    silent.filter((p) => connected.has(p)),
+    silent.filter((p) => connected.has(p) && !problems.some(([peer]) => peer === p)),
     silent.filter((p) => !connected.has(p)),
   ];
   const needsApproval = key.policy === 'approve';
   const who = needsApproval ? 'still waiting for approval on' : 'no response from';
   const why = [
+    ...problems.map(([peer, problem]) => `${peer} ${problem}`),
     ...(present.length === 0 ? [] : [`${who} ${present.join(', ')}`]),
     ...(away.length === 0 ? [] : [`not connected: ${away.join(', ')}`]),
   ];
@@ -77,9 +103,14 @@ export function noSignature(
     'session show ID',
     `session show ${sid.slice(0, 16)}`,
   );
+  const hints = [
+    ...(problems.length > 0 ? [OT_HINT] : []),
+    ...(needsApproval ? [APPROVAL_HINT] : []),
+    show,
+  ];
   return new BzzzError('SESSION_EXPIRED', `signing timed out after ${durationText(timeoutMs)}`, {
     ...(why.length === 0 ? {} : { why: why.join('; ') }),
-    hint: needsApproval ? `${APPROVAL_HINT}; ${show}` : show,
+    hint: hints.join('; '),
     details: {
       sessionId: sid,
       culprits: [],

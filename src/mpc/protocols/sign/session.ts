@@ -31,6 +31,7 @@ import type { LatencyReader } from './attempt-latency.ts';
 import type { SignContext } from './context.ts';
 import type { Released, Supersession } from './machine/arbiter.ts';
 import { unresponsiveHolders } from './machine/coordinator.ts';
+import { unpairedHolders } from './machine/ecdsa-coordinator.ts';
 import { silentParties } from './machine/finish.ts';
 import { openSigning, stepSigning } from './machine/machine.ts';
 import type { Refusal } from './machine/messages.ts';
@@ -116,6 +117,7 @@ export class SigningSession extends Session<SigningTypes> {
   readonly #refusers = new Set<unknown>();
   /** The holders that did not respond to this session's last request. */
   #unresponsive: ReadonlySet<PeerId> = new Set();
+  #unpaired: readonly PeerId[] = [];
   readonly #lastMessageAt = new Map<PeerId, Millis>();
   /** True if the result came from an earlier session. No more holders need to be invited then. */
   #existed = false;
@@ -383,6 +385,11 @@ export class SigningSession extends Session<SigningTypes> {
     return silentParties(this.state, this.#context.self);
   }
 
+  /** ECDSA: the holders that responded to our last request, but with too few OT setups. */
+  get unpaired(): readonly PeerId[] {
+    return this.#unpaired;
+  }
+
   /** Called when the last connection to a peer has closed. */
   onDisconnected(peer: PeerId): void {
     this.feed({ type: 'gone', peer });
@@ -484,6 +491,8 @@ export class SigningSession extends Session<SigningTypes> {
     // By the time the machine sends again, it knows who did not respond to its last request, so
     // `isStuck` may have changed.
     if (this.wasRefused) this.#context.refused(this);
+    // The machine discards the responses when it ends, and the error is built after that.
+    if (this.state.coordination !== undefined) this.#unpaired = unpairedHolders(this.state);
     for (const peer of to) this.#sendTo(peer, envelope);
   }
 

@@ -14,8 +14,8 @@ import type { AbortCheck, MessageOf, Received } from './messages.ts';
 import { slotOf } from './package.ts';
 import { compareSlots } from './session-nonces.ts';
 import { chooseSigners, type Dispute, nextPass, withFailure } from './signer-choice.ts';
-import { canSign, emit, type StepContext, signersOf, usableHolders } from './step-context.ts';
-import type { Coordination, EcdsaAttempt } from './types.ts';
+import { canSign, emit, hasResponded, type StepContext, signersOf, usableHolders } from './step-context.ts';
+import type { Coordination, EcdsaAttempt, SigningState } from './types.ts';
 
 /**
  * Returns the signers for an attempt that starts without asking the holders, if that is possible.
@@ -89,6 +89,12 @@ export function readySigners(
   if (repeated !== undefined) state.history = restarted;
   return repeated;
 }
+
+/** Returns the holders that responded to our current request, but have too few OT setups to sign. */
+export const unpairedHolders = ({ session, coordination }: SigningState): readonly PeerId[] =>
+  coordination === undefined
+    ? []
+    : [...coordination.ready.keys()].filter((peer) => !hasResponded(session, coordination, peer));
 
 /** Counts our current attempt as failed, and ends our own part in it. */
 export function recordFailure(context: StepContext, dispute?: Dispute): void {
