@@ -5,7 +5,7 @@ import type { ClusterId, Epoch, KeyId, SessionId } from '../../../src/base/brand
 import { scalarBytes, utf8Bytes } from '../../../src/base/bytes.ts';
 import { parseEcdsaOptions, verifyAnyEncoding } from '../../../src/mpc/policy/ecdsa-request.ts';
 import { checkProgram, type PolicyInput } from '../../../src/mpc/policy/policy-program.ts';
-import { checkMessageHash, hashRequest } from '../../../src/mpc/policy/request.ts';
+import { checkMessageHash, checkProposalMatchesKey, hashRequest } from '../../../src/mpc/policy/request.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import {
   openResult,
@@ -87,7 +87,7 @@ describe('a proposal', () => {
     expect(() => propose(change)).toThrow(expect.objectContaining({ code: 'BAD_MESSAGE' }));
   });
 
-  it('S2: matches only the message, hash and path that the holder processed itself', () => {
+  it('S2: matches only the message, hash and path that the holder processed itself (rule 18)', () => {
     const { proposal } = propose();
     checkMessageHash(proposal, request);
     for (const other of [
@@ -95,6 +95,15 @@ describe('a proposal', () => {
       ...OTHERS.map((one) => requestFor(one)),
     ])
       expect(() => checkMessageHash(proposal, other)).toThrow('does not match');
+    const misstated = { ...proposal, messageHash: new Uint8Array(32) };
+    expect(() => checkMessageHash(misstated, request)).toThrow('does not match');
+  });
+
+  it('matches only a key of its own suite (rule 2)', () => {
+    const { proposal } = propose();
+    const current = { ...key, epoch: 0 };
+    checkProposalMatchesKey(proposal, current);
+    expect(() => checkProposalMatchesKey(proposal, { ...current, suite: 'secp256k1' })).toThrow('wrong suite');
   });
 
   it('reaches the policy program with its hash and path', async () => {
@@ -124,7 +133,7 @@ describe('a result', () => {
     });
   }
 
-  it('needs a low s and the right recovery id', () => {
+  it('needs a low s and the right recovery id (rule 17)', () => {
     expect(verify(good).record.ecdsa).toEqual(options);
     for (const bad of [high, { ...good, recovery: high.recovery }])
       expect(() => verify(bad)).toThrow('verification failed');

@@ -84,7 +84,7 @@ describe.each([...ECDSA_SUITES, ...DECRYPTION_SUITES])('%s', (suite) => {
     await reached([0, 1, 3], 2, 'retired');
   });
 
-  it('gives out no nonce and no share, and cannot be imported', async () => {
+  it('gives out no nonce and no share, and cannot be imported (rule 2)', async () => {
     cluster = await TestCluster.start(3);
     await create(suite);
     const [own, holder] = [cluster.node(0), cluster.node(1)];

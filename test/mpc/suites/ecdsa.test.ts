@@ -35,7 +35,7 @@ describe.each([
     return { r, s, recovery };
   };
 
-  it.each(ECDSA_HASHES)('accepts only the canonical signature with %s', (hash) => {
+  it.each(ECDSA_HASHES)('accepts only the canonical signature with %s (rule 17)', (hash) => {
     const good = signed(messageDigest(hash, message));
     const accepts = (change: Partial<typeof good>, bytes = message): boolean =>
       verifyEcdsa(suite, publicKey, hash, bytes, encodeSignature(suite, { ...good, ...change }));
@@ -110,7 +110,7 @@ describe('derivation', () => {
   });
 });
 
-describe('a suite has one use', () => {
+describe('a suite has one use (rule 2)', () => {
   it.each([...ECDSA_SUITES, ...DECRYPTION_SUITES])('%s has no FROST functions', (name) => {
     expect(() => frostSuiteOf(name)).toThrow(expect.objectContaining({ code: 'NOT_SUPPORTED' }));
     expect(suiteOf(name)).not.toHaveProperty('signShare');

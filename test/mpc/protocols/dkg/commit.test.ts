@@ -89,7 +89,7 @@ describe('the last dealer of a 3-of-3 key', () => {
   });
 });
 
-describe('the commitment round', () => {
+describe('the commitment round (rule 1)', () => {
   const wrong = (payload: Payloads['commit']) => ({ ...payload, hash: new Uint8Array(32) });
 
   it('checks a round 1 message that arrives before its hash', () => {

@@ -86,6 +86,7 @@ describe('the rules for refresh and reshare', () => {
       'BAD_MESSAGE',
       proposal({ dealers: [a, nonParticipant].sort() }),
     ],
+    ['another suite (ECDSA rule 2)', 'BAD_MESSAGE', proposal({ suite: 'ecdsa-p256' })],
     ['other requesters', 'BAD_MESSAGE', proposal({ requesters: [a] })],
     ['a party that is not a member', 'NOT_A_MEMBER', proposal({}, [a, b, nonParticipant])],
   ])('%s: %s', (_what, expected, wanted) => {

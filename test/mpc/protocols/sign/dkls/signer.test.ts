@@ -245,6 +245,30 @@ describe('an attempt', () => {
     },
   );
 
+  it('signs a digest of 32 bytes that its caller cannot change later (rule 3)', () => {
+    const hosts = new Hosts();
+    expect(() => hosts.begin(key, [1, 2], DIGEST.subarray(1))).toThrow(abort('parameters'));
+    const attempt = hosts.begin(key, [1, 2], DIGEST);
+    const changing = Uint8Array.from(DIGEST);
+    const parameters = { ...attempt.parameters, digest: changing };
+    attempt.signers.set(1, hosts.signer(parameters, 1, key.shareOf(1)));
+    expect(() => run(attempt, () => changing.fill(0))).not.toThrow();
+  });
+
+  it('does not resume a paused round after it was wiped (rule 4)', () => {
+    const signer = must(new Hosts().begin(randomKey(curve, 3), [1, 2, 3], DIGEST).signers.get(1));
+    const round1 = signer.round1();
+    expect(round1.next().done).toBe(false);
+    signer.wipe();
+    expect(() => round1.next()).toThrow(abort('order'));
+  });
+
+  it('does not start a round again while it is paused (rule 4)', () => {
+    const signer = must(new Hosts().begin(key, [1, 2], DIGEST).signers.get(1));
+    signer.round1();
+    expect(() => signer.round1()).toThrow(abort('order'));
+  });
+
   it('N4: runs no round twice or after an abort (rule 4)', () => {
     const hosts = new Hosts();
     const done = hosts.begin(key, [1, 2], DIGEST);

@@ -102,6 +102,30 @@ describe('OT setups', { timeout: 120_000 }, () => {
     running.loan.release();
   });
 
+  it('are revoked together with a retired setup that is still in use (rule 7)', async () => {
+    const retired = borrow();
+    setupsOf(a).onShareChanged(keyAt(a).keyId);
+    await allSetUp([a, b]);
+    const { loan, setup } = borrow();
+    expect(retired.setup.isUsable).toBe(true);
+    setup.revoke();
+    const { isUsable } = retired.setup;
+    for (const one of [loan, retired.loan]) one.release();
+    expect(isUsable).toBe(false);
+  });
+
+  it('are named as the cause when a revocation makes a request time out', async () => {
+    const { loan, setup } = borrow();
+    setup.revoke();
+    loan.release();
+    const whyAt = (node: TestNode) => sign(node, 1_500).catch(({ why }) => why);
+    expect(await whyAt(a)).toMatch(
+      new RegExp(`^${b.peerId} violated the ECDSA signing protocol and is excluded for [^;]+$`),
+    );
+    const unpaired = `${a.peerId} responded, but has no usable OT setup with enough other holders`;
+    await expect.poll(() => whyAt(b), { timeout: 30_000 }).toBe(unpaired);
+  });
+
   it('are replaced without a delay if the two hosts have different ones (rule 10)', async () => {
     // Another process with the identity of b leaves a with a setup that b does not have.
     await sendOffer(b, Uint8Array.from(complete(new BaseOt(b.peerId, a.peerId, random).offer())));
@@ -124,6 +148,13 @@ describe('OT setups', { timeout: 120_000 }, () => {
     expect(setup.isUsable).toBe(false);
   });
 
+  it.each(['onErasingShares', 'onShareRestored'] as const)('are wiped by %s (rule 19)', (event) => {
+    const { loan, setup } = borrow();
+    loan.release();
+    a.party.kinds.sign[event](keyAt(a).keyId);
+    expect(setup.isUsable).toBe(false);
+  });
+
   it('keep serving a key while the shares of another key change continuously (rule 19)', async () => {
     const participants = [a.peerId, b.peerId];
     const request = { name: 'restless', suite: 'ecdsa-p256', threshold: 2, participants };
@@ -143,7 +174,7 @@ describe('OT setups', { timeout: 120_000 }, () => {
     const port = setupsOf(a).portFor(restless);
     expect(port.peers(a.peerId)).toEqual([]);
     expect(port.borrow(a.peerId, [b.peerId])).toBeUndefined();
-    await until('the delayed renewal', () => !setup.isUsable);
+    await until('the delayed renewal', () => !setup.isUsable, 20_000);
     await until('a setup for the changed key', () => port.peers(a.peerId).length > 0);
     await a.party.stopKey('restless');
   });
