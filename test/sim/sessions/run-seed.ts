@@ -22,6 +22,7 @@ import {
   requestRepair,
   requestSignature,
 } from './requests.ts';
+import { isSigning } from '../../../src/mpc/proposal.ts';
 import { asViolation, World } from './world.ts';
 
 /** After the faults have ended, a request must complete within this time. */
@@ -117,7 +118,9 @@ async function healAndCheck(world: World): Promise<void> {
   checker.checkDisks();
   const required = sessionsThatMustComplete(world, honest(world, alive));
   await world.run(RESPONSE_TIMEOUT_MS + 1_000);
-  for (const one of required) checkCompleted(world, one);
+  for (const one of required) {
+    if (!waitsForCheater(world, one, required)) checkCompleted(world, one);
+  }
   await checkAgreement(world, alive, settledAt);
   await checkRepairs(world, alive);
   // A restarted host gives a session its full TTL again.
@@ -197,6 +200,32 @@ function couldSign({ id, process }: Host, sid: string): boolean {
 
 const isOver = (state: string): boolean =>
   ['completed', 'failed', 'expired', 'cancelled'].includes(state);
+
+/**
+ * S3 lets a faulty ECDSA signer delay a request until the deadline. That happens if the session
+ * yields to another one of the same request, which an honest holder has refused and which now needs
+ * the cheater. The cheater responds, so the holders do not consider that session stuck.
+ */
+function waitsForCheater(
+  world: World,
+  { host, sid }: RequiredSession,
+  required: readonly RequiredSession[],
+): boolean {
+  if (world.plan.cheat === undefined) return false;
+  const { party, deps } = host.process ?? {};
+  const requestOf = (id: string): string | undefined => {
+    const signed = deps?.sessions.get(id as SessionId)?.signed;
+    return signed !== undefined && isSigning(signed) ? signed.proposal.requestId : undefined;
+  };
+  return (party?.sessions.list() ?? []).some(
+    ({ sessionId, state }) =>
+      sessionId < sid &&
+      !isOver(state) &&
+      requestOf(sessionId) === requestOf(sid) &&
+      !required.some((one) => one.sid === sessionId) &&
+      world.list.some(({ id }) => world.checker.refusals.has(`${sessionId} ${id}`)),
+  );
+}
 
 function checkCompleted(world: World, { host, sid, key }: RequiredSession): void {
   const session = host.process?.party?.sessions.list().find(({ sessionId }) => sessionId === sid);
