@@ -3,8 +3,10 @@
  * curves, an `ed25519` key on the same daemons, and noble's FROST ed25519 in this process. A ratio is
  * the median of the turns' ratios to noble.
  *
- * It also reports throughput and the longest event loop stall with 8 concurrent requests, the first
- * signature after a restart, and the daemons' memory. It exits with 1 if a signature fails or the load causes an election.
+ * It also reports throughput with 8 concurrent requests, the daemons' memory and the first signature
+ * after a restart. For each phase, it reports the new election terms and each daemon's longest event
+ * loop stall in CPU time. It exits with 1 if a signature fails or a phase has an election. The
+ * restarts come last and are not counted, because the restarted daemon may be the leader.
  *
  * Options: `--shapes 2/3,3/5`, `--turns N`, and `--seconds S` for each warm-up and throughput run.
  */
@@ -83,9 +85,6 @@ async function latency(subject: Subject): Promise<number> {
 
 async function throughput(subject: Subject, suite: string, nobleMs: number): Promise<void> {
   const spentMs = (): number => subject.cluster.nodes.reduce((sum, node) => sum + cpuMs(node), 0);
-  const term = await highestTerm(subject.cluster);
-  const stalls = (): Promise<number[]> => Promise.all(subject.cluster.nodes.map(maxLoopDelayMs));
-  await stalls();
   const before = spentMs();
   const { signed, attempts, latencies, ms } = await sign(subject, suite, Infinity, IN_FLIGHT);
   report('ecdsa-throughput', {
@@ -97,8 +96,6 @@ async function throughput(subject: Subject, suite: string, nobleMs: number): Pro
     cpu_ms: round((spentMs() - before) / signed),
     attempts: round(attempts / signed),
     ms: quantiles(latencies),
-    longest_stall_ms: await stalls(),
-    new_terms: (await highestTerm(subject.cluster)) - term,
   });
 }
 
@@ -125,20 +122,44 @@ async function highestTerm({ nodes }: Cluster): Promise<number> {
   return Math.max(...all.map(({ term }) => term));
 }
 
+/** Runs a phase, and reports its elections and stalls. */
+async function watch<T>(
+  { cluster, shape }: Pick<Subject, 'cluster' | 'shape'>,
+  phase: string,
+  run: () => Promise<T>,
+): Promise<T> {
+  const stalls = (): Promise<number[]> => Promise.all(cluster.nodes.map(maxLoopDelayMs));
+  const before = await highestTerm(cluster);
+  await stalls();
+  const result = await run();
+  const newTerms = (await highestTerm(cluster)) - before;
+  report('ecdsa-election', {
+    shape,
+    phase,
+    new_terms: newTerms,
+    longest_stall_ms: await stalls(),
+    load: round(loadavg()[0] ?? 0, 1),
+  });
+  if (newTerms > 0) process.exitCode = 1;
+  return result;
+}
+
 async function measure(cluster: Cluster, t: number, n: number): Promise<void> {
   const memory = (): number[] => cluster.nodes.map((node) => round(residentMb(node), 0));
-  const before = { term: await highestTerm(cluster), mb: memory() };
-  const keys = new Map<string, string>();
-  for (const suite of SUITES) keys.set(suite, await createKey(cluster.node(1), suite, t, n));
+  const before = memory();
   const shape = `${t}-of-${n}`;
+  const keys = new Map<string, string>();
   const subject = { cluster, shape, keys, noble: nobleSigner('ed25519', t, n) };
-  for (const suite of SUITES) await sign(subject, suite, 100, IN_FLIGHT);
-  const nobleMs = await latency(subject);
-  for (const suite of SUITES) await throughput(subject, suite, nobleMs);
-  const term = await highestTerm(cluster);
-  report('ecdsa-election', { shape, term_before: before.term, term_after: term });
-  if (term !== before.term) process.exitCode = 1;
-  report('ecdsa-memory', { shape, resident_mb_before: before.mb, resident_mb_after: memory() });
+  for (const suite of SUITES) {
+    const create = () => createKey(cluster.node(1), suite, t, n);
+    keys.set(suite, await watch(subject, `keygen ${suite}`, create));
+  }
+  for (const suite of SUITES)
+    await watch(subject, `warm-up ${suite}`, () => sign(subject, suite, 100, IN_FLIGHT));
+  const nobleMs = await watch(subject, 'latency', () => latency(subject));
+  for (const suite of SUITES)
+    await watch(subject, `throughput ${suite}`, () => throughput(subject, suite, nobleMs));
+  report('ecdsa-memory', { shape, resident_mb_before: before, resident_mb_after: memory() });
   for (const suite of SUITES) await restart(subject, suite);
 }
 

@@ -5,7 +5,11 @@ import type { ClusterId, Epoch, KeyId, SessionId } from '../../../src/base/brand
 import { scalarBytes, utf8Bytes } from '../../../src/base/bytes.ts';
 import { parseEcdsaOptions, verifyAnyEncoding } from '../../../src/mpc/policy/ecdsa-request.ts';
 import { checkProgram, type PolicyInput } from '../../../src/mpc/policy/policy-program.ts';
-import { checkMessageHash, checkProposalMatchesKey, hashRequest } from '../../../src/mpc/policy/request.ts';
+import {
+  checkMessageHash,
+  checkProposalMatchesKey,
+  hashRequest,
+} from '../../../src/mpc/policy/request.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import {
   openResult,
@@ -103,7 +107,9 @@ describe('a proposal', () => {
     const { proposal } = propose();
     const current = { ...key, epoch: 0 };
     checkProposalMatchesKey(proposal, current);
-    expect(() => checkProposalMatchesKey(proposal, { ...current, suite: 'secp256k1' })).toThrow('wrong suite');
+    expect(() => checkProposalMatchesKey(proposal, { ...current, suite: 'secp256k1' })).toThrow(
+      'wrong suite',
+    );
   });
 
   it('reaches the policy program with its hash and path', async () => {

@@ -5,7 +5,7 @@
  */
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
-import { isReshare } from '../../../src/mpc/proposal.ts';
+import { isReshare, isSigning } from '../../../src/mpc/proposal.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { Disk } from '../disk.ts';
@@ -22,7 +22,6 @@ import {
   requestRepair,
   requestSignature,
 } from './requests.ts';
-import { isSigning } from '../../../src/mpc/proposal.ts';
 import { asViolation, World } from './world.ts';
 
 /** After the faults have ended, a request must complete within this time. */

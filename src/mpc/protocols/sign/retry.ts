@@ -64,7 +64,10 @@ function otProblems(
     const waitMs = otSetups.exclusionMs(peerId);
     if (waitMs > 0) {
       const wait = durationText(waitMs);
-      problems.set(peerId, `violated the ECDSA signing protocol and is excluded for another ${wait}`);
+      problems.set(
+        peerId,
+        `violated the ECDSA signing protocol and is excluded for another ${wait}`,
+      );
     } else if (unpaired.includes(peerId)) {
       problems.set(peerId, 'responded, but has no usable OT setup with enough other holders');
     }

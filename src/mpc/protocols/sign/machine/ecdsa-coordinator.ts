@@ -14,7 +14,14 @@ import type { AbortCheck, MessageOf, Received } from './messages.ts';
 import { slotOf } from './package.ts';
 import { compareSlots } from './session-nonces.ts';
 import { chooseSigners, type Dispute, nextPass, withFailure } from './signer-choice.ts';
-import { canSign, emit, hasResponded, type StepContext, signersOf, usableHolders } from './step-context.ts';
+import {
+  canSign,
+  emit,
+  hasResponded,
+  type StepContext,
+  signersOf,
+  usableHolders,
+} from './step-context.ts';
 import type { Coordination, EcdsaAttempt, SigningState } from './types.ts';
 
 /**
