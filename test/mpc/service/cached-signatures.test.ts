@@ -2,7 +2,8 @@
  * Tests that an existing signature is returned for an identical request, but only while the key's
  * rules allow it.
  */
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
+import type { SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { forever, TestCluster, type TestNode, until } from './cluster.ts';
 
@@ -45,6 +46,35 @@ it('A6: a different message, key or purpose gets its own signature', async () =>
     expect(signed.cached, `${key} ${text}`).toBe(false);
     expect(signed.requestId).not.toBe(first.requestId);
   }
+});
+
+it('S6: after a refresh, a holder gets a signature that it missed without a DHT lookup', async () => {
+  const [a, , c] = (await holdersOf(['release', {}])) as [TestNode, TestNode, TestNode];
+  await cluster.kill(c);
+  const first = await sign(a, 'release', 'text');
+  // Restart the other holders, so that no message with the result is left in a queue.
+  for (const node of cluster.nodes.slice(0, 2)) await cluster.kill(node);
+  for (const node of cluster.nodes) await cluster.boot(node);
+  await until('all are connected', () => c.deps.direct.connected().length === 2);
+  await a.party.changeKey({ key: 'release' }, forever());
+  await until('the new epoch everywhere', () =>
+    cluster.nodes.every(
+      ({ party }) => party.key('release').epoch === 1 && party.runningSessions === 0,
+    ),
+  );
+  expect(c.deps.sessions.get(first.sessionId as SessionId)?.view.reported).not.toBe(false);
+  // A slow session may search the DHT while it runs, so count only the lookups before it.
+  let lookups = 0;
+  vi.spyOn(c.deps.records, 'candidates').mockImplementation(async (_address, where) => {
+    if (where === 'anywhere' && c.party.runningSessions === 0) lookups++;
+    return [];
+  });
+  expect(await sign(c, 'release', 'text')).toMatchObject({
+    cached: true,
+    signature: first.signature,
+  });
+  expect(await sign(c, 'release', 'other text')).toMatchObject({ cached: false });
+  expect(lookups).toBe(0);
 });
 
 it('A6: a removed requester gets no cached signature from before the change', async () => {

@@ -9,6 +9,8 @@
 import type { RequestId } from '../../../base/brands.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { pause } from '../../../base/pause.ts';
+import { sameHolders } from '../../key-config.ts';
+import { isHolder } from '../../keys/key-entry.ts';
 import { readReturnedShare } from '../../keys/returned-share.ts';
 import { checkCommon, sizeOf } from '../../policy/policy.ts';
 import { checkProgram } from '../../policy/policy-program.ts';
@@ -138,13 +140,17 @@ export class SignRequests {
 
   /**
    * Looks for an existing result, locally and then in the DHT. A holder skips the DHT, because the
-   * other holders reply to a new session with any result that they have. After a refresh or reshare
-   * (epoch > 0) it searches the DHT too, because new holders may lack the earlier results.
+   * other holders reply to a new session with any result that they have. If the key may have had
+   * other holders, it searches the DHT too, because new holders may lack the earlier results.
    */
   async #known(request: CheckedRequest): Promise<SignResult | undefined> {
     const { key } = request;
-    const { results, self } = this.#context;
-    const holds = key.epoch === 0 && key.parties.some(({ peerId }) => peerId === self);
+    const { results, self, deps } = this.#context;
+    const entry = deps.keyring.byId(key.keyId);
+    // A certificate may omit earlier epochs, but never an agreed change.
+    const wasOnlyRefreshed =
+      entry?.changeCount === 0 && entry.earlierEpochs.every((epoch) => sameHolders(epoch, key));
+    const holds = isHolder(key, self) && (key.epoch === 0 || wasOnlyRefreshed);
     const found =
       (await results.find(request, 'local')) ??
       (holds ? undefined : await results.find(request, 'anywhere'));
