@@ -3,7 +3,9 @@
  * clients make requests, and then heals the cluster and checks liveness: sessions end, requests
  * complete and hosts agree.
  */
+
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
+import { equalBytes, sha256 } from '../../../src/base/bytes.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
 import { isReshare, isSigning } from '../../../src/mpc/proposal.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
@@ -118,7 +120,8 @@ async function healAndCheck(world: World): Promise<void> {
   const required = sessionsThatMustComplete(world, honest(world, alive));
   await world.run(RESPONSE_TIMEOUT_MS + 1_000);
   for (const one of required) {
-    if (!waitsForCheater(world, one, required)) checkCompleted(world, one);
+    const hash = messageHashOf(one.host.process, one.sid);
+    if (hash === undefined || !waitsForCheater(world, alive, hash)) checkCompleted(world, one);
   }
   await checkAgreement(world, alive, settledAt);
   await checkRepairs(world, alive);
@@ -201,29 +204,29 @@ const isOver = (state: string): boolean =>
   ['completed', 'failed', 'expired', 'cancelled'].includes(state);
 
 /**
- * S3 lets a faulty ECDSA signer delay a request until the deadline. That happens if the session
- * yields to another one of the same request, which an honest holder has refused and which now needs
- * the cheater. The cheater responds, so the holders do not consider that session stuck.
+ * S3 lets a faulty ECDSA signer delay a request until the deadline. That happens if a running
+ * session needs the cheater because an honest holder has refused it. The cheater responds, so the
+ * session does not count as stuck, and equal requests wait for it.
  */
-function waitsForCheater(
-  world: World,
-  { host, sid }: RequiredSession,
-  required: readonly RequiredSession[],
-): boolean {
-  if (world.plan.cheat === undefined) return false;
-  const { party, deps } = host.process ?? {};
-  const requestOf = (id: string): string | undefined => {
-    const signed = deps?.sessions.get(id as SessionId)?.signed;
-    return signed !== undefined && isSigning(signed) ? signed.proposal.requestId : undefined;
-  };
-  return (party?.sessions.list() ?? []).some(
-    ({ sessionId, state }) =>
-      sessionId < sid &&
-      !isOver(state) &&
-      requestOf(sessionId) === requestOf(sid) &&
-      !required.some((one) => one.sid === sessionId) &&
-      world.list.some(({ id }) => world.checker.refusals.has(`${sessionId} ${id}`)),
+function waitsForCheater(world: World, alive: readonly Host[], messageHash: Uint8Array): boolean {
+  const { plan, checker } = world;
+  if (plan.cheat === undefined) return false;
+  return alive.some(({ process }) =>
+    (process?.party?.sessions.list() ?? []).some(({ sessionId, state, parties }) => {
+      const hash = messageHashOf(process, sessionId);
+      if (isOver(state) || hash === undefined || !equalBytes(hash, messageHash)) return false;
+      const holders = honest(world, alive).filter(({ id }) =>
+        parties.some((one) => one.peerId === id),
+      );
+      const willing = holders.filter(({ id }) => !checker.refusals.has(`${sessionId} ${id}`));
+      return willing.length < holders.length && willing.length < plan.threshold;
+    }),
   );
+}
+
+function messageHashOf(process: Process | undefined, sid: string): Uint8Array | undefined {
+  const signed = process?.deps?.sessions.get(sid as SessionId)?.signed;
+  return signed !== undefined && isSigning(signed) ? signed.proposal.messageHash : undefined;
 }
 
 function checkCompleted(world: World, { host, sid, key }: RequiredSession): void {
@@ -307,6 +310,7 @@ async function checkSameSignature(
   settledAt: number,
 ): Promise<void> {
   const { rng } = world;
+  if (waitsForCheater(world, holders, sha256(message))) return;
   const calls: ClientRequest[] = [];
   for (const { process } of rng.shuffled(holders).slice(0, 2)) {
     if (process?.party === undefined) continue;
