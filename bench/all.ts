@@ -11,6 +11,7 @@ for (const [program = '', ...options] of [
   ['node.ts'],
   ['idle-cost.ts'],
   ['failover.ts', '--only', 'kill,stop,term,etcd', '--kills', '15'],
+  ['failover-at-rest.ts'],
   ['records.ts', '--nodes', '5'],
   ['files.ts'],
   ['agent.ts'],

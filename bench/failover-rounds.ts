@@ -33,9 +33,16 @@ const REST_MS = 3_000;
 const isLeaderEvent = (kind: string): boolean =>
   kind === 'leader.elected' || kind === 'leader.changed';
 
-/** Starts three voters, in `lan`'s namespaces if given and on loopback otherwise. */
-export async function threeVoters(lan?: Lan, program?: string): Promise<Cluster> {
-  const env = { ...TIMING, ...QUIET };
+/**
+ * Starts three voters, in `lan`'s namespaces if given and on loopback otherwise.
+ * @param timing the election settings. Only a cluster without any can rest.
+ */
+export async function threeVoters(
+  lan?: Lan,
+  program?: string,
+  timing: NodeJS.ProcessEnv = TIMING,
+): Promise<Cluster> {
+  const env = { ...timing, ...QUIET };
   const cluster = await Cluster.start(3, env, (i) => lan?.place(i), program);
   try {
     for (const node of cluster.nodes.slice(1)) {

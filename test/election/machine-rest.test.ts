@@ -74,6 +74,18 @@ it('repeats an idle heartbeat until a majority acknowledges it', () => {
   expect(resting(cluster)).toBe('ABCD');
 });
 
+it('does not rest while a proposal waits for signatures', () => {
+  const cluster = idleCluster();
+  cluster.propose('A', 'p', { kind: 'promote', peer: 'D' as PeerId });
+  for (let ms = 0; ms < 5 * timeoutMs; ms += heartbeatMs) {
+    cluster.pass(heartbeatMs);
+    cluster.tick('A');
+    cluster.drop('A>* propose');
+    cluster.settle();
+  }
+  expect(resting(cluster)).toBe('');
+});
+
 it('wakes for a request on a non-voter, and rests again later', () => {
   const cluster = idleCluster();
   cluster.input('D', { type: 'wake' });

@@ -33,7 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E2', 'E3'],
     outcomes: ['E1', 'E2', 'E3'],
-    seeds: [1, 5],
+    seeds: [1, 25],
   },
   {
     name: 'the vote is not persisted',
@@ -46,7 +46,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E3'],
     outcomes: ['E1', 'E3'],
-    seeds: [1, 25],
+    seeds: [1, 48],
   },
   {
     name: 'half of the voters form a quorum',
@@ -182,7 +182,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E7'],
     outcomes: ['E7'],
-    seeds: [25, 25],
+    seeds: [49, 49],
   },
   {
     name: 'a voter can exhaust the terms',
@@ -200,7 +200,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E7'],
     outcomes: ['E6'],
-    seeds: [25, 230],
+    seeds: [28, 230],
   },
   {
     name: 'a far higher term is adopted without proof',
@@ -213,7 +213,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E7'],
     outcomes: [],
-    seeds: [25, 1],
+    seeds: [28, 1],
   },
   {
     name: 'a far higher term needs proof even while elections fail',
@@ -226,7 +226,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E6'],
     outcomes: ['E6'],
-    seeds: [52, 52],
+    seeds: [69, 69],
   },
   {
     name: 'a leader without a quorum does not step down',
@@ -239,7 +239,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E4'],
     outcomes: ['E4'],
-    seeds: [4, 4],
+    seeds: [6, 6],
   },
   {
     name: 'a leader never rests',
@@ -252,7 +252,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['REST'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [4, 1],
   },
   {
     name: 'a leader rests beside a node without the tag',
@@ -265,7 +265,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['REST'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [22, 1],
   },
   {
     name: 'wake is sent to nodes without the tag',
@@ -278,20 +278,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['REST'],
     outcomes: [],
-    seeds: [1, 1],
-  },
-  {
-    name: 'a leader rests while a roster change is pending',
-    edits: [
-      {
-        file: 'src/election/machine/rest.ts',
-        snippet: 'hasPendingWork(step, state) || ',
-        replacement: '',
-      },
-    ],
-    expects: ['REST'],
-    outcomes: [],
-    seeds: [1, 1],
+    seeds: [47, 1],
   },
   {
     name: 'a leader counts its own pause as silence',
@@ -304,7 +291,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E7'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [6, 1],
   },
   {
     name: 'a leader pauses before a majority has acknowledged',
@@ -317,7 +304,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E4'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [15, 1],
   },
   {
     name: 'a leader pauses for longer than it announced',
@@ -330,7 +317,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E4'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [2, 1],
   },
   {
     name: 'a woken leader does not resume its heartbeats',
@@ -343,7 +330,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E4'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [2, 1],
   },
   {
     name: 'a resting voter grants pre-votes',
@@ -356,7 +343,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E4'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [2, 1],
   },
   {
     name: 'a follower accepts a pause of any length',
@@ -369,7 +356,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E6'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [543, 1],
   },
   {
     name: 'a woken follower rests again at once',
@@ -382,7 +369,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E6'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [109, 1],
   },
   {
     name: 'a request wakes no other voter',
@@ -395,7 +382,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E6'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [2, 1],
   },
   {
     name: 'wake is not relayed',
@@ -408,7 +395,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E6'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [2, 1],
   },
   {
     name: 'a woken voter keeps its late deadline',
@@ -421,6 +408,6 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     expects: ['E6'],
     outcomes: [],
-    seeds: [1, 1],
+    seeds: [84, 1],
   },
 ];

@@ -50,17 +50,21 @@ export function failRestingLeader(world: World, leader: SimNode, others: readonl
     world.killForever(leader);
   };
 
-  world.run(restRng.between(0, timeoutMs));
-  checker.quiet = false;
+  let lastBeatAt = world.now;
   let campaignedAt = Number.POSITIVE_INFINITY;
   let missedBy = Number.POSITIVE_INFINITY;
   checker.rest.onSend = (node, message) => {
+    if (message.type === 'beat') lastBeatAt = world.now;
     if (message.type === 'pre-vote') campaignedAt = Math.min(campaignedAt, world.now);
     const follows = node.state?.role === 'follower' && node.state.leader?.leader === leader.id;
     if ('refusal' in message && message.refusal === 'led' && follows && world.now > missedBy) {
       checker.fail('E6', `${node.id} still supports ${leader.id}, which failed at rest`);
     }
   };
+  world.run(restRng.between(0, timeoutMs));
+  checker.quiet = false;
+  // Unlike a real stream, a simulated one can deliver a heartbeat after it has closed.
+  const isNoticed = closes && world.now - lastBeatAt > HOP_MS;
   const [first, second] = restRng.shuffled([
     fail,
     () => requests && request(world, leader, others),
@@ -68,7 +72,7 @@ export function failRestingLeader(world: World, leader: SimNode, others: readonl
   first?.();
   if (requests) world.run(restRng.between(0, timeoutMs / 2));
   second?.();
-  const silenceMs = closes ? 0 : requests ? timeoutMs : 2 * timeoutMs;
+  const silenceMs = isNoticed ? 0 : requests ? timeoutMs : 2 * timeoutMs;
   missedBy = world.now + 2 * HOP_MS + slowest(silenceMs);
   const campaignBy = missedBy + slowest(staggerMs * voters.length);
   if (!world.run(campaignBy - world.now, () => campaignedAt <= campaignBy)) {

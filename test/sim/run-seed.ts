@@ -76,7 +76,8 @@ function checkLiveness(world: World): void {
     new Set(alive.flatMap((node) => node.state?.leader?.leader ?? [])).size === 1;
   checker.quiet = world.run(plan.timing.timeoutMs, agree) && isLed();
   world.run(3 * plan.timing.timeoutMs);
-  checkRest(world, alive, faultsEndedAt + late);
+  // The duplicate of a delayed message takes three times as long.
+  checkRest(world, alive, faultsEndedAt + (plan.duplicate > 0 ? 3 : 1) * late);
 }
 
 /**

@@ -72,6 +72,36 @@ export function agreedLeader(
   );
 }
 
+/** Whether a node reports that the election rests. Always false for a release that cannot rest. */
+export const isResting = async (node: TestNode): Promise<boolean> =>
+  /^bzzz_election_resting 1$/m.test(await node.control(30_000).text('GET', '/metrics'));
+
+/** Waits until the election rests on all `nodes`. */
+export const untilResting = (nodes: readonly TestNode[]): Promise<boolean> =>
+  until(
+    'a resting election',
+    async () => (await Promise.all(nodes.map(isResting))).every(Boolean),
+    120_000,
+    500,
+  );
+
+/**
+ * Transfers leadership to `leader` if necessary, and waits until all `nodes` follow it. A transfer
+ * has to wait for the minimum term.
+ */
+export const makeLeader = (nodes: readonly TestNode[], leader: TestNode): Promise<Leadership> =>
+  until(
+    `${leader.name} leads`,
+    async () => {
+      const now = await agreedLeader(nodes);
+      if (now.node === leader) return now;
+      await now.node.post('/v1/leader/transfer', { to: leader.peerId });
+      return undefined;
+    },
+    180_000,
+    500,
+  );
+
 /** Waits until the same leader has been in office for `forMs`. */
 export async function steadyLeader(nodes: readonly TestNode[], forMs = 3_000): Promise<Leadership> {
   return until(

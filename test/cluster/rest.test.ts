@@ -1,0 +1,126 @@
+/**
+ * The election of three real daemons with default settings rests when idle and wakes on demand, but
+ * not beside a host of release 7c34aee0. The tests are consecutive stages of one cluster.
+ */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
+import {
+  agreedLeader,
+  haveVoters,
+  isResting,
+  makeLeader,
+  rosterOf,
+  untilResting,
+} from '../support/election.ts';
+import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
+
+const missing = oldReleaseMissing('7c34aee0');
+if (missing !== undefined) console.warn(`skipped: an idle cluster of mixed versions: ${missing}`);
+
+/** Longer than the time until a leader rests plus the time until its followers would miss it. */
+const IDLE_MS = 6_000;
+
+let old: OldRelease | undefined;
+let cluster: Cluster;
+
+beforeAll(async () => {
+  old = missing === undefined ? openOldRelease('7c34aee0') : undefined;
+  // Without automatic promotion, only the tests change the roster.
+  cluster = await Cluster.start(1, { BZZZ_AUTO_PROMOTE: 'false' }, undefined, old?.program);
+  for (let i = 0; i < 2; i++) {
+    const node = await cluster.prepare();
+    node.program = bzzzPath;
+    await node.start();
+    node.peerId = (await node.get<{ peerId: string }>('/v1/status')).peerId;
+    await cluster.founder.post('/v1/roster/promote', { peer: node.peerId });
+  }
+  await cluster.meshed();
+  await haveVoters(cluster.nodes, 3);
+});
+
+afterAll(async () => {
+  await cluster?.stop();
+  old?.remove();
+});
+
+/**
+ * Waits until one of `leaders` has kept its term for {@link IDLE_MS}, and returns whether any host rested
+ * meanwhile. It tries again after an election, which an overloaded machine can cause.
+ */
+async function restsUnder(leaders: readonly TestNode[]): Promise<boolean> {
+  const { rested } = await until('an idle period without an election', async () => {
+    const { node } = await agreedLeader(cluster.nodes);
+    const { term } = await makeLeader(cluster.nodes, leaders.includes(node) ? node : leaders[0]!);
+    const end = performance.now() + IDLE_MS;
+    let rested = false;
+    const look = async (): Promise<boolean> => {
+      rested ||= (await Promise.all(cluster.nodes.map(isResting))).includes(true);
+      return performance.now() > end;
+    };
+    await until('the end of the idle period', look, 60_000, 1_000);
+    return (await agreedLeader(cluster.nodes)).term === term && { rested };
+  });
+  return rested;
+}
+
+/** Freezes the leader, has a new leader demote it, and then restores the three voters. */
+async function replaceSilentLeader(): Promise<void> {
+  const { node: leader, term } = await agreedLeader(cluster.nodes);
+  const other = cluster.nodes.find((node) => node !== leader)!;
+  await leader.kill('SIGSTOP');
+  await other.post('/v1/roster/demote', { peer: leader.peerId });
+  expect((await rosterOf(other)).term).toBeGreaterThan(term);
+  await leader.kill('SIGCONT');
+  await haveVoters(cluster.nodes, 2);
+  await cluster.meshed();
+  await other.post('/v1/roster/promote', { peer: leader.peerId });
+  await haveVoters(cluster.nodes, 3);
+}
+
+async function restartFounder(env: NodeJS.ProcessEnv = {}): Promise<void> {
+  await cluster.founder.kill('SIGTERM');
+  cluster.founder.program = bzzzPath;
+  await cluster.founder.start(env);
+  await cluster.meshed();
+}
+
+it.skipIf(missing !== undefined).each([
+  ['an old', [0]],
+  ['a new', [1, 2]],
+])(
+  'neither rests nor elects under %s leader in a mixed cluster, and fails over',
+  async (_, leaders) => {
+    expect(await restsUnder(leaders.map((i) => cluster.node(i)))).toBe(false);
+    await replaceSilentLeader();
+  },
+);
+
+it('rests once every host supports it, and keeps its leader', async () => {
+  await restartFounder();
+  await untilResting(cluster.nodes);
+  expect(await restsUnder(cluster.nodes)).toBe(true);
+});
+
+it('wakes every voter for a request on a follower', async () => {
+  // This request is refused before it reaches a state machine, so only `wake` can end
+  // the rest. A slow poll may miss the three seconds until the next one, hence the retries.
+  await until('all hosts awake', async () => {
+    await untilResting(cluster.nodes);
+    const { node: leader } = await agreedLeader(cluster.nodes);
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    const transfer = follower.post('/v1/leader/transfer', { to: leader.peerId });
+    await expect(transfer).rejects.toMatchObject({ code: 'CONFLICT' });
+    const isAwake = async () => !(await Promise.all(cluster.nodes.map(isResting))).includes(true);
+    return until('the wake-up', isAwake, 3_000);
+  });
+});
+
+it('replaces a leader that hangs at rest', async () => {
+  await untilResting(cluster.nodes);
+  await replaceSilentLeader();
+});
+
+it('does not rest beside a host that sets the election timeout, even to its default', async () => {
+  await restartFounder({ BZZZ_ELECTION_TIMEOUT: '1s' });
+  expect(await restsUnder(cluster.nodes.slice(1))).toBe(false);
+});
