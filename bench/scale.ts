@@ -5,6 +5,9 @@
  * - the CPU time, memory and received frames of an idle host, over `--seconds S`
  * - the latency of a 2-of-3 Ed25519 signature, and of a first read of a record on another host
  *
+ * The idle measurement starts `--settle S` after the mesh is complete. Hosts copy records to the new
+ * ones for about a minute, so a shorter time overstates the idle cost.
+ *
  * All daemons share this machine's cores, so the times of large clusters are upper bounds. The
  * default sizes take about two minutes. `--sizes 3,5,10,25,50` needs 8 GB of memory.
  */
@@ -19,8 +22,6 @@ import { createKey } from './signing.ts';
 import { mean, quantiles, report, round, timed } from './stats.ts';
 
 const MESH_TIMEOUT_MS = 600_000;
-/** After a change, hosts announce themselves once more within 10 s, and gossip for a few seconds. */
-const SETTLE_MS = 15_000;
 const WARM_UP = 10;
 const SAMPLES = 20;
 
@@ -28,15 +29,19 @@ const { values } = parseArgs({
   options: {
     sizes: { type: 'string', default: '3,5,10' },
     wave: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '15' },
+    settle: { type: 'string', default: '30' },
+    seconds: { type: 'string', default: '10' },
   },
 });
 const sizes = values.sizes.split(',').map(Number);
 if (!sizes.every((size, i) => Number.isInteger(size) && size > (sizes[i - 1] ?? 2))) {
   throw new Error('--sizes takes ascending numbers from 3, such as 3,5,10');
 }
-const [seconds, wave] = [Number(values.seconds), Number(values.wave)];
-if (!(seconds > 0 && wave >= 1)) throw new Error('--seconds and --wave take a positive number');
+const seconds = Number(values.seconds);
+const settle = Number(values.settle);
+const wave = Number(values.wave);
+if (!(seconds > 0 && settle > 0 && wave >= 1))
+  throw new Error('--seconds, --settle and --wave take a positive number');
 
 /** Waits for one host at a time, because polling all of them would slow a large cluster down. */
 async function waitForMesh(nodes: readonly TestNode[]): Promise<void> {
@@ -118,7 +123,7 @@ try {
   for (const size of sizes) {
     const mesh = await grow(cluster, size);
     key ??= await createKey(founder, 'ed25519', 2, 3);
-    await sleep(SETTLE_MS);
+    await sleep(settle * 1_000);
     report('scale', {
       hosts: size,
       mesh,

@@ -9,7 +9,7 @@ import { framesReceived } from '../support/metrics/frames.ts';
 /** Longer than the 10 s at which hosts would repeat their announcements. */
 const WINDOW_MS = 12_000;
 /**
- * Per second. A host has one shared tick, and one timer of the election or a few rare ones. It
+ * Per second. A host has one shared tick, a leader also its heartbeat, and a few rare timers. It
  * receives at most a heartbeat or reply from each of two hosts, and a few pings.
  */
 const MAX_TIMERS = 2.5;
