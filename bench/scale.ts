@@ -6,7 +6,8 @@
  * - the latency of a 2-of-3 Ed25519 signature, and of a first read of a record on another host
  *
  * The idle measurement starts `--settle S` after the mesh is complete. Hosts copy records to the new
- * ones for about a minute, so a shorter time overstates the idle cost.
+ * ones for about a minute, so a shorter time overstates the idle cost. If `elections` is not 0, the
+ * machine was overloaded and the cluster was not idle.
  *
  * All daemons share this machine's cores, so the times of large clusters are upper bounds. The
  * default sizes take about two minutes. `--sizes 3,5,10,25,50` needs 8 GB of memory.
@@ -76,18 +77,25 @@ async function grow(cluster: Cluster, size: number) {
   };
 }
 
+async function highestTerm([node]: readonly TestNode[]): Promise<number> {
+  const peers = (await node?.get<{ term: number | null }[]>('/v1/peers')) ?? [];
+  return Math.max(0, ...peers.map(({ term }) => term ?? 0));
+}
+
 async function measureIdle(nodes: readonly TestNode[]) {
   const sample = async () => {
     const frames = await Promise.all(nodes.map(framesReceived));
     return { frames: mean(frames.map((one) => one.direct + one.gossip)), at: performance.now() };
   };
+  const termBefore = await highestTerm(nodes);
   const before = await sample();
   const usage = watchUsage(nodes);
   await sleep(seconds * 1_000);
   const used = usage();
   const after = await sample();
   const frames = ((after.frames - before.frames) * 1_000) / (after.at - before.at);
-  return { ...used, frames_received_per_second: round(frames, 1) };
+  const elections = (await highestTerm(nodes)) - termBefore;
+  return { ...used, frames_received_per_second: round(frames, 1), elections };
 }
 
 /** @param prepare returns the operation to time. */
