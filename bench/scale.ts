@@ -11,6 +11,10 @@
  *
  * All daemons share this machine's cores, so the times of large clusters are upper bounds. The
  * default sizes take about two minutes. `--sizes 3,5,10,25,50` needs 8 GB of memory.
+ *
+ * With few cores, repeated elections can keep a large cluster from forming. The daemons inherit the
+ * environment, so set `BZZZ_ELECTION_TIMEOUT=20s BZZZ_HEARTBEAT_INTERVAL=1s`. That heartbeat interval
+ * is the one of an idle leader.
  */
 import { randomBytes } from 'node:crypto';
 import { loadavg } from 'node:os';
