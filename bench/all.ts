@@ -10,6 +10,7 @@ for (const [program = '', ...options] of [
   ['ecdsa.ts'],
   ['node.ts'],
   ['idle-cost.ts'],
+  ['command.ts'],
   ['failover.ts', '--only', 'kill,stop,term,etcd', '--kills', '15'],
   ['failover-at-rest.ts'],
   ['records.ts', '--nodes', '5'],

@@ -33,6 +33,7 @@ import { openLog } from '../system/log/log.ts';
 import { systemClock, systemRandom } from '../system/system.ts';
 import { programVersion } from '../system/version.ts';
 import { keyUnwrapper } from '../ucxl/encrypted/keys.ts';
+import { saveMemoryWhileIdle } from './memory-saver.ts';
 import { joinFromFile } from './setup/invitation-file.ts';
 import { hasNewInvitation } from './setup/new-invitation.ts';
 import { WaitingHost, waitingHost } from './setup/waiting-host.ts';
@@ -138,6 +139,7 @@ async function run(
     log,
     signal: end.signal,
   });
+  const stopSaving = saveMemoryWhileIdle({ clock });
   try {
     if (host instanceof WaitingHost) {
       await openControl();
@@ -176,6 +178,7 @@ async function run(
     log.info({}, 'stopping');
   } finally {
     const forced = setTimeout(() => process.exit(1), STOP_MS);
+    stopSaving();
     stopNotifications?.();
     await node?.stop(end.forced);
     await Promise.all([agent.stop(), control.stop()]);
