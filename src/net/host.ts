@@ -87,6 +87,8 @@ export type Host = Libp2p<HostServices>;
 
 const GOSSIP_RPC_BYTES = 4 * LIMITS.gossipBytes;
 const GOSSIP_LIST = 512;
+/** The length of an Ed25519 peer ID as a multihash. */
+const PEER_ID_BYTES = 38;
 
 /** Headroom above `maxConnections` for non-members, duplicates and closing connections. */
 const CONNECTION_HEADROOM = 4 * LIMITS.nonMembers;
@@ -240,8 +242,10 @@ const pubsub = gossipsub({
   emitSelf: false,
   doPX: false,
   // Drop a duplicate before its signature is verified. Gossipsub remembers an ID only once a message
-  // with it has passed verification, so a forgery cannot suppress the real message.
-  fastMsgIdFn: ({ from, seqno }) => (from && seqno ? `${toHex(from)}/${toHex(seqno)}` : ''),
+  // with it has passed verification, so a forgery cannot suppress the real message. `from` is cut
+  // because padding passes verification too. It starts with its length, so it then matches no member.
+  fastMsgIdFn: ({ from, seqno }) =>
+    from && seqno ? `${toHex(from.subarray(0, PEER_ID_BYTES))}/${toHex(seqno)}` : '',
   // More than ten members on one IP address is normal on a container host, so do not penalize it.
   scoreParams: { IPColocationFactorWeight: 0 },
   allowedTopics: [],

@@ -32,6 +32,10 @@ interface Received {
   readonly body: string;
 }
 
+interface Rpc {
+  readonly messages: readonly { readonly key?: Uint8Array }[];
+}
+
 /** Starts a node that subscribes to the test topic and rejects messages that start with `bad`. */
 async function listener(name: string, to: Node | undefined): Promise<[Node, Received[]]> {
   const node = await lab.make(
@@ -152,6 +156,39 @@ describe('gossip', () => {
     await pubsub.publish(protocolNames(ben.roster.view.tag).topic(GOSSIP), text('from outside'));
     await until('ignored', () => ada.network.gossip.counters.ignored > 0);
     expect(received).toEqual([]);
+  });
+
+  it('with a padded author leaves only a short entry in the duplicate cache (P3)', async () => {
+    const [ada] = await listener('ada', undefined);
+    const [ben] = await listener('ben', ada);
+    await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, GOSSIP) === 1);
+    // An identity multihash of 8,231 bytes: the public key, then an unknown protobuf field of 8 KiB.
+    const key = publicKeyToProtobuf((await testKey('ben')).publicKey);
+    const bytes = new Uint8Array(3 + 8_231);
+    bytes.set([0x00, 0xa7, 0x40, ...key, 0x1a, 0x80, 0x40]);
+    const { pubsub } = ben.network.host.services;
+    const config = (pubsub as unknown as { publishConfig: Record<string, unknown> }).publishConfig;
+    const author = Object.create(config.author as object, {
+      toMultihash: { value: () => ({ bytes }) },
+    });
+    const { sendRpc } = pubsub as unknown as { sendRpc(peer: string, rpc: Rpc): boolean };
+    Object.assign(config, { author });
+    Object.assign(pubsub, {
+      // A message that includes the key must have the key's canonical peer ID as its author.
+      sendRpc: (peer: string, rpc: Rpc) =>
+        sendRpc.call(pubsub, peer, {
+          ...rpc,
+          messages: rpc.messages.map(({ key: _, ...message }) => message),
+        }),
+    });
+    await pubsub.publish(protocolNames(ben.roster.view.tag).topic(GOSSIP), text('padded'));
+    await until('ignored', () => ada.network.gossip.counters.ignored > 0);
+    const { fastMsgIdCache } = ada.network.host.services.pubsub as unknown as {
+      fastMsgIdCache: { entries: Map<string, unknown> };
+    };
+    const lengths = [...fastMsgIdCache.entries.keys()].map((id) => id.length);
+    expect(lengths).not.toEqual([]);
+    expect(Math.max(...lengths)).toBeLessThan(100);
   });
 
   it("uses only the cluster's own protocol id, and never floodsub", async () => {
