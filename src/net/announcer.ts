@@ -23,7 +23,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import type { PeerId, Term } from '../base/brands.ts';
-import { toHex } from '../base/bytes.ts';
+import { equalBytes, toHex } from '../base/bytes.ts';
 import { coarseClock } from '../base/coarse-clock.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
@@ -234,8 +234,8 @@ export class Announcer {
   }
 
   /**
-   * Schedules an announcement, unless it would repeat the last one. Call it when this node's addresses or role, or the roster (the list
-   * of members), change.
+   * Schedules an announcement, unless it would repeat the last one. Call it when this node's
+   * addresses or role, or the roster (the list of members), change.
    */
   announceSoon(): void {
     if (this.#stopped || this.#soon.isPending) return;
@@ -283,7 +283,7 @@ export class Announcer {
     return state === undefined || (state.partyReady && !state.draining);
   }
 
-  /** Subscribes to new and renewed announcements. Expiry does not notify listeners: poll `fresh` for that. */
+  /** Subscribes to new and renewed announcements. Expiry is not reported: poll `fresh` for that. */
   onChange(listener: (announcement: Announcement) => void): Cancel {
     return this.#listeners.add(listener);
   }
@@ -549,6 +549,7 @@ export class Announcer {
     }
     if (!this.#isMember(peerId)) return announcement;
     const received = { announcement, signed: new Uint8Array(signed), ageMs, own: from === peerId };
+    const lastRun = this.#table.get(peerId)?.announcement.run ?? announcement.run;
     const { isNew, isDuplicate } = this.#table.add(received, this.#deps.clock.now());
     if (isDuplicate) this.#reportDuplicate(peerId);
     if (!isNew) {
@@ -557,6 +558,11 @@ export class Announcer {
       return announcement;
     }
     if (from !== undefined) this.#duplicates.delete(from);
+    // A restarted member has no announcements. If its new stream replaced the old one before that
+    // timed out, no connection event reports the restart.
+    if (!equalBytes(lastRun, announcement.run)) {
+      this.#sendDirectly(this.#deps.direct.connected().filter((peer) => peer === peerId));
+    }
     // Announcements omit `notify` until a new member's version is known. Waiting for the next
     // interval would leave several hosts sending the same notifications.
     const isWithheld = this.#state.notify !== undefined && !this.#own?.announcement.notify;

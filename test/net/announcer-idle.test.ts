@@ -36,7 +36,7 @@ async function cluster(lastProtocols = [TAG]) {
   const clock = testClock();
   const faults = { gossip: false, direct: false };
   const hosts = new Map<PeerId, Host>();
-  const create = (signer: Signer, protocols: readonly string[]): Host => {
+  const create = (signer: Signer, protocols: readonly string[], boot = 1): Host => {
     const id = signer.peerId;
     const state = { partyReady: true, draining: false, suites: [], load: 0, configHash: '' };
     const host = {
@@ -52,8 +52,8 @@ async function cluster(lastProtocols = [TAG]) {
     };
     const announcer: Announcer = new Announcer(
       {
-        boot: 1,
-        run: new Uint8Array(8),
+        boot,
+        run: new Uint8Array(8).fill(boot),
         version: '0',
         name: undefined,
         state: { ...state, protocols },
@@ -126,7 +126,7 @@ async function cluster(lastProtocols = [TAG]) {
   const areAllFresh = (): void => {
     expect([a, b, c].map(({ announcer }) => announcer.fresh().length)).toEqual([2, 2, 2]);
   };
-  return { a, b, c, clock, faults, link, advance, areAllFresh };
+  return { a, b, c, create, clock, faults, link, advance, areAllFresh };
 }
 
 describe('idle hosts', () => {
@@ -160,6 +160,22 @@ describe('idle hosts', () => {
     expect(a.gossiped).toBe(2);
     link(a, c, true);
     expect(a.announcer.latest(c.id)?.fresh).toBe(true);
+  });
+});
+
+describe('a restarted host', () => {
+  it('gets the announcements of hosts that never saw it disconnect', async () => {
+    const { a, b, c, create, advance } = await cluster();
+    await c.announcer.stop();
+    // The new streams replace the old ones before those time out, so only one side sees a change.
+    const restarted = create(cyd, [TAG], 2);
+    await restarted.announcer.start();
+    for (const { id } of [a, b]) {
+      restarted.links.add(id);
+      restarted.linkListeners.emit(id, true);
+    }
+    await advance(1_000);
+    expect(restarted.announcer.fresh()).toHaveLength(2);
   });
 });
 
