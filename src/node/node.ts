@@ -44,6 +44,8 @@ const DRAIN_MS = 2_500;
 const PROBE_SOON_MS = 400;
 /** Interval between health checks while the record store is unhealthy. */
 const PROBE_AGAIN_MS = 2_000;
+/** The longest delay before the first health check. Until then, the record store is degraded. */
+const FIRST_PROBE_MS = 30_000;
 /** Delay before this node tells its peers of a new Raft term. A new leader has more urgent work. */
 const ANNOUNCE_TERM_MS = 300;
 
@@ -223,7 +225,7 @@ export class Node {
     );
     this.readiness.start();
     this.#announce();
-    this.#probeEvery();
+    this.#probeEvery(FIRST_PROBE_MS);
   }
 
   /**
@@ -298,9 +300,9 @@ export class Node {
     this.#probe.set(ms + batchingMs(this.roster.view.members.size), () => this.#probeNow());
   }
 
-  #probeEvery(): void {
+  #probeEvery(maxMs = Number.POSITIVE_INFINITY): void {
     const { healthCheckInterval } = this.liveSettings.current;
-    this.#probe.set(healthCheckInterval, () => this.#probeNow());
+    this.#probe.set(Math.min(healthCheckInterval, maxMs), () => this.#probeNow());
   }
 
   #probeNow(): void {

@@ -3,6 +3,7 @@ import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { framesReceived } from '../support/metrics/frames.ts';
 
@@ -16,7 +17,10 @@ const MAX_TIMERS = 2.5;
 const MAX_DIRECT_FRAMES = 3;
 
 let cluster: Cluster;
+/** A single host, which starts first so that its test has little left to wait for. */
+let single: Cluster;
 beforeAll(async () => {
+  single = await Cluster.start(1);
   cluster = await Cluster.start(3);
   for (const suite of ['ed25519', 'ecdsa-p256']) {
     await cluster.founder.post('/v1/keys', { name: suite, suite, threshold: 2, parties: 3 });
@@ -26,7 +30,7 @@ beforeAll(async () => {
   await cluster.node(1).start({ NODE_OPTIONS: `--import ${probe}` });
   await cluster.meshed();
 });
-afterAll(() => cluster?.stop());
+afterAll(() => Promise.all([cluster?.stop(), single?.stop()]));
 
 async function counters(node: TestNode) {
   const file = join(node.home, 'timers');
@@ -58,4 +62,12 @@ it('an idle host gets no gossip, few frames and few timers, and stays healthy', 
   );
   const health = await node.cli(['health']);
   expect(health.code, health.stdout).toBe(0);
+});
+
+it('a host that sees no connection checks its record store soon after it starts', async () => {
+  const isHealthy = async (): Promise<boolean> => {
+    const { components } = await single.founder.get<StatusResponse>('/v1/status');
+    return components.find(({ component }) => component === 'dht')?.status === 'healthy';
+  };
+  await until('the first health check', isHealthy, 90_000);
 });
