@@ -59,7 +59,7 @@ function readAny(name: string, bytes: Uint8Array): unknown {
  * @throws BAD_MESSAGE with the path of the first invalid field.
  */
 export function check<T>(name: string, schema: z.ZodType<T>, value: unknown): T {
-  const result = compiledIfBusy(schema).safeParse(value);
+  const result = parse(name, schema, value);
   if (result.success) return result.data;
   const issue = result.error.issues[0];
   const path = issue?.path.join('.') ?? '';
@@ -69,6 +69,16 @@ export function check<T>(name: string, schema: z.ZodType<T>, value: unknown): T 
     message,
     issue?.path.at(-1) === 'must' ? { hint: UPDATE } : {},
   );
+}
+
+function parse<T>(name: string, schema: z.ZodType<T>, value: unknown): z.ZodSafeParseResult<T> {
+  try {
+    return compiledIfBusy(schema).safeParse(value);
+  } catch (cause) {
+    // `readonly()` freezes its input even if it has the wrong type, which throws for a byte string.
+    if (!(cause instanceof TypeError)) throw cause;
+    throw new BzzzError('BAD_MESSAGE', `${name}: a field has the wrong type`, { cause });
+  }
 }
 
 /** Compiling costs as much as a few dozen parses, and memory, so rarely used schemas are spared. */

@@ -40,6 +40,12 @@ describe('the DAG-CBOR codec', () => {
     );
   });
 
+  it('throws BAD_MESSAGE for bytes in place of a read-only list, also once it is compiled', () => {
+    const lists = wireObject({ list: z.array(field.uint).readonly() });
+    const bytes = encode({ list: Uint8Array.of(1) });
+    for (let i = 0; i < 40; i++) expect(() => decode('x', lists, bytes, 100)).toThrow(badMessage);
+  });
+
   it('does not let a key named __proto__ reach the prototype', () => {
     const bytes = encode(JSON.parse('{"__proto__":{"polluted":1},"v":1}'));
     expect(() => decode('x', schema, bytes, 100)).toThrow(badMessage);
