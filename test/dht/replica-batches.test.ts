@@ -130,6 +130,15 @@ describe('a receiver', () => {
     expect(reported).toEqual([writer.id]);
   });
 
+  it('does not validate or store records that are not evictable', async () => {
+    const { suffix, value } = content('only over kad-dht');
+    const key = RULES.key('c', suffix);
+    const { values } = await send([value, ONE].map((value) => ({ key, value, ageMs: 0 })));
+    expect(values).toEqual([null, null]);
+    expect(await other.datastore.stored(key)).toBeUndefined();
+    expect(reported).toEqual([]);
+  });
+
   it('keeps the age of a record, so that all replicas are evicted together', async () => {
     await send([record('aged', ONE, 3_600_000)]);
     expect(await other.datastore.ageOf(RULES.key('r', 'aged'))).toBeGreaterThanOrEqual(3_599_000);

@@ -1,5 +1,5 @@
 /**
- * Replicates small records in batches, over the long-lived direct stream to each member.
+ * Replicates small evictable records in batches, over the long-lived direct stream to each member.
  *
  * kad-dht opens a stream for each request, and needs up to three requests to place one replica and
  * read it back. For a signing result, that costs more than the signature. Here the records that are
@@ -18,7 +18,7 @@ import { errorText } from '../../base/errors.ts';
 import type { Direct, Env } from '../../base/ports.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
 import type { TagSupport } from '../../base/tags.ts';
-import { MAX_KEY_BYTES, refusalOf } from '../rules.ts';
+import { MAX_KEY_BYTES, type Rules, refusalOf } from '../rules.ts';
 import type { ValidatingDatastore } from '../storage/validating-datastore.ts';
 import { MAX_AGE_MS, type OutgoingRecord } from './peer-requests.ts';
 
@@ -48,6 +48,7 @@ export const storeRpc = rpc(
 export interface ReplicaBatchesDeps extends Pick<Env, 'clock' | 'log'> {
   readonly direct: Pick<Direct, 'request' | 'handle'>;
   readonly supports: TagSupport['supports'];
+  readonly rules: Pick<Rules, 'find'>;
   readonly datastore: Pick<ValidatingDatastore, 'store' | 'stored' | 'sentBy'>;
   /** Called with the error of each record that this host rejects. */
   readonly refused: (peer: PeerId, thrown: unknown) => void;
@@ -111,7 +112,10 @@ export class ReplicaBatches {
 
   /** @throws DISK_FAILED. */
   async #store(from: PeerId, { key, value, ageMs }: OutgoingRecord): Promise<Uint8Array | null> {
-    const { datastore, refused } = this.#deps;
+    const { datastore, rules, refused } = this.#deps;
+    // A batch is validated in one turn of the event loop. Other records, such as key certificates,
+    // take too long for that.
+    if (rules.find(key)?.namespace.isEvictable !== true) return null;
     const held = await datastore.stored(key);
     if (held !== undefined && equalBytes(held, value)) return held;
     try {
