@@ -95,6 +95,11 @@ const MAX_COUNTED_ATTEMPTS = 16;
 const ECDSA_MEDIAN_FACTOR = 3;
 /** Limits how far signers that delay their attempts can extend the timeouts. */
 const MAX_MEASURED_WORK_MS = 8_000;
+/**
+ * The total time by which one coordinator may postpone the first takeover. A faulty holder can
+ * inflate the timeouts, and could otherwise stall a session beyond the default deadline.
+ */
+const MAX_POSTPONED_MS = 30_000;
 
 export interface EcdsaLoad {
   /** The number of attempts in all sessions that this host is working on. */
@@ -124,8 +129,11 @@ export const withEcdsaRounds = (
   const computingMs = medianMs - 2 * roundTripMs;
   const measuredMs = Math.min(MAX_MEASURED_WORK_MS, ECDSA_MEDIAN_FACTOR * computingMs);
   const excessMs = Math.max(0, measuredMs - predictedMs);
+  const extended = withRoundTrip(withHashTime(timing, predictedMs), roundTripMs + excessMs);
+  const steps = Math.floor(MAX_POSTPONED_MS / extended.takeoverMs);
   return {
-    ...withRoundTrip(withHashTime(timing, predictedMs), roundTripMs + excessMs),
+    ...extended,
+    maxProgressSteps: Math.min(timing.maxProgressSteps, steps),
     fastTakeoverMs: timing.fastTakeoverMs,
     commitRetryMs: timing.commitRetryMs,
   };

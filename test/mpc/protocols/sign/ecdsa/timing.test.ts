@@ -21,6 +21,12 @@ it('grows with the duration of recent attempts, up to a limit', () => {
   expect(timeouts).toEqual([500, 3_300, 8_300]);
 });
 
+it('S3: does not let one coordinator use inflated timeouts to stall a session for a minute', () => {
+  const { maxProgressSteps, takeoverMs } = timingWith(16, 60_000);
+  expect((1 + maxProgressSteps) * takeoverMs).toBeLessThan(40_000);
+  expect(timingWith(8, 500).maxProgressSteps).toBe(SIGNING_TIMING.maxProgressSteps);
+});
+
 it('does not take network delay for load', () => {
   expect(timingWith(1, 1_050, 500)).toEqual(timingWith(1, 0, 500));
 });
