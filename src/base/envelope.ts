@@ -88,8 +88,8 @@ const verifyOnThread = (
   });
 
 /**
- * Parses an envelope without verifying its signature. Use it only for this node's own store, which
- * contains only verified envelopes. Verifying them again would double the work at startup.
+ * Parses an envelope without verifying its signature. Use it only if the envelope is authenticated
+ * in another way: it comes from this host's own store, or directly from its signer.
  * @throws BAD_MESSAGE if it is malformed or not canonical, or has another payload type.
  */
 export function readStoredEnvelope(_domain: string, bytes: Uint8Array): OpenedEnvelope {

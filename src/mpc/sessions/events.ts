@@ -60,7 +60,10 @@ const eventSchema = wireObject({
 });
 export type SessionEvent = Readonly<z.infer<typeof eventSchema>>;
 
-/** An event whose signature and schema have been verified. */
+/**
+ * An event whose author and schema have been verified. The signature in `envelope` is unchecked if
+ * the author gossiped the event itself, so never relay another host's event or use it as evidence.
+ */
 export interface OpenedEvent {
   readonly event: SessionEvent;
   /** SHA-256 of the payload. The next event carries it as `prev`. */
