@@ -25,6 +25,7 @@ import type { PartyDeps, PartyOptions } from '../mpc/runtime/ports.ts';
 import { Party } from '../mpc/service/party.ts';
 import { SessionStore } from '../mpc/sessions/store.ts';
 import { SUITE_TABLE } from '../mpc/suites/index.ts';
+import { preloadForKeys } from '../mpc/suites/preload.ts';
 import { Network } from '../net/network.ts';
 import { InvitationStore } from '../roster/invitation-store.ts';
 import { RosterService } from '../roster/service.ts';
@@ -199,6 +200,7 @@ export async function assemble<N extends Assembled>(
     roster: () => roster.view,
     log: logOf('keys'),
   });
+  preloadForKeys(keyring, logOf('keys'));
   const sessions = await SessionStore.open({
     kv: store.root.sub('sessions'),
     clusterId,

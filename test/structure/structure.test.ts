@@ -250,3 +250,16 @@ describe('the source tree', () => {
     expect(locked.filter((name) => /floodsub|@chainsafe\/libp2p-gossipsub/.test(name))).toEqual([]);
   });
 });
+
+it('the daemon imports nothing on demand, because an upgrade deletes its files while it runs', () => {
+  const served = all.filter(
+    (file) =>
+      layerOf(file) >= LAYERS.indexOf('roster') &&
+      layerOf(file) <= LAYERS.indexOf('frontends') &&
+      !file.startsWith('src/frontends/age-plugin/'),
+  );
+  // The daemon loads the YAML parser at startup.
+  expect(served.filter((file) => /\bimport\(/.test(codeOnly(read(file))))).toEqual([
+    'src/config/yaml-file.ts',
+  ]);
+});

@@ -16,6 +16,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type DecisionView, decisions } from '../../mpc/api/responses.ts';
+import { parseAgeIdentity } from '../../mpc/formats/age-key.ts';
 import type { Caller, Decrypted } from '../../mpc/protocols/decrypt/service.ts';
 import { isLabel } from '../../mpc/protocols/decrypt/tdh2.ts';
 import { approversOf } from '../../mpc/sessions/approver.ts';
@@ -140,8 +141,7 @@ export const decrypt = operation({
 });
 
 /** @throws BAD_REQUEST. The error omits the text, which may be a private age key. */
-async function recipientOf(identity: string): Promise<Uint8Array> {
-  const { parseAgeIdentity } = await import('../../mpc/formats/age-key.ts');
+function recipientOf(identity: string): Uint8Array {
   const recipient = parseAgeIdentity(identity);
   if (recipient !== undefined) return recipient;
   throw new BzzzError('BAD_REQUEST', 'invalid age identity', {
@@ -178,7 +178,7 @@ const decryptAge = operation({
   isExpensive: true,
   isSecret: true,
   run: async ({ node }, call) => {
-    const recipient = await recipientOf(call.body.identity);
+    const recipient = recipientOf(call.body.identity);
     const stanzas = call.body.stanzas.map(({ share, body }) => ({
       share: fromBase64('stanza share', share),
       body: fromBase64('stanza body', body),

@@ -20,6 +20,7 @@ import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
+import { publicPem } from '../../mpc/keys/public-formats.ts';
 import { signatureToDer } from '../../mpc/suites/ecdsa-encoding.ts';
 import { isEcdsaSuite } from '../../mpc/types.ts';
 import { readBody } from './body.ts';
@@ -39,7 +40,7 @@ export interface TransitCall<Result = unknown> {
   /** Converts Vault's request body to the operation's. @throws BAD_REQUEST. */
   toBody?(fields: unknown): object;
   /** Converts the operation's result to the `data` of Vault's response. */
-  toData(result: Result): object | Promise<object>;
+  toData(result: Result): object;
 }
 
 /** Infers the type of the result from the operation. */
@@ -170,8 +171,7 @@ const verifyCall = (name: string): TransitCall =>
   });
 
 /** The suites `ed25519` and `ecdsa-p256` have the same names as Vault's key types. */
-async function keyData({ name, suite, publicKey }: KeyView): Promise<object> {
-  const { publicPem } = await import('../../mpc/keys/public-formats.ts');
+function keyData({ name, suite, publicKey }: KeyView): object {
   const bytes = Buffer.from(publicKey, 'hex');
   const version = {
     name: suite === 'ecdsa-p256' ? 'P-256' : suite,
@@ -242,5 +242,5 @@ export function serveTransit(
     },
     peekBody: async () => undefined,
   };
-  return api.invoke(operation, request, async (result) => c.json({ data: await toData(result) }));
+  return api.invoke(operation, request, async (result) => c.json({ data: toData(result) }));
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
+import { ageIdentity, ageRecipient } from '../formats/age-key.ts';
 import { minisignKeyText } from '../formats/files/minisign.ts';
 import { jwksText, publicJwk } from '../formats/jwks.ts';
 import { deriveKey } from '../suites/bip32.ts';
@@ -62,12 +63,12 @@ const MESSAGE_FORMAT_PREFIXES: Readonly<Partial<Record<KeyExportFormat, string>>
  * @throws NOT_SUPPORTED if the tool cannot use a key of this suite, or the key's rules allow no
  * signature that the tool could verify; the errors of `parsePath`.
  */
-export async function exportKey(
+export function exportKey(
   key: KeyInfo,
   format: KeyExportFormat,
   suite: Suite,
   path?: string,
-): Promise<string> {
+): string {
   const steps = path === undefined ? [] : parsePath(key.suite, path);
   checkFormat(key, format);
   const prefix = MESSAGE_FORMAT_PREFIXES[format];
@@ -103,7 +104,6 @@ export async function exportKey(
       return `${ethereumAddress(publicKey)}\n`;
     case 'age':
     case 'age-identity': {
-      const { ageIdentity, ageRecipient } = await import('../formats/age-key.ts');
       const encode = format === 'age' ? ageRecipient : ageIdentity;
       return `${encode(suite.publicKeyBytes(publicKey))}\n`;
     }

@@ -38,7 +38,7 @@ const scalar = ed25519.Point.Fn.create(BigInt(`0x${toHex(secret)}`));
 const files = keyOf('x25519', ed25519.Point.BASE.multiply(scalar).toBytes());
 
 const exported = async (of: KeyInfo, format: KeyExportFormat, path?: string): Promise<string> =>
-  (await exportKey(of, format, suiteOf(of.suite), path)).trimEnd();
+  exportKey(of, format, suiteOf(of.suite), path).trimEnd();
 
 const dir = mkdtempSync(join(tmpdir(), 'bzzz-export-'));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -134,7 +134,7 @@ describe('key export', () => {
   });
 
   it('writes the public key package of the Zcash Foundation library', async () => {
-    const document = JSON.parse(await exportKey(key, 'zf-json', suiteOf('ed25519')));
+    const document = JSON.parse(exportKey(key, 'zf-json', suiteOf('ed25519')));
     expect(document).toEqual({
       header: { version: 0, ciphersuite: 'FROST-ED25519-SHA512-v1' },
       verifying_shares: {
@@ -144,11 +144,7 @@ describe('key export', () => {
       verifying_key: toHex(key.groupKey),
       min_signers: 2,
     });
-    const taproot = await exportKey(
-      { ...key, suite: 'secp256k1-tr' },
-      'zf-json',
-      suiteOf('ed25519'),
-    );
+    const taproot = exportKey({ ...key, suite: 'secp256k1-tr' }, 'zf-json', suiteOf('ed25519'));
     expect(Object.keys(JSON.parse(taproot).verifying_shares)).toEqual([
       `${'00'.repeat(31)}01`,
       `${'00'.repeat(31)}02`,

@@ -1,0 +1,30 @@
+/**
+ * Loads libsecp256k1 as soon as the daemon knows a key on that curve. By the key's first signature,
+ * a package upgrade may have deleted the library's files, or too many files may be open.
+ * @module
+ */
+import { errorText } from '../../base/errors.ts';
+import type { Logger } from '../../base/ports.ts';
+import type { KeyInfo } from '../types.ts';
+import { libsecp256k1 } from './libsecp256k1.ts';
+
+interface Entry {
+  readonly key: Pick<KeyInfo, 'suite'>;
+}
+
+export function preloadForKeys(
+  keyring: { list(): readonly Entry[]; onChange(listener: (entry: Entry) => void): unknown },
+  log: Logger,
+): void {
+  const needsIt = ({ key }: Entry): boolean => key.suite.includes('secp256k1');
+  if (keyring.list().some(needsIt)) libsecp256k1();
+  keyring.onChange((entry) => {
+    try {
+      if (needsIt(entry)) libsecp256k1();
+    } catch (error) {
+      // The keyring's other listeners must still run.
+      const hint = 'if bzzz was upgraded, restart the daemon';
+      log.error({ error: errorText(error), hint }, 'failed to load libsecp256k1');
+    }
+  });
+}
