@@ -236,11 +236,10 @@ export const HOST = {
   announceInterval: defineSetting(
     'discovery.announce_interval',
     'BZZZ_ANNOUNCE_INTERVAL',
-    // The next announcement must arrive before the previous one expires.
-    optional(is.duration(100, LIMITS.announceAgeMs - S)),
-    undefined,
-    'Fixed interval at which this host announces itself to the cluster, even if nothing has changed',
-    { defaultText: 'on change', live: true },
+    is.duration(100, 120 * S),
+    120 * S,
+    'Interval at which this host announces itself to the cluster if nothing has changed',
+    { defaultText: '2m', live: true },
   ),
 
   discoveryBackend: defineSetting<Backend>(

@@ -15,8 +15,7 @@
  * | a connected member lacks the tag | that member does not renew announcements |
  * | a member is online but not connected | that member depends on gossip |
  * | the last gossip probe was not acknowledged | the health check needs another one |
- * | two minutes have passed | resource usage changes, and gossip may have broken |
- * | `discovery.announce_interval` is set | the operator asked for repeats |
+ * | `discovery.announce_interval` has passed | resource usage changes, and gossip may have broken |
  * @module
  */
 
@@ -117,8 +116,8 @@ const MAX_ADDRESS_CHARS = 2_048;
 const COALESCE_MS = 50;
 /** The interval between renewals, and between repeats while those are needed. */
 const INTERVAL_MS = 10_000;
-/** The longest time between two announcements. */
-const MAX_QUIET_MS = 120_000;
+/** Up to this `discovery.announce_interval`, an announcement is repeated before it expires. */
+const MAX_FIXED_INTERVAL_MS = LIMITS.announceAgeMs - 1_000;
 /**
  * The fields that change on all hosts at once. A change of only these is batched, and is not
  * gossiped, which would deliver it to every member several times.
@@ -347,12 +346,12 @@ export class Announcer {
     if (this.#stopped) return;
     const { clock, direct, settings } = this.#deps;
     const { announceInterval } = settings.current;
+    const isFixed = announceInterval <= MAX_FIXED_INTERVAL_MS;
     this.#cancelTick?.();
-    this.#cancelTick =
-      announceInterval === undefined
-        ? coarseClock(clock).after(INTERVAL_MS, () => this.#tickNow())
-        : clock.after(announceInterval, () => this.#tickNow());
-    const isRepeatDue = this.#needsRepeat(this.#renew()) || announceInterval !== undefined;
+    this.#cancelTick = isFixed
+      ? clock.after(announceInterval, () => this.#tickNow())
+      : coarseClock(clock).after(INTERVAL_MS, () => this.#tickNow());
+    const isRepeatDue = this.#needsRepeat(this.#renew()) || isFixed;
     const missed = direct.connected().filter((peer) => this.#undelivered.has(peer));
     this.#undelivered.clear();
     // Some changes are reported by no event, such as a new address on a network interface.
@@ -379,13 +378,13 @@ export class Announcer {
 
   /** A member that has just come online gets one interval to connect before it causes repeats. */
   #needsRepeat(renewed: ReadonlySet<PeerId>): boolean {
-    const { clock, direct, supportsNewFields } = this.#deps;
+    const { clock, direct, settings, supportsNewFields } = this.#deps;
     const wasOnline = this.#online;
     this.#online = new Set([...direct.connected(), ...this.fresh().map(({ peerId }) => peerId)]);
     return (
       [...this.#online].some((peer) => wasOnline.has(peer) && !renewed.has(peer)) ||
       (!this.probe.hasPassed && supportsNewFields()) ||
-      clock.now() - this.#publishedAt >= MAX_QUIET_MS
+      clock.now() - this.#publishedAt >= settings.current.announceInterval
     );
   }
 

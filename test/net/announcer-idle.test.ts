@@ -200,6 +200,13 @@ describe('a host repeats its announcement every 10 s', () => {
     expect([a.gossiped, b.gossiped]).toEqual([13, 1]);
   });
 
+  it('but not if the operator has set an interval above the expiry time', async () => {
+    const { a, advance, areAllFresh } = await cluster();
+    a.settings.replace({ ...a.settings.current, announceInterval: MINUTE });
+    await advance(4 * MINUTE + 20_000, areAllFresh);
+    expect(a.gossiped).toBe(5);
+  });
+
   it('after a gossip probe has failed, until one passes', async () => {
     const { a, faults, advance } = await cluster();
     faults.gossip = true;

@@ -161,7 +161,7 @@ export class TestNetwork {
           maxConnections: s.maxConnections ?? 300,
           mdnsEnabled: s.mdns ?? false,
           discoveryRefresh: s.discoveryRefreshMs ?? 30_000,
-          announceInterval: s.announceIntervalMs,
+          announceInterval: s.announceIntervalMs ?? 120_000,
         }),
         store: store.sub('net'),
         kad: kadInit(roster.view.tag, []),
