@@ -431,7 +431,7 @@ export class ElectionService {
     const { clock, random, timing, ranking, roundTripMs } = this.#deps;
     const randomFraction = () => random.bytes(4).reduce((sum, byte) => (sum + byte) / 256, 0);
     const now = clock.now();
-    const seen = { ranking: ranking(), roundTripMs: roundTripMs(), rest: this.#rest };
+    const seen = { ranking: ranking(), roundTripMs: roundTripMs(), graceMs: 0, rest: this.#rest };
     return { self: this.#self, now, random: randomFraction, timing, roster, crypto, ...seen };
   }
 

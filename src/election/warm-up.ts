@@ -72,6 +72,7 @@ class SimulatedVoter {
       roster,
       random: () => 0.5,
       roundTripMs: 0,
+      graceMs: 0,
     };
   }
 

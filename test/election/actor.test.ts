@@ -45,6 +45,7 @@ function make(): ElectionActor {
       crypto: createElectionCrypto(chain.view.clusterId, ben),
       ranking: roster.voters,
       roundTripMs: 0,
+      graceMs: 0,
     }),
     perform: (effect) => {
       recorded.push(word(effect));

@@ -56,6 +56,7 @@ export function failoverMs(setup: FailoverSetup, seed: number): number {
     timing: timing as ElectionContext['timing'],
     ranking: ownRanks ? [self, ...peers.filter((peer) => peer !== self)] : peers,
     roundTripMs: measured ? roundTripMs : 0,
+    graceMs: 0,
   });
   const feed = (self: PeerId, input: ElectionInput): void => {
     const node = nodes.get(self);

@@ -153,7 +153,7 @@ export class Cluster {
     const { now, timing } = this;
     const random = () => this.jitter;
     const base = { self, now, random, timing, roster, crypto };
-    return { ...base, ranking: ranking ?? roster.voters, roundTripMs: 0, ...override };
+    return { ...base, ranking: ranking ?? roster.voters, roundTripMs: 0, graceMs: 0, ...override };
   }
 
   // -- processes

@@ -323,6 +323,7 @@ export class Checker {
     record.isVoter = node.roster.facts.voters.includes(node.id);
     if (this.rest.stepped(node, input, before, step)) this.#woken(node, record);
     if (state.role === 'leader') this.#checkSingleLeader(node, state.hard.term);
+    if (input.type === 'tick') this.#checkGrace(node, record, before, state);
     if (input.type === 'message') this.#afterMessage(node, record, input, before, step);
     else if (input.type === 'link' && !input.live && before.leader?.leader === input.peer) {
       record.led = null;
@@ -339,6 +340,27 @@ export class Checker {
       if (!reported) this.fail('E7', `${node.id} stopped leading without a deposed effect`);
     }
     if (before.role === 'leader' && state.role === 'leader') this.#checkQuorum(node, record, state);
+  }
+
+  /** E6, E7: an overloaded voter waits for its leader until the grace period ends, and no longer. */
+  #checkGrace(
+    node: SimNode,
+    { led, isVoter }: NodeRecord,
+    before: ElectionState,
+    after: ElectionState,
+  ): void {
+    const follows = ({ role, leader, lost }: ElectionState): boolean =>
+      role === 'follower' && leader !== null && lost === null;
+    const now = node.localNow;
+    if (node.graceMs === 0 || !isVoter || led === null) return;
+    if (!follows(before) || now < wakeAt(before)) return;
+    const { timeoutMs } = this.#world.plan.timing;
+    const overdueMs = now - led.at - timeoutMs - node.graceMs;
+    if (!follows(after) && overdueMs < -1) this.fail('E7', `${node.id} ignores its grace period`);
+    // `led.at` does not include a pause that an earlier heartbeat announced.
+    if (follows(after) && (overdueMs > timeoutMs || wakeAt(after) > now + timeoutMs + 1)) {
+      this.fail('E6', `${node.id} waits for its leader beyond its grace period`);
+    }
   }
 
   /** After a wake-up, silence counts from now at the latest. */
@@ -456,7 +478,7 @@ export class Checker {
     if (wakeAt(state) > Math.max(now + slack, this.rest.announced(node))) {
       this.fail('E4', `${node.id} leads, and its next heartbeat is later than announced`);
     }
-    const earliest = now - timeoutMs - slack;
+    const earliest = now - timeoutMs - node.graceMs - slack;
     if (record.ledSince > earliest || record.wokeAt > now - slack) return;
     const { voters } = node.head.facts;
     let heard = 0;

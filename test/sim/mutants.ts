@@ -233,7 +233,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/election/machine/leader.ts',
-        snippet: '> timing.timeoutMs) {',
+        snippet: '> timing.timeoutMs + graceMs) {',
         replacement: '> 1e9) {',
       },
     ],
@@ -409,5 +409,31 @@ export const MUTANTS: readonly Mutant[] = [
     expects: ['E6'],
     outcomes: [],
     seeds: [84, 1],
+  },
+  {
+    name: 'a voter ignores its grace period',
+    edits: [
+      {
+        file: 'src/election/machine/step-context.ts',
+        snippet: 'if (leftMs <= 0) return false;',
+        replacement: 'return false;',
+      },
+    ],
+    expects: ['E7'],
+    outcomes: [],
+    seeds: [13, 1],
+  },
+  {
+    name: 'a voter does not notice that its grace period shrinks',
+    edits: [
+      {
+        file: 'src/election/machine/step-context.ts',
+        snippet: 'Math.min(leftMs + rankDelay(step), timing.timeoutMs)',
+        replacement: 'leftMs',
+      },
+    ],
+    expects: ['E6'],
+    outcomes: [],
+    seeds: [13, 1],
   },
 ];

@@ -40,6 +40,8 @@ export class SimNode {
   paused = false;
   /** Whether the process that started last supports `rest/1`. */
   hasTag = false;
+  /** The grace period of an overloaded node. It is 0 after the fault phase. */
+  graceMs = 0;
   state: ElectionState | undefined;
   /** The local clock is `offset + rate * simulation time`. */
   rate: number;
@@ -220,6 +222,7 @@ export class SimNode {
       crypto: this.crypto,
       ranking: this.#ranked.voters,
       roundTripMs: plan.measures ? 2 * plan.delay : 0,
+      graceMs: this.graceMs,
       rest: this.hasTag ? this.rest : undefined,
     };
   }

@@ -22,6 +22,8 @@ export interface WorldOptions {
 const MAX_CRASHES = 30;
 /** A run with more events than this is reported as a livelock. */
 const MAX_EVENTS = 60_000;
+/** Nodes are overloaded in the seeds that are multiples of this. */
+const OVERLOAD_EVERY = 13;
 
 export class World extends VirtualTime {
   readonly rng: Rng;
@@ -63,6 +65,21 @@ export class World extends VirtualTime {
       this.list.push(node);
     }
     for (const node of this.list) this.at(this.rng.between(0, 200), () => node.start());
+    if (seed % OVERLOAD_EVERY === 0) this.#overload();
+  }
+
+  /** Gives the nodes random grace periods, which keep changing until the faults end. */
+  #overload(): void {
+    if (this.peaceful) return;
+    const { timeoutMs } = this.plan.timing;
+    this.#setGrace(this.rng.pick(this.list), this.rng.pick([0, 1, 3, 7]) * timeoutMs);
+    this.at(this.rng.exponential(timeoutMs / 2), () => this.#overload());
+  }
+
+  #setGrace(node: SimNode, ms: number): void {
+    // A leader whose grace period shrinks may have to step down at its next tick.
+    if (ms < node.graceMs) this.checker.disturbNode(node);
+    node.graceMs = ms;
   }
 
   /** Returns a fresh number, used to make ids and entry bodies distinct. */
@@ -103,6 +120,7 @@ export class World extends VirtualTime {
     this.peaceful = true;
     this.net.loss = 0;
     this.slowDisks.clear();
+    for (const node of this.list) this.#setGrace(node, 0);
     this.#meeting.clear();
   }
 

@@ -140,8 +140,8 @@ export const sendEntries = (step: StepContext, to: PeerId, epoch: number, term: 
 
 /** Checks the quorum, then expires an overdue transfer, then sends heartbeats if they are due. */
 export function onLeaderTick(step: StepContext, state: Leader): void {
-  const { now, timing } = step.context;
-  if (now - quorumAt(step, state) > timing.timeoutMs) {
+  const { now, timing, graceMs } = step.context;
+  if (now - quorumAt(step, state) > timing.timeoutMs + graceMs) {
     depose(step, state, 'quorum');
     return;
   }

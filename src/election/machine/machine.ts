@@ -53,6 +53,7 @@ import {
   asFollower,
   countFailure,
   depose,
+  extendDeadline,
   followLeader,
   ignore,
   isVoter,
@@ -321,7 +322,7 @@ function onTick(step: StepContext): void {
   }
   if (context.now < state.campaignAt) return;
   if (state.role === 'follower') {
-    startPreVote(step, state.lost ?? timeoutTrigger(step), 0);
+    if (!extendDeadline(step)) startPreVote(step, state.lost ?? timeoutTrigger(step), 0);
     return;
   }
   if (state.role === 'candidate' || !state.refused) {

@@ -110,6 +110,22 @@ export function nextCampaignAt(step: StepContext): Millis {
   return step.state.leader === null ? NEVER : ((from + NON_VOTER_TIMEOUTS * timeoutMs) as Millis);
 }
 
+/**
+ * Postpones a follower's expired election deadline while its grace period lasts, and returns whether
+ * it did. The period can shrink, so the follower checks again after one election timeout.
+ */
+export function extendDeadline(step: StepContext): boolean {
+  const { state, context } = step;
+  const { now, timing, graceMs } = context;
+  if (graceMs === 0 || state.leader === null || state.lost !== null) return false;
+  const allowedMs = (isVoter(step) ? 1 : NON_VOTER_TIMEOUTS) * timing.timeoutMs + graceMs;
+  const leftMs = later(state.leaderHeardAt, state.restUntil) + allowedMs - now;
+  if (leftMs <= 0) return false;
+  const waitMs = Math.min(leftMs + rankDelay(step), timing.timeoutMs);
+  step.state = { ...state, campaignAt: timeAfter(step, waitMs) };
+  return true;
+}
+
 /** Returns the delay in ms that staggers campaigns by rank, with jitter. */
 export function rankDelay(step: StepContext): number {
   const { staggerMs } = step.context.timing;
@@ -121,9 +137,9 @@ export function rankDelay(step: StepContext): number {
  * round-trip time and doubles after each failure, so that elections succeed on slow networks.
  */
 export function replyTimeout({ context, state }: StepContext): number {
-  const { timing, roundTripMs } = context;
+  const { timing, roundTripMs, graceMs } = context;
   const backedOff = backoff(state.failures, timing.timeoutMs / 4, 2 * timing.timeoutMs);
-  return Math.max(backedOff, 2 * roundTripMs);
+  return Math.max(backedOff, 2 * roundTripMs, graceMs / 4);
 }
 
 /**

@@ -110,6 +110,11 @@ export interface ElectionContext {
   readonly ranking: readonly PeerId[];
   /** Measured round-trip time to a majority of the voters, or 0 if unknown. */
   readonly roundTripMs: number;
+  /**
+   * Extra time in ms that an overloaded node allows for heartbeats and their replies
+   * (../overload.ts). It delays only this node's own suspicion, never its vote.
+   */
+  readonly graceMs: number;
   /** Undefined if this node never rests. */
   readonly rest?: RestSupport | undefined;
 }
