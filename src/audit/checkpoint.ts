@@ -11,7 +11,7 @@
  */
 import { z } from 'zod';
 import type { ClusterId, PeerId } from '../base/brands.ts';
-import { taggedHash, toHex, utf8Bytes } from '../base/bytes.ts';
+import { taggedHashHex } from '../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { openEnvelope } from '../base/envelope.ts';
 import type { Signer } from '../base/ports.ts';
@@ -48,7 +48,7 @@ const domain = (clusterId: ClusterId, use: Use): string => `bzzz/${clusterId}/au
  */
 export const genesisHead = (clusterId: ClusterId, peer: PeerId): Head => ({
   seq: 0,
-  hash: toHex(taggedHash(`bzzz/${clusterId}/audit/1`, utf8Bytes(peer))),
+  hash: taggedHashHex(`bzzz/${clusterId}/audit/1`, peer),
 });
 
 /** Signs a checkpoint for a row and all rows before it. */

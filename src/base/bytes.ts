@@ -3,6 +3,7 @@
  * encoding and sort order everywhere.
  * @module
  */
+// A named import of `hash` would fail on Node 20.0, where the client package's launcher adds it.
 import crypto from 'node:crypto';
 import { varint } from 'multiformats';
 import { base32 } from 'multiformats/bases/base32';

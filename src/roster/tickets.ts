@@ -7,7 +7,7 @@
  * @module
  */
 import type { ClusterId, PeerId } from '../base/brands.ts';
-import { taggedHash, toHex, utf8Bytes } from '../base/bytes.ts';
+import { taggedHash, taggedHashHex } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
 import { assembleEnvelope, signatureOf } from '../base/envelope.ts';
 import type { Signer } from '../base/ports.ts';
@@ -78,5 +78,4 @@ export const seriesOf = (id: string): string => id.slice(0, -2);
  * that share an invitation string rarely try the same ticket.
  */
 export const firstTicketIndex = (peer: PeerId, tickets: number): number =>
-  Number.parseInt(toHex(taggedHash('bzzz/invitation-place/1', utf8Bytes(peer))).slice(0, 8), 16) %
-  tickets;
+  Number.parseInt(taggedHashHex('bzzz/invitation-place/1', peer).slice(0, 8), 16) % tickets;

@@ -17,7 +17,7 @@
  */
 import { z } from 'zod';
 import type { ChangeId, ClusterId, KeyId, PeerId } from '../../base/brands.ts';
-import { equalBytes, taggedHash, toHex } from '../../base/bytes.ts';
+import { equalBytes, taggedHashHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { type OpenedEnvelope, openEnvelope } from '../../base/envelope.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -141,7 +141,7 @@ export function createChange(
  */
 export function decodeChange(body: Uint8Array): DecodedChange {
   const change = decode('key change', changeSchema, body, MAX_CHANGE_BYTES);
-  const id = toHex(taggedHash('bzzz/key/change/1', body)) as ChangeId;
+  const id = taggedHashHex('bzzz/key/change/1', body) as ChangeId;
   return { ...change, id, body: new Uint8Array(body) };
 }
 

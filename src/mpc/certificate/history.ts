@@ -16,7 +16,7 @@
  * @module
  */
 import type { ClusterId, KeyId } from '../../base/brands.ts';
-import { compareText, equalBytes, taggedHash, toHex } from '../../base/bytes.ts';
+import { compareText, equalBytes, taggedHashHex, toHex } from '../../base/bytes.ts';
 import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { keyConfigHash, keyConfigOf, sameHolders, withKeyConfig } from '../key-config.ts';
@@ -101,7 +101,7 @@ export const keyOf = (history: KeyHistory): KeyInfo =>
 export const MAX_EPOCH = 2 ** 32;
 
 /** All retired states share one hash. No change can follow them, so they never conflict. */
-const RETIRED_HASH = toHex(taggedHash('bzzz/key/retired/1'));
+const RETIRED_HASH = taggedHashHex('bzzz/key/retired/1');
 
 /**
  * Identifies the configuration and its number of changes. The next change must carry this hash in

@@ -10,7 +10,7 @@
  */
 import { z } from 'zod';
 import type { ClusterId, KeyId, SessionId } from '../../base/brands.ts';
-import { equalBytes, fromHex, taggedHash, toHex } from '../../base/bytes.ts';
+import { equalBytes, fromHex, taggedHash, taggedHashHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { type OpenedEnvelope, openEnvelope, readStoredEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
@@ -73,7 +73,7 @@ function decodeHexId(hex: string): Uint8Array {
 
 /** Derives a key id: the tagged SHA-256 of the session id and group key, in lowercase hex. */
 export const keyIdOf = (sid: SessionId, groupKey: Uint8Array): KeyId =>
-  toHex(taggedHash('bzzz/key/1', decodeHexId(sid), groupKey)) as KeyId;
+  taggedHashHex('bzzz/key/1', decodeHexId(sid), groupKey) as KeyId;
 
 /**
  * Encodes a link.

@@ -7,7 +7,7 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { compareText, equalBytes, fromHex, taggedHash, toHex } from '../../base/bytes.ts';
+import { compareText, equalBytes, fromHex, taggedHashHex } from '../../base/bytes.ts';
 import { encode } from '../../base/codec.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import { suiteOf } from '../suites/index.ts';
@@ -48,7 +48,7 @@ export function importDigest(config: ImportConfig): string {
   const { groupKey, verifyingShares } = imported;
   const rules = encode([name, suite, threshold, purpose, requesters, policy, limits]);
   const parts = encode([[...parties], groupKey, [...verifyingShares]]);
-  return toHex(taggedHash('bzzz/import/1', rules, parts));
+  return taggedHashHex('bzzz/import/1', rules, parts);
 }
 
 /** Returns the import configuration of a proposal, or undefined if it generates a new key. */

@@ -13,7 +13,7 @@
  */
 import { z } from 'zod';
 import type { KeyId, SessionId } from '../../base/brands.ts';
-import { equalBytes, taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
+import { equalBytes, taggedHashHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -48,7 +48,7 @@ export interface PendingShare {
  * session, but needs an id to become pending again.
  */
 export const displacedId = (keyId: KeyId, verifyingShare: Uint8Array): SessionId =>
-  toHex(taggedHash('bzzz/key/displaced/1', utf8Bytes(keyId), verifyingShare)) as SessionId;
+  taggedHashHex('bzzz/key/displaced/1', keyId, verifyingShare) as SessionId;
 
 /** Treats a corrupt share as absent. It cannot be identified or used, and is reported as lost. */
 async function unlessCorrupt(

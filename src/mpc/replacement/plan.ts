@@ -8,7 +8,7 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { compareText, taggedHash, toHex } from '../../base/bytes.ts';
+import { compareText, taggedHashHex } from '../../base/bytes.ts';
 import { encode } from '../../base/codec.ts';
 import type { RosterView } from '../../roster/types.ts';
 import {
@@ -31,7 +31,7 @@ export interface HostPair {
 /** Does not depend on the order of the pairs. */
 export function replacementId(hosts: readonly HostPair[]): string {
   const pairs = hosts.map((pair) => `${pair.old} ${pair.new}`).sort(compareText);
-  return toHex(taggedHash('bzzz/replacement/1', encode(pairs)));
+  return taggedHashHex('bzzz/replacement/1', encode(pairs));
 }
 
 export type KeyPlan =

@@ -3,8 +3,8 @@
  * Schnorr signatures, which no standard tool verifies.
  * @module
  */
-import { createHash } from 'node:crypto';
 import { ristretto255, ristretto255_FROST } from '@noble/curves/ed25519.js';
+import { sha512 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { createSuite } from './create-suite.ts';
 import { encodedRistretto255 } from './encoded-sodium.ts';
@@ -18,9 +18,6 @@ const CONTEXT = 'FROST-RISTRETTO255-SHA512-v1';
 const ELEMENT_BYTES = 32;
 
 type Element = InstanceType<typeof ristretto255.Point>;
-
-const sha512 = (bytes: Uint8Array): Uint8Array =>
-  new Uint8Array(createHash('sha512').update(bytes).digest());
 
 const group: Group<Element> = {
   context: CONTEXT,

@@ -7,7 +7,7 @@
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId, VersionId } from '../../base/brands.ts';
-import { taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
+import { taggedHashHex } from '../../base/bytes.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Clock } from '../../base/ports.ts';
 import {
@@ -48,7 +48,7 @@ const keyOf = (voters: string, at: string, old: string | null | undefined): stri
 
 /** Identifies a voter set. Writer and voter must agree on it for a vote to count. */
 export const hashOfVoters = (voters: readonly PeerId[]): string =>
-  toHex(taggedHash('ucxl/version/voters', ...voters.map(utf8Bytes)));
+  taggedHashHex('ucxl/version/voters', ...voters);
 
 /** Keeps reservations in memory only. */
 export class ReservationVoter {

@@ -27,7 +27,7 @@
  * @module
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
-import { taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
+import { taggedHashHex, toHex } from '../../base/bytes.ts';
 import { decode, field } from '../../base/codec.ts';
 import type { KeyValue } from '../../base/ports.ts';
 import type { Address } from '../address.ts';
@@ -63,10 +63,10 @@ export const rowKeys = {
   request: (request: string) => `r/${request}`,
   sharedRequest: (request: string, at: string, content?: Content) => {
     const parts = [request, at, ...(content ? [content.pin ?? '', content.type] : [])];
-    return `q/${toHex(taggedHash('ucxl/version/request', ...parts.map(utf8Bytes)))}`;
+    return `q/${taggedHashHex('ucxl/version/request', ...parts)}`;
   },
   duplicates: ({ at, pin, request = '' }: Pick<Version, 'at' | 'pin' | 'request'>) =>
-    `t/${toHex(taggedHash('ucxl/version/twins', ...[at, pin ?? '', request].map(utf8Bytes)))}`,
+    `t/${taggedHashHex('ucxl/version/twins', at, pin ?? '', request)}`,
   digest: (byte: string) => `s/${byte}`,
   author: (peer: PeerId) => `u/${peer}`,
   cursor: (peer: PeerId) => `p/${peer}`,

@@ -14,7 +14,7 @@
 import { CID } from 'multiformats/cid';
 import { z } from 'zod';
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
-import { compareText, fromHex, taggedHash, toHex, utf8Bytes } from '../../base/bytes.ts';
+import { compareText, fromHex, taggedHashHex, toHex } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { openEnvelope, preverifyEnvelopes, readStoredEnvelope } from '../../base/envelope.ts';
 import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
@@ -121,7 +121,7 @@ export function readStoredVersion(clusterId: ClusterId, { id, envelope }: Stored
 function read(
   envelope: Uint8Array,
   { signer, payload }: { readonly signer: PeerId; readonly payload: Uint8Array },
-  id = toHex(taggedHash(ID_TAG, utf8Bytes(signer), payload)) as VersionId,
+  id = taggedHashHex(ID_TAG, signer, payload) as VersionId,
 ): Version {
   const body = decode('version', schema, payload, LIMITS.versionBytes);
   const { at, seq, size, type, time, pin, parents, request } = body;

@@ -18,7 +18,7 @@
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { PeerId, RequestId } from '../../../base/brands.ts';
-import { taggedHash, toHex, utf8Bytes } from '../../../base/bytes.ts';
+import { taggedHashHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { Timer } from '../../../base/task.ts';
@@ -63,7 +63,7 @@ interface OwnRequest {
 }
 
 const idOf = ({ requestId, requester, key }: DecryptionRequest): string =>
-  toHex(taggedHash('bzzz/decrypt/1/approval', ...[requestId, requester, key.sid].map(utf8Bytes)));
+  taggedHashHex('bzzz/decrypt/1/approval', requestId, requester, key.sid);
 
 /** The store matches a denial by its nonce. Here that identifies the set of shares. */
 const scopeOf = ({ requestId, requester, key }: DecryptionRequest): ApprovalScope => ({

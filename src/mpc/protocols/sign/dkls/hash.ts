@@ -4,7 +4,7 @@
  * @module
  */
 import { hash } from 'node:crypto';
-import { taggedHash, utf8Bytes } from '../../../../base/bytes.ts';
+import { taggedHash } from '../../../../base/bytes.ts';
 
 /** A number is hashed as decimal text. */
 type Part = Uint8Array | string | number;
@@ -12,7 +12,7 @@ type Part = Uint8Array | string | number;
 export const digest = (tag: string, ...parts: readonly Part[]): Uint8Array =>
   taggedHash(
     `bzzz/ecdsa/1/${tag}`,
-    ...parts.map((part) => (part instanceof Uint8Array ? part : utf8Bytes(String(part)))),
+    ...parts.map((part) => (typeof part === 'number' ? String(part) : part)),
   );
 
 /** SHAKE128 of a tagged hash. The result has its own buffer, so it can be viewed as words. */
