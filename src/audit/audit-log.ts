@@ -224,8 +224,8 @@ export class AuditLog {
     this.#queued.push({ type: 'put', key: rowKey(row.seq), value: bytes });
     // A host that signed for a peer is writing the session's result right now, so a row that is
     // written at once shares that commit.
-    const isFree = event.action === 'key.signed' && event.actor !== 'self' && !this.#writing;
-    if (isSignature(event) && !isFree && this.#queued.length < BATCH_SIZE) this.#writeSoon();
+    const sharesCommit = event.action === 'key.signed' && event.actor !== 'self' && !this.#writing;
+    if (isSignature(event) && !sharesCommit && this.#queued.length < BATCH_SIZE) this.#writeSoon();
     else this.#writeNow();
     this.#scheduleCheckpoint();
   }

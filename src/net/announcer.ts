@@ -115,14 +115,14 @@ const MAX_ADDRESS_CHARS = 2_048;
 /** Changes within this window go out in one announcement. */
 const COALESCE_MS = 50;
 /** The interval between renewals, and between repeats while those are needed. */
-const INTERVAL_MS = 10_000;
+const RENEWAL_MS = 10_000;
 /** Up to this `discovery.announce_interval`, an announcement is repeated before it expires. */
 const MAX_FIXED_INTERVAL_MS = LIMITS.announceAgeMs - 1_000;
 /**
  * The fields that change on all hosts at once. A change of only these is batched, and is not
  * gossiped, which would deliver it to every member several times.
  */
-const COUNTERS: ReadonlySet<string> = new Set(['rosterEpoch', 'term']);
+const CLUSTER_WIDE_FIELDS: ReadonlySet<string> = new Set(['rosterEpoch', 'term']);
 const TOPIC = 'announce';
 const SYNC = 'announce/sync';
 const ACK = 'announce/heard';
@@ -240,7 +240,7 @@ export class Announcer {
     if (this.#stopped || this.#soon.isPending) return;
     this.#soon.set(COALESCE_MS, () => {
       const delayMs = batchingMs(this.#deps.roster().members.size);
-      if (delayMs === 0 || this.#changedFields().some((name) => !COUNTERS.has(name))) {
+      if (delayMs === 0 || this.#changedFields().some((name) => !CLUSTER_WIDE_FIELDS.has(name))) {
         this.#announceChange();
       } else if (!this.#batch.isPending) this.#batch.set(delayMs, () => this.#announceChange());
     });
@@ -282,7 +282,10 @@ export class Announcer {
     return state === undefined || (state.partyReady && !state.draining);
   }
 
-  /** Subscribes to new and renewed announcements. Expiry is not reported: poll `fresh` for that. */
+  /**
+   * Subscribes to new and renewed announcements, so a listener runs for each connected member about
+   * every 10 s even if nothing changes. Expiry does not notify listeners: poll `fresh` for that.
+   */
   onChange(listener: (announcement: Announcement) => void): Cancel {
     return this.#listeners.add(listener);
   }
@@ -342,6 +345,7 @@ export class Announcer {
 
   // -- sending
 
+  /** Renews announcements, repeats our own if needed, and retries failed sends. */
   #tickNow(): void {
     if (this.#stopped) return;
     const { clock, direct, settings } = this.#deps;
@@ -350,8 +354,9 @@ export class Announcer {
     this.#cancelTick?.();
     this.#cancelTick = isFixed
       ? clock.after(announceInterval, () => this.#tickNow())
-      : coarseClock(clock).after(INTERVAL_MS, () => this.#tickNow());
-    const isRepeatDue = this.#needsRepeat(this.#renew()) || isFixed;
+      : coarseClock(clock).after(RENEWAL_MS, () => this.#tickNow());
+    const renewed = this.#renew();
+    const isRepeatDue = this.#needsRepeat(renewed) || isFixed;
     const missed = direct.connected().filter((peer) => this.#undelivered.has(peer));
     this.#undelivered.clear();
     // Some changes are reported by no event, such as a new address on a network interface.
@@ -376,7 +381,10 @@ export class Announcer {
     return new Set(peers);
   }
 
-  /** A member that has just come online gets one interval to connect before it causes repeats. */
+  /**
+   * Evaluates the conditions at the top of this file. Call it once per interval: a member that has
+   * just come online gets until the next call to connect before it causes repeats.
+   */
   #needsRepeat(renewed: ReadonlySet<PeerId>): boolean {
     const { clock, direct, settings, supportsNewFields } = this.#deps;
     const wasOnline = this.#online;
@@ -403,7 +411,7 @@ export class Announcer {
   #announceChange(mustGossip = false): void {
     const fields = this.#changedFields();
     if (fields.length === 0) return;
-    if (mustGossip || fields.some((name) => !COUNTERS.has(name))) this.#publish();
+    if (mustGossip || fields.some((name) => !CLUSTER_WIDE_FIELDS.has(name))) this.#publish();
     else this.#sign();
     this.#sendDirectly(this.#deps.direct.connected());
   }

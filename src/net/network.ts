@@ -54,7 +54,7 @@ import { ProtocolViolations } from './members/violations.ts';
 import { isOwnAddress, ownAddresses, ownResources } from './own-host.ts';
 import type { PeerStatus } from './peer-status.ts';
 import { Discovery } from './peering/discovery.ts';
-import { finderOf, routingTableOf } from './peering/finder.ts';
+import { finderOf, isMissingFromTable, routingTableOf } from './peering/finder.ts';
 import { Peering } from './peering/peering.ts';
 import { Presence } from './presence.ts';
 import { relayAddressesOf } from './relay.ts';
@@ -68,9 +68,6 @@ import { UnreadStreams } from './wire/unread-streams.ts';
 const REMOVAL_GRACE_MS = 300;
 /** `deadMs` is long enough for a busy host, and short enough to notice an unplugged one. */
 const MONITOR_OPTIONS = { everyMs: 1_000, deadMs: 5_000, noStreamMs: 10_000, measureMs: 10_000 };
-
-/** kad-dht's default. */
-const KAD_BUCKET_SIZE = 20;
 
 export interface NetworkOptions {
   readonly key: Ed25519PrivateKey;
@@ -108,7 +105,7 @@ export interface NetworkDeps extends NetEnv {
    * Locates the leader, which decides on requests to join or leave the cluster. Absent if elections
    * are disabled.
    */
-  readonly election?: Pick<JoinDeps, 'leader' | 'handOver'>;
+  readonly election?: Pick<JoinDeps, 'leader' | 'wakeElection' | 'handOver'>;
   /** The configuration of kad-dht. `datastore` holds its records. */
   readonly kad: HostDeps['kad'];
   readonly datastore: HostDeps['datastore'];
@@ -421,16 +418,9 @@ export class Network implements Service {
     this.#unread.sweep();
   }
 
-  /**
-   * Whether gossipsub has no stream to a connected member, or kad-dht's routing table lacks it
-   * although no bucket can be full.
-   */
+  /** Whether gossipsub or kad-dht has lost track of a connected member. */
   isLost(peer: PeerId): boolean {
-    if (!this.gossip.hasStream(peer)) return true;
-    const { size, kb } = routingTableOf(this.host.services.dht);
-    return (
-      size < KAD_BUCKET_SIZE && ![...kb.toIterable()].some(({ peerId }) => idOf(peerId) === peer)
-    );
+    return !this.gossip.hasStream(peer) || isMissingFromTable(this.host.services.dht, peer);
   }
 
   /** This node's multiaddrs, including its peer id. */

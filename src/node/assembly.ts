@@ -331,12 +331,8 @@ function policyProgramOf(
 
 /** Gives the network access to the election, which is created later and so is looked up on use. */
 const lateElection = (node: () => Assembled | undefined) => ({
-  leader() {
-    // The caller is about to forward a request to the leader.
-    const election = node()?.leadership.election;
-    election?.wake();
-    return election?.leader()?.peerId;
-  },
+  leader: () => node()?.leadership.election.leader()?.peerId,
+  wakeElection: () => node()?.leadership.election.wake(),
   handOver: async () => node()?.leadership.handOver(),
 });
 

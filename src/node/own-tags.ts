@@ -5,10 +5,10 @@
  * @module
  */
 import { TAGS, type Tag } from '../base/tags.ts';
-import { type EffectiveConfig, isGiven } from '../config/config.ts';
+import { type EffectiveConfig, isGiven, type SettingKey } from '../config/config.ts';
 
 /** The settings that make a host withhold each tag, even if they are set to their default value. */
-const WITHHELD_BY: Readonly<Partial<Record<Tag, readonly Parameters<typeof isGiven>[1][]>>> = {
+const WITHHELD_BY: Readonly<Partial<Record<Tag, readonly SettingKey[]>>> = {
   'rest/1': ['heartbeatInterval', 'electionTimeout'],
 };
 

@@ -35,6 +35,8 @@ export interface JoinDeps extends DeciderDeps {
   readonly forward: (to: PeerId, request: Uint8Array) => Promise<Uint8Array>;
   /** Returns the current leader, if known. Absent when elections are disabled. */
   readonly leader?: () => PeerId | undefined;
+  /** Called before a request to the leader, so that a silent leader is replaced promptly. */
+  readonly wakeElection?: () => void;
   /** Transfers leadership to another voter if possible. Never rejects. */
   readonly handOver?: () => Promise<void>;
 }
@@ -225,7 +227,8 @@ export class MembershipRequests {
   async #forwardToVoters(
     request: Uint8Array,
   ): Promise<MembershipResponse | 'electing' | 'silence'> {
-    const { roster, forward, leader } = this.#deps;
+    const { roster, forward, leader, wakeElection } = this.#deps;
+    wakeElection?.();
     const known = leader?.();
     const targets = new Set(known === undefined ? [] : [known]);
     for (const voter of roster.view.voters) targets.add(voter);

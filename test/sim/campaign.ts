@@ -1,7 +1,7 @@
 /**
  * Runs the election simulator over a range of seeds, sums up the statistics and formats failures.
  */
-import type { Stats } from './checker.ts';
+import { emptyStats, type Stats } from './checker.ts';
 import { runSeed, type SeedResult } from './run-seed.ts';
 
 export interface CampaignOptions {
@@ -31,14 +31,7 @@ export function runSeeds(options: CampaignOptions): Campaign {
   const { from, seeds, outcomes = false, only, keepGoing = false } = options;
   const began = performance.now();
   const failures: SeedResult[] = [];
-  const stats: Stats = {
-    elections: 0,
-    certified: 0,
-    fenced: 0,
-    crashes: 0,
-    idle: 0,
-    replacedAtRest: 0,
-  };
+  const stats = emptyStats();
   let events = 0;
   let ms = 0;
   let refusals = 0;

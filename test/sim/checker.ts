@@ -45,6 +45,15 @@ export interface Stats {
   replacedAtRest: number;
 }
 
+export const emptyStats = (): Stats => ({
+  elections: 0,
+  certified: 0,
+  fenced: 0,
+  crashes: 0,
+  idle: 0,
+  replacedAtRest: 0,
+});
+
 /** The checker's record of one node. */
 interface NodeRecord {
   /** The votes that the node has sent, by term. */
@@ -68,14 +77,7 @@ interface NodeRecord {
 }
 
 export class Checker {
-  readonly stats: Stats = {
-    elections: 0,
-    certified: 0,
-    fenced: 0,
-    crashes: 0,
-    idle: 0,
-    replacedAtRest: 0,
-  };
+  readonly stats = emptyStats();
   readonly #world: World;
   readonly #outcomes: boolean;
   readonly #records: NodeRecord[] = [];

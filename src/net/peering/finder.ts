@@ -5,7 +5,10 @@
  */
 import type { PeerId as LibPeerId } from '@libp2p/interface';
 import type { KadDHT } from '@libp2p/kad-dht';
+import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { BUCKET_SIZE } from '../../dht/kad/kad-internals.ts';
+import { idOf } from '../common/connections.ts';
 import type { Finder } from './discovery.ts';
 
 /** kad-dht's routing table, which its public type does not expose. */
@@ -17,6 +20,12 @@ export interface RoutingTable {
 
 export const routingTableOf = (dht: KadDHT): RoutingTable =>
   (dht as unknown as { readonly routingTable: RoutingTable }).routingTable;
+
+/** Whether the routing table lacks a peer although it has room, because no bucket can be full. */
+export function isMissingFromTable(dht: KadDHT, peer: PeerId): boolean {
+  const { size, kb } = routingTableOf(dht);
+  return size < BUCKET_SIZE && ![...kb.toIterable()].some(({ peerId }) => idOf(peerId) === peer);
+}
 
 export function finderOf(dht: KadDHT): Finder {
   return {
