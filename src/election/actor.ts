@@ -34,7 +34,7 @@ const MAX_QUEUED_INPUTS = 2 * MAX_QUEUED_MESSAGES;
 const LATE_MS = 20;
 /** Number of event loop iterations to wait after a late timer. */
 const LATE_ITERATIONS = 3;
-/** A pending timer that is due this much too early is reset, which costs less than waking up. */
+/** Reset a pending timer if it would fire at least this much too early, to save a wake-up. */
 const TOO_EARLY_MS = 500;
 
 export interface ActorDeps

@@ -1,10 +1,10 @@
 /**
- * Looks up a member's latest announcement, the signed message in which it publishes
- * its addresses and state. Clients read it as the record `…:node@<cluster>:registry/self`.
+ * Looks up a member's latest announcement, the signed message in which it publishes its addresses
+ * and state. Clients read it as the record `…:node@<cluster>:registry/self`.
  *
- * Unlike other records, announcements are not stored in the DHT, because every host already
- * caches them. If the cached announcement is stale,
- * this host asks the member itself and a few other members for their latest copy.
+ * Unlike other records, announcements are not stored in the DHT, because every host already caches
+ * them. If the cached announcement is stale, this host asks the member itself and a few other
+ * members for their latest copy.
  * @module
  */
 

@@ -1,7 +1,6 @@
 /**
- * The announcement, a signed message in which a member publishes its addresses,
- * readiness and capabilities. This file has its wire format and a table of each peer's latest
- * announcement.
+ * The announcement, a signed message in which a member publishes its addresses, readiness and
+ * capabilities. This file has its wire format and a table of each peer's latest announcement.
  *
  * Age is measured on the receiver's monotonic clock, so hosts need no synchronized clocks. Sequence
  * numbers keep a replayed announcement from making a dead peer look alive.

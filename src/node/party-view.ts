@@ -15,8 +15,8 @@ import type { ReadinessMonitor } from './readiness/monitor.ts';
 
 /**
  * A member that has been silent this long is chosen for a session only as a last resort. Connected
- * hosts are heard every two seconds, so the member may be unplugged, but confirming that takes 5 s. One
- * unplugged participant would make a key generation fail.
+ * hosts send a frame at least every 2 s, so the member may be unplugged, but confirming that takes
+ * 5 s. One unplugged participant would make a key generation fail.
  */
 const SILENT_MS = 3_000;
 

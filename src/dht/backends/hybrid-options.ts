@@ -23,8 +23,8 @@ export function withDefaults(options: HybridOptions): MonitorOptions {
     thresholdErrors: all.fallbackThresholdErrors,
     backoffMs: all.fallbackBackoff,
     maxBackoffMs: Math.min(all.openIntervalMs, all.healthCheckInterval),
-    // Each health check of the node restarts the breaker's timer, which therefore expires only if
-    // those checks stop.
+    // The node runs a health check every `healthCheckInterval`, which restarts the breaker's timer.
+    // A slightly longer interval here keeps the breaker from probing a second time.
     intervalMs: all.healthCheckInterval + all.probeMs,
     probeMs: all.probeMs,
   };

@@ -47,8 +47,8 @@ export interface Links {
   /** Whether any other member is connected, whatever its role. */
   readonly isLinked: boolean;
   /**
-   * Number of live parties: those that are connected, or whose periodic announcement has recently
-   * arrived through other hosts.
+   * Number of live parties: those that are connected, or whose announcement has recently arrived
+   * through other hosts.
    */
   readonly live: number;
   /** How long {@link isIsolated} has been true, in ms. */

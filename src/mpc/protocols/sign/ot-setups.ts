@@ -21,6 +21,9 @@
  * Any member can change shares by creating or refreshing its own keys. So that it cannot keep two
  * hosts from ever having a setup, these renewals are rate-limited. Above the limit, the setup stops
  * serving the changed keys at once, and serves the others until the next renewal is due.
+ *
+ * Sessions borrow setups through an {@link OtPort}. It also holds what the ECDSA sessions of this
+ * host share besides setups: the limit on running attempts, and the ranking of the signers.
  * @module
  */
 import { z } from 'zod';
@@ -367,6 +370,10 @@ export class OtSetups {
     for (const setup of state.lent.keys()) setup.wipe();
   }
 
+  /**
+   * Replaces the setups with `peers` after a share of the key has changed (rule 19). The rate limit
+   * applies only if there is a setup or an exchange that other keys could still use.
+   */
   #renew(keyId: KeyId, peers: readonly PeerId[]): void {
     for (const peer of new Set(peers)) {
       const state = this.#stateOf(peer);

@@ -78,6 +78,7 @@ const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
   },
   ecdsa: {
     startAtOnce(context, slot) {
+      // The previous attempt, if there was one, is being replaced.
       recordFailure(context);
       const signers = directSigners(context, freeHolders(context));
       if (signers !== undefined) sendSigners(context, newCoordination(slot), signers);
