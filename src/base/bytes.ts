@@ -3,7 +3,7 @@
  * encoding and sort order everywhere.
  * @module
  */
-// A named import of `hash` would fail on Node 20.0, where the client package's launcher adds it.
+// Node before 20.12 has no `hash` export. The client's launcher adds it to the default export.
 import crypto from 'node:crypto';
 import { varint } from 'multiformats';
 import { base32 } from 'multiformats/bases/base32';
