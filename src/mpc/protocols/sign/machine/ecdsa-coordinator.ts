@@ -103,13 +103,18 @@ export const unpairedHolders = ({ session, coordination }: SigningState): readon
     ? []
     : [...coordination.ready.keys()].filter((peer) => !hasResponded(session, coordination, peer));
 
-/** Counts our current attempt as failed, and ends our own part in it. */
+/**
+ * Counts our current attempt as failed, and ends our own part in it. An aborted attempt is reported
+ * again when it is replaced. Only the first report counts, because it may name a dispute.
+ */
 export function recordFailure(context: StepContext, dispute?: Dispute): void {
   const { state, deps } = context;
   const signers = state.coordination?.signers;
   state.ecdsaRounds.endRunOf(deps.self);
   if (signers === undefined) return;
-  state.history = withFailure(state.history, signers, dispute);
+  const history = withFailure(state.history, signers, dispute);
+  if (history === state.history) return;
+  state.history = history;
   for (const peer of dispute ?? signers) if (peer !== deps.self) otPort(deps).slow(peer);
 }
 

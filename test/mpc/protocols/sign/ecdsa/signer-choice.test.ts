@@ -1,12 +1,15 @@
 /** The number of attempts until a coordinator finds honest signers, if no check names a cheater. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../../../src/base/brands.ts';
+import { recordFailure } from '../../../../../src/mpc/protocols/sign/machine/ecdsa-coordinator.ts';
+import { EcdsaRounds } from '../../../../../src/mpc/protocols/sign/machine/ecdsa-rounds.ts';
 import {
   chooseSigners,
   NO_FAILURES,
   nextPass,
   withFailure,
 } from '../../../../../src/mpc/protocols/sign/machine/signer-choice.ts';
+import type { StepContext } from '../../../../../src/mpc/protocols/sign/machine/step-context.ts';
 import { must } from '../dkls/parties.ts';
 
 const holdersOf = (count: number) => Array.from({ length: count }, (_, i) => `${i}` as PeerId);
@@ -58,4 +61,17 @@ it('repeats a failed set in the next pass, but never a disputed pair', () => {
   expect(choose(nextPass(failed))).toEqual(holders);
   const disputed = withFailure(NO_FAILURES, holders, [must(holders[0]), must(holders[1])]);
   expect(choose(nextPass(disputed))).toBeUndefined();
+});
+
+it('ranks only the two signers of a dispute last, also when their attempt is replaced', () => {
+  const signers = holdersOf(4);
+  const [self, accuser, accused] = signers as [PeerId, PeerId, PeerId];
+  const rankedLast: PeerId[] = [];
+  const context = {
+    state: { coordination: { signers }, history: NO_FAILURES, ecdsaRounds: new EcdsaRounds() },
+    deps: { self, ot: { slow: (peer: PeerId) => rankedLast.push(peer) } },
+  } as unknown as StepContext;
+  recordFailure(context, [accuser, accused]);
+  recordFailure(context);
+  expect(rankedLast).toEqual([accuser, accused]);
 });
