@@ -43,6 +43,15 @@ const bundledSecp256k1 = {
       : null,
 };
 
+/** A plugin that leaves out the libsodium addon, because this package has no native code. */
+const withoutNativeSodium = {
+  name: 'without-native-sodium',
+  load: (id: string) =>
+    id === join(root, 'src/base/native-sodium.ts')
+      ? 'export const nativeSodium = () => ({});'
+      : null,
+};
+
 /**
  * Bundles the command line and the age plugin.
  * @returns the source files whose code is included.
@@ -57,7 +66,7 @@ async function addProgram(stage: Stage): Promise<readonly string[]> {
     },
     platform: 'node',
     transform: { target: 'node20' },
-    plugins: [bundledSecp256k1],
+    plugins: [bundledSecp256k1, withoutNativeSodium],
     external: ['level'],
   });
   // Names are kept, so that stack traces stay readable.

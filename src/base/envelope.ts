@@ -11,6 +11,10 @@
  * Signing and verifying envelopes dominates the time of a failover or a threshold signature. Two
  * caches reduce it. One holds imported keys, because importing a key for each use doubles or
  * triples the cost. The other holds the hashes of envelopes that have already been verified.
+ *
+ * All hosts must agree on which envelopes are valid, and OpenSSL defines that. libsodium is faster
+ * and accepts a subset: it checks the same equation, and is stricter about points of small order
+ * and non-canonical keys. It therefore runs first, and OpenSSL decides on whatever it rejects.
  * @module
  */
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
@@ -20,6 +24,7 @@ import { BoundedMap } from './bounded-map.ts';
 import type { PeerId } from './brands.ts';
 import { taggedHashHex, toHex, utf8Bytes, varintBytes } from './bytes.ts';
 import { BzzzError } from './errors.ts';
+import { type NativeSodium, nativeSodium } from './native-sodium.ts';
 import type { Signer } from './ports.ts';
 
 /** All envelopes have this payload type. Only the domain distinguishes them. */
@@ -35,15 +40,37 @@ export interface OpenedEnvelope {
 export function createSigner(key: Ed25519PrivateKey): Signer {
   const { publicKey } = key;
   const peerId = publicKey.toString() as PeerId;
-  const privateKey = importPrivateKey(key);
+  const signBytes = signerOf(key);
   return {
     peerId,
     seal(domain, payload) {
-      const signature = new Uint8Array(sign(null, signedBytes(domain, payload), privateKey));
+      const signature = signBytes(signedBytes(domain, payload));
       const envelope = marshal({ publicKey: publicKey.raw, payload, signature });
       signers.set(hashOf(domain, envelope), peerId);
       return envelope;
     },
+  };
+}
+
+/** OpenSSL hashes faster than libsodium, which outweighs its slower arithmetic above this size. */
+const SODIUM_BYTES = 16_384;
+
+const sodiumFor = (data: Uint8Array): NativeSodium | undefined =>
+  data.length <= SODIUM_BYTES ? nativeSodium().library : undefined;
+
+/** Ed25519 is deterministic, so both libraries create the same signature. */
+function signerOf(key: Ed25519PrivateKey): (data: Uint8Array) => Uint8Array {
+  const privateKey = importPrivateKey(key);
+  // Derive the public half from the seed. Signing with a wrong one would reveal the private key.
+  const secretKey = Buffer.alloc(64);
+  const seed = key.raw.subarray(0, 32);
+  nativeSodium().library?.crypto_sign_seed_keypair(Buffer.alloc(32), secretKey, seed);
+  return (data) => {
+    const sodium = sodiumFor(data);
+    if (sodium === undefined) return sign(null, data, privateKey);
+    const signature = Buffer.allocUnsafe(64);
+    sodium.crypto_sign_detached(signature, data, secretKey);
+    return signature;
   };
 }
 
@@ -190,7 +217,11 @@ function verifySigner(domain: string, bytes: Uint8Array, parts: Parts): PeerId {
   if (known !== undefined) return known;
   const { publicKey, payload, signature } = parts;
   const { key, peerId } = importKey(publicKey);
-  if (!verify(null, signedBytes(domain, payload), key, signature)) {
+  const data = signedBytes(domain, payload);
+  const isValid =
+    sodiumFor(data)?.crypto_sign_verify_detached(signature, data, publicKey) === true ||
+    verify(null, data, key, signature);
+  if (!isValid) {
     throw new BzzzError('BAD_MESSAGE', 'invalid message signature', {
       why: 'the message was modified, or was signed for a different purpose or cluster',
     });

@@ -14,7 +14,8 @@ import {
 } from '../api/core/context.ts';
 import { Recorder } from '../audit/recorder.ts';
 import { openNetworkAccess } from '../auth/listener/network-access.ts';
-import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { BzzzError, errorText, toBzzzError } from '../base/errors.ts';
+import { nativeSodium } from '../base/native-sodium.ts';
 import type { Cancel, Logger } from '../base/ports.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
@@ -191,6 +192,9 @@ async function start(node: Node, effective: EffectiveConfig): Promise<void> {
   await node.start();
   const { log } = node.deps;
   log.info({ peerId: node.roster.self, addresses: node.network.addresses() }, 'started');
+  const { error } = nativeSodium();
+  if (error !== undefined)
+    log.info({ error: errorText(error) }, 'cannot load the libsodium addon; signing is slower');
   await clearFailure(effective.config.dataDir);
 }
 

@@ -245,6 +245,7 @@ describe('the source tree', () => {
     expect(atLeast(version('@libp2p/crypto'), [5, 1, 22])).toBe(true);
     // Bundles libsodium 1.0.22, whose check of points refuses those of mixed order.
     expect(atLeast(version('libsodium-wrappers-sumo'), [0, 8, 4])).toBe(true);
+    expect(atLeast(version('sodium-native'), [5, 2, 0])).toBe(true);
     expect(atLeast([15, 0, 22], [15, 0, 23])).toBe(false);
     const locked = Object.keys(JSON.parse(read('package-lock.json')).packages);
     expect(locked.filter((name) => /floodsub|@chainsafe\/libp2p-gossipsub/.test(name))).toEqual([]);

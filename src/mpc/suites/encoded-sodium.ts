@@ -1,21 +1,39 @@
 /**
- * edwards25519 and ristretto255 arithmetic on encoded points, using libsodium.
+ * edwards25519 and ristretto255 arithmetic on encoded points, using libsodium. The native addon
+ * has no ristretto255, so that group always runs in WebAssembly.
  * @module
  */
 import sodium from 'libsodium-wrappers-sumo';
+import { type NativeSodium, nativeSodium } from '../../base/native-sodium.ts';
 import { encodedGroup } from './encoded.ts';
 
 await sodium.ready;
 
 const POINT_BYTES = 32;
 
+/** Returns the point that `write` computes with the addon, or undefined if there is no addon. */
+function natively(write: (library: NativeSodium, out: Uint8Array) => void): Uint8Array | undefined {
+  const { library } = nativeSodium();
+  if (library === undefined) return undefined;
+  // An addon needs memory outside V8's heap. Taking it from Buffer's pool saves an allocation.
+  const out = Buffer.allocUnsafe(POINT_BYTES);
+  write(library, out);
+  return new Uint8Array(out);
+}
+
 /** The prime-order subgroup of edwards25519 (RFC 9591 §6.1). */
 export const encodedEd25519 = encodedGroup({
   pointBytes: POINT_BYTES,
-  base: (scalar) => sodium.crypto_scalarmult_ed25519_base_noclamp(scalar),
-  multiply: (scalar, point) => sodium.crypto_scalarmult_ed25519_noclamp(scalar, point),
-  add: (a, b) => sodium.crypto_core_ed25519_add(a, b),
-  isValid: (point) => sodium.crypto_core_ed25519_is_valid_point(point),
+  base: (scalar) =>
+    natively((library, out) => library.crypto_scalarmult_ed25519_base_noclamp(out, scalar)) ??
+    sodium.crypto_scalarmult_ed25519_base_noclamp(scalar),
+  multiply: (scalar, point) =>
+    natively((library, out) => library.crypto_scalarmult_ed25519_noclamp(out, scalar, point)) ??
+    sodium.crypto_scalarmult_ed25519_noclamp(scalar, point),
+  add: (a, b) =>
+    natively((library, out) => library.crypto_core_ed25519_add(out, a, b)) ??
+    sodium.crypto_core_ed25519_add(a, b),
+  isValid: (point) => (nativeSodium().library ?? sodium).crypto_core_ed25519_is_valid_point(point),
 });
 
 const RISTRETTO_IDENTITY = new Uint8Array(POINT_BYTES);

@@ -1,6 +1,6 @@
 /**
  * The interface for fast group arithmetic on encoded points, used on the signing hot path. The
- * implementations are C libraries compiled to WebAssembly. They are four to eight times as fast as
+ * implementations are C libraries, native or in WebAssembly. They are several times as fast as
  * JavaScript's bigint arithmetic, and they run in constant time for secret scalars, which bigint
  * arithmetic does not.
  * @module
