@@ -30,8 +30,8 @@ export interface Random {
 export interface WriteOptions {
   readonly sync?: boolean;
   /**
-   * Start the write at once if the store is idle, instead of waiting for other writes to join it.
-   * The write then overlaps with the computation that follows the call.
+   * Start the write at once unless a commit is in progress, instead of waiting for later writes to
+   * join it. The write then overlaps with the work that follows the call.
    */
   readonly immediate?: boolean;
 }

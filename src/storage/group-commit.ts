@@ -6,7 +6,6 @@
  * machine. One signature causes six writes on each host, most of them at the same time.
  * @module
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { WriteOptions } from '../base/ports.ts';
 import type { Database } from './reopen-after-failure.ts';
 
@@ -31,6 +30,8 @@ class GroupCommitter {
   #pending: Request[] = [];
   #sync = false;
   #running: Promise<void> | undefined;
+  /** Ends the wait for more writes, if there is one. */
+  #endWait: (() => void) | undefined;
 
   constructor(commit: (changes: readonly Change[], options: Options) => Promise<void>) {
     this.#commit = commit;
@@ -45,6 +46,7 @@ class GroupCommitter {
       this.#pending.push({ changes, done, failed });
       this.#sync ||= sync;
       this.#running ??= this.#run(immediate);
+      if (immediate) this.#endWait?.();
     });
   }
 
@@ -57,7 +59,7 @@ class GroupCommitter {
     for (let waits = !immediate; this.#pending.length > 0; waits = true) {
       // The writes that one event causes arrive over several microtasks. Wait for all of them, or a
       // caller would wait for two commits.
-      if (waits) await nextTurn();
+      if (waits) await this.#waitForMore();
       const group = this.#pending;
       const options = { sync: this.#sync };
       this.#pending = [];
@@ -65,6 +67,13 @@ class GroupCommitter {
       await this.#write(group, options);
     }
     this.#running = undefined;
+  }
+
+  #waitForMore(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#endWait = resolve;
+      setImmediate(resolve);
+    });
   }
 
   async #write(group: readonly Request[], options: Options): Promise<void> {

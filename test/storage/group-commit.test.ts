@@ -75,6 +75,14 @@ describe('writes', () => {
     expect(slow.groups.map(({ keys }) => keys)).toEqual(['a', 'b c']);
   });
 
+  it('do not wait for the end of the turn once an immediate write joins them', async () => {
+    const all = [db.put('a', bytes), db.put('b', bytes, { immediate: true } as object)];
+    await Promise.resolve();
+    expect(slow.groups).toEqual([{ keys: 'a b', sync: false }]);
+    await slow.release();
+    await Promise.all(all);
+  });
+
   it('are all fsynced before they are acknowledged if any write in the group asks for it', async () => {
     const both = [db.put('a', bytes), db.put('b', bytes, { sync: true })];
     await nextTurn();

@@ -103,7 +103,10 @@ export class Outbox {
   hold(result: HeldResult): void {
     const { address, role, record } = result;
     this.#held.set(seriesId(address), result);
-    this.#write(address, () => this.#deps.kv.put(address, encode({ v: VERSION, role, record })));
+    // The author's client waits for this write, so it must start before the result is sent to the
+    // other hosts.
+    const options = { immediate: role === 'author' };
+    this.#write(address, () => this.#deps.kv.put(address, encode({ v: VERSION, role, record }), options));
   }
 
   /** Deletes a result after it has been published. */
