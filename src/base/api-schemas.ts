@@ -6,13 +6,14 @@
  */
 import { z } from 'zod';
 import { LIMITS } from './limits.ts';
+import { memoize } from './memoize.ts';
 
 type ReadonlyDeep<T> = unknown extends T ? T : { readonly [K in keyof T]: ReadonlyDeep<T[K]> };
 
 /** The deeply read-only type of a response, derived from its schema. */
 export type ViewOf<S extends z.ZodType> = ReadonlyDeep<z.output<S>>;
 
-export const text = (max: number) => z.string().min(1).max(max);
+export const text = memoize((max: number) => z.string().min(1).max(max));
 export const peerId = z.string().meta({ description: 'Peer ID in base58' });
 export const hex = z
   .string()

@@ -12,6 +12,7 @@ import { z } from 'zod';
 import type { Epoch, PeerId, Term } from './brands.ts';
 import { equalBytes, flatText, sha256 } from './bytes.ts';
 import { BzzzError } from './errors.ts';
+import { memoize } from './memoize.ts';
 import { readPlain, writePlain } from './plain-cbor.ts';
 
 const SHA2_256 = 0x12;
@@ -97,6 +98,8 @@ function compiledIfBusy<T>(schema: z.ZodType<T>): z.ZodType<T> {
 
 const UPDATE = 'upgrade bzzz on the host that rejected the message';
 
+const must = z.array(z.string().min(1).max(64)).max(32).exactOptional();
+
 /**
  * A forward-compatible schema for a peer message. Unknown fields are ignored, because the sender
  * may run a newer version. If ignoring a field would change the meaning of the message, the sender
@@ -106,16 +109,15 @@ const UPDATE = 'upgrade bzzz on the host that rejected the message';
  * because all versions must interpret it identically.
  */
 export function wireObject<Shape extends z.core.$ZodLooseShape>(shape: Shape) {
-  const must = z
-    .array(z.string().min(1).max(64))
-    .max(32)
-    .superRefine((names, context) => {
-      const unknown = names.find((name) => !Object.hasOwn(shape, name));
-      if (unknown === undefined) return;
-      const message = `field ${JSON.stringify(unknown)} is not supported by this version of bzzz`;
-      context.addIssue({ code: 'custom', message });
-    });
-  return z.object({ ...shape, must: must.exactOptional() }).transform(withoutMust);
+  return z.object({ ...shape, must }).transform((message, context) => {
+    const names = (message as { must?: string[] }).must;
+    const unknown = names?.find((name) => !Object.hasOwn(shape, name));
+    if (unknown !== undefined) {
+      const text = `field ${JSON.stringify(unknown)} is not supported by this version of bzzz`;
+      context.addIssue({ code: 'custom', path: ['must'], message: text });
+    }
+    return withoutMust(message);
+  });
 }
 
 /** Removes `must` after validation, so that callers do not forward it. */
@@ -131,22 +133,32 @@ export const contentCid = (bytes: Uint8Array): CID =>
 /** Returns the pin of some content: its CID as a string, which is suitable as a map key. */
 export const contentPin = (bytes: Uint8Array): string => flatText(contentCid(bytes).toString());
 
-/** Schemas for field types that many messages share. */
+const hash = z
+  .string()
+  .regex(/^[0-9a-f]{64}$/, 'expected 32 bytes in hex')
+  .transform((s) => s);
+
+/**
+ * Schemas for field types that many messages share. Equal fields share one schema object, because
+ * each takes several kilobytes.
+ */
 export const field = {
   /**
    * Exactly `length` bytes. They are copied, because received bytes are views into network buffers.
    */
-  bytes: (length: number) =>
+  bytes: memoize((length: number) =>
     z
       .instanceof(Uint8Array)
       .refine((b) => b.length === length, { message: `expected ${length} bytes` })
       .transform((b) => new Uint8Array(b)),
-  bytesUpTo: (max: number) =>
+  ),
+  bytesUpTo: memoize((max: number) =>
     z
       .instanceof(Uint8Array)
       .refine((b) => b.length <= max, { message: `expected at most ${max} bytes` })
       .transform((b) => new Uint8Array(b)),
-  text: (max: number) => z.string().max(max),
+  ),
+  text: memoize((max: number) => z.string().max(max)),
   /** An Ed25519 peer id in base58. */
   peerId: z
     .string()
@@ -162,9 +174,5 @@ export const field = {
     .min(0)
     .transform((n) => n as Term),
   /** Lower-case hex of a 32-byte hash, branded by the caller. */
-  hash: <B extends string>() =>
-    z
-      .string()
-      .regex(/^[0-9a-f]{64}$/, 'expected 32 bytes in hex')
-      .transform((s) => s as B),
+  hash: <B extends string>() => hash as z.ZodPipe<z.ZodString, z.ZodTransform<B, string>>,
 } as const;

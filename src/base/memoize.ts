@@ -12,6 +12,16 @@ export function memoizeLast<T>(): (inputs: readonly unknown[], compute: () => T)
   };
 }
 
+/** Memoizes a function of one argument. Entries are never evicted, so pass only constants. */
+export function memoize<K, V extends object>(compute: (key: K) => V): (key: K) => V {
+  const known = new Map<K, V>();
+  return (key) => {
+    const value = known.get(key) ?? compute(key);
+    known.set(key, value);
+    return value;
+  };
+}
+
 /**
  * A map that counts its modifications. Use `changes` as a memoization input for values derived from
  * the whole map.

@@ -106,6 +106,13 @@ describe('a message from a newer version', () => {
     expect(() => read({ v: 1, n: 7, must: 'mood' })).toThrow(/beat: must: /);
   });
 
+  it('is still rejected after its schema has been compiled', () => {
+    for (let use = 0; use < 100; use++) {
+      expect(read({ v: 1, n: 7, must: ['n'] })).toEqual({ v: 1, n: 7 });
+      expect(() => read({ v: 1, n: 7, must: ['mood'] })).toThrow(/must: field "mood"/);
+    }
+  });
+
   it('can be part of a discriminated union', () => {
     const either = z.discriminatedUnion('t', [
       wireObject({ t: z.literal('a'), x: field.uint }),
