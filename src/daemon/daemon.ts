@@ -5,6 +5,7 @@
  * @module
  */
 
+import { flushCompileCache } from 'node:module';
 import { Api } from '../api/api.ts';
 import {
   createNodeContext,
@@ -87,6 +88,8 @@ async function run(
   // Import the YAML parser now, although only a configuration reload may need it. A package upgrade
   // can delete this release's files while the daemon runs, and a later import would fail.
   await import('yaml');
+  // Node keeps the compile cache of every loaded file in memory until it is flushed.
+  flushCompileCache();
   const events = new EventLog(clock);
   const recorder = new Recorder(events, clock, log.child({ component: 'audit' }));
   const version = programVersion();
