@@ -1,0 +1,4 @@
+/** Type declarations for slim-dependencies.mjs. */
+import type { Plugin } from 'rolldown';
+
+export function slimDependencies(): Plugin;
