@@ -2,7 +2,7 @@
  * Tests that each host hashes a message of up to 1 MiB only once, however many components need the
  * hash.
  */
-import { createHash, type Hash } from 'node:crypto';
+import crypto, { createHash, type Hash } from 'node:crypto';
 import { afterEach, expect, it, vi } from 'vitest';
 import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
 
@@ -14,6 +14,15 @@ const SIZE = 1_048_576;
  */
 function countHashes(): ReadonlyMap<ArrayBufferLike, number> {
   const counts = new Map<ArrayBufferLike, number>();
+  const count = (data: unknown): void => {
+    if (data instanceof Uint8Array && data.length === SIZE)
+      counts.set(data.buffer, (counts.get(data.buffer) ?? 0) + 1);
+  };
+  const { hash } = crypto;
+  vi.spyOn(crypto, 'hash').mockImplementation((...args) => {
+    if (args[0] === 'sha256') count(args[1]);
+    return Reflect.apply(hash, crypto, args);
+  });
   const begun = new WeakMap<Hash, unknown>();
   const prototype: Hash = Object.getPrototypeOf(createHash('sha256'));
   const { update, digest } = prototype;
@@ -23,10 +32,7 @@ function countHashes(): ReadonlyMap<ArrayBufferLike, number> {
   });
   vi.spyOn(prototype, 'digest').mockImplementation(function (this: Hash, ...args: unknown[]) {
     const value = Reflect.apply(digest, this, args);
-    const data = begun.get(this);
-    if (data instanceof Uint8Array && data.length === SIZE && value.length === 32) {
-      counts.set(data.buffer, (counts.get(data.buffer) ?? 0) + 1);
-    }
+    if (value.length === 32) count(begun.get(this));
     return value;
   });
   return counts;
