@@ -45,7 +45,8 @@ function isUsed(path: string, platform: string): boolean {
   if (['deps', 'test', 'types', 'node_modules'].includes(top ?? '')) return false;
   // These scripts of node-gyp-build only run during `npm install`, and would need a system Node.
   if (['bin.js', 'build-test.js', 'optional.js'].includes(path)) return false;
-  return /licen[cs]e/i.test(path) || !/\.(?:md|d\.[cm]?ts|cc|gyp|h|bare|musl\.node)$/.test(path);
+  if (path === 'CMakeLists.txt') return false;
+  return /licen[cs]e/i.test(path) || !/\.(?:md|d\.[cm]?ts|cc?|gyp|h|bare|musl\.node)$/.test(path);
 }
 
 /** Adds the program in npm's layout, so that `bin/bzzz` finds its files at the usual paths. */

@@ -52,8 +52,9 @@ describe.skipIf(!hasDpkg)('the packages', () => {
 
   it('differ between architectures only in compiled files', () => {
     const [amd64, arm64] = [contents('amd64'), contents('arm64')];
-    expect(amd64.machines).toEqual([MACHINES.amd64, MACHINES.amd64]);
-    expect(arm64.machines).toEqual([MACHINES.arm64, MACHINES.arm64]);
+    // Node, LevelDB and libsodium.
+    expect(amd64.machines).toEqual(Array(3).fill(MACHINES.amd64));
+    expect(arm64.machines).toEqual(Array(3).fill(MACHINES.arm64));
     const common = (names: readonly string[]) =>
       names.filter((name) => !/linux-|\.node$/.test(name));
     expect(common(arm64.names)).toEqual(common(amd64.names));

@@ -106,7 +106,9 @@ export class Outbox {
     // The author's client waits for this write, so it must start before the result is sent to the
     // other hosts.
     const options = { immediate: role === 'author' };
-    this.#write(address, () => this.#deps.kv.put(address, encode({ v: VERSION, role, record }), options));
+    this.#write(address, () =>
+      this.#deps.kv.put(address, encode({ v: VERSION, role, record }), options),
+    );
   }
 
   /** Deletes a result after it has been published. */
