@@ -145,8 +145,6 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
       // These are upper bounds. Peering sets a shorter timeout on each dial.
       dialTimeout: DIAL_TIMEOUT_MS.longest,
       addressDialTimeout: DIAL_TIMEOUT_MS.longest,
-      // Only peering decides when to redial.
-      reconnectRetries: 0,
       inboundUpgradeTimeout: DIAL_TIMEOUT_MS.longest,
       outboundStreamProtocolNegotiationTimeout: 3_000,
       inboundStreamProtocolNegotiationTimeout: 3_000,
@@ -174,6 +172,16 @@ export async function startHost(host: Host, listen: readonly string[]): Promise<
       cause,
     });
   }
+  // Only peering decides when to redial. libp2p would try at once whenever a DHT neighbor
+  // disconnects. The gater denies that dial, but the attempt delays a failover.
+  (host as unknown as HostInternals).components.connectionManager.reconnectQueue.stop();
+}
+
+/** Private fields of js-libp2p, whose exact version package.json fixes. */
+interface HostInternals {
+  readonly components: {
+    readonly connectionManager: { readonly reconnectQueue: { stop(): void } };
+  };
 }
 
 /**

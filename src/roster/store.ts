@@ -105,7 +105,7 @@ export async function saveRoster(store: KeyValue, write: RosterWrite): Promise<v
   else if (consent !== undefined) {
     ops.push({ type: 'put', key: 'consent', value: encode(consent) });
   }
-  await store.batch(ops, { sync: true });
+  await store.batch(ops, { sync: true, immediate: true });
 }
 
 async function loadGenesis(store: KeyValue, given: Uint8Array | undefined): Promise<Genesis> {

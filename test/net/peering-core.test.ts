@@ -9,6 +9,7 @@ import {
   type PeeringEffect,
   type PeeringInput,
   type PeeringState,
+  REDIAL_MS,
   stepPeering,
 } from '../../src/net/peering/peering-core.ts';
 
@@ -148,6 +149,8 @@ describe('stepPeering', () => {
     world.input({ type: 'want', keys: ['a'] });
     world.run(1_000);
     world.input({ type: 'lost', key: 'a' });
+    world.run(REDIAL_MS - 1);
+    expect(world.dials).toHaveLength(1);
     world.run(1_000);
     expect(world.dials).toHaveLength(2);
     world.input({ type: 'want', keys: [] });

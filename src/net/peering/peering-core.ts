@@ -10,7 +10,7 @@
  * | dialling | failed | evict from the DHT; back off from 0.5 s up to 15 s |
  * | dialling | connected | none |
  * | waiting | hint | dial at once, but at most every 0.5 s |
- * | connected | lost | dial after a short jitter |
+ * | connected | lost | dial after a short pause |
  * | any | want, without this target | drop the target |
  *
  * A host that accepts the connection but does not finish the handshake in time is overloaded. Each
@@ -83,6 +83,11 @@ const JITTER_MS = 50;
  * other at once, they then open only one connection.
  */
 const YIELD_MS = 400;
+/**
+ * The pause between a lost connection and the next dial. If the peer was the leader, the election
+ * runs during this time, and a failing dial would delay it by several milliseconds of CPU time.
+ */
+export const REDIAL_MS = 150;
 /** The most concurrent dials. */
 const MAX_DIALS = 8;
 
@@ -134,7 +139,8 @@ function transition(
     case 'connected':
       return { ...target, state: 'connected', attempts: 0, slow: 0 };
     case 'lost':
-      return target.state === 'connected' ? { ...target, state: 'waiting', dueAt: soon } : target;
+      if (target.state !== 'connected') return target;
+      return { ...target, state: 'waiting', dueAt: soon + REDIAL_MS };
     case 'hint': {
       if (target.state !== 'waiting') return target;
       const dueAt = Math.min(target.dueAt, Math.max(soon, target.lastDialAt + HINT_GAP_MS));
