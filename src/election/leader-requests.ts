@@ -7,6 +7,7 @@
  */
 
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
+import type { Topic } from '../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { pause } from '../base/pause.ts';
@@ -118,16 +119,17 @@ export class LeaderRequests {
   }
 
   async transfer(to: PeerId | undefined, force: boolean): Promise<Leadership> {
-    const { self, direct, watch, leaderWaitMs } = this.#deps;
+    const { self, watch, leaderWaitMs } = this.#deps;
     this.#assertVoter('transfer leadership');
-    const old = await this.#withLeader(async ({ leader }) => {
+    const old = await this.#withLeader(async (current) => {
+      const { leader } = current;
       if (leader === to)
         throw new BzzzError('CONFLICT', `${to} is already the leader`, {
           hint: 'no action is needed',
         });
       if (leader === self) return this.transferLocally(to, force);
       const body = leaderWire.transfer.encode({ to: to ?? null, force });
-      await direct.request(leader, LEADER_TOPICS.transfer, body, leaderWaitMs);
+      await this.#requestSuccession(current, LEADER_TOPICS.transfer, body, to);
     });
     await watch.until((now) => now !== undefined && now.term > old.term, leaderWaitMs);
     const now = watch.current;
@@ -149,13 +151,36 @@ export class LeaderRequests {
   }
 
   async stepDown(): Promise<{ readonly term: Term }> {
-    const { self, direct, leaderWaitMs } = this.#deps;
+    const { self } = this.#deps;
     this.#assertVoter('request that the leader step down');
-    const { term } = await this.#withLeader(async ({ leader }) => {
-      if (leader === self) return this.stepDownLocally();
-      await direct.request(leader, LEADER_TOPICS.stepDown, new Uint8Array(), leaderWaitMs);
+    const { term } = await this.#withLeader(async (current) => {
+      if (current.leader === self) return this.stepDownLocally();
+      await this.#requestSuccession(current, LEADER_TOPICS.stepDown, new Uint8Array());
     });
     return { term };
+  }
+
+  /**
+   * Asks another node to end its leadership. If it is replaced before it responds, the request has
+   * reached its goal, unless the successor should have been `to`.
+   * @throws NOT_LEADER if the request must be repeated with the successor.
+   */
+  async #requestSuccession(
+    { leader, term }: Leadership,
+    topic: Topic,
+    body: Uint8Array,
+    to?: PeerId,
+  ): Promise<void> {
+    const { direct, watch, leaderWaitMs } = this.#deps;
+    try {
+      await watch.unlessReplaced(direct.request(leader, topic, body, leaderWaitMs));
+    } catch (thrown) {
+      const now = watch.current;
+      const isReplaced = now !== undefined && now.term > term;
+      if (!isReplaced || toBzzzError(thrown).code !== 'LEADERSHIP_LOST') throw thrown;
+      if (to === undefined || to === now.leader) return;
+      throw new BzzzError('NOT_LEADER', `${leader} is no longer the leader`, { cause: thrown });
+    }
   }
 
   /** Ends this node's own leadership. */

@@ -3,7 +3,7 @@
  * the value. Other code subscribes to changes or waits for a condition.
  * @module
  */
-import type { BzzzError } from '../base/errors.ts';
+import { BzzzError } from '../base/errors.ts';
 import type { Cancel, Clock } from '../base/ports.ts';
 import type { Leadership } from './machine/types.ts';
 
@@ -58,6 +58,24 @@ export class LeaderWatch {
   onChange(listener: Listener): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
+  }
+
+  /**
+   * Settles like `request`, unless this node learns of another leader or term first. A silent
+   * leader would otherwise hold the request until its timeout.
+   * @throws LEADERSHIP_LOST, in which case the request may have taken effect.
+   */
+  unlessReplaced<T>(request: Promise<T>): Promise<T> {
+    const before = this.#current;
+    return new Promise((resolve, reject) => {
+      const unsubscribe = this.onChange((now) => {
+        if (now === undefined || (now.term === before?.term && now.leader === before.leader))
+          return;
+        unsubscribe();
+        reject(new BzzzError('LEADERSHIP_LOST', 'the leader changed before it responded'));
+      });
+      request.then(resolve, reject).finally(unsubscribe);
+    });
   }
 
   /** Resolves to true as soon as `predicate` holds, or to false after `ms` or {@link end}. */

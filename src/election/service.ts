@@ -338,6 +338,14 @@ export class ElectionService {
   }
 
   /**
+   * Abandons a request to the leader as soon as another leader is known.
+   * @throws LEADERSHIP_LOST, in which case the request may have taken effect.
+   */
+  unlessReplaced<T>(request: Promise<T>): Promise<T> {
+    return this.#leaderWatch.unlessReplaced(request);
+  }
+
+  /**
    * Asks the leader to commit a roster change, and resolves once this node has the new entry.
    * @throws NOT_A_VOTER unless this node is a voter or is removing itself; NO_LEADER or TIMEOUT,
    * after which the change may still be applied; the errors of roster/membership.ts.

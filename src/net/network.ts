@@ -105,7 +105,7 @@ export interface NetworkDeps extends NetEnv {
    * Locates the leader, which decides on requests to join or leave the cluster. Absent if elections
    * are disabled.
    */
-  readonly election?: Pick<JoinDeps, 'leader' | 'wakeElection' | 'handOver'>;
+  readonly election?: Pick<JoinDeps, 'leader' | 'wakeElection' | 'unlessReplaced' | 'handOver'>;
   /** The configuration of kad-dht. `datastore` holds its records. */
   readonly kad: HostDeps['kad'];
   readonly datastore: HostDeps['datastore'];

@@ -333,6 +333,8 @@ function policyProgramOf(
 const lateElection = (node: () => Assembled | undefined) => ({
   leader: () => node()?.leadership.election.leader()?.peerId,
   wakeElection: () => node()?.leadership.election.wake(),
+  unlessReplaced: <T>(request: Promise<T>) =>
+    node()?.leadership.election.unlessReplaced(request) ?? request,
   handOver: async () => node()?.leadership.handOver(),
 });
 

@@ -37,6 +37,8 @@ export interface JoinDeps extends DeciderDeps {
   readonly leader?: () => PeerId | undefined;
   /** Called before a request to the leader, so that a silent leader is replaced promptly. */
   readonly wakeElection?: () => void;
+  /** Rejects with LEADERSHIP_LOST if another leader is elected before `request` settles. */
+  readonly unlessReplaced?: <T>(request: Promise<T>) => Promise<T>;
   /** Transfers leadership to another voter if possible. Never rejects. */
   readonly handOver?: () => Promise<void>;
 }
@@ -219,15 +221,15 @@ export class MembershipRequests {
       }
       if (clock.now() >= until)
         throw new BzzzError('NO_LEADER', 'the cluster has no leader', { why });
-      await pause(clock, POLL_MS);
+      if (response === 'electing') await pause(clock, POLL_MS);
     }
   }
 
-  /** Asks the leader, then each other voter in turn, until one decides. */
+  /** Asks the leader, then each other voter in turn, until one decides or the leader changes. */
   async #forwardToVoters(
     request: Uint8Array,
-  ): Promise<MembershipResponse | 'electing' | 'silence'> {
-    const { roster, forward, leader, wakeElection } = this.#deps;
+  ): Promise<MembershipResponse | 'electing' | 'replaced' | 'silence'> {
+    const { roster, leader, wakeElection } = this.#deps;
     wakeElection?.();
     const known = leader?.();
     const targets = new Set(known === undefined ? [] : [known]);
@@ -236,8 +238,9 @@ export class MembershipRequests {
     // A sole voter may not have elected itself yet. It has nobody to ask and can only wait.
     let electing = roster.hasCertifier && targets.size === 0;
     for (const voter of targets) {
-      const response = await this.#forwardTo(voter, request, forward);
+      const response = await this.#forwardTo(voter, request);
       if (response === undefined) continue;
+      if (response === 'replaced') return response;
       if (!response.ok && RETRY_REFUSALS.has(response.error.code)) electing = true;
       else if (response.ok || response.error.code !== 'NOT_A_VOTER') {
         if (response.ok) await this.#tryAppend(response.entries);
@@ -250,12 +253,14 @@ export class MembershipRequests {
   async #forwardTo(
     voter: PeerId,
     request: Uint8Array,
-    forward: JoinDeps['forward'],
-  ): Promise<MembershipResponse | undefined> {
+  ): Promise<MembershipResponse | 'replaced' | undefined> {
+    const { forward, unlessReplaced } = this.#deps;
     try {
-      return decodeMembershipResponse(await forward(voter, request));
+      const response = forward(voter, request);
+      return decodeMembershipResponse(await (unlessReplaced?.(response) ?? response));
     } catch (thrown) {
       const error = toBzzzError(thrown, 'PEER_UNREACHABLE').toShape();
+      if (error.code === 'LEADERSHIP_LOST') return 'replaced';
       this.#deps.log.warn(
         { voter, error },
         'voter did not respond to a join or leave request; trying the other voters',

@@ -3,6 +3,7 @@
  * not beside a host of release 7c34aee0. The tests are consecutive stages of one cluster.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { LIMITS } from '../../src/base/limits.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import {
   agreedLeader,
@@ -118,6 +119,22 @@ it('wakes every voter for a request on a follower', async () => {
 it('replaces a leader that hangs at rest', async () => {
   await untilResting(cluster.nodes);
   await replaceSilentLeader();
+});
+
+it('submits a job to the successor of a leader that hangs, without waiting for a response', async () => {
+  // Any wait for the hung host takes a full request timeout. Retry if the machine is just as slow.
+  await until('a prompt submission', async () => {
+    const { node: leader } = await agreedLeader(cluster.nodes);
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    const since = performance.now();
+    await leader.kill('SIGSTOP');
+    try {
+      await follower.post('/v1/jobs', { kind: 'repair', subject: 'missing' });
+      return performance.now() - since < LIMITS.directRequestMs;
+    } finally {
+      await leader.kill('SIGCONT');
+    }
+  });
 });
 
 it('does not rest beside a host that sets the election timeout, even to its default', async () => {

@@ -167,6 +167,23 @@ describe('a transfer', () => {
     expect(clock.now()).toBe(LEADER_WAIT_MS);
   });
 
+  it('succeeds as soon as the chosen voter replaces a silent leader', async () => {
+    const { clock, requests, request, elect, run } = await setUp(ben);
+    request.mockReturnValue(new Promise(() => {}));
+    clock.after(10, () => elect(cyd, 2));
+    expect(await run(requests.transfer(cyd.peerId, true))).toEqual({ leader: cyd.peerId, term: 2 });
+    expect(request).toHaveBeenCalledTimes(1);
+  });
+
+  it('is repeated if another voter replaces a silent leader', async () => {
+    const { clock, requests, request, elect, run } = await setUp(ben);
+    request.mockReturnValueOnce(new Promise(() => {}));
+    clock.after(10, () => elect(cyd, 2));
+    clock.after(20, () => elect(ada, 3));
+    expect(await run(requests.transfer(ada.peerId, true))).toEqual({ leader: ada.peerId, term: 3 });
+    expect(request.mock.calls.map(([to]) => to)).toEqual([ben.peerId, cyd.peerId]);
+  });
+
   it('fails with NO_LEADER if no leader is elected in time', async () => {
     const { requests, run } = await setUp(undefined);
     await expect(run(requests.transfer(undefined, true))).rejects.toMatchObject({
@@ -176,6 +193,14 @@ describe('a transfer', () => {
 });
 
 describe('a step-down', () => {
+  it('succeeds as soon as a silent leader is replaced, and spares the successor', async () => {
+    const { clock, requests, request, elect, run } = await setUp(ben);
+    request.mockReturnValue(new Promise(() => {}));
+    clock.after(10, () => elect(cyd, 2));
+    expect(await run(requests.stepDown())).toEqual({ term: 1 });
+    expect(request).toHaveBeenCalledTimes(1);
+  });
+
   it('is retried with the next leader after NOT_LEADER', async () => {
     const { clock, requests, request, elect, run } = await setUp(ben);
     request.mockRejectedValueOnce(failure('NOT_LEADER'));

@@ -123,6 +123,20 @@ describe('a join request in a cluster with an election', () => {
     expect(net.asked).toContain(ben.peerId);
   });
 
+  test('goes to the successor of a silent leader as soon as it is elected', async () => {
+    const { net, b, d } = await voters();
+    net.election!.leader = ada.peerId;
+    net.silent.add(ada.peerId);
+    const response = d.membership.serveJoin(buildRequest(await invite(b), eve), eve.peerId);
+    await expect.poll(() => net.asked).toEqual([ada.peerId]);
+    net.election!.leader = ben.peerId;
+    net.replaced.reject(new BzzzError('LEADERSHIP_LOST', 'replaced'));
+    net.replaced = Promise.withResolvers();
+    // The clock stands still, so any wait for a timer would hang.
+    expect(outcomeOf(await response)).toBe('ok');
+    expect(net.asked).toEqual([ada.peerId, ben.peerId]);
+  });
+
   test('goes to the next leader if the first one does not respond', async () => {
     const { net, b, d } = await voters();
     net.election!.leader = ada.peerId;

@@ -23,6 +23,10 @@ export interface Host extends TestNode {
 export class Net {
   readonly hosts = new Map<PeerId, Host>();
   readonly cut = new Set<PeerId>();
+  /** Hosts that receive forwarded requests but never respond. */
+  readonly silent = new Set<PeerId>();
+  /** Reject it to tell all hosts that the leader has changed. */
+  replaced = Promise.withResolvers<never>();
   /** The members to which requests were forwarded, in order. */
   readonly asked: PeerId[] = [];
   /** Issuers that were asked about an invitation. */
@@ -59,6 +63,7 @@ export class Net {
       invitations,
       forward: async (to, request) => {
         this.asked.push(to);
+        if (this.silent.has(to)) return new Promise(() => {});
         return this.reach(to).membership.serveForwarded(request, signer.peerId);
       },
       ...this.#electing(signer.peerId),
@@ -74,6 +79,7 @@ export class Net {
     if (election === undefined) return {};
     return {
       leader: () => election.leader,
+      unlessReplaced: (request) => Promise.race([request, this.replaced.promise]),
       handOver: async () => this.handOver(),
       askIssuer: async (issuer, query) => {
         this.issuers.push(issuer);

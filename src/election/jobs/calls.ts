@@ -48,6 +48,11 @@ export const abortable = (
     }),
 });
 
+/** Wraps `direct` for requests to the leader, which end as soon as that leader is replaced. */
+export const toLeader = (direct: Requester, deps: Pick<JobDeps, 'unlessReplaced'>): Requester => ({
+  request: (to, topic, body) => deps.unlessReplaced(direct.request(to, topic, body)),
+});
+
 /**
  * Checks that a request comes from the current leader. From then on, this node rejects requests
  * with a lower term.

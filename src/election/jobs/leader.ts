@@ -201,8 +201,12 @@ export class JobLeader {
   async #takeOver(): Promise<void> {
     const direct = this.#direct;
     const { clusterId, signer, log, clock, emit } = this.#deps;
+    // The first attempt treats a silent predecessor like a disconnected one, instead of waiting for
+    // the request's timeout. Any majority of the voters has every committed change.
+    let skipped = this.#deps.silentPredecessor();
     while (!this.#signal.aborted) {
-      const reachable = [...this.#present()];
+      const reachable = [...this.#present()].filter((peer) => peer !== skipped);
+      skipped = undefined;
       const voters = this.#deps.voters();
       try {
         const found = await takeOver({ direct, clusterId, voters, reachable, log }, this.term);

@@ -47,6 +47,10 @@ export interface JobDeps extends Env {
   leader(): { readonly peerId: PeerId; readonly term: Term } | undefined;
   /** Called before a request to the leader, so that a silent leader is replaced promptly. */
   wakeElection(): void;
+  /** Rejects with LEADERSHIP_LOST if another leader is elected before `request` settles. */
+  unlessReplaced<T>(request: Promise<T>): Promise<T>;
+  /** Returns the previous leader if it has stopped responding. It may still be connected. */
+  silentPredecessor(): PeerId | undefined;
   /**
    * Checks `term` as a fencing token and persists it (see term-fence.ts).
    * @throws STALE_TERM if this node has seen a higher term; NOT_LEADER if it is implausibly high.

@@ -3,6 +3,7 @@
  * leader assigns them, and the voters replicate the job table so that it survives a failover.
  * @module
  */
+import { backoff } from '../../base/backoff.ts';
 import type { PeerId, Term } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { check } from '../../base/codec.ts';
@@ -16,7 +17,7 @@ import {
   WATCHDOG_LIMITS,
   type WatchdogLimits,
 } from '../leader-task.ts';
-import { withLoopback } from './calls.ts';
+import { type Requester, toLeader, withLoopback } from './calls.ts';
 import { JobLeader } from './leader.ts';
 import { JOB_DEFAULTS, type JobDeps, type JobOptions } from './ports.ts';
 import { Replica } from './replica.ts';
@@ -36,10 +37,14 @@ const RETRYABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'DRAINING',
 ]);
 
+/** Delay before the first retry of a submission. It doubles up to `retryMs`. */
+const FIRST_RETRY_MS = 5;
+
 export class JobService implements Service {
   readonly name = 'jobs';
   readonly #options: JobOptions;
   readonly #deps: JobDeps;
+  readonly #toLeader: Requester;
 
   readonly #runner: LeaderTaskRunner;
   readonly #stop = new AbortController();
@@ -54,6 +59,7 @@ export class JobService implements Service {
     limits: WatchdogLimits = WATCHDOG_LIMITS,
   ) {
     this.#deps = { ...deps, direct: withLoopback(deps.self, deps.direct) };
+    this.#toLeader = toLeader(this.#deps.direct, deps);
     this.#options = { ...JOB_DEFAULTS, ...options };
 
     const run = (term: Term, signal: AbortSignal, progress: Progress): Promise<void> =>
@@ -128,7 +134,7 @@ export class JobService implements Service {
    * have been accepted.
    */
   async submit(kind: JobKind, subject: string, id?: string): Promise<JobView> {
-    const { clock, random, direct } = this.#deps;
+    const { clock, random } = this.#deps;
     const submission = { kind, subject, id: id ?? toHex(random.bytes(16)) };
     try {
       check('kind', jobField.kind, submission.kind);
@@ -138,27 +144,29 @@ export class JobService implements Service {
       throw new BzzzError('BAD_REQUEST', `invalid job ${toBzzzError(cause).message}`, { cause });
     }
     const deadline = clock.now() + this.#options.submitMs;
-    for (;;) {
+    for (let attempt = 0; ; attempt++) {
       try {
         const { peerId, term } = this.#currentLeader();
-        return (await jobRpc.submit.call(direct, peerId, { v: 1, term, ...submission })).job;
+        const request = { v: 1, term, ...submission } as const;
+        return (await jobRpc.submit.call(this.#toLeader, peerId, request)).job;
       } catch (thrown) {
         const error = toBzzzError(thrown);
-        const expired = clock.now() + this.#options.retryMs >= deadline;
+        const waitMs = backoff(attempt, FIRST_RETRY_MS, this.#options.retryMs);
+        const expired = clock.now() + waitMs >= deadline;
         if (!RETRYABLE.has(error.code) || expired || this.#stop.signal.aborted) throw error;
-        await pause(clock, this.#options.retryMs, this.#stop.signal);
+        await pause(clock, waitMs, this.#stop.signal);
       }
     }
   }
 
   /**
    * Asks the leader whether `owner` is currently running a job with this kind and subject.
-   * @throws NO_LEADER, NOT_LEADER, PEER_UNREACHABLE or TIMEOUT.
+   * @throws NO_LEADER, NOT_LEADER, LEADERSHIP_LOST, PEER_UNREACHABLE or TIMEOUT.
    */
   async isOwner(owner: PeerId, kind: JobKind, subject: string): Promise<boolean> {
     const { peerId, term } = this.#currentLeader();
     const request = { v: 1, term, kind, subject, owner } as const;
-    return (await jobRpc.owner.call(this.#deps.direct, peerId, request)).owned;
+    return (await jobRpc.owner.call(this.#toLeader, peerId, request)).owned;
   }
 
   /** @throws NO_LEADER. */
@@ -189,9 +197,20 @@ export class JobService implements Service {
     return leader;
   }
 
+  /**
+   * Starts the scheduler early if this node leads. A new leader delays its tasks, but a waiting
+   * submission should not bear that delay. The submitter's retry then finds the scheduler.
+   */
+  #startIfLeading(): void {
+    const known = this.#deps.leader();
+    if (known?.peerId !== this.#deps.self || this.#stop.signal.aborted) return;
+    if (known.term !== this.#promoted) this.leadershipHooks.start(known.term);
+  }
+
   #serveLeaderRequests(): void {
     const { self, direct } = this.#deps;
     jobRpc.submit.handle(direct, async (from, { term, id, kind, subject }) => {
+      this.#startIfLeading();
       const leader = this.#requireLeading(term);
       // The leader's own jobs need no authorization.
       if (from !== self) this.#deps.admit(from, { id, kind, subject });

@@ -16,14 +16,22 @@ import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Direct } from '../../base/ports.ts';
 import { Task, type TaskContext } from '../../base/task.ts';
-import { abortable, admitLeader, type Requester } from './calls.ts';
+import { abortable, admitLeader, type Requester, toLeader } from './calls.ts';
 import type { Executor, JobDeps, JobOptions } from './ports.ts';
 import { JobRecords } from './records.ts';
 import { type AssignedJob, type AttemptRef, type AttemptStatus, jobRpc } from './wire.ts';
 
 export type WorkerDeps = Pick<
   JobDeps,
-  'voters' | 'leader' | 'wakeElection' | 'fence' | 'store' | 'clock' | 'log' | 'executors'
+  | 'voters'
+  | 'leader'
+  | 'wakeElection'
+  | 'unlessReplaced'
+  | 'fence'
+  | 'store'
+  | 'clock'
+  | 'log'
+  | 'executors'
 > & { readonly direct: Requester };
 
 interface Run {
@@ -56,7 +64,7 @@ export class JobWorker {
     this.#deps = deps;
     this.#records = records;
 
-    this.#direct = abortable(deps.direct, this.#stop.signal, 'DRAINING');
+    this.#direct = abortable(toLeader(deps.direct, deps), this.#stop.signal, 'DRAINING');
     this.#beginTask = new Task(coarseClock(deps.clock), (task) => this.#beginLoop(task));
     this.#reportTask = new Task(coarseClock(deps.clock), (task) => this.#reportLoop(task));
   }

@@ -321,6 +321,13 @@ function jobsOf(election: ElectionService, deps: LeadershipDeps): JobService {
     isReady: (peer) => network.announcer.isReady(peer),
     leader: () => election.leader(),
     wakeElection: () => election.wake(),
+    unlessReplaced: (request) => election.unlessReplaced(request),
+    silentPredecessor() {
+      const peer = election.history().find(({ term }) => term < election.term)?.leader;
+      if (peer === undefined || peer === roster.self) return undefined;
+      const silentMs = clock.now() - network.direct.lastFrameAt(peer);
+      return silentMs > deps.config.electionTimeout / 2 ? peer : undefined;
+    },
     fence: (from, term) => election.fence(from, term),
     admit: (from, job) => checkSubmission(party(), from, job),
     executors: executorsOf(records, party, () => repairs),

@@ -122,6 +122,8 @@ export class JobCluster {
         isReady: () => true,
         leader: () => node.leader,
         wakeElection: () => undefined,
+        unlessReplaced: (request) => request,
+        silentPredecessor: () => undefined,
         fence: async (_from, term) => {
           if (term < node.term.highest) throw new BzzzError('STALE_TERM', 'fenced');
           node.term.highest = term;

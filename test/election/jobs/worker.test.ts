@@ -40,6 +40,7 @@ class Host {
     host.worker = await JobWorker.open(options, {
       voters: () => [L],
       wakeElection: () => undefined,
+      unlessReplaced: (request) => request,
       leader: () => ({ peerId: L, term: 5 as Term }),
       fence: async (_from, term) => {
         if (term < host.fenced) throw new BzzzError('STALE_TERM', 'fenced');
