@@ -1,63 +1,134 @@
 /**
- * Measures failover in an idle cluster of three voters with default settings, from the fault until
- * the next leader accepts a roster change. A killed leader is compared with release 7c34aee0 in the
- * same run, and a silent one (SIGSTOP) with the election timeout.
+ * Measures failover in an idle cluster of three voters with default settings. A killed leader is
+ * timed until the next one accepts a roster change, and compared with release 7c34aee0 in the same
+ * run. A roster change and a job that go to a silent leader (SIGSTOP) are timed until they are
+ * served, and compared with the election timeout.
  *
- * `--kills N` sets the rounds per case (default 5). Use 30 or more for a reliable ratio.
+ * `--kills N` sets the pairs of kills (default 8, about 9 s each). Use 25 or more for a reliable
+ * ratio. `--stops N` sets the rounds per request to a silent leader (default 3). `--idle SECONDS`
+ * adds idle time before each pair of kills.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { DEFAULT_TIMING } from '../src/election/machine/settings.ts';
+import bundle from '../test/support/bundle.ts';
 import type { Cluster } from '../test/support/cluster.ts';
-import { untilResting } from '../test/support/election.ts';
+import { agreedLeader, untilResting } from '../test/support/election.ts';
 import { openOldRelease } from '../test/support/old-release.ts';
-import { failover, threeVoters } from './failover-rounds.ts';
+import { failLeader, threeVoters } from './failover-rounds.ts';
+import { call } from './http.ts';
 import { interleave } from './interleave.ts';
 import { medianOf, quantiles, report, round } from './stats.ts';
 
-const { values } = parseArgs({ options: { kills: { type: 'string', default: '5' } } });
-const rounds = Number(values.kills);
-if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--kills takes a positive number');
+const { values } = parseArgs({
+  options: {
+    kills: { type: 'string', default: '8' },
+    stops: { type: 'string', default: '3' },
+    idle: { type: 'string', default: '0' },
+  },
+});
 
+function count(option: keyof typeof values): number {
+  const value = Number(values[option]);
+  if (!Number.isInteger(value) || value < 0) throw new Error(`--${option} takes a whole number`);
+  return value;
+}
+
+const [kills, stops, idleMs] = [count('kills'), count('stops'), 1_000 * count('idle')];
 const { timeoutMs } = DEFAULT_TIMING;
-const release = openOldRelease('7c34aee0');
-const clusters: Cluster[] = [];
+/** Time for the work that follows a failover, such as starting the leader's tasks. */
+const AFTERMATH_MS = 1_000;
+
+/** Waits until the cluster rests, and then for a random point between two heartbeats. */
+async function untilIdle(cluster: Cluster): Promise<void> {
+  await untilResting(cluster.nodes);
+  await sleep(Math.random() * timeoutMs);
+}
+
+/**
+ * Kills the leader of each cluster in turn, and then restarts both at once. The clusters thus share
+ * the wait for rest, and their processes have the same ages. They take turns to go first.
+ */
+async function compareKills(current: Cluster): Promise<void> {
+  const release = openOldRelease('7c34aee0');
+  let old: Cluster | undefined;
+  try {
+    old = await threeVoters(undefined, release.program, {});
+    const restores: (() => Promise<void>)[] = [];
+    // The release never rests, so give it the time to finish starting.
+    await sleep(3 * timeoutMs);
+    const times = await interleave([current, old], kills, async (cluster) => {
+      const isFirst = restores.length === 0;
+      if (isFirst) await untilIdle(current);
+      await sleep(isFirst ? idleMs : AFTERMATH_MS);
+      const { acceptedMs, restore } = await failLeader(cluster, 'kill');
+      restores.push(restore);
+      if (!isFirst) await Promise.all(restores.splice(0).map((start) => start()));
+      return [acceptedMs];
+    });
+    const [killed, killedOld] = [times.get(current) ?? [], times.get(old) ?? []];
+    const { ratio, interval } = medianOf(killed.map((ms, i) => ms / (killedOld[i] ?? Number.NaN)));
+    report('failover-at-rest', {
+      fault: 'kill',
+      reference: '7c34aee0',
+      ms: quantiles(killed),
+      reference_ms: quantiles(killedOld),
+      ratio,
+      interval,
+      target: 1.1,
+    });
+  } finally {
+    await old?.stop();
+    release.remove();
+  }
+}
+
+async function changeUnderSilentLeader(cluster: Cluster): Promise<number> {
+  const { acceptedMs, restore } = await failLeader(cluster, 'stop');
+  await restore();
+  return acceptedMs;
+}
+
+async function jobUnderSilentLeader(cluster: Cluster): Promise<number> {
+  const { node: leader } = await agreedLeader(cluster.nodes);
+  const follower = leader === cluster.founder ? cluster.node(1) : cluster.founder;
+  const subject = 'ucxl://any:any@bzzz:bench/missing';
+  const since = performance.now();
+  await leader.kill('SIGSTOP');
+  const { status, body, at } = await call(follower, 'POST', '/v1/jobs', {
+    kind: 'repair',
+    subject,
+  });
+  await leader.kill('SIGCONT');
+  if (status >= 300) throw new Error(`${follower.name}: ${JSON.stringify(body)}`);
+  await agreedLeader(cluster.nodes);
+  return at - since;
+}
+
+// The release runs from its bundle, so this version must too.
+bundle();
+const current = await threeVoters(undefined, undefined, {});
 try {
-  const current = await threeVoters(undefined, undefined, {});
-  clusters.push(current);
-  const old = await threeVoters(undefined, release.program, {});
-  clusters.push(old);
-
-  const times = await interleave(['kill', 'kill-old', 'stop'] as const, rounds, async (name) => {
-    await untilResting(current.nodes);
-    // Fail the leader at a random point between two heartbeats.
-    await sleep(Math.random() * timeoutMs);
-    const cluster = name === 'kill-old' ? old : current;
-    return [(await failover(cluster, name === 'stop' ? 'stop' : 'kill')).acceptedMs];
-  });
-
-  const [killed, killedOld] = [times.get('kill') ?? [], times.get('kill-old') ?? []];
-  const { ratio, interval } = medianOf(killed.map((ms, i) => ms / (killedOld[i] ?? Number.NaN)));
-  report('failover-at-rest', {
-    fault: 'kill',
-    reference: '7c34aee0',
-    ms: quantiles(killed),
-    reference_ms: quantiles(killedOld),
-    ratio,
-    interval,
-    target: 1.1,
-  });
-  const silent = quantiles(times.get('stop') ?? []);
-  report('failover-at-rest', {
-    fault: 'stop',
-    reference: 'election timeout',
-    ms: silent,
-    ratio: round(silent.p50 / timeoutMs),
-    ratio_max: round(silent.max / timeoutMs),
-    target: 1.2,
-  });
+  if (kills > 0) await compareKills(current);
+  const requests = { 'roster change': changeUnderSilentLeader, job: jobUnderSilentLeader };
+  for (const [request, measure] of stops > 0 ? Object.entries(requests) : []) {
+    const times: number[] = [];
+    for (let i = 0; i < stops; i++) {
+      await untilIdle(current);
+      times.push(await measure(current));
+    }
+    const ms = quantiles(times);
+    report('failover-at-rest', {
+      fault: 'stop',
+      request,
+      reference: 'election timeout',
+      ms,
+      ratio: round(ms.p50 / timeoutMs),
+      ratio_max: round(ms.max / timeoutMs),
+      target: 1.2,
+    });
+  }
 } finally {
-  await Promise.all(clusters.map((cluster) => cluster.stop()));
-  release.remove();
+  await current.stop();
 }
 process.exit();

@@ -64,9 +64,25 @@ async function settled(cluster: Cluster): Promise<{ node: TestNode; term: number
 
 /**
  * Runs one round and restores the cluster.
- * @throws if no node took over, or the change was certified by the old leader.
+ * @throws the errors of {@link failLeader}.
  */
 export async function failover(cluster: Cluster, fault: Fault, lan?: Lan): Promise<Failover> {
+  const { restore, ...times } = await failLeader(cluster, fault, lan);
+  await restore();
+  // Let the restarted host finish starting before the next round.
+  await sleep(REST_MS);
+  return times;
+}
+
+/**
+ * Fails the leader and times the failover. The caller must call `restore` before the next round.
+ * @throws if no node took over, or the change was certified by the old leader.
+ */
+export async function failLeader(
+  cluster: Cluster,
+  fault: Fault,
+  lan?: Lan,
+): Promise<Failover & { restore(): Promise<void> }> {
   const old = await settled(cluster);
   const survivors = cluster.nodes.filter((node) => node !== old.node);
   const watch = new LeaderWatch(survivors, old.term);
@@ -82,8 +98,7 @@ export async function failover(cluster: Cluster, fault: Fault, lan?: Lan): Promi
     const electedMs = (await within('word of the leader', watch.elected)) - since;
     await struck;
     await checkSuccession(survivors, old);
-    await heal(cluster, old, fault, lan);
-    return { electedMs, acceptedMs };
+    return { electedMs, acceptedMs, restore: () => heal(cluster, old, fault, lan) };
   } finally {
     watch.close();
   }
@@ -151,8 +166,6 @@ async function heal(
   const voter = cluster.nodes.find((other) => other !== node);
   await voter?.post('/v1/roster/promote', { peer: node.peerId });
   await haveVoters(cluster.nodes, 3);
-  // Let the restarted host finish starting before the next round.
-  await sleep(REST_MS);
 }
 
 /** Watches the survivors' event streams for the announcement of a new leader. */
