@@ -4,7 +4,7 @@
  * run. A roster change and a job that go to a silent leader (SIGSTOP) are timed until they are
  * served, and compared with the election timeout.
  *
- * `--kills N` sets the pairs of kills (default 8, about 9 s each). Use 25 or more for a reliable
+ * `--kills N` sets the pairs of kills (default 8). Use 25 or more for a reliable
  * ratio. `--stops N` sets the rounds per request to a silent leader (default 3). `--idle SECONDS`
  * adds idle time before each pair of kills.
  */
@@ -92,7 +92,8 @@ async function changeUnderSilentLeader(cluster: Cluster): Promise<number> {
 async function jobUnderSilentLeader(cluster: Cluster): Promise<number> {
   const { node: leader } = await agreedLeader(cluster.nodes);
   const follower = leader === cluster.founder ? cluster.node(1) : cluster.founder;
-  const subject = 'ucxl://any:any@bzzz:bench/missing';
+  // Only the submission is timed. The job itself fails at once.
+  const subject = 'missing';
   const since = performance.now();
   await leader.kill('SIGSTOP');
   const { status, body, at } = await call(follower, 'POST', '/v1/jobs', {
