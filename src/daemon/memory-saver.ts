@@ -2,6 +2,8 @@
  * Gives memory back while the daemon is idle. In V8's *memory saver mode*, the garbage collector
  * shrinks the young generation, compacts the heap in incremental steps and lets it grow only
  * slowly. That costs CPU time under load, so the mode is on only while the process uses little.
+ * An idle process allocates too little to cause a full collection, so one is started if the
+ * process has grown since the last.
  * @module
  */
 import { setFlagsFromString } from 'node:v8';
@@ -12,12 +14,29 @@ import { every } from '../base/task.ts';
 const CHECK_MS = 2_000;
 /** The share of one core above which the daemon is busy. One collection stays below it. */
 const BUSY_SHARE = 0.15;
+/** How long the daemon must be idle before the collection. */
+const SETTLE_MS = 10_000;
+/** The growth that is worth a collection. It is more than an idle daemon gains after one. */
+const GROWTH_BYTES = 5 * 2 ** 20;
+/** The minimum time between collections, which limits their cost under a light, steady load. */
+const GAP_MS = 30_000;
+/** V8 starts a collection when the memory outside its heap has grown by 64 MiB. */
+const PRESSURE_BYTES = 80 * 2 ** 20;
+
+/**
+ * By default V8 discards the bytecode of a function that six full collections have found unused,
+ * such as the election's. This flag cannot go on the command line, where it would make every
+ * command recompile Node's built-in modules.
+ */
+const KEEP_BYTECODE = '--bytecode-old-age=60000';
 
 export interface MemorySaverDeps {
   readonly clock: Clock;
   /** The CPU time that the process has used. */
   readonly cpuMs?: () => number;
+  readonly residentBytes?: () => number | undefined;
   readonly setFlag?: (flag: string) => void;
+  readonly collect?: () => void;
 }
 
 function processCpuMs(): number {
@@ -25,17 +44,53 @@ function processCpuMs(): number {
   return (user + system) / 1_000;
 }
 
+/** @returns undefined if /proc cannot be read, for example because too many files are open. */
+function processResidentBytes(): number | undefined {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Starts a full collection that marks incrementally. `gc()` would block the event loop for the
+ * whole collection, which on a slow host can cause an election. The buffer is freed at once and
+ * never touched, so it takes only address space.
+ */
+export function startCollection(): void {
+  try {
+    new ArrayBuffer(PRESSURE_BYTES).transfer(0);
+  } catch (thrown) {
+    // V8 has already collected all garbage before it reports a failed allocation.
+    if (!(thrown instanceof RangeError)) throw thrown;
+  }
+}
+
 export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
-  const { clock, cpuMs = processCpuMs, setFlag = setFlagsFromString } = deps;
+  const { clock, cpuMs = processCpuMs, residentBytes = processResidentBytes } = deps;
+  const { setFlag = setFlagsFromString, collect = startCollection } = deps;
   let last = { at: clock.now(), cpuMs: cpuMs() };
   let isSaving = false;
+  let notBefore = last.at + SETTLE_MS;
+  /** The smallest size since the last collection. Zero makes the first one unconditional. */
+  let smallest = 0;
   return every(coarseClock(clock), CHECK_MS, () => {
     const now = { at: clock.now(), cpuMs: cpuMs() };
     const isIdle = now.cpuMs - last.cpuMs < BUSY_SHARE * (now.at - last.at);
     last = now;
-    if (isIdle === isSaving) return;
-    isSaving = isIdle;
-    // Unlike the heap's size limits, V8 reads this flag anew for every decision.
-    setFlag(isIdle ? '--memory-saver-mode' : '--no-memory-saver-mode');
+    if (isIdle !== isSaving) {
+      isSaving = isIdle;
+      // Unlike the heap's size limits, V8 reads these flags anew for every decision.
+      setFlag(isIdle ? `--memory-saver-mode ${KEEP_BYTECODE}` : '--no-memory-saver-mode');
+    }
+    if (!isIdle) notBefore = Math.max(notBefore, now.at + SETTLE_MS);
+    const size = residentBytes();
+    if (size === undefined) return;
+    smallest = Math.min(smallest, size);
+    if (now.at < notBefore || size < smallest + GROWTH_BYTES) return;
+    notBefore = now.at + GAP_MS;
+    smallest = size;
+    collect();
   });
 }

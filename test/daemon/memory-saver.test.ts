@@ -1,16 +1,21 @@
-/** Tests when the daemon switches V8's memory saver mode, and that this runtime has the mode. */
+/** Tests when the daemon saves memory, and that this runtime reacts as the daemon expects. */
 import { expect, it } from 'vitest';
 import { saveMemoryWhileIdle } from '../../src/daemon/memory-saver.ts';
 import { run } from '../support/cluster.ts';
 import { testClock } from '../support/world.ts';
 
-const [ON, OFF] = ['--memory-saver-mode', '--no-memory-saver-mode'];
+const [ON, OFF] = ['--memory-saver-mode --bytecode-old-age=60000', '--no-memory-saver-mode'];
 
 it('saves memory only while the process is idle', () => {
   const clock = testClock();
   const flags: string[] = [];
   let cpuMs = 0;
-  const stop = saveMemoryWhileIdle({ clock, cpuMs: () => cpuMs, setFlag: (f) => flags.push(f) });
+  const stop = saveMemoryWhileIdle({
+    clock,
+    cpuMs: () => cpuMs,
+    setFlag: (f) => flags.push(f),
+    collect: () => {},
+  });
   const work = (share: number): void => {
     for (let second = 0; second < 10; second++) {
       cpuMs += share * 1_000;
@@ -28,9 +33,64 @@ it('saves memory only while the process is idle', () => {
   expect(flags).toEqual([ON, OFF]);
 });
 
+it('collects only when the process is idle and has grown', () => {
+  const clock = testClock();
+  let [cpuMs, mb, collections] = [0, 140, 0];
+  saveMemoryWhileIdle({
+    clock,
+    cpuMs: () => cpuMs,
+    residentBytes: () => mb * 2 ** 20,
+    setFlag: () => {},
+    collect: () => {
+      collections++;
+      // On a slow host the collection itself looks like work.
+      cpuMs += 1_500;
+      mb = 120;
+    },
+  });
+  const collectionsAfter = (seconds: number, share: number, growthMb = 0): number => {
+    mb += growthMb;
+    for (let second = 0; second < seconds; second++) {
+      cpuMs += share * 1_000;
+      clock.advance(1_000);
+    }
+    return collections;
+  };
+  expect(collectionsAfter(60, 0.9)).toBe(0);
+  expect(collectionsAfter(6, 0.01)).toBe(0);
+  expect(collectionsAfter(600, 0.01)).toBe(1);
+  expect(collectionsAfter(600, 0.01, 3)).toBe(1);
+  expect(collectionsAfter(60, 0.9, 10)).toBe(1);
+  expect(collectionsAfter(16, 0.01)).toBe(2);
+  expect(collectionsAfter(10, 0.1, 10)).toBe(2);
+  expect(collectionsAfter(600, 0.01)).toBe(3);
+});
+
+it('starts an incremental collection that reduces memory in this runtime', async () => {
+  const module = new URL('../../src/daemon/memory-saver.ts', import.meta.url);
+  const script = `
+    const { startCollection } = await import('${module}');
+    v8.setFlagsFromString('${ON}');
+    const alive = setInterval(() => {}, 100);
+    new PerformanceObserver((list) => {
+      const { NODE_PERFORMANCE_GC_MAJOR } = perf_hooks.constants;
+      if (list.getEntries().some((gc) => gc.detail.kind === NODE_PERFORMANCE_GC_MAJOR)) clearInterval(alive);
+    }).observe({ entryTypes: ['gc'] });
+    setTimeout(process.exit, 20_000).unref();
+    startCollection();`;
+  const { stdout } = await run(process.execPath, [
+    '--trace-gc',
+    '--trace-incremental-marking',
+    '-e',
+    script,
+  ]);
+  expect(stdout).toContain('Start (external memory pressure)');
+  expect(stdout).toMatch(/Mark-Compact \(reduce\).*finalize incremental marking/);
+}, 30_000);
+
 it('uses flags that this runtime knows', async () => {
   const errorsOf = async (flags: string) =>
     (await run(process.execPath, ['-e', `v8.setFlagsFromString('${flags}')`])).stderr;
   expect(await errorsOf(`${ON} ${OFF}`)).toBe('');
-  expect(await errorsOf(`${ON}-2`)).toContain('unrecognized flag');
+  expect(await errorsOf(`${OFF}-2`)).toContain('unrecognized flag');
 });
