@@ -12,21 +12,20 @@
  * All daemons share this machine's cores, so the times of large clusters are upper bounds. The
  * default sizes take about two minutes. `--sizes 3,5,10,25,50` needs 8 GB of memory.
  *
- * With few cores, repeated elections can keep a large cluster from forming. The daemons inherit the
- * environment, so set `BZZZ_ELECTION_TIMEOUT=20s BZZZ_HEARTBEAT_INTERVAL=1s`. That heartbeat interval
- * is the one of an idle leader.
+ * Progress goes to standard error. If a step fails or a wave takes longer than `--patience S`, the
+ * row has the results so far and an `error`. The run ends only if the mesh did not form.
  */
 import { randomBytes } from 'node:crypto';
 import { loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { errorText } from '../src/base/errors.ts';
 import { Cluster, type TestNode, until } from '../test/support/cluster.ts';
 import { framesReceived } from '../test/support/metrics/frames.ts';
 import { cpuMs, watchUsage } from './cpu.ts';
 import { createKey } from './signing.ts';
 import { mean, quantiles, report, round, timed } from './stats.ts';
 
-const MESH_TIMEOUT_MS = 600_000;
 const WARM_UP = 10;
 const SAMPLES = 20;
 
@@ -34,6 +33,7 @@ const { values } = parseArgs({
   options: {
     sizes: { type: 'string', default: '3,5,10' },
     wave: { type: 'string', default: '5' },
+    patience: { type: 'string', default: '180' },
     settle: { type: 'string', default: '30' },
     seconds: { type: 'string', default: '10' },
   },
@@ -45,39 +45,54 @@ if (!sizes.every((size, i) => Number.isInteger(size) && size > (sizes[i - 1] ?? 
 const seconds = Number(values.seconds);
 const settle = Number(values.settle);
 const wave = Number(values.wave);
-if (!(seconds > 0 && settle > 0 && wave >= 1))
-  throw new Error('--seconds, --settle and --wave take a positive number');
+const patience = Number(values.patience);
+if (!(seconds > 0 && settle > 0 && wave >= 1 && patience > 0))
+  throw new Error('--seconds, --settle, --wave and --patience take a positive number');
 
 /** Waits for one host at a time, because polling all of them would slow a large cluster down. */
 async function waitForMesh(nodes: readonly TestNode[]): Promise<void> {
-  for (const node of nodes) {
+  const deadline = performance.now() + patience * 1_000;
+  // The newest hosts finish last.
+  for (const node of nodes.toReversed()) {
+    let seen = 0;
     const seesAll = async (): Promise<boolean> => {
       const peers = await node.get<{ connected: boolean; ready: boolean }[]>('/v1/peers');
-      return peers.filter((peer) => peer.connected && peer.ready).length === nodes.length - 1;
+      seen = peers.filter((peer) => peer.connected && peer.ready).length;
+      return seen === nodes.length - 1;
     };
-    await until(`${node.name} sees all hosts`, seesAll, MESH_TIMEOUT_MS, 20 * nodes.length);
+    const what = (): string =>
+      node.running
+        ? `${node.name} sees ${seen} of ${nodes.length - 1} hosts`
+        : `${node.name} ended`;
+    await until(what, seesAll, Math.round(deadline - performance.now()), 20 * nodes.length);
   }
 }
 
 async function grow(cluster: Cluster, size: number) {
-  const added: TestNode[] = [];
-  while (cluster.nodes.length < size) {
-    const { invitation } = await cluster.founder.post<{ invitation: string }>('/v1/invitations');
-    added.push(await cluster.enlist(invitation));
-  }
+  const { founder, nodes } = cluster;
+  const added = size - nodes.length;
   const totalCpuMs = (): number =>
-    cluster.nodes.reduce((sum, node) => sum + (node.running ? cpuMs(node) : 0), 0);
-  const cpuBefore = totalCpuMs();
-  const ms = await timed(async () => {
-    for (let at = 0; at < added.length; at += wave) {
-      for (const node of added.slice(at, at + wave)) node.spawn();
-      await waitForMesh(cluster.nodes.filter((node) => node.running));
+    nodes.reduce((sum, node) => sum + (node.running ? cpuMs(node) : 0), 0);
+  const [cpuBefore, termBefore] = [totalCpuMs(), await highestTerm(nodes)];
+  let ms = 0;
+  while (nodes.length < size) {
+    const joining: TestNode[] = [];
+    while (joining.length < wave && nodes.length < size) {
+      const { invitation } = await founder.post<{ invitation: string }>('/v1/invitations');
+      joining.push(await cluster.enlist(invitation));
     }
-  });
+    const waveMs = await timed(async () => {
+      for (const node of joining) node.spawn();
+      await waitForMesh(nodes);
+    });
+    ms += waveMs;
+    process.stderr.write(`${nodes.length} hosts meshed in ${round(waveMs / 1_000, 1)} s\n`);
+  }
   return {
-    added: added.length,
+    added,
     seconds: round(ms / 1_000, 1),
     cpu_seconds_of_all_hosts: round((totalCpuMs() - cpuBefore) / 1_000, 1),
+    elections: (await highestTerm(nodes)) - termBefore,
   };
 }
 
@@ -128,20 +143,31 @@ const readLatency = (writer: TestNode, reader: TestNode) =>
     return () => reader.get(`/v1/records/get?address=${encodeURIComponent(address)}`);
   });
 
+/** Returns the result of one step, or its error, so that the other steps of the row survive. */
+const orError = <T>(step: Promise<T>): Promise<T | { error: string }> =>
+  step.catch((thrown: unknown) => {
+    process.exitCode = 1;
+    return { error: errorText(thrown) };
+  });
+
 const cluster = await Cluster.start(1);
 try {
   const { founder, nodes } = cluster;
   let key: string | undefined;
   for (const size of sizes) {
-    const mesh = await grow(cluster, size);
+    const mesh = await orError(grow(cluster, size));
+    if ('error' in mesh) {
+      report('scale', { hosts: size, mesh });
+      break;
+    }
     key ??= await createKey(founder, 'ed25519', 2, 3);
     await sleep(settle * 1_000);
     report('scale', {
       hosts: size,
       mesh,
-      idle: await measureIdle(nodes),
-      sign_ms: await signLatency(founder, key),
-      read_ms: await readLatency(founder, cluster.node(size - 1)),
+      idle: await orError(measureIdle(nodes)),
+      sign_ms: await orError(signLatency(founder, key)),
+      read_ms: await orError(readLatency(founder, cluster.node(size - 1))),
       load: round(loadavg()[0] ?? 0, 1),
     });
   }
