@@ -17,7 +17,7 @@ export const TICK_MS = 1_000;
 const EARLY_MS = 250;
 
 /** The tick on which a delay of `ms` from `now` ends. `ms` must be at least a second. */
-const tickAfter = (now: number, ms: number): number =>
+export const tickAfter = (now: number, ms: number): number =>
   Math.ceil((now + ms - EARLY_MS) / TICK_MS) * TICK_MS;
 
 interface Tick {

@@ -17,6 +17,7 @@ import { Recorder } from '../audit/recorder.ts';
 import { openNetworkAccess } from '../auth/listener/network-access.ts';
 import { BzzzError, errorText, toBzzzError } from '../base/errors.ts';
 import { nativeSodium } from '../base/native-sodium.ts';
+import { watchOverload } from '../base/overload.ts';
 import type { Cancel, Logger } from '../base/ports.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
@@ -144,6 +145,10 @@ async function run(
     signal: end.signal,
   });
   const stopSaving = saveMemoryWhileIdle({ clock });
+  const stopWatching = watchOverload(clock, (isOverloaded) => {
+    if (isOverloaded) log.info({}, 'this host is short of CPU time; extending its timeouts');
+    else log.info({}, 'this host has enough CPU time again');
+  });
   try {
     if (host instanceof WaitingHost) {
       await openControl();
@@ -183,6 +188,7 @@ async function run(
   } finally {
     const forced = setTimeout(() => process.exit(1), STOP_MS);
     stopSaving();
+    stopWatching();
     stopNotifications?.();
     await node?.stop(end.forced);
     await Promise.all([agent.stop(), control.stop()]);

@@ -6,8 +6,10 @@
  * process has grown since the last.
  * @module
  */
+
 import { setFlagsFromString } from 'node:v8';
 import { coarseClock } from '../base/coarse-clock.ts';
+import { graceMs } from '../base/overload.ts';
 import type { Cancel, Clock } from '../base/ports.ts';
 import { every } from '../base/task.ts';
 
@@ -77,7 +79,8 @@ export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
   let smallest = 0;
   return every(coarseClock(clock), CHECK_MS, () => {
     const now = { at: clock.now(), cpuMs: cpuMs() };
-    const isIdle = now.cpuMs - last.cpuMs < BUSY_SHARE * (now.at - last.at);
+    // An overloaded host may use little CPU time only because it gets no more.
+    const isIdle = now.cpuMs - last.cpuMs < BUSY_SHARE * (now.at - last.at) && graceMs(clock) === 0;
     last = now;
     if (isIdle !== isSaving) {
       isSaving = isIdle;

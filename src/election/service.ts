@@ -11,6 +11,7 @@
 
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { graceMs } from '../base/overload.ts';
 import type { Cancel, Direct, Env, KeyValue, Signer } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
 import type { Change } from '../roster/entry.ts';
@@ -47,6 +48,7 @@ import {
 import { loadHardState, saveHardState, withoutImpossibleTerm } from './store.ts';
 import { TermFence } from './term-fence.ts';
 import { TermProofs } from './term-proofs.ts';
+import { TimeoutBackoff } from './timeout-backoff.ts';
 import { decodeMessage, ELECTION_TOPIC } from './wire.ts';
 
 export interface ElectionDeps extends Env {
@@ -59,7 +61,10 @@ export interface ElectionDeps extends Env {
   /** Resolves after one event loop iteration. actor.ts explains why ticks wait for it. */
   readonly nextTurn: () => Promise<void>;
   readonly timing: Timing;
-  /** Whether this host announces the tag `rest/1`, which lets an idle election rest. */
+  /**
+   * Whether this host announces the tag `rest/1`, which it does unless its timing is set explicitly.
+   * Only then may an idle election rest, and overload extend the timeout.
+   */
   readonly mayRest: boolean;
   /**
    * Returns the voters in the order in which they should campaign. Safety does not depend on it.
@@ -98,6 +103,9 @@ type Report = Exclude<
   { type: 'persist' | 'append' | 'send' | 'offer' | 'exchange' | 'prove' }
 >;
 
+const isLostToSilence = ({ leadership, trigger }: Extract<Report, { type: 'leader' }>): boolean =>
+  leadership === null && (trigger === 'timeout' || trigger === 'quorum');
+
 const CHANGE_TIMEOUT_MS = 10_000;
 /** Number of election timeouts to wait for a new leader. */
 const SUCCESSION_TIMEOUTS = 5;
@@ -122,6 +130,7 @@ export class ElectionService {
   readonly #requests: LeaderRequests;
   readonly #actor: ElectionActor;
   readonly #rest: RestSupport | undefined;
+  readonly #backoff: TimeoutBackoff;
   #subscriptions: Cancel[] = [];
   #phase: 'made' | 'running' | 'stopped' = 'made';
   #crash: string | undefined;
@@ -164,6 +173,7 @@ export class ElectionService {
     });
     const crypto = createElectionCrypto(roster.view.clusterId, signer);
     this.#rest = deps.mayRest ? restSupport(deps.tags, direct) : undefined;
+    this.#backoff = new TimeoutBackoff(deps.timing.timeoutMs);
     this.#actor = new ElectionActor(persisted.hard, {
       clock,
       nextTurn: deps.nextTurn,
@@ -436,10 +446,16 @@ export class ElectionService {
   }
 
   #context(roster: RosterFacts, crypto: ElectionContext['crypto']): ElectionContext {
-    const { clock, random, timing, ranking, roundTripMs } = this.#deps;
+    const { clock, random, timing, ranking, roundTripMs, mayRest } = this.#deps;
     const randomFraction = () => random.bytes(4).reduce((sum, byte) => (sum + byte) / 256, 0);
     const now = clock.now();
-    const seen = { ranking: ranking(), roundTripMs: roundTripMs(), graceMs: 0, rest: this.#rest };
+    const grace = mayRest ? Math.max(graceMs(clock), this.#backoff.graceMs(now)) : 0;
+    const seen = {
+      ranking: ranking(),
+      roundTripMs: roundTripMs(),
+      graceMs: grace,
+      rest: this.#rest,
+    };
     return { self: this.#self, now, random: randomFraction, timing, roster, crypto, ...seen };
   }
 
@@ -492,6 +508,7 @@ export class ElectionService {
         this.#pendingRequests.refused(effect.id, effect.error);
         break;
       case 'leader':
+        if (isLostToSilence(effect)) this.#backoff.lost(this.#deps.clock.now());
         this.#reporter.leader(effect);
         break;
       case 'elected':

@@ -14,7 +14,7 @@
  * | --- | --- |
  * | a connected member lacks the tag | that member does not renew announcements |
  * | a member is online but not connected | that member depends on gossip |
- * | the last gossip probe was not acknowledged | the health check needs another one |
+ * | the last gossip probe failed without overload | the health check needs another one |
  * | `discovery.announce_interval` has passed | resource usage changes, and gossip may have broken |
  * @module
  */
@@ -28,6 +28,7 @@ import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { Listeners } from '../base/listeners.ts';
+import { graceMs } from '../base/overload.ts';
 import type { Cancel, Direct, Gossip, Signer } from '../base/ports.ts';
 import { Timer } from '../base/task.ts';
 import type { SharedSetting } from '../config/shared.ts';
@@ -123,6 +124,15 @@ const MAX_FIXED_INTERVAL_MS = LIMITS.announceAgeMs - 1_000;
  * gossiped, which would deliver it to every member several times.
  */
 const CLUSTER_WIDE_FIELDS: ReadonlySet<string> = new Set(['rosterEpoch', 'term']);
+/**
+ * The fields that all hosts withhold when a host joins, and announce again once they know its
+ * release. In a large cluster, neither change is gossiped.
+ */
+const WITHHELD_FIELDS: ReadonlySet<string> = new Set([
+  'settings',
+  'backupOutdated',
+  'backupMissing',
+]);
 const TOPIC = 'announce';
 const SYNC = 'announce/sync';
 const ACK = 'announce/heard';
@@ -172,6 +182,10 @@ export class Announcer {
   readonly #undelivered = new Set<PeerId>();
   /** The members that were connected or had a fresh announcement one interval ago. */
   #online: ReadonlySet<PeerId> = new Set();
+  /** Whether a member depended on this node's gossip at the last interval. */
+  #hasGossipOnlyMember = false;
+  /** Whether the latest announcement could include the fields added after release 0.1.0. */
+  #hadNewFields = false;
   #cancelTick: Cancel | undefined;
   readonly #soon: Timer;
   readonly #batch: Timer;
@@ -389,11 +403,15 @@ export class Announcer {
     const { clock, direct, settings, supportsNewFields } = this.#deps;
     const wasOnline = this.#online;
     this.#online = new Set([...direct.connected(), ...this.fresh().map(({ peerId }) => peerId)]);
-    return (
-      [...this.#online].some((peer) => wasOnline.has(peer) && !renewed.has(peer)) ||
-      (!this.probe.hasPassed && supportsNewFields()) ||
-      clock.now() - this.#publishedAt >= settings.current.announceInterval
+    this.#hasGossipOnlyMember = [...this.#online].some(
+      (peer) => wasOnline.has(peer) && !renewed.has(peer),
     );
+    const quietMs = clock.now() - this.#publishedAt;
+    if (quietMs >= settings.current.announceInterval) return true;
+    // Under overload, probes fail and connections are late on all hosts at once. Every second
+    // interval is then enough to keep the announcement from expiring.
+    if (graceMs(clock) > 0) return this.#hasGossipOnlyMember && quietMs > LIMITS.announceAgeMs / 2;
+    return this.#hasGossipOnlyMember || (!this.probe.hasPassed && supportsNewFields());
   }
 
   /** The fields in which this node's state differs from its latest announcement. */
@@ -411,7 +429,13 @@ export class Announcer {
   #announceChange(mustGossip = false): void {
     const fields = this.#changedFields();
     if (fields.length === 0) return;
-    if (mustGossip || fields.some((name) => !CLUSTER_WIDE_FIELDS.has(name))) this.#publish();
+    const { roster, supportsNewFields } = this.#deps;
+    const isCausedByJoin =
+      supportsNewFields() !== this.#hadNewFields && batchingMs(roster().members.size) > 0;
+    const skipsGossip = (name: string): boolean =>
+      CLUSTER_WIDE_FIELDS.has(name) ||
+      (WITHHELD_FIELDS.has(name) && isCausedByJoin && !this.#hasGossipOnlyMember);
+    if (mustGossip || !fields.every(skipsGossip)) this.#publish();
     else this.#sign();
     this.#sendDirectly(this.#deps.direct.connected());
   }
@@ -451,6 +475,7 @@ export class Announcer {
    */
   #sign(echo?: PeerId): AnnouncementEntry {
     this.#seq++;
+    this.#hadNewFields = this.#deps.supportsNewFields();
     const { roster, signer } = this.#deps;
     const announcement = { ...this.self(), ...(echo === undefined ? {} : { echo }) };
     const signed = signAnnouncement(roster().clusterId, signer, announcement);

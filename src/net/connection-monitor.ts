@@ -15,13 +15,15 @@
  * | is silent, and has ignored two pings | after `deadMs` | disconnect |
  * | is connected without a direct stream | after `noStreamMs` | disconnect |
  *
- * If this process itself was paused, the timeouts start over.
+ * If this process itself was paused, the timeouts start over. While it is overloaded, they are longer
+ * by its grace period (base/overload.ts), because a reconnection costs more than anything it saves.
  * @module
  */
 
 import type { PeerId } from '../base/brands.ts';
 import { coarseClock } from '../base/coarse-clock.ts';
 import { BzzzError } from '../base/errors.ts';
+import { graceMs } from '../base/overload.ts';
 import type { Cancel } from '../base/ports.ts';
 import { every } from '../base/task.ts';
 import type { NetEnv } from './common/env.ts';
@@ -152,7 +154,7 @@ export class ConnectionMonitor {
     for (const peer of withoutStream) {
       const since = paused ? now : (this.#withoutStream.get(peer) ?? now);
       this.#withoutStream.set(peer, since);
-      if (now - since <= this.#options.noStreamMs) continue;
+      if (now - since <= this.#options.noStreamMs + graceMs(this.#deps.clock)) continue;
       this.#withoutStream.delete(peer);
       this.#deps.disconnect(
         peer,
@@ -169,7 +171,8 @@ export class ConnectionMonitor {
   #isDead(peer: PeerId, state: PeerState, now: number): boolean {
     const lastSeenAt = this.#lastSeenAt(peer, state);
     const [, secondLastPingAt = Number.NEGATIVE_INFINITY] = state.pingedAt;
-    return now - lastSeenAt > this.#options.deadMs && secondLastPingAt >= lastSeenAt;
+    const deadMs = this.#options.deadMs + graceMs(this.#deps.clock);
+    return now - lastSeenAt > deadMs && secondLastPingAt >= lastSeenAt;
   }
 
   #disconnect(peer: PeerId, state: PeerState): void {

@@ -143,8 +143,8 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
       inboundConnectionThreshold: 100,
       maxIncomingPendingConnections: CONNECTION_HEADROOM,
       // These are upper bounds. Peering sets a shorter timeout on each dial.
-      dialTimeout: DIAL_TIMEOUT_MS.longest,
-      addressDialTimeout: DIAL_TIMEOUT_MS.longest,
+      dialTimeout: 2 * DIAL_TIMEOUT_MS.longest,
+      addressDialTimeout: 2 * DIAL_TIMEOUT_MS.longest,
       inboundUpgradeTimeout: DIAL_TIMEOUT_MS.longest,
       outboundStreamProtocolNegotiationTimeout: 3_000,
       inboundStreamProtocolNegotiationTimeout: 3_000,

@@ -9,6 +9,7 @@
 import type { Audit } from '../audit/audit.ts';
 import type { TokenStore } from '../auth/token-store.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
+import { graceMs } from '../base/overload.ts';
 import type { Cancel } from '../base/ports.ts';
 import { Timer } from '../base/task.ts';
 import type { LiveSettings } from '../config/live-settings.ts';
@@ -297,7 +298,8 @@ export class Node {
   }
 
   #probeSoon(ms = PROBE_SOON_MS): void {
-    this.#probe.set(ms + batchingMs(this.roster.view.members.size), () => this.#probeNow());
+    const waitMs = ms + batchingMs(this.roster.view.members.size) + graceMs(this.deps.clock);
+    this.#probe.set(waitMs, () => this.#probeNow());
   }
 
   #probeEvery(maxMs = Number.POSITIVE_INFINITY): void {

@@ -6,7 +6,7 @@ import { Listeners } from '../../src/base/listeners.ts';
 import type { DirectHandler, Signer } from '../../src/base/ports.ts';
 import { ageOf } from '../../src/net/announcement.ts';
 import { Announcer } from '../../src/net/announcer.ts';
-import { ada, admit, ben, chainWith, cyd } from '../roster/support.ts';
+import { ada, admit, ben, chainWith, cyd, dov, eve, fay } from '../roster/support.ts';
 import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
@@ -35,6 +35,7 @@ interface Host {
 async function cluster(lastProtocols = [TAG]) {
   const clock = testClock();
   const faults = { gossip: false, direct: false };
+  const roster = { view, supportsNewFields: true };
   const hosts = new Map<PeerId, Host>();
   const create = (signer: Signer, protocols: readonly string[], boot = 1): Host => {
     const id = signer.peerId;
@@ -63,7 +64,7 @@ async function cluster(lastProtocols = [TAG]) {
         clock,
         log: quietLogger,
         settings: host.settings,
-        roster: () => view,
+        roster: () => roster.view,
         addrs: () => host.addrs,
         direct: {
           async send(to, topic, body) {
@@ -90,7 +91,7 @@ async function cluster(lastProtocols = [TAG]) {
             host.hear = hear;
           },
         },
-        supportsNewFields: () => true,
+        supportsNewFields: () => roster.supportsNewFields,
         supportsProbe: () => true,
         announcesOnChange: (peer) =>
           protocols.includes(TAG) &&
@@ -126,7 +127,7 @@ async function cluster(lastProtocols = [TAG]) {
   const areAllFresh = (): void => {
     expect([a, b, c].map(({ announcer }) => announcer.fresh().length)).toEqual([2, 2, 2]);
   };
-  return { a, b, c, create, clock, faults, link, advance, areAllFresh };
+  return { a, b, c, create, clock, faults, roster, link, advance, areAllFresh };
 }
 
 describe('idle hosts', () => {
@@ -239,6 +240,22 @@ describe('a change', () => {
     faults.direct = false;
     await advance(10_000);
     expect([termAtB(), a.gossiped]).toEqual([7, 0]);
+  });
+
+  it('that a join causes on all hosts of a large cluster is not gossiped', async () => {
+    const { a, b, roster, advance } = await cluster();
+    const atB = () => b.announcer.latest(a.id)?.announcement.backupMissing;
+    a.announcer.update({ backupMissing: true });
+    await advance(1_000);
+    expect([atB(), a.gossiped]).toEqual([true, 1]);
+    roster.view = chainWith([ben, cyd, dov, eve, fay].map((host) => admit(host))).view;
+    roster.supportsNewFields = false;
+    a.announcer.membersChanged();
+    await advance(1_000);
+    expect(atB()).toBeUndefined();
+    roster.supportsNewFields = true;
+    await advance(10_000);
+    expect([atB(), a.gossiped]).toEqual([true, 1]);
   });
 
   it('that no event reports is announced within 10 s', async () => {

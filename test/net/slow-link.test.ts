@@ -58,6 +58,21 @@ function delayingProxy(to: string, ms: number): Promise<string> {
 }
 
 describe('two members', () => {
+  it('finish a handshake that outlasts the timeout for connecting, without dialing again', async () => {
+    const lines: { level: string; message: string; fields: object }[] = [];
+    const ada = await lab.start('ada', chain);
+    const target = Number(bootstrapPeerOf(ada).addr.split('/').at(-1));
+    const addr = await port((near) => {
+      const far = open(target, '127.0.0.1').on('error', () => near.destroy());
+      cleanups.push(() => far.destroy());
+      setTimeout(() => near.pipe(far).pipe(near), 1_200);
+    });
+    const bootstrapPeers = [{ addr, peerId: ada.peerId }];
+    const ben = await lab.start('ben', chain, { log: recordingLog(lines), bootstrapPeers });
+    await until('they are connected', () => meshed([ada, ben]), 60_000);
+    expect(lines.filter(({ message }) => message === 'dial failed')).toEqual([]);
+  });
+
   it('connect over a link with a round-trip time of 500 ms', async () => {
     const ada = await lab.start('ada', chain);
     const addr = await delayingProxy(bootstrapPeerOf(ada).addr, 250);
@@ -89,11 +104,11 @@ describe('a member that accepts connections but never completes the handshake', 
         const { key, patienceMs } = fields as { key?: string; patienceMs?: number };
         return message === 'dial failed' && key === `peer:${peer}` ? [patienceMs] : [];
       });
-    await until('the peer is reported', () => networkWarnings(ada.network).length > 0);
+    await until('the peer is reported', () => networkWarnings(ada.network).length > 0, 60_000);
     expect(networkWarnings(ada.network)).toEqual([
       expect.stringContaining(`${ben} accepts connections`),
     ]);
-    expect(timeouts(ben).slice(0, 3)).toEqual([1_000, 2_000, 4_000]);
+    expect(timeouts(ben).slice(0, 2)).toEqual([1_000, 2_000]);
     expect(new Set(timeouts(cyd))).toEqual(new Set([1_000]));
   });
 });

@@ -9,6 +9,7 @@
  */
 
 import { BzzzError } from '../../base/errors.ts';
+import { graceMs } from '../../base/overload.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import { BREAKER_START, type BreakerEvent, type BreakerState, breakerStep } from './breaker.ts';
@@ -105,7 +106,9 @@ export class NetworkMonitor {
     this.#state = state;
     for (const effect of effects) {
       if (effect.type === 'timer')
-        this.#timer.set(effect.ms, () => this.#step({ type: 'timer' }, ''));
+        this.#timer.set(effect.ms + graceMs(this.#deps.clock), () =>
+          this.#step({ type: 'timer' }, ''),
+        );
       else if (effect.type === 'probe') void this.#probeForBreaker();
       else if (effect.type === 'opened') this.#open();
       else this.#close();
@@ -141,10 +144,9 @@ export class NetworkMonitor {
     this.#lastOk = undefined;
     let cancel: Cancel = () => {};
     const timeout = new Promise<never>((_resolve, reject) => {
-      cancel = clock.after(this.#options.probeMs, () =>
-        reject(
-          new BzzzError('TIMEOUT', `health check timed out after ${this.#options.probeMs} ms`),
-        ),
+      const probeMs = this.#options.probeMs + graceMs(clock);
+      cancel = clock.after(probeMs, () =>
+        reject(new BzzzError('TIMEOUT', `health check timed out after ${probeMs} ms`)),
       );
     });
     const probing = network.probe();

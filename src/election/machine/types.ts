@@ -112,7 +112,7 @@ export interface ElectionContext {
   readonly roundTripMs: number;
   /**
    * Extra time in ms that an overloaded node allows for heartbeats and their replies
-   * (../overload.ts). It delays only this node's own suspicion, never its vote.
+   * (base/overload.ts). It delays only this node's own suspicion, never its vote.
    */
   readonly graceMs: number;
   /** Undefined if this node never rests. */

@@ -11,6 +11,7 @@ import type { Topic } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
+import { graceMs } from '../../base/overload.ts';
 import type { Cancel, Direct, DirectHandler, NoteHandler } from '../../base/ports.ts';
 import {
   checkResponse,
@@ -249,7 +250,8 @@ export class DirectService implements Direct {
     const preferred = this.#options.self < peer ? 'outbound' : 'inbound';
     const open = connections.find((c) => c.direction === preferred) ?? connections[0];
     if (open === undefined) throw new BzzzError('PEER_UNREACHABLE', `no connection to ${peer}`);
-    return open.newStream(this.#options.protocol, { signal: AbortSignal.timeout(OPEN_MS) });
+    const signal = AbortSignal.timeout(OPEN_MS + graceMs(this.#deps.clock));
+    return open.newStream(this.#options.protocol, { signal });
   }
 }
 

@@ -21,6 +21,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { NOTHING_LOST, SETTLE_FORK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { graceMs } from '../../base/overload.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import type { MemberStatus } from '../../roster/types.ts';
@@ -294,7 +295,7 @@ export class Admission implements MembershipCheck {
     try {
       const [connection] = openConnections(host, state.peer);
       if (connection === undefined) return;
-      const signal = AbortSignal.timeout(EXCHANGE_MS);
+      const signal = AbortSignal.timeout(EXCHANGE_MS + graceMs(this.#deps.clock));
       const stream = await connection.newStream(this.#options.protocol, { signal });
       await this.#runExchange(state, stream);
     } catch (thrown) {
@@ -316,9 +317,10 @@ export class Admission implements MembershipCheck {
   }
 
   async #runExchange(state: PeerState, stream: Stream): Promise<void> {
-    const frames = frameStream(stream, { maxBytes: LIMITS.rosterFrameBytes, stepMs: EXCHANGE_MS });
+    const timeoutMs = EXCHANGE_MS + graceMs(this.#deps.clock);
+    const frames = frameStream(stream, { maxBytes: LIMITS.rosterFrameBytes, stepMs: timeoutMs });
     try {
-      await this.#deps.roster.exchange(frames, state.peer, EXCHANGE_MS);
+      await this.#deps.roster.exchange(frames, state.peer, timeoutMs);
       await frames.close();
     } catch (thrown) {
       frames.abort(toBzzzError(thrown));

@@ -30,6 +30,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { graceMs } from '../../base/overload.ts';
 import type { Cancel, KeyValue } from '../../base/ports.ts';
 import { type Backend, mainBackend, Switch } from '../../base/switch.ts';
 import { Timer } from '../../base/task.ts';
@@ -237,7 +238,8 @@ export class Discovery {
     let answered = false;
     try {
       if (finder.size() > 0) {
-        await this.#provide();
+        // A lookup that times out would be repeated in every search.
+        if (graceMs(clock) === 0 || missing.length === 0) await this.#provide();
         // A lookup queries up to twenty hosts, and cannot improve on a member's own announcement.
         answered = await this.#searchMissing(missing.filter((peer) => !this.#isAnnounced(peer)));
       }

@@ -14,8 +14,8 @@
  * | any | want, without this target | drop the target |
  *
  * A host that accepts the connection but does not finish the handshake in time is overloaded. Each
- * such failure doubles the dial timeout, up to 10 s. With a fixed timeout, overloaded hosts would
- * waste all their time on handshakes that never complete.
+ * such failure doubles the dial timeout, up to 10 s, and an accepted connection gets five times that
+ * timeout. Otherwise overloaded hosts would waste their time on handshakes that never complete.
  * @module
  */
 import { backoff } from '../../base/backoff.ts';
@@ -68,13 +68,18 @@ export interface PeeringDeps {
   readonly jitter: () => number;
   /** Whether this side dials first when both sides discover each other at once. */
   readonly first: (key: TargetKey) => boolean;
+  /** How much longer the other side's dial may take because of overload. @default 0 */
+  readonly graceMs?: number;
 }
 
 export type PeeringStep = Step<PeeringState, PeeringEffect>;
 
 export const BACKOFF_MS = { first: 500, longest: 15_000 } as const;
-/** Timeout for connecting to one address and completing the handshake. */
+/** Timeout for connecting to one address. */
 export const DIAL_TIMEOUT_MS = { first: 1_000, longest: 10_000 } as const;
+/** The timeout of a whole dial, including the handshake, once the address has accepted it. */
+export const handshakeMs = (timeoutMs: number): number =>
+  Math.min(DIAL_TIMEOUT_MS.longest, 5 * timeoutMs);
 /** Minimum interval between dials of one target, however often discovery reports it. */
 export const HINT_GAP_MS = 500;
 const JITTER_MS = 50;
@@ -184,7 +189,7 @@ function dialDue(targets: Map<TargetKey, Target>, now: number, effects: PeeringE
 }
 
 const initialDelay = (key: TargetKey, deps: PeeringDeps): number =>
-  (deps.first(key) ? 0 : YIELD_MS) + deps.jitter() * JITTER_MS;
+  (deps.first(key) ? 0 : YIELD_MS + (deps.graceMs ?? 0)) + deps.jitter() * JITTER_MS;
 
 /** Back-off with equal jitter, so that hosts that start together do not dial in waves. */
 function retryDelay(attempts: number, deps: PeeringDeps): number {

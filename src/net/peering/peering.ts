@@ -11,7 +11,8 @@ import { peerIdFromString } from '@libp2p/peer-id';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { BootstrapPeer } from '../../../bootstrap/peer-address.ts';
 import type { PeerId } from '../../base/brands.ts';
-import { errorText, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { graceMs } from '../../base/overload.ts';
 import { Timer } from '../../base/task.ts';
 import type { MemberStatus, RosterView } from '../../roster/types.ts';
 import { idOf, openConnections } from '../common/connections.ts';
@@ -20,6 +21,7 @@ import type { Addresses } from './address-book.ts';
 import { addressesToDial, rotate } from './dial-order.ts';
 import {
   emptyPeering,
+  handshakeMs,
   type PeeringEffect,
   type PeeringInput,
   type PeeringState,
@@ -67,7 +69,7 @@ const MAX_RELAYS = 2;
 /**
  * Report a peer after this many slow handshakes in a row. A single one is normal on a busy host.
  */
-const SLOW_DIALS = 3;
+const SLOW_DIALS = 2;
 
 /** Runs the effects of `stepPeering`. */
 export class Peering {
@@ -127,6 +129,7 @@ export class Peering {
     this.#step({ type: 'want', keys });
     for (const key of keys) {
       const peer = this.#ownerOf(key);
+      if (this.#state.targets.get(key)?.state === 'connected') continue;
       if (peer !== undefined && this.#isDirect(peer)) this.#step({ type: 'connected', key });
     }
   }
@@ -265,7 +268,11 @@ export class Peering {
     const first = (key: TargetKey): boolean =>
       !key.startsWith('peer:') || this.#options.self < key.slice(5);
     const input = { ...event, now: clock.now() } as PeeringInput;
-    const { state, effects } = stepPeering(this.#state, input, { jitter, first });
+    const { state, effects } = stepPeering(this.#state, input, {
+      jitter,
+      first,
+      graceMs: graceMs(clock),
+    });
     this.#state = state;
     for (const effect of effects) this.#run(effect);
   }
@@ -307,15 +314,27 @@ export class Peering {
     addrs: readonly Multiaddr[],
     { key, attempt, timeoutMs }: Omit<DialEffect, 'type'>,
   ): Promise<{ readonly connection: Connection | undefined; readonly slow: boolean }> {
-    const { host, log } = this.#deps;
+    const { host, clock, log } = this.#deps;
+    const isRetried = (this.#state.targets.get(key)?.slow ?? 0) > 0;
     let slow = false;
     for (const addr of addrs) {
-      const signal = AbortSignal.timeout(timeoutMs);
+      const isRelayed = addr.toString().includes('/p2p-circuit/');
+      // A relay would not make a slow host faster. It is still tried the next time, because a proxy
+      // may accept connections that it cannot forward.
+      if (isRelayed && slow && !isRetried) break;
+      const timeout = new AbortController();
+      const { signal } = timeout;
+      const timer = new Timer(clock);
+      const expire = (): void => timeout.abort(new BzzzError('TIMEOUT', 'the dial timed out'));
+      const startedAt = clock.now();
+      timer.set(Math.min(handshakeMs(timeoutMs), timeoutMs + graceMs(clock)), expire);
       // A relayed dial counts as accepted from the start. A relay that cannot reach the peer
       // refuses quickly, so a timeout means that the peer is slow.
-      let isAccepted = addr.toString().includes('/p2p-circuit/');
+      let isAccepted = isRelayed;
       const onProgress = ({ type }: { readonly type: string }): void => {
-        isAccepted ||= type === ACCEPTED;
+        if (isAccepted || type !== ACCEPTED) return;
+        isAccepted = true;
+        timer.set(Math.max(0, startedAt + handshakeMs(timeoutMs) - clock.now()), expire);
       };
       try {
         return { connection: await host.dial(addr, { signal, onProgress }), slow };
@@ -328,6 +347,8 @@ export class Peering {
         // Only an overloaded host accepts and then times out. A dead host never accepts, and a
         // different peer at this address fails the handshake at once.
         slow ||= isAccepted && signal.aborted;
+      } finally {
+        timer.clear();
       }
     }
     return { connection: undefined, slow };
