@@ -98,7 +98,8 @@ async function grow(cluster: Cluster, size: number) {
 
 async function highestTerm([node]: readonly TestNode[]): Promise<number> {
   const peers = (await node?.get<{ term: number | null }[]>('/v1/peers')) ?? [];
-  return Math.max(0, ...peers.map(({ term }) => term ?? 0));
+  // A founder without peers is in term 1.
+  return Math.max(1, ...peers.map(({ term }) => term ?? 0));
 }
 
 async function measureIdle(nodes: readonly TestNode[]) {
