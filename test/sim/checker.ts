@@ -7,10 +7,12 @@
  * two leaders in a term, a double vote, a fork, or a healthy leader being deposed. The mutation
  * tests run in both modes.
  */
+
 import type { Epoch, Millis, PeerId, Term } from '../../src/base/brands.ts';
 import { equalBytes } from '../../src/base/bytes.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { wakeAt } from '../../src/election/machine/machine.ts';
+import { isResting } from '../../src/election/machine/rest.ts';
 import { knownTerm } from '../../src/election/machine/rules.ts';
 import { STUCK_AFTER_FAILURES } from '../../src/election/machine/step-context.ts';
 import type {
@@ -552,7 +554,10 @@ export class Checker {
     // A transfer request or a higher term delayed from the fault phase may cause an election.
     const receiver = this.#world.list[b];
     const isAhead = receiver !== undefined && message.term > receiver.hard.term;
-    if (message.type === 'stand' || isAhead) this.quiet = false;
+    // A heartbeat that later ones have overtaken ends a follower's rest, and so causes a pre-vote.
+    const state = receiver?.state;
+    const endsRest = message.type === 'beat' && state !== undefined && isResting(state);
+    if (message.type === 'stand' || isAhead || endsRest) this.quiet = false;
   }
 }
 
