@@ -238,7 +238,7 @@ export const HOST = {
     'BZZZ_ANNOUNCE_INTERVAL',
     is.duration(100, 120 * S),
     120 * S,
-    'Interval at which this host announces itself to the cluster if nothing has changed',
+    'Interval at which this host announces itself to the cluster if nothing has changed (at most 2m)',
     { defaultText: '2m', live: true },
   ),
 
