@@ -255,12 +255,17 @@ export class MembershipRequests {
     request: Uint8Array,
   ): Promise<MembershipResponse | 'replaced' | undefined> {
     const { forward, unlessReplaced } = this.#deps;
+    // A voter can reject with any error code, so only the local election may report a replacement.
+    let isRejected = false;
     try {
-      const response = forward(voter, request);
+      const response = forward(voter, request).catch((thrown: unknown) => {
+        isRejected = true;
+        throw thrown;
+      });
       return decodeMembershipResponse(await (unlessReplaced?.(response) ?? response));
     } catch (thrown) {
       const error = toBzzzError(thrown, 'PEER_UNREACHABLE').toShape();
-      if (error.code === 'LEADERSHIP_LOST') return 'replaced';
+      if (!isRejected && error.code === 'LEADERSHIP_LOST') return 'replaced';
       this.#deps.log.warn(
         { voter, error },
         'voter did not respond to a join or leave request; trying the other voters',

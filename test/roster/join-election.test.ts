@@ -137,6 +137,15 @@ describe('a join request in a cluster with an election', () => {
     expect(net.asked).toEqual([ada.peerId, ben.peerId]);
   });
 
+  test('goes to the other voters if one falsely reports a leader change', async () => {
+    const { net, b, d } = await voters();
+    net.election!.leader = ada.peerId;
+    net.rejections.push(new BzzzError('LEADERSHIP_LOST', 'replaced'));
+    const response = d.membership.serveJoin(buildRequest(await invite(b), eve), eve.peerId);
+    expect(outcomeOf(await runClock(d.clock, response))).toBe('ok');
+    expect([ben.peerId, cyd.peerId]).toContain(net.asked[1]);
+  });
+
   test('goes to the next leader if the first one does not respond', async () => {
     const { net, b, d } = await voters();
     net.election!.leader = ada.peerId;

@@ -25,6 +25,8 @@ export class Net {
   readonly cut = new Set<PeerId>();
   /** Hosts that receive forwarded requests but never respond. */
   readonly silent = new Set<PeerId>();
+  /** The errors with which the next forwarded requests are rejected. */
+  readonly rejections: Error[] = [];
   /** Reject it to tell all hosts that the leader has changed. */
   replaced = Promise.withResolvers<never>();
   /** The members to which requests were forwarded, in order. */
@@ -63,6 +65,7 @@ export class Net {
       invitations,
       forward: async (to, request) => {
         this.asked.push(to);
+        if (this.rejections.length > 0) throw this.rejections.shift();
         if (this.silent.has(to)) return new Promise(() => {});
         return this.reach(to).membership.serveForwarded(request, signer.peerId);
       },
