@@ -14,7 +14,11 @@ export interface HybridOptions extends Partial<DhtSettings> {
   readonly probeMs?: number;
 }
 
-export type MonitorOptions = BreakerOptions & { readonly probeMs: number };
+export interface MonitorOptions extends BreakerOptions {
+  readonly probeMs: number;
+  /** Whether overload may delay a probe. It may not if the operator has changed the probe timing. */
+  readonly mayDelay: boolean;
+}
 
 /** Fills in the defaults. */
 export function withDefaults(options: HybridOptions): MonitorOptions {
@@ -27,6 +31,9 @@ export function withDefaults(options: HybridOptions): MonitorOptions {
     // A slightly longer interval here keeps the breaker from probing a second time.
     intervalMs: all.healthCheckInterval + all.probeMs,
     probeMs: all.probeMs,
+    mayDelay:
+      all.fallbackBackoff === DHT_DEFAULTS.fallbackBackoff &&
+      all.healthCheckInterval === DHT_DEFAULTS.healthCheckInterval,
   };
 }
 

@@ -104,11 +104,10 @@ export class NetworkMonitor {
     }
     const { state, effects } = breakerStep(this.#options, this.#state, event);
     this.#state = state;
+    const delayMs = this.#options.mayDelay ? graceMs(this.#deps.clock) : 0;
     for (const effect of effects) {
       if (effect.type === 'timer')
-        this.#timer.set(effect.ms + graceMs(this.#deps.clock), () =>
-          this.#step({ type: 'timer' }, ''),
-        );
+        this.#timer.set(effect.ms + delayMs, () => this.#step({ type: 'timer' }, ''));
       else if (effect.type === 'probe') void this.#probeForBreaker();
       else if (effect.type === 'opened') this.#open();
       else this.#close();
