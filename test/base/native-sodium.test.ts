@@ -1,7 +1,7 @@
 /** Checks that hosts with and without the libsodium addon agree on signatures and points. */
 import { createHash } from 'node:crypto';
 import { ED25519_TORSION_SUBGROUP, ed25519 } from '@noble/curves/ed25519.js';
-import { bytesToNumberLE } from '@noble/curves/utils.js';
+import { bytesToNumberLE, numberToBytesLE } from '@noble/curves/utils.js';
 import { describe, expect, it, vi } from 'vitest';
 import { testKey } from '../support/world.ts';
 
@@ -110,6 +110,31 @@ describe.each([
     const three = group.multiplyBase(Fn.toBytes(3n));
     const sum = group.combine([three], [{ point: three, scalar: Fn.toBytes(5n) }]);
     expect(sum).toEqual(BASE.multiply(18n).toBytes());
+  });
+
+  it('throws instead of returning the identity or using an invalid point', () => {
+    const times = (scalar: bigint, point: EdwardsPoint) => () =>
+      group.combine([], [{ point: point.toBytes(), scalar: numberToBytesLE(scalar, 32) }]);
+    for (const zero of [0n, Fn.ORDER]) {
+      expect(() => group.multiplyBase(numberToBytesLE(zero, 32))).toThrow();
+      expect(times(zero, BASE)).toThrow();
+    }
+    for (const point of torsion) expect(times(3n, point)).toThrow();
+    for (const point of torsion) if (!point.is0()) expect(times(3n, BASE.add(point))).toThrow();
+    expect(times(Fn.ORDER - 1n, BASE)()).toEqual(BASE.negate().toBytes());
+  });
+
+  it('adds through the identity', () => {
+    const [plus, minus] = [BASE.toBytes(), BASE.negate().toBytes()];
+    expect(group.combine([plus, minus], [])).toEqual(ZERO.toBytes());
+    expect(group.combine([plus, minus, plus], [])).toEqual(plus);
+  });
+
+  it('rejects every encoding whose y coordinate is not reduced', () => {
+    for (let y = Point.Fp.ORDER; y < 2n ** 255n; y++) {
+      for (const sign of [0n, 2n ** 255n])
+        expect(group.isElement(numberToBytesLE(y + sign, 32))).toBe(false);
+    }
   });
 
   it('rejects every point of small or mixed order', () => {

@@ -57,6 +57,8 @@ export interface LabNode {
 
 export interface LabSettings {
   readonly timing?: Partial<Timing>;
+  /** False stands for explicit timing settings. @default true */
+  readonly mayRest?: boolean;
   readonly changeTimeoutMs?: number;
   readonly store?: (store: KeyValue) => KeyValue;
   readonly log?: Logger;
@@ -122,7 +124,7 @@ export class ElectionLab {
       store: (settings.store ?? ((store) => store))(root.sub('election')),
       nextTurn: () => new Promise((resolve) => setImmediate(resolve)),
       timing: { ...TIMING, ...settings.timing },
-      mayRest: true,
+      mayRest: settings.mayRest ?? true,
       ranking: () => roster.view.voters,
       roundTripMs: () => 0,
       rttOf: () => null,

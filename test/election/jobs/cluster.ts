@@ -75,6 +75,7 @@ export class JobCluster {
   readonly events: TestEvent[] = [];
   readonly #setup: ClusterOptions;
   voters: PeerId[] = [];
+  silentPredecessor: PeerId | undefined;
 
   private constructor(setup: ClusterOptions) {
     this.#setup = setup;
@@ -123,7 +124,7 @@ export class JobCluster {
         leader: () => node.leader,
         wakeElection: () => undefined,
         unlessReplaced: (request) => request,
-        silentPredecessor: () => undefined,
+        silentPredecessor: () => this.silentPredecessor,
         fence: async (_from, term) => {
           if (term < node.term.highest) throw new BzzzError('STALE_TERM', 'fenced');
           node.term.highest = term;

@@ -422,3 +422,34 @@ describe('new voters', () => {
     });
   });
 });
+
+describe('a leader with a silent predecessor', () => {
+  /** Commits a job on nodes 0 and 2, and promotes node 1. @returns the nodes that it asked. */
+  async function succeed(cluster: JobCluster, beforePromotion = () => {}): Promise<number[]> {
+    const [old, next] = [cluster.node(0), cluster.node(1)];
+    cluster.net.cut(old.peerId, next.peerId);
+    cluster.promote(old, 1);
+    await old.service.submit('repair', 'subject', 'job');
+    await old.service.leadershipHooks.stop(1 as Term);
+    cluster.net.cut(old.peerId, next.peerId, false);
+    cluster.silentPredecessor = old.peerId;
+    beforePromotion();
+    cluster.promote(next, 2);
+    await until('the job is recovered', () => cluster.jobsAt(next).has('job'));
+    const { frames } = cluster.net;
+    const asked = frames.filter(
+      ({ from, topic }) => from === next.peerId && topic === 'jobs/state',
+    );
+    return asked.map(({ to }) => cluster.nodes.findIndex(({ peerId }) => peerId === to));
+  }
+
+  it('recovers the committed jobs without asking it', async () => {
+    await withCluster(3, {}, async (cluster) => expect(await succeed(cluster)).toEqual([2]));
+  });
+
+  it('asks it if the other voters are not a majority', async () => {
+    await withCluster(3, {}, async (cluster) => {
+      expect(await succeed(cluster, () => cluster.kill(cluster.node(2)))).toEqual([0]);
+    });
+  });
+});
