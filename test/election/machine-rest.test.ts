@@ -121,6 +121,17 @@ it('steps down one timeout after an idle heartbeat that no majority acknowledged
   expect(cluster.role('A')).toBe('follower');
 });
 
+it('does not carry the idle period of its predecessor into its own term', () => {
+  const cluster = idleCluster();
+  cluster.cut('A', 'BC');
+  for (const name of 'BC') cluster.input(name, { type: 'campaign', trigger: 'manual' });
+  cluster.run(10);
+  expect(cluster.role('B')).toBe('leader');
+  cluster.cut('B', 'C');
+  cluster.run(timeoutMs + 2 * heartbeatMs);
+  expect(cluster.role('B')).not.toBe('leader');
+});
+
 it('transfers leadership while the replies to an idle heartbeat are in flight', () => {
   const cluster = idleCluster();
   cluster.pass(timeoutMs);

@@ -25,6 +25,7 @@ import { higherBallot, isBehind, isPlausibleAccepted, nextEpoch, nextTerm } from
 import {
   adoptTerm,
   asFollower,
+  endRest,
   ignore,
   isMajority,
   isOnlyVoter,
@@ -137,6 +138,7 @@ export function startElection(
   const term = nextTerm(step.state.hard, roster);
   const { accepted } = step.state.hard;
   step.state = { ...step.state, seenVotes: new Map() };
+  endRest(step);
   persist(step, { ...step.state.hard, term, votedFor: self });
   const vote = crypto.signVote({ term, epoch: roster.epoch, candidate: self });
   // After a split vote, the highest-ranked voter retries first.
