@@ -14,7 +14,7 @@
 import { coarseClock, TICK_MS, tickAfter } from './coarse-clock.ts';
 import type { Cancel, Clock } from './ports.ts';
 
-export const MAX_GRACE_MS = 7_000;
+const MAX_GRACE_MS = 7_000;
 /** A tick that is later than this counts as a stall. */
 const STALL_MS = 100;
 /** A host is overloaded if this many of the last `WINDOW_TICKS` ticks were stalls. */
