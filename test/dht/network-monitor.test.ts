@@ -2,16 +2,15 @@
 import { expect, it, vi } from 'vitest';
 import { withDefaults } from '../../src/dht/backends/hybrid-options.ts';
 import { type MonitorDeps, NetworkMonitor } from '../../src/dht/backends/network-monitor.ts';
-import { quietLogger, testClock } from '../support/world.ts';
-
-vi.mock('../../src/base/overload.ts', () => ({ graceMs: () => 7_000 }));
+import { overloadedClock } from '../support/overloaded-clock.ts';
+import { quietLogger } from '../support/world.ts';
 
 it.each([
   [8_000, {}],
   [250, { fallbackBackoff: 250 }],
   [1_000, { healthCheckInterval: 3_000 }],
 ])('probes after %d ms with the settings %j', (ms, settings) => {
-  const clock = testClock();
+  const clock = overloadedClock(350);
   const onNetwork = vi.fn<MonitorDeps['network']['onNetwork']>(() => () => {});
   const probe = vi.fn(() => new Promise<never>(() => {}));
   const monitor = new NetworkMonitor(withDefaults({ ...settings, fallbackThresholdErrors: 1 }), {

@@ -78,14 +78,14 @@ export class ElectionLab {
    * @param voters how many of `SIGNERS` are voters.
    * @param members how many are members.
    */
-  constructor(voters: number, members = voters) {
+  constructor(voters: number, members = voters, ownClock = testClock()) {
     const others = SIGNERS.slice(1);
     const chain = paper.chainWith([
       ...others.slice(0, members - 1).map((signer) => paper.admit(signer)),
       ...others.slice(0, voters - 1).map((signer) => paper.promote(signer)),
     ]);
     this.#entries = paper.bytesOf(chain);
-    clock = testClock();
+    clock = ownClock;
     const tick = (): void => {
       this.#ticker = setImmediate(tick);
       clock.advance(1);

@@ -1,9 +1,7 @@
 /** Tests which hosts extend their election timeout, in virtual time. */
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it } from 'vitest';
+import { overloadedClock } from '../support/overloaded-clock.ts';
 import { ElectionLab, now, TIMING, until } from './service-lab.ts';
-
-const overload = vi.hoisted(() => ({ ms: 0 }));
-vi.mock('../../src/base/overload.ts', () => ({ graceMs: () => overload.ms }));
 
 let lab: ElectionLab;
 afterEach(() => lab.stop());
@@ -19,14 +17,12 @@ async function silence(): Promise<number> {
 }
 
 it.each([true, false])('overload extends the timeout only by default: %s', async (isDefault) => {
-  overload.ms = 4 * TIMING.timeoutMs;
-  lab = new ElectionLab(3);
+  lab = new ElectionLab(3, 3, overloadedClock(110));
   await lab.start(3, { mayRest: isDefault });
   expect((await silence()) > 4).toBe(isDefault);
 });
 
 it.each([true, false])('lost leaders extend the timeout only by default: %s', async (isDefault) => {
-  overload.ms = 0;
   lab = new ElectionLab(3);
   await lab.start(3, { mayRest: isDefault });
   for (let lost = 0; lost < 4; lost++) await silence();
