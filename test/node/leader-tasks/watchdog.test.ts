@@ -163,6 +163,7 @@ describe('the job scheduler', async () => {
         direct: { request, connected: () => [B, C] },
         voters: () => [A, B, C],
         members: () => [A, B, C],
+        silentPredecessor: () => undefined,
         isReady: () => true,
       } as unknown as ConstructorParameters<typeof JobLeader>[1];
       const run: LeaderTask['run'] = (term, signal, progress) =>
