@@ -88,6 +88,8 @@ export class SharedRecords {
   readonly lookups: string[] = [];
   /** Awaited before a node reads its local store. Simulates a slow disk. */
   beforeLocalRead: (node: string) => Promise<void> = () => Promise.resolve();
+  /** Awaited before a node searches the network. */
+  beforeLookup: () => Promise<void> = () => Promise.resolve();
   /** Awaited before a node publishes. Simulates a slow network. */
   beforePublish: (node: string) => Promise<void> = () => Promise.resolve();
 
@@ -112,6 +114,7 @@ export class SharedRecords {
       candidates: async (address, where) => {
         if (where === 'anywhere') {
           this.lookups.push(address);
+          await this.beforeLookup();
           return [...(this.byAddress.get(address)?.values() ?? [])];
         }
         const found = local.get(address) ?? [];

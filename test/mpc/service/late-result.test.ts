@@ -35,6 +35,10 @@ it('S1: an existing result ends the session of a holder that had to fetch the pr
   const ownEvents = () =>
     late.events.slice(earlierEvents).filter(({ data }) => data.author === undefined);
 
+  // A session that has ended no longer serves its proposal, so the lookup waits for the fetch.
+  cluster.records.beforeLookup = () =>
+    until('the late holder has joined', () => late.party.runningSessions > 0);
+
   // The third holder is required but silent, so the result can only come from the DHT.
   let isLost = false;
   let requests = 0;
