@@ -25,14 +25,14 @@ import { soakText } from './soak/text.ts';
 import { round } from './stats.ts';
 
 const HELP = `npm run soak -- [options]
-  --minutes M    how long (60)
-  --rate N       requests a second, at random moments (5)
-  --seed S       repeats the troubles of a run as far as a real machine can
-  --trouble S    mean seconds to the next trouble, for each daemon that may be down (25)
-  --at-once N    daemons that may be down at once, 0 to 2 (2)
-  --json         the report as JSON
-  --verbose      a line for each trouble
-  --profile DIR  writes a CPU profile of each daemon that ends in good order there
+  --minutes M         Run for M minutes (default: 60)
+  --rate N            Send N requests per second, at random times (default: 5)
+  --seed S            Seed the choice of requests and faults; timing still varies between runs
+  --fault-interval S  Pause each fault loop for S seconds on average (default: 25)
+  --max-down N        Run N fault loops, each taking down one daemon at a time (0 to 2; default: 2)
+  --json              Print the report as JSON
+  --verbose           Log each fault
+  --profile DIR       Write a CPU profile to DIR for each daemon that exits cleanly
 `;
 
 const { values } = parseArgs({
@@ -40,8 +40,8 @@ const { values } = parseArgs({
     minutes: { type: 'string', default: '60' },
     rate: { type: 'string', default: '5' },
     seed: { type: 'string', default: `${Date.now() % 1_000_000}` },
-    trouble: { type: 'string', default: '25' },
-    'at-once': { type: 'string', default: '2' },
+    'fault-interval': { type: 'string', default: '25' },
+    'max-down': { type: 'string', default: '2' },
     json: { type: 'boolean', default: false },
     profile: { type: 'string' },
     verbose: { type: 'boolean', default: false },
@@ -53,18 +53,21 @@ if (values.help) {
   process.exit();
 }
 
-function numberOf(name: 'minutes' | 'rate' | 'seed' | 'trouble' | 'at-once', most: number): number {
+function numberOf(
+  name: 'minutes' | 'rate' | 'seed' | 'fault-interval' | 'max-down',
+  max: number,
+): number {
   const value = Number(values[name]);
-  if (value >= 0 && value <= most) return value;
-  throw new Error(`--${name} takes a number from 0 to ${most}`);
+  if (value >= 0 && value <= max) return value;
+  throw new Error(`--${name} must be a number from 0 to ${max}`);
 }
 const minutes = numberOf('minutes', 100_000);
 const rate = numberOf('rate', 1_000);
 const seed = numberOf('seed', 2 ** 31);
-const faultSeconds = numberOf('trouble', 86_400);
-const atOnce = numberOf('at-once', 2);
+const faultSeconds = numberOf('fault-interval', 86_400);
+const maxDown = numberOf('max-down', 2);
 
-const GOAL = 0.999;
+const MIN_SUCCESS_RATIO = 0.999;
 /** The maximum number of requests in flight. A machine that cannot keep up gets a lower rate. */
 const MAX_IN_FLIGHT = 24;
 const MINUTE = 60_000;
@@ -73,88 +76,94 @@ const print = (text: string): void => {
   process.stderr.write(`${new Date().toISOString().slice(11, 19)} ${text}\n`);
 };
 
-const over = new AbortController();
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => over.abort());
+const stopping = new AbortController();
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopping.abort());
 const pause = (ms: number): Promise<void> =>
-  sleep(ms, undefined, { signal: over.signal }).catch(() => {
+  sleep(ms, undefined, { signal: stopping.signal }).catch(() => {
     // Aborted because the run is ending.
   });
 
 /** Sends requests at random times, without waiting for earlier responses (open loop). */
-async function askUntil(end: number, cluster: Cluster, key: SoakKey, tally: Tally): Promise<void> {
+async function generateLoad(
+  end: number,
+  cluster: Cluster,
+  key: SoakKey,
+  tally: Tally,
+): Promise<void> {
   const rng = createRng(seed + 1);
   const requests = new Requests(rng, key);
   const pending = new Set<Promise<void>>();
-  while (performance.now() < end && !over.signal.aborted) {
+  while (performance.now() < end && !stopping.signal.aborted) {
     await pause(rng.exponential(1_000 / rate));
     if (pending.size >= MAX_IN_FLIGHT) await Promise.race(pending);
-    const requested = sendWithFailover(requests.next(), rng.shuffled(cluster.nodes), tally).finally(
-      () => pending.delete(requested),
+    const sent = sendWithFailover(requests.next(), rng.shuffled(cluster.nodes), tally).finally(() =>
+      pending.delete(sent),
     );
-    pending.add(requested);
+    pending.add(sent);
   }
   await Promise.all(pending);
 }
 
 async function soak(cluster: Cluster) {
-  const spared = cluster.founder;
-  const shape = ['--suite', 'ed25519', '--threshold', '3', '--parties', '5'];
-  const { publicKey } = await spared.json<SoakKey>(['key', 'create', 'main', ...shape]);
+  // No fault is injected into this daemon, so its memory can be tracked over the entire run.
+  const stable = cluster.founder;
+  const keyOptions = ['--suite', 'ed25519', '--threshold', '3', '--parties', '5'];
+  const { publicKey } = await stable.json<SoakKey>(['key', 'create', 'main', ...keyOptions]);
   const key = { name: 'main', publicKey };
   const tally = new Tally();
   const gauges = new Gauges();
   const chaos = new Chaos({
     nodes: cluster.nodes,
-    spared,
-    atOnce,
-    everyMs: faultSeconds * 1_000,
+    stable,
+    maxDown,
+    intervalMs: faultSeconds * 1_000,
     rng: createRng(seed),
     log: (text) => void (values.verbose && print(text)),
   });
-  const total = pressureMeter();
-  const latest = pressureMeter();
-  const began = performance.now();
-  const end = began + minutes * MINUTE;
-  print(`seed ${seed}: ${rate} requests a second for ${minutes} minutes in ${cluster.home}`);
-  const asking = askUntil(end, cluster, key, tally);
+  const totalPressure = pressureMeter();
+  const recentPressure = pressureMeter();
+  const start = performance.now();
+  const end = start + minutes * MINUTE;
+  print(`seed ${seed}: ${rate} requests per second for ${minutes} minutes in ${cluster.home}`);
+  const load = generateLoad(end, cluster, key, tally);
   const heapEvery = Math.max(1, Math.round(minutes / 12));
-  const look = async (isHeapTime: boolean): Promise<void> => {
-    const isThere = (node: TestNode): boolean => node.running && !chaos.isHeld(node);
-    await gauges.look(cluster.nodes, isThere, isHeapTime);
-    const minute = Math.round((performance.now() - began) / MINUTE);
-    const { asked: requested, ratio, failures } = tally;
+  const sample = async (includeHeap: boolean): Promise<void> => {
+    const isUp = (node: TestNode): boolean => node.running && !chaos.isDown(node);
+    await gauges.sample(cluster.nodes, isUp, includeHeap);
+    const minute = Math.round((performance.now() - start) / MINUTE);
+    const { requests, ratio, failures } = tally;
     const failed = failures.length === 0 ? '' : `, last failure: ${failures.at(-1)?.cause}`;
-    const troubled = Object.values(chaos.counts).reduce((sum, count) => sum + count, 0);
+    const faults = Object.values(chaos.counts).reduce((sum, count) => sum + count, 0);
     print(
-      `minute ${minute}: ${requested} requests, ${round(100 * ratio, 3)} % answered, ` +
-        `${troubled} troubles, MiB: ${gauges.latest().join(', ')}, ` +
-        `machine overloaded ${latest() ?? '?'} %${failed}`,
+      `minute ${minute}: ${requests} requests, ${round(100 * ratio, 3)} % succeeded, ` +
+        `${faults} faults, resident MiB: ${gauges.latest().join(', ')}, ` +
+        `CPU pressure ${recentPressure() ?? '?'} %${failed}`,
     );
   };
-  for (let minute = 0; !over.signal.aborted; minute++) {
-    await look(minute % heapEvery === 0);
-    const next = began + (minute + 1) * MINUTE;
+  for (let minute = 0; !stopping.signal.aborted; minute++) {
+    await sample(minute % heapEvery === 0);
+    const next = start + (minute + 1) * MINUTE;
     if (next > end) break;
     await pause(next - performance.now());
   }
-  await asking;
+  await load;
   await chaos.stop();
   const ended = performance.now();
-  await look(true);
+  await sample(true);
   return {
     seed,
     rate,
-    atOnce,
-    minutes: round((ended - began) / MINUTE, 1),
+    maxDown,
+    minutes: round((ended - start) / MINUTE, 1),
     /** The percentage of time in which some process on the machine was waiting for a CPU. */
-    overloaded: total() ?? null,
-    asked: tally.asked,
-    answered: tally.answeredCount,
+    cpuPressure: totalPressure() ?? null,
+    requests: tally.requests,
+    succeeded: tally.succeeded,
     ratio: round(tally.ratio, 6),
     kinds: tally.report(),
-    troubles: chaos.counts,
-    complaints: chaos.complaints,
-    spared: spared.name,
+    faults: chaos.counts,
+    recoveryErrors: chaos.errors,
+    stableHost: stable.name,
     processes: gauges.report(),
     failures: tally.failures,
   };
@@ -163,15 +172,24 @@ async function soak(cluster: Cluster) {
 export type SoakReport = Awaited<ReturnType<typeof soak>>;
 
 /** Returns the problems that the run found. Empty if it passed. */
-function faultsOf({ ratio, complaints, processes, spared }: SoakReport): readonly string[] {
-  const kept = processes.find(({ node }) => node === spared);
-  const grown = (['heapMib', 'buffersMib', 'files'] as const).filter(
-    (gauge) => kept?.[gauge]?.flat === false,
+function problemsOf({
+  ratio,
+  recoveryErrors,
+  processes,
+  stableHost,
+}: SoakReport): readonly string[] {
+  const stable = processes.find(({ host }) => host === stableHost);
+  const growing = (['heapMib', 'buffersMib', 'files'] as const).filter(
+    (gauge) => stable?.[gauge]?.flat === false,
   );
   return [
-    ...(ratio < GOAL ? [`${round(100 * ratio, 3)} % answered, ${100 * GOAL} % wanted`] : []),
-    ...complaints,
-    ...grown.map((gauge) => `${gauge} of ${spared} grows`),
+    ...(ratio < MIN_SUCCESS_RATIO
+      ? [
+          `${round(100 * ratio, 3)} % of requests succeeded; the target is ${100 * MIN_SUCCESS_RATIO} %`,
+        ]
+      : []),
+    ...recoveryErrors,
+    ...growing.map((gauge) => `${gauge} keeps growing on ${stableHost}`),
   ];
 }
 
@@ -182,12 +200,12 @@ const env = { NODE_OPTIONS: `${GAUGED.NODE_OPTIONS}${profiling}` };
 const cluster = await Cluster.start(5, env, () => undefined, copyProgram(copy));
 try {
   const report = await soak(cluster);
-  const faults = faultsOf(report);
-  const document = { ...report, faults };
+  const problems = problemsOf(report);
+  const document = { ...report, problems };
   process.stdout.write(
     values.json ? `${JSON.stringify(document, undefined, 2)}\n` : soakText(document),
   );
-  if (faults.length > 0) process.exitCode = 1;
+  if (problems.length > 0) process.exitCode = 1;
   if (profiling !== '') await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
 } finally {
   await cluster.stop();

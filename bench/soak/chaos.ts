@@ -1,6 +1,6 @@
 /**
- * Chaos for the soak test: restarts, kills and freezes daemons and changes the leader at random. It
- * never takes down more daemons than the cluster tolerates, and never the spared one.
+ * Fault injection for the soak test: restarts, kills and freezes daemons and changes the leader at
+ * random. It never takes down more daemons than the cluster tolerates, and never the stable one.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { toBzzzError } from '../../src/base/errors.ts';
@@ -9,10 +9,10 @@ import { type TestNode, until } from '../../test/support/cluster.ts';
 import { leaderOf } from '../../test/support/election.ts';
 import { isConnected } from '../../test/support/load/killer.ts';
 
-const DISRUPTIONS = ['restart', 'kill', 'freeze', 'leader'] as const;
-type Disruption = (typeof DISRUPTIONS)[number];
+const FAULTS = ['restart', 'kill', 'freeze', 'leader'] as const;
+type Fault = (typeof FAULTS)[number];
 
-const WEIGHTS: readonly (readonly [Disruption, number])[] = [
+const WEIGHTS: readonly (readonly [Fault, number])[] = [
   ['restart', 3],
   ['kill', 3],
   ['freeze', 2],
@@ -21,95 +21,102 @@ const WEIGHTS: readonly (readonly [Disruption, number])[] = [
 
 export interface ChaosOptions {
   readonly nodes: readonly TestNode[];
-  /** The daemon that is never disrupted, so that its memory can be tracked over the entire run. */
-  readonly spared: TestNode;
-  readonly atOnce: number;
-  /** The mean pause between disruptions, in each of the `atOnce` loops. */
-  readonly everyMs: number;
+  /** The daemon that is never taken down, so that its memory can be tracked over the entire run. */
+  readonly stable: TestNode;
+  /** The number of fault loops. Each takes down one daemon at a time. */
+  readonly maxDown: number;
+  /** The mean pause between faults in each loop. */
+  readonly intervalMs: number;
   readonly rng: Rng;
   readonly log: (text: string) => void;
 }
 
 /** The mean and maximum time that a daemon is down or frozen. */
-const AWAY_MS = 4_000;
-const LONGEST_MS = 30_000;
-const BACK_MS = 120_000;
+const MEAN_DOWN_MS = 4_000;
+const MAX_DOWN_MS = 30_000;
+/** The time that a daemon has to reconnect to the others. */
+const RECOVERY_TIMEOUT_MS = 120_000;
 
 export class Chaos {
-  readonly counts: Record<Disruption, number> = { restart: 0, kill: 0, freeze: 0, leader: 0 };
-  /** Reports of daemons that did not come back and leaders that did not hand over. */
-  readonly complaints: string[] = [];
+  readonly counts: Record<Fault, number> = { restart: 0, kill: 0, freeze: 0, leader: 0 };
+  /** The errors of faults after which a daemon did not reconnect or no leader was found. */
+  readonly errors: string[] = [];
   readonly #options: ChaosOptions;
-  readonly #held = new Set<TestNode>();
-  readonly #over = new AbortController();
+  readonly #down = new Set<TestNode>();
+  readonly #stopping = new AbortController();
   readonly #loops: readonly Promise<void>[];
 
   constructor(options: ChaosOptions) {
     this.#options = options;
-    this.#loops = Array.from({ length: options.atOnce }, () => this.#work());
+    this.#loops = Array.from({ length: options.maxDown }, () => this.#loop());
   }
 
-  isHeld(node: TestNode): boolean {
-    return this.#held.has(node);
+  isDown(node: TestNode): boolean {
+    return this.#down.has(node);
   }
 
-  /** Resolves when every daemon is back or has timed out. */
+  /** Resolves when every daemon has recovered or has timed out. */
   async stop(): Promise<void> {
-    this.#over.abort();
+    this.#stopping.abort();
     await Promise.all(this.#loops);
   }
 
-  async #work(): Promise<void> {
-    const { everyMs, rng } = this.#options;
+  async #loop(): Promise<void> {
+    const { intervalMs, rng } = this.#options;
     for (;;) {
-      await this.#pause(rng.exponential(everyMs));
-      if (this.#over.signal.aborted) return;
-      const disruption = pickWeighted(rng, WEIGHTS);
-      this.counts[disruption]++;
+      await this.#pause(rng.exponential(intervalMs));
+      if (this.#stopping.signal.aborted) return;
+      const fault = pickWeighted(rng, WEIGHTS);
+      this.counts[fault]++;
       try {
-        if (disruption === 'leader') await this.#changeLeader();
-        else await this.#disrupt(disruption);
+        if (fault === 'leader') await this.#changeLeader();
+        else await this.#takeDown(fault);
       } catch (thrown) {
-        const why =
+        const cause =
           thrown instanceof Error && thrown.cause !== undefined ? `: ${thrown.cause}` : '';
-        this.complaints.push(`${disruption}: ${toBzzzError(thrown).message}${why}`);
+        this.errors.push(`${fault}: ${toBzzzError(thrown).message}${cause}`);
       }
     }
   }
 
-  async #disrupt(disruption: Exclude<Disruption, 'leader'>): Promise<void> {
-    const { nodes, spared, rng, log } = this.#options;
-    const victim = rng.pick(nodes.filter((node) => node !== spared && !this.#held.has(node)));
-    const awayMs = Math.min(LONGEST_MS, rng.exponential(AWAY_MS));
-    log(`${disruption} ${victim.name} for ${(awayMs / 1_000).toFixed(1)} s`);
-    this.#held.add(victim);
-    const isFrozen = disruption === 'freeze';
-    await victim.kill(isFrozen ? 'SIGSTOP' : disruption === 'kill' ? 'SIGKILL' : 'SIGTERM');
-    await this.#pause(awayMs);
+  async #takeDown(fault: Exclude<Fault, 'leader'>): Promise<void> {
+    const { nodes, stable, rng, log } = this.#options;
+    const victim = rng.pick(nodes.filter((node) => node !== stable && !this.#down.has(node)));
+    const downMs = Math.min(MAX_DOWN_MS, rng.exponential(MEAN_DOWN_MS));
+    log(`${fault} ${victim.name} for ${(downMs / 1_000).toFixed(1)} s`);
+    this.#down.add(victim);
+    const isFrozen = fault === 'freeze';
+    await victim.kill(isFrozen ? 'SIGSTOP' : fault === 'kill' ? 'SIGKILL' : 'SIGTERM');
+    await this.#pause(downMs);
     if (isFrozen) await victim.kill('SIGCONT');
     else victim.spawn();
-    const others = () => nodes.filter((node) => !this.#held.has(node));
-    await until(`${victim.name} is back`, () => isConnected(victim, others()), BACK_MS, 200);
-    // Only a daemon that came back is released. One that did not still counts against `atOnce`.
-    this.#held.delete(victim);
+    const others = () => nodes.filter((node) => !this.#down.has(node));
+    await until(
+      `${victim.name} reconnects`,
+      () => isConnected(victim, others()),
+      RECOVERY_TIMEOUT_MS,
+      200,
+    );
+    // A daemon that fails to reconnect stays marked as down.
+    this.#down.delete(victim);
   }
 
   async #changeLeader(): Promise<void> {
-    const { spared, log } = this.#options;
-    const { term, peerId } = await leaderOf(spared);
-    log(`another leader after ${peerId.slice(-6)} in term ${term}`);
+    const { stable, log } = this.#options;
+    const { term, peerId } = await leaderOf(stable);
+    log(`transfer leadership from ${peerId.slice(-6)} in term ${term}`);
     try {
-      await spared.post('/v1/leader/transfer', {}, 20_000);
+      await stable.post('/v1/leader/transfer', {}, 20_000);
     } catch (thrown) {
       // The term may have just started, or the leader may have just been killed.
-      log(`the leader stays: ${toBzzzError(thrown).message}`);
+      log(`failed to transfer leadership: ${toBzzzError(thrown).message}`);
     }
   }
 
   /** Sleeps, but returns early on stop. */
   async #pause(ms: number): Promise<void> {
-    await sleep(ms, undefined, { signal: this.#over.signal }).catch((thrown: unknown) => {
-      if (!this.#over.signal.aborted) throw thrown;
+    await sleep(ms, undefined, { signal: this.#stopping.signal }).catch((thrown: unknown) => {
+      if (!this.#stopping.signal.aborted) throw thrown;
     });
   }
 }

@@ -34,23 +34,24 @@ export async function sendWithFailover(
 ): Promise<void> {
   const { kind } = request;
   const at = new Date().toISOString();
-  const began = performance.now();
+  const start = performance.now();
   const tried: string[] = [];
   const fail = (thrown: unknown): void =>
-    tally.failed({ at, kind, cause: causeOf(thrown), ms: performance.now() - began, tried });
-  for (let turn = 0, hostTimeoutMs = TIMEOUT_MS; ; turn++) {
-    const left = DEADLINE_MS - (performance.now() - began);
-    if (left <= 0) return fail(`not answered in time, last: ${tried.at(-1)?.split(' ', 2)[1]}`);
-    const host = hosts[turn % hosts.length];
+    tally.addFailure({ at, kind, cause: causeOf(thrown), ms: performance.now() - start, tried });
+  for (let attempt = 0, hostTimeoutMs = TIMEOUT_MS; ; attempt++) {
+    const remainingMs = DEADLINE_MS - (performance.now() - start);
+    if (remainingMs <= 0)
+      return fail(`deadline exceeded; last error: ${tried.at(-1)?.split(' ', 2)[1]}`);
+    const host = hosts[attempt % hosts.length];
     if (host === undefined) throw new Error('no hosts');
     try {
-      await request.ask(host, Math.ceil(Math.min(left, hostTimeoutMs)), turn > 0);
-      return tally.answered(kind, performance.now() - began, turn > 0);
+      await request.send(host, Math.ceil(Math.min(remainingMs, hostTimeoutMs)), attempt > 0);
+      return tally.addSuccess(kind, performance.now() - start, attempt > 0);
     } catch (thrown) {
       tried.push(`${host.name}: ${toBzzzError(thrown).code} ${toBzzzError(thrown).message}`);
       if (!isTransient(thrown)) return fail(thrown);
     }
-    if ((turn + 1) % hosts.length !== 0) continue;
+    if ((attempt + 1) % hosts.length !== 0) continue;
     hostTimeoutMs *= 2;
     await sleep(ROUND_PAUSE_MS);
   }

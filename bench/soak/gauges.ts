@@ -11,14 +11,14 @@ type Gauge = (typeof GAUGES)[number];
 
 /** The samples of one daemon process. A restart begins a new series. */
 interface ProcessSamples {
-  readonly node: string;
+  readonly host: string;
   readonly pid: number;
   readonly samples: Readonly<Record<Gauge, Sample[]>>;
   cpuSeconds: number;
 }
 
 export interface ProcessReport extends Readonly<Partial<Record<Gauge, Trend>>> {
-  readonly node: string;
+  readonly host: string;
   readonly minutes: number;
   readonly cpuSeconds: number;
 }
@@ -28,31 +28,31 @@ const residentMib = (pid: number): number =>
 
 export class Gauges {
   readonly #processes = new Map<number, ProcessSamples>();
-  readonly #began = performance.now();
+  readonly #start = performance.now();
 
   /**
-   * @param isThere returns false for a node that is being killed, frozen or started.
-   * @param heap also collect garbage and measure the live heap.
+   * @param isUp returns false for a host that is being killed, frozen or started.
+   * @param includeHeap also collect garbage and measure the live heap.
    */
-  async look(
+  async sample(
     nodes: readonly TestNode[],
-    isThere: (node: TestNode) => boolean,
-    heap: boolean,
+    isUp: (node: TestNode) => boolean,
+    includeHeap: boolean,
   ): Promise<void> {
     for (const node of nodes) {
-      if (!isThere(node)) continue;
+      if (!isUp(node)) continue;
       const { pid } = node;
       try {
-        await this.#sample(node, heap);
+        await this.#sampleProcess(node, includeHeap);
       } catch (thrown) {
         // The process exited or was frozen during sampling.
-        if (isThere(node) && node.pid === pid) throw thrown;
+        if (isUp(node) && node.pid === pid) throw thrown;
       }
     }
   }
 
-  async #sample(node: TestNode, heap: boolean): Promise<void> {
-    const minute = (performance.now() - this.#began) / 60_000;
+  async #sampleProcess(node: TestNode, includeHeap: boolean): Promise<void> {
+    const minute = (performance.now() - this.#start) / 60_000;
     const { pid, name } = node;
     const tracked = this.#processes.get(pid) ?? newProcessSamples(name, pid);
     this.#processes.set(pid, tracked);
@@ -62,29 +62,29 @@ export class Gauges {
     add('files', readdirSync(`/proc/${pid}/fd`).length);
     add('diskMib', diskOf(node));
     tracked.cpuSeconds = round(cpuSeconds(pid));
-    if (!heap) return;
+    if (!includeHeap) return;
     const memory = await memoryOf(node);
     add('heapMib', memory.heap);
     add('buffersMib', memory.buffers);
   }
 
-  /** Returns each node's latest resident memory in MiB. */
+  /** Returns each host's latest resident memory in MiB. */
   latest(): readonly string[] {
     const latest = new Map<string, number>();
-    for (const { node, samples } of this.#processes.values()) {
-      latest.set(node, Math.round(samples.residentMib.at(-1)?.value ?? 0));
+    for (const { host, samples } of this.#processes.values()) {
+      latest.set(host, Math.round(samples.residentMib.at(-1)?.value ?? 0));
     }
-    return [...latest].map(([node, mib]) => `${node} ${mib}`);
+    return [...latest].map(([host, mib]) => `${host} ${mib}`);
   }
 
   /** Reports each process with at least two samples, longest-lived first. */
   report(): readonly ProcessReport[] {
     return [...this.#processes.values()]
-      .map(({ node, samples, cpuSeconds }) => {
+      .map(({ host, samples, cpuSeconds }) => {
         const [first, last] = [samples.files[0], samples.files.at(-1)];
         const trends = GAUGES.map((gauge) => [gauge, trendOf(samples[gauge])] as const);
         return {
-          node,
+          host,
           minutes: round((last?.minute ?? 0) - (first?.minute ?? 0), 1),
           cpuSeconds,
           ...Object.fromEntries(trends.filter(([, trend]) => trend !== undefined)),
@@ -95,8 +95,8 @@ export class Gauges {
   }
 }
 
-const newProcessSamples = (node: string, pid: number): ProcessSamples => ({
-  node,
+const newProcessSamples = (host: string, pid: number): ProcessSamples => ({
+  host,
   pid,
   cpuSeconds: 0,
   samples: { residentMib: [], heapMib: [], buffersMib: [], files: [], diskMib: [] },

@@ -9,10 +9,10 @@ export interface Request {
   readonly kind: string;
   /**
    * Sends the request to one host.
-   * @param isAgain whether this is a retry, so that another host may already have executed it.
+   * @param isRetry whether this is a retry, so that another host may already have executed it.
    * @throws the host's error, or an Error if the response is wrong.
    */
-  readonly ask: (node: TestNode, timeoutMs: number, isAgain: boolean) => Promise<void>;
+  readonly send: (node: TestNode, timeoutMs: number, isRetry: boolean) => Promise<void>;
 }
 
 export interface SoakKey {
@@ -21,8 +21,8 @@ export interface SoakKey {
   readonly publicKey: string;
 }
 
-/** The number of stored contents that are remembered for reading back. */
-const READ_BACK = 500;
+/** The number of stored records that are remembered for reading back. */
+const MAX_REMEMBERED = 500;
 const SMALL = [16, 4_096] as const;
 /** Content above 32 KiB is split into blocks. */
 const LARGE = [40_000, 120_000] as const;
@@ -30,7 +30,7 @@ const LARGE = [40_000, 120_000] as const;
 const sha256 = (hex: string): string => createHash('sha256').update(hex).digest('hex');
 const hexOf = (bytes: number): string => randomBytes(bytes).toString('hex');
 
-/** Generates requests in the proportions given by {@link WEIGHTS}. */
+/** Generates requests in fixed proportions. */
 export class Requests {
   readonly #rng: Rng;
   readonly #key: SoakKey;
@@ -58,21 +58,21 @@ export class Requests {
     const message = hexOf(32);
     return {
       kind: 'sign',
-      ask: async (node, timeoutMs) => {
+      send: async (node, timeoutMs) => {
         const { signature } = await node.post<{ signature: string }>(
           '/v1/sign',
           { key, message },
           timeoutMs,
         );
         if (!isValid({ suite: 'ed25519', publicKey }, { message, signature }))
-          throw new Error('wrong signature');
+          throw new Error('invalid signature');
       },
     };
   }
 
   #put(): Request {
-    const [least, most] = this.#rng.chance(0.02) ? LARGE : SMALL;
-    const bytes = hexOf(Math.floor(this.#rng.between(least, most)));
+    const [min, max] = this.#rng.chance(0.02) ? LARGE : SMALL;
+    const bytes = hexOf(Math.floor(this.#rng.between(min, max)));
     const requestBody = {
       address: `ucxl://self:soak@lab:run/${this.#serial++}`,
       bytes,
@@ -80,15 +80,15 @@ export class Requests {
     };
     return {
       kind: 'put',
-      ask: async (node, timeoutMs) => {
+      send: async (node, timeoutMs) => {
         const { address } = await node.post<{ address: string }>(
           '/v1/records/put',
           requestBody,
           timeoutMs,
         );
-        const one = { address, hash: sha256(bytes) };
-        if (this.#stored.length < READ_BACK) this.#stored.push(one);
-        else this.#stored[this.#rng.below(READ_BACK)] = one;
+        const record = { address, hash: sha256(bytes) };
+        if (this.#stored.length < MAX_REMEMBERED) this.#stored.push(record);
+        else this.#stored[this.#rng.below(MAX_REMEMBERED)] = record;
       },
     };
   }
@@ -99,9 +99,9 @@ export class Requests {
     const path = `/v1/records/get?${new URLSearchParams({ address })}`;
     return {
       kind: 'get',
-      ask: async (node, timeoutMs) => {
+      send: async (node, timeoutMs) => {
         const { bytes } = await node.control(timeoutMs).call<{ bytes: string }>('GET', path);
-        if (sha256(bytes) !== hash) throw new Error('another content than was stored');
+        if (sha256(bytes) !== hash) throw new Error('content differs from what was stored');
       },
     };
   }
@@ -109,11 +109,11 @@ export class Requests {
   #status(): Request {
     return {
       kind: 'status',
-      ask: async (node, timeoutMs) => {
+      send: async (node, timeoutMs) => {
         const { peerId } = await node
           .control(timeoutMs)
           .call<{ peerId: string }>('GET', '/v1/status');
-        if (peerId !== node.peerId) throw new Error('the status of another host');
+        if (peerId !== node.peerId) throw new Error('status has the wrong peer ID');
       },
     };
   }
@@ -123,12 +123,12 @@ export class Requests {
     const requestBody = { name, suite: 'ed25519', threshold: 2, parties: 3 };
     return {
       kind: 'key create',
-      ask: async (node, timeoutMs, isAgain) => {
+      send: async (node, timeoutMs, isRetry) => {
         try {
           await node.post('/v1/keys', requestBody, timeoutMs);
         } catch (thrown) {
-          const isMade = isAgain && thrown instanceof BzzzError && thrown.code === 'CONFLICT';
-          if (!isMade) throw thrown;
+          const wasCreated = isRetry && thrown instanceof BzzzError && thrown.code === 'CONFLICT';
+          if (!wasCreated) throw thrown;
           await node.control(timeoutMs).call('GET', `/v1/keys/${name}`);
         }
       },

@@ -53,18 +53,18 @@ export interface Failure {
 }
 
 interface Counts {
-  asked: number;
-  answered: number;
+  requests: number;
+  succeeded: number;
   /** The number of requests that succeeded after failing over to another host. */
-  elsewhere: number;
+  failovers: number;
   readonly latencies: Latencies;
   readonly causes: Map<string, number>;
 }
 
 export interface KindReport {
-  readonly asked: number;
-  readonly answered: number;
-  readonly elsewhere: number;
+  readonly requests: number;
+  readonly succeeded: number;
+  readonly failovers: number;
   readonly failed: Readonly<Record<string, number>>;
   readonly ms: Readonly<Record<'p50' | 'p95' | 'p99' | 'max', number>>;
 }
@@ -82,13 +82,13 @@ export class Tally {
   readonly #kinds = new Map<string, Counts>();
   readonly failures: Failure[] = [];
 
-  #of(kind: string): Counts {
+  #countsOf(kind: string): Counts {
     const known = this.#kinds.get(kind);
     if (known !== undefined) return known;
     const counts = {
-      asked: 0,
-      answered: 0,
-      elsewhere: 0,
+      requests: 0,
+      succeeded: 0,
+      failovers: 0,
       latencies: new Latencies(),
       causes: new Map<string, number>(),
     };
@@ -96,38 +96,38 @@ export class Tally {
     return counts;
   }
 
-  answered(kind: string, ms: number, isElsewhere: boolean): void {
-    const counts = this.#of(kind);
-    counts.asked++;
-    counts.answered++;
-    if (isElsewhere) counts.elsewhere++;
+  addSuccess(kind: string, ms: number, didFailOver: boolean): void {
+    const counts = this.#countsOf(kind);
+    counts.requests++;
+    counts.succeeded++;
+    if (didFailOver) counts.failovers++;
     counts.latencies.add(ms);
   }
 
-  failed(failure: Failure): void {
-    const counts = this.#of(failure.kind);
-    counts.asked++;
-    const isRoom = counts.causes.has(failure.cause) || counts.causes.size < MAX_CAUSES;
-    const cause = isRoom ? failure.cause : 'others';
+  addFailure(failure: Failure): void {
+    const counts = this.#countsOf(failure.kind);
+    counts.requests++;
+    const hasRoom = counts.causes.has(failure.cause) || counts.causes.size < MAX_CAUSES;
+    const cause = hasRoom ? failure.cause : 'other';
     counts.causes.set(cause, (counts.causes.get(cause) ?? 0) + 1);
     if (this.failures.length < MAX_FAILURES) this.failures.push(failure);
   }
 
-  get asked(): number {
-    return this.#sum(({ asked }) => asked);
+  get requests(): number {
+    return this.#sum(({ requests }) => requests);
   }
 
-  get answeredCount(): number {
-    return this.#sum(({ answered }) => answered);
+  get succeeded(): number {
+    return this.#sum(({ succeeded }) => succeeded);
   }
 
   /** The fraction of requests that succeeded, or 1 if there were none. */
   get ratio(): number {
-    return this.asked === 0 ? 1 : this.answeredCount / this.asked;
+    return this.requests === 0 ? 1 : this.succeeded / this.requests;
   }
 
   report(): Readonly<Record<string, KindReport>> {
-    const of = ({ latencies, causes, ...counts }: Counts): KindReport => ({
+    const toReport = ({ latencies, causes, ...counts }: Counts): KindReport => ({
       ...counts,
       failed: Object.fromEntries(causes),
       ms: {
@@ -137,10 +137,10 @@ export class Tally {
         max: round(latencies.max, 1),
       },
     });
-    return Object.fromEntries([...this.#kinds].map(([kind, counts]) => [kind, of(counts)]));
+    return Object.fromEntries([...this.#kinds].map(([kind, counts]) => [kind, toReport(counts)]));
   }
 
-  #sum(of: (counts: Counts) => number): number {
-    return [...this.#kinds.values()].reduce((sum, counts) => sum + of(counts), 0);
+  #sum(select: (counts: Counts) => number): number {
+    return [...this.#kinds.values()].reduce((sum, counts) => sum + select(counts), 0);
   }
 }

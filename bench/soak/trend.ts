@@ -29,11 +29,11 @@ export function trendOf(samples: readonly Sample[]): Trend | undefined {
   if (first === undefined || last === undefined) return undefined;
   const from = first.minute + WARM_UP * (last.minute - first.minute);
   const warm = samples.filter(({ minute }) => minute >= from);
-  const mean = (of: (sample: Sample) => number): number =>
-    warm.reduce((sum, sample) => sum + of(sample), 0) / warm.length;
+  const mean = (select: (sample: Sample) => number): number =>
+    warm.reduce((sum, sample) => sum + select(sample), 0) / warm.length;
   const [x, y] = [mean(({ minute }) => minute), mean(({ value }) => value)];
-  const spread = mean(({ minute }) => (minute - x) ** 2);
-  const slope = spread === 0 ? 0 : mean((s) => (s.minute - x) * (s.value - y)) / spread;
+  const variance = mean(({ minute }) => (minute - x) ** 2);
+  const slope = variance === 0 ? 0 : mean((s) => (s.minute - x) * (s.value - y)) / variance;
   const noise = 2 * Math.sqrt(mean((s) => (s.value - y - slope * (s.minute - x)) ** 2));
   const rise = slope * (last.minute - from);
   return {

@@ -17,19 +17,19 @@ describe('soak statistics', () => {
     expect(new Latencies().quantile(0.5)).toBeNaN();
   });
 
-  it('counts responses and retries on other hosts, and groups failures by cause', () => {
+  it('counts successes and failovers, and groups failures by cause', () => {
     const tally = new Tally();
-    tally.answered('sign', 10, false);
-    tally.answered('sign', 20, true);
+    tally.addSuccess('sign', 10, false);
+    tally.addSuccess('sign', 20, true);
     for (const peer of ['12D3KooWabc', '12D3KooWdef']) {
       const cause = causeOf(new BzzzError('TIMEOUT', `party ${peer} silent for 10 s`));
-      tally.failed({ at: '', kind: 'sign', cause, ms: 1, tried: [] });
+      tally.addFailure({ at: '', kind: 'sign', cause, ms: 1, tried: [] });
     }
     expect(tally.ratio).toBe(0.5);
     expect(tally.report().sign).toMatchObject({
-      asked: 4,
-      answered: 2,
-      elsewhere: 1,
+      requests: 4,
+      succeeded: 2,
+      failovers: 1,
       failed: { 'TIMEOUT: party ID silent for N s': 2 },
     });
   });
