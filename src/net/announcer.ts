@@ -16,6 +16,9 @@
  * | a member is online but not connected | that member depends on gossip |
  * | the last gossip probe failed without overload | the health check needs another one |
  * | `discovery.announce_interval` has passed | resource usage changes, and gossip may have broken |
+ *
+ * A `discovery.announce_interval` below the expiry time is *fixed*: it replaces these conditions and
+ * has a timer of its own. It does not affect renewals.
  * @module
  */
 
@@ -187,6 +190,7 @@ export class Announcer {
   /** Whether the latest announcement could include the fields added after release 0.1.0. */
   #hadNewFields = false;
   #cancelTick: Cancel | undefined;
+  readonly #fixedRepeat: Timer;
   readonly #soon: Timer;
   readonly #batch: Timer;
   #cleanups: readonly Cancel[] = [];
@@ -195,6 +199,7 @@ export class Announcer {
   constructor(options: AnnouncerOptions, deps: AnnouncerDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#fixedRepeat = new Timer(deps.clock);
     this.#soon = new Timer(deps.clock);
     this.#batch = new Timer(deps.clock);
     this.#state = options.state;
@@ -226,15 +231,16 @@ export class Announcer {
         if (live) void this.#sendAll(peer);
       }),
       settings.onChange((config, previous) => {
-        if (config.announceInterval !== previous.announceInterval) this.#tickNow();
+        if (config.announceInterval !== previous.announceInterval) this.#restartTimers();
       }),
     ];
-    this.#tickNow();
+    this.#restartTimers();
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#cancelTick?.();
+    this.#fixedRepeat.clear();
     this.#soon.clear();
     this.#batch.clear();
     for (const cleanup of this.#cleanups) cleanup();
@@ -359,18 +365,26 @@ export class Announcer {
 
   // -- sending
 
-  /** Renews announcements, repeats our own if needed, and retries failed sends. */
-  #tickNow(): void {
+  #restartTimers(): void {
     if (this.#stopped) return;
-    const { clock, direct, settings } = this.#deps;
-    const { announceInterval } = settings.current;
-    const isFixed = announceInterval <= MAX_FIXED_INTERVAL_MS;
+    this.#fixedRepeat.clear();
+    if (this.#deps.settings.current.announceInterval <= MAX_FIXED_INTERVAL_MS) this.#repeatFixed();
+    this.#tick();
+  }
+
+  #repeatFixed(): void {
+    this.#fixedRepeat.set(this.#deps.settings.current.announceInterval, () => this.#repeatFixed());
+    if (this.#changedFields().length > 0) this.#announceChange(true);
+    else this.#publish();
+  }
+
+  /** Renews announcements, repeats our own if needed, and retries failed sends. */
+  #tick(): void {
+    const { clock, direct } = this.#deps;
     this.#cancelTick?.();
-    this.#cancelTick = isFixed
-      ? clock.after(announceInterval, () => this.#tickNow())
-      : coarseClock(clock).after(RENEWAL_MS, () => this.#tickNow());
+    this.#cancelTick = coarseClock(clock).after(RENEWAL_MS, () => this.#tick());
     const renewed = this.#renew();
-    const isRepeatDue = this.#needsRepeat(renewed) || isFixed;
+    const isRepeatDue = this.#needsRepeat(renewed) && !this.#fixedRepeat.isPending;
     const missed = direct.connected().filter((peer) => this.#undelivered.has(peer));
     this.#undelivered.clear();
     // Some changes are reported by no event, such as a new address on a network interface.

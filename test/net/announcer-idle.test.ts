@@ -7,6 +7,7 @@ import type { DirectHandler, Signer } from '../../src/base/ports.ts';
 import { ageOf } from '../../src/net/announcement.ts';
 import { Announcer } from '../../src/net/announcer.ts';
 import { ada, admit, ben, chainWith, cyd, dov, eve, fay } from '../roster/support.ts';
+import { overloadedClock } from '../support/overloaded-clock.ts';
 import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
@@ -32,8 +33,7 @@ interface Host {
  * that has a link.
  * @param lastProtocols the tags of the third host.
  */
-async function cluster(lastProtocols = [TAG]) {
-  const clock = testClock();
+async function cluster(lastProtocols = [TAG], clock = testClock()) {
   const faults = { gossip: false, direct: false };
   const roster = { view, supportsNewFields: true };
   const hosts = new Map<PeerId, Host>();
@@ -150,6 +150,24 @@ describe('idle hosts', () => {
     expect(reports).toBe(3);
   });
 
+  it.each([
+    [1_000, 116],
+    [29_000, 4],
+  ])('renew every 10 s even if they announce every %d ms', async (announceInterval, repeats) => {
+    const { a, b, clock, advance } = await cluster();
+    a.settings.replace({ ...a.settings.current, announceInterval });
+    a.gossiped = 0;
+    let reports = 0;
+    a.announcer.onChange(({ peerId }) => (reports += Number(peerId === b.id)));
+    await advance(116_000, () => {
+      expect(ageOf(a.announcer.entry(b.id)!, clock.now())).toBeLessThanOrEqual(10_000);
+    });
+    expect([a.gossiped, reports - b.gossiped]).toEqual([repeats, 11]);
+    await a.announcer.stop();
+    await advance(MINUTE);
+    expect(a.gossiped).toBe(repeats);
+  });
+
   it('let the announcement of an offline host expire, and then are quiet again', async () => {
     const { a, b, c, link, advance } = await cluster();
     link(a, c, false);
@@ -216,6 +234,21 @@ describe('a host repeats its announcement every 10 s', () => {
     faults.gossip = false;
     await advance(10_000);
     expect(a.announcer.probe.state.silent).toEqual([]);
+  });
+});
+
+describe('an overloaded host', () => {
+  it('repeats its announcement for an older release only every 20 s', async () => {
+    const { a, advance, areAllFresh } = await cluster([], overloadedClock(350));
+    await advance(5 * MINUTE, areAllFresh);
+    expect(a.gossiped).toBe(15);
+  });
+
+  it('does not repeat its announcement after a failed gossip probe', async () => {
+    const { a, faults, advance } = await cluster([TAG], overloadedClock(350));
+    faults.gossip = true;
+    await advance(4 * MINUTE);
+    expect(a.gossiped).toBe(2);
   });
 });
 

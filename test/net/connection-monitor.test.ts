@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { NoteHandler } from '../../src/base/ports.ts';
 import { ConnectionMonitor } from '../../src/net/connection-monitor.ts';
+import { overloadedClock } from '../support/overloaded-clock.ts';
 import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
@@ -12,8 +13,7 @@ const A = 'a' as PeerId;
 const B = 'b' as PeerId;
 
 /** Two monitors joined by a link that has a one-way delay of `travelMs` and can be cut. */
-function pair(travelMs = 4) {
-  const clock = testClock();
+function pair(travelMs = 4, clock = testClock()) {
   const state = { cut: false, streams: true };
   const cuts: string[] = [];
   const sent: PeerId[] = [];
@@ -121,6 +121,18 @@ describe('ConnectionMonitor', () => {
     expect(cuts).toEqual([]);
     clock.advance(4_000);
     expect(cuts).toContain('a cuts b: b did not open a direct stream');
+  });
+
+  it.each([
+    ['is not responding', { cut: true }, OPTIONS.deadMs],
+    ['did not open a direct stream', { streams: false }, OPTIONS.noStreamMs],
+  ])('adds the grace period before it finds that a peer %s', (reason, fault, timeoutMs) => {
+    const { clock, state, cuts } = pair(4, overloadedClock(350));
+    Object.assign(state, fault);
+    clock.advance(timeoutMs + 6_000);
+    expect(cuts).toEqual([]);
+    clock.advance(4_000);
+    expect(cuts).toContain(`a cuts b: b ${reason}`);
   });
 
   it.each([4_900, 60_000])('keeps its peers after its own process stalls for %d ms', (ms) => {
