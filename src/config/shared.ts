@@ -1,15 +1,23 @@
 /**
  * Configuration drift detection. A shared setting is one that should be the same on every host.
- * Each host announces its non-default values, and this file compares them. Pure.
+ * Each host announces its non-default values, and this file compares them. The election timing
+ * settings have an effect whenever they are set, so a host announces those at any value. Pure.
  * @module
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { PeerId } from '../base/brands.ts';
 import type { Setting } from '../base/setting.ts';
-import { type Config, SETTING_LIST, type SettingKey } from './config.ts';
+import { type EffectiveConfig, isGiven, SETTING_LIST, type SettingKey } from './config.ts';
 import { settingText } from './format.ts';
 
 const SHARED = SETTING_LIST.filter(([, { shared }]) => shared);
+
+/** Setting one of these, even to its default, keeps the election from adapting to the load. */
+export const ELECTION_TIMING: readonly SettingKey[] = ['heartbeatInterval', 'electionTimeout'];
+
+/** Whether `key` is an election timing setting that the operator has set. */
+export const fixesTiming = (effective: EffectiveConfig, key: SettingKey): boolean =>
+  ELECTION_TIMING.includes(key) && isGiven(effective, key);
 
 /** A setting's key and value, as written in a configuration file. */
 export type SharedSetting = readonly [name: string, value: string];
@@ -22,15 +30,18 @@ const defaultOf = ({ defaultValue }: Setting<unknown>): unknown =>
 const formatValue = (key: SettingKey, { defaultText }: Setting<unknown>, value: unknown): string =>
   value === undefined ? defaultText : settingText(key, value);
 
-/** The shared settings with non-default values, which this host announces. */
-export const sharedSettings = (config: Config): readonly SharedSetting[] =>
-  SHARED.filter(([key, setting]) => !isDeepStrictEqual(config[key], defaultOf(setting))).map(
-    ([key, setting]) => [setting.yaml, formatValue(key, setting, config[key])],
-  );
+/** The shared settings that this host announces. */
+export function sharedSettings(effective: EffectiveConfig): readonly SharedSetting[] {
+  const { config } = effective;
+  return SHARED.filter(
+    ([key, setting]) =>
+      fixesTiming(effective, key) || !isDeepStrictEqual(config[key], defaultOf(setting)),
+  ).map(([key, setting]) => [setting.yaml, formatValue(key, setting, config[key])]);
+}
 
 export interface HostSettings {
   readonly peerId: PeerId;
-  /** Its non-default shared settings; undefined if the host does not announce them. */
+  /** Its {@link sharedSettings}; undefined if the host does not announce them. */
   readonly settings: readonly SharedSetting[] | undefined;
 }
 
@@ -40,6 +51,8 @@ export interface SettingComparison {
   readonly same: boolean;
   /** The most common value comes first. */
   readonly values: readonly { readonly value: string; readonly hosts: readonly PeerId[] }[];
+  /** The hosts that set an election timing setting to its default. Absent if there are none. */
+  readonly explicitDefault?: readonly PeerId[];
 }
 
 /** Compares all shared settings across hosts. Those that differ are listed first. */
@@ -56,7 +69,15 @@ export function compareSettings(hosts: readonly HostSettings[]): readonly Settin
     }
     const values = [...byValue].map(([value, names]) => ({ value, hosts: names }));
     values.sort((a, b) => b.hosts.length - a.hosts.length);
-    return { key: setting.yaml, same: values.length < 2, values };
+    const explicitDefault = reported
+      .filter((host) => ELECTION_TIMING.includes(key) && host.values.get(key) === defaultText)
+      .map(({ peerId }) => peerId);
+    return {
+      key: setting.yaml,
+      same: values.length < 2,
+      values,
+      ...(explicitDefault.length === 0 ? {} : { explicitDefault }),
+    };
   });
   return [...all.filter(({ same }) => !same), ...all.filter(({ same }) => same)];
 }

@@ -159,7 +159,7 @@ export async function assemble<N extends Assembled>(
         suites: [...SUITE_TABLE.keys()],
         protocols: [...PROTOCOLS, ...tags],
         load: 0,
-        ...announcedSettings(config),
+        ...announcedSettings(deps.effective),
       },
     },
     {

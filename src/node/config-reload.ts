@@ -23,7 +23,7 @@ import {
 import { settingText } from '../config/format.ts';
 import type { LiveSettings } from '../config/live-settings.ts';
 import { replaceFile } from '../config/replace-file.ts';
-import { sharedSettings } from '../config/shared.ts';
+import { fixesTiming, sharedSettings } from '../config/shared.ts';
 import type { HybridOptions } from '../dht/backends/hybrid-options.ts';
 import type { Announcer, SelfState } from '../net/announcer.ts';
 import type { EventLog } from '../system/log/events.ts';
@@ -35,10 +35,12 @@ import type { SettingChangeResponse } from './schemas/setting-schemas.ts';
  * The settings that this host announces to other members, so that they can detect configuration
  * drift. Older releases read only `configHash`, which covers three settings.
  */
-export const announcedSettings = (config: Config): Pick<SelfState, 'configHash' | 'settings'> => {
-  const { replication, sessionTimeout, signPolicy } = config;
+export const announcedSettings = (
+  effective: EffectiveConfig,
+): Pick<SelfState, 'configHash' | 'settings'> => {
+  const { replication, sessionTimeout, signPolicy } = effective.config;
   const hash = sha256(encode({ replication, sessionTimeout, signPolicy }));
-  return { configHash: toHex(hash).slice(0, 16), settings: sharedSettings(config) };
+  return { configHash: toHex(hash).slice(0, 16), settings: sharedSettings(effective) };
 };
 
 /** The changed settings, by configuration file key. */
@@ -154,9 +156,9 @@ export class ConfigReloader {
     const { log, events } = this.#deps.node.deps;
     const { applied, needRestart } = changesBetween(this.#effective, next);
     const changes = { applied, needRestart: without(needRestart, ...known) };
-    const before = this.#effective.config;
+    const before = this.#effective;
     this.#effective = withLiveSettings(this.#effective, next);
-    this.#apply(before, this.#effective.config);
+    this.#apply(before, this.#effective);
     log.info({ ...changes }, 'reloaded the configuration');
     if (changes.needRestart.length > 0) {
       log.warn(
@@ -172,7 +174,8 @@ export class ConfigReloader {
    * Passes the new settings to the components. If an operator has switched a component's backend
    * (its implementation) at run time, that choice is kept unless the backend's setting changed.
    */
-  #apply(before: Config, now: Config): void {
+  #apply(previous: EffectiveConfig, next: EffectiveConfig): void {
+    const [before, now] = [previous.config, next.config];
     const { node, setLogLevel } = this.#deps;
     const { backends, liveSettings, records, network } = node;
 
@@ -181,8 +184,8 @@ export class ConfigReloader {
     records.backends.configure(now);
     records.resolver.configure(now);
 
-    const announced = announcedSettings(now);
-    if (!isDeepStrictEqual(announced, announcedSettings(before))) {
+    const announced = announcedSettings(next);
+    if (!isDeepStrictEqual(announced, announcedSettings(previous))) {
       network.announcer.update(announced);
     }
     if (before.dhtBackend !== now.dhtBackend || before.rolloutPercent !== now.rolloutPercent) {
@@ -216,7 +219,9 @@ const without = (names: readonly string[], ...left: readonly string[]): readonly
 
 function changesBetween(before: EffectiveConfig, after: EffectiveConfig): Changes {
   const changed = SETTING_LIST.filter(
-    ([key]) => JSON.stringify(before.config[key]) !== JSON.stringify(after.config[key]),
+    ([key]) =>
+      JSON.stringify(before.config[key]) !== JSON.stringify(after.config[key]) ||
+      fixesTiming(before, key) !== fixesTiming(after, key),
   ).map(([, setting]) => setting);
   const names = (isLive: boolean): readonly string[] =>
     changed.filter(({ live }) => live === isLive).map(({ yaml }) => yaml);

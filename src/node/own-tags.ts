@@ -6,10 +6,11 @@
  */
 import { TAGS, type Tag } from '../base/tags.ts';
 import { type EffectiveConfig, isGiven, type SettingKey } from '../config/config.ts';
+import { ELECTION_TIMING } from '../config/shared.ts';
 
 /** The settings that make a host withhold each tag, even if they are set to their default value. */
 const WITHHELD_BY: Readonly<Partial<Record<Tag, readonly SettingKey[]>>> = {
-  'rest/1': ['heartbeatInterval', 'electionTimeout'],
+  'rest/1': ELECTION_TIMING,
 };
 
 export const ownTags = (effective: Pick<EffectiveConfig, 'origins'>): readonly Tag[] =>

@@ -10,6 +10,7 @@ import { SYSTEM } from '../node/control-socket/find-socket.ts';
 import type { DiagnosisResponse } from '../node/schemas/schemas.ts';
 import { diagnose } from './doctor/diagnose.ts';
 import { hostFacts } from './doctor/host-facts.ts';
+import { notesOf } from './doctor/notes.ts';
 
 /** @param node collects the node's facts. Omit it while the host does not belong to a cluster. */
 export async function diagnosisOf(
@@ -23,7 +24,8 @@ export async function diagnosisOf(
     node?.(),
   ]);
   const findings = diagnose({ host, ...(nodeFacts === undefined ? {} : { node: nodeFacts }) });
-  return { findings, ways: (nodeFacts?.members ?? []).map(reachabilityOf) };
+  if (nodeFacts === undefined) return { findings, ways: [] };
+  return { findings, notes: notesOf(nodeFacts), ways: nodeFacts.members.map(reachabilityOf) };
 }
 
 const reachabilityOf = (member: MemberFacts): DiagnosisResponse['ways'][number] => ({

@@ -6,6 +6,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import { graceMs } from '../base/overload.ts';
 import { isOverdue } from '../mpc/policy/max-age.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { Node } from '../node/node.ts';
@@ -391,6 +392,11 @@ export const METRICS: readonly MetricDefinition[] = [
     'event_loop_busy_seconds_total',
     'Total time that the event loop was busy, in seconds',
     () => seconds(performance.eventLoopUtilization().active),
+  ),
+  gauge(
+    'overload_grace_seconds',
+    'Time that this host adds to its timeouts because it is short of CPU time (0 if it is not)',
+    ({ deps }) => seconds(graceMs(deps.clock)),
   ),
   ...PROCESS_METRICS.flatMap((metric) => [metric, { ...metric, name: `bzzz_${metric.name}` }]),
   processGauge(

@@ -4,12 +4,14 @@
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
+import { graceMs } from '../base/overload.ts';
 import { bestOf, dial } from '../net/diagnostics/dial.ts';
 import type { DialResult, MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
 import { addressesToDial } from '../net/peering/dial-order.ts';
 import type { Node } from '../node/node.ts';
+import { restBlockers } from './rest-blockers.ts';
 import { riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
 import { otherWarnings } from './warnings.ts';
@@ -39,6 +41,8 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     ...(disk === undefined ? {} : { disk }),
     ...(slowDisk === undefined ? {} : { slowDisk }),
     ...(electionStop === undefined ? {} : { electionStop }),
+    graceMs: graceMs(deps.clock),
+    restBlockers: restBlockers(node),
     members: await Promise.all(peers.map((peer) => memberFacts(node, peer))),
     risks: roster.status === 'member' ? risksOf(riskFacts(node)) : [],
     warnings: otherWarnings(node, node.liveSettings.current),

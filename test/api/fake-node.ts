@@ -435,6 +435,7 @@ export function fakeNode(): FakeNode {
       recordStoreUsed: 0.12,
       versions: { '0.1.0': 3 },
       backup: { createdAt: null, missing: [], outdated: [] },
+      restBlockedBy: [],
       components: [HEALTH],
       warnings: ['the cluster has only 1 voter; add or promote two more hosts'],
     }),

@@ -3,6 +3,9 @@ import { expect, it } from 'vitest';
 import { millis } from '../../src/base/brands.ts';
 import { graceMs, watchOverload } from '../../src/base/overload.ts';
 import type { Clock } from '../../src/base/ports.ts';
+import type { Node } from '../../src/node/node.ts';
+import { METRICS } from '../../src/status/metric-definitions.ts';
+import { overloadedClock } from '../support/overloaded-clock.ts';
 import { testClock } from '../support/world.ts';
 
 function watchedHost() {
@@ -41,4 +44,10 @@ it('is 0 after the watch has stopped', () => {
   run(10, 150);
   stop();
   expect(run(10, 150)).toBe(0);
+});
+
+it('is exported as a metric', () => {
+  const metric = METRICS.find(({ name }) => name === 'bzzz_overload_grace_seconds');
+  const read = (clock: Clock) => metric?.read({ deps: { clock } } as Node);
+  expect([read(testClock()), read(overloadedClock(125))]).toEqual([0, 2.5]);
 });

@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
+import type { DiagnosisResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import {
   agreedLeader,
@@ -78,6 +79,17 @@ async function replaceSilentLeader(): Promise<void> {
   await haveVoters(cluster.nodes, 3);
 }
 
+/** Checks that `status` and `doctor` on another host report why the election does not rest. */
+async function expectBlockedByFounder(noteId: string): Promise<void> {
+  const node = cluster.node(1);
+  await until(`the note ${noteId}`, async () => {
+    const { notes = [] } = await node.get<DiagnosisResponse>('/v1/doctor');
+    return notes.some(({ id }) => id === noteId);
+  });
+  const { restBlockedBy } = await node.get<StatusResponse>('/v1/status');
+  expect(restBlockedBy).toEqual([cluster.founder.peerId]);
+}
+
 async function restartFounder(env: NodeJS.ProcessEnv = {}): Promise<void> {
   await cluster.founder.kill('SIGTERM');
   cluster.founder.program = bzzzPath;
@@ -92,6 +104,7 @@ it.skipIf(missing !== undefined).each([
   'neither rests nor elects under %s leader in a mixed cluster, and fails over',
   async (_, leaders) => {
     expect(await restsUnder(leaders.map((i) => cluster.node(i)))).toBe(false);
+    await expectBlockedByFounder('old-heartbeats');
     await replaceSilentLeader();
   },
 );
@@ -140,4 +153,7 @@ it('submits a job to the successor of a leader that hangs, without waiting for a
 it('does not rest beside a host that sets the election timeout, even to its default', async () => {
   await restartFounder({ BZZZ_ELECTION_TIMEOUT: '1s' });
   expect(await restsUnder(cluster.nodes.slice(1))).toBe(false);
+  await expectBlockedByFounder('fixed-timing');
+  const { stdout } = await cluster.node(1).cli(['config', 'diff']);
+  expect(stdout).toContain('election.timeout is set to its default');
 });

@@ -5,8 +5,8 @@ import { loadConfig } from '../../src/config/load.ts';
 import { compareSettings, driftWarnings, sharedSettings } from '../../src/config/shared.ts';
 
 const host = async (name: string, env: Record<string, string> = {}) => {
-  const { config } = await loadConfig({ env: { HOME: `/home/${name}`, ...env } });
-  return { peerId: name as PeerId, settings: sharedSettings(config) };
+  const effective = await loadConfig({ env: { HOME: `/home/${name}`, ...env } });
+  return { peerId: name as PeerId, settings: sharedSettings(effective) };
 };
 const differing = (hosts: Parameters<typeof compareSettings>[0]) =>
   compareSettings(hosts).filter(({ same }) => !same);
@@ -50,6 +50,21 @@ describe('shared settings', () => {
       'election.timeout differs between hosts (1s on host-a, host-c; 5s on host-b); ' +
         'run `bzzz config diff` for details',
     ]);
+  });
+
+  it('report election timing that is set to its default, but not as drift', async () => {
+    const b = await host('b', { BZZZ_ELECTION_TIMEOUT: '1000', BZZZ_REPLICATION: '5' });
+    expect(b.settings).toEqual([['election.timeout', '1s']]);
+    const all = compareSettings([await host('a'), b]);
+    expect(all.filter(({ explicitDefault }) => explicitDefault !== undefined)).toEqual([
+      {
+        key: 'election.timeout',
+        same: true,
+        values: [{ value: '1s', hosts: ['a', 'b'] }],
+        explicitDefault: ['b'],
+      },
+    ]);
+    expect(driftWarnings(all, (peer) => peer)).toEqual([]);
   });
 
   it('list at most three hosts per value in a warning', async () => {

@@ -20,6 +20,7 @@ import { diagnosisOf } from '../../status/doctor-response.ts';
 import { healthOf } from '../../status/health.ts';
 import { peersOf } from '../../status/member-views.ts';
 import { nodeFacts } from '../../status/node-facts.ts';
+import { restBlockers } from '../../status/rest-blockers.ts';
 import { clusterSettings } from '../../status/settings-drift.ts';
 import { logWarnings, warningsOf } from '../../status/warnings.ts';
 import type { NodeEvent } from '../../system/log/events.ts';
@@ -54,6 +55,7 @@ function setupStatus({ version, clock, startedAt }: SetupContext): s.SetupStatus
     logLinesLost: 0,
     recordStoreUsed: 0,
     backup: { createdAt: null, missing: [], outdated: [] },
+    restBlockedBy: [],
     components: [],
     warnings: [`${NO_CLUSTER}: ${NO_CLUSTER_HINT}`],
   };
@@ -85,6 +87,7 @@ function nodeStatus(context: NodeContext): s.StatusResponse {
     logLinesLost: logLosses.lines,
     recordStoreUsed: Math.floor(1_000 * node.records.space.fullness.part) / 1_000,
     backup: backupStatus(node),
+    restBlockedBy: restBlockers(node).map(({ peerId }) => peerId),
     components: healthOf(node),
     warnings: [...warningsOf(node, config), ...logWarnings(logLosses)],
   };

@@ -1,6 +1,6 @@
 /**
- * The `doctor` command. It prints the problems that were found with their remedies, and a table of
- * each member's reachability.
+ * The `doctor` command. It prints the problems that were found with their remedies, any notes,
+ * and a table of each member's reachability.
  * @module
  */
 
@@ -9,12 +9,13 @@ import type { Act } from '../terminal/command.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fields, table } from '../terminal/text.ts';
 
-function diagnosisText({ findings, ways }: DiagnosisResponse, width: number): string {
-  const rows = findings.flatMap(({ level, text, remedy }) => [
+function diagnosisText({ findings, notes = [], ways }: DiagnosisResponse, width: number): string {
+  const entries = [...findings, ...notes.map((note) => ({ ...note, level: 'note' }))];
+  const rows = entries.flatMap(({ level, text, remedy }) => [
     [level, text] as const,
     ['', `fix: ${remedy}`] as const,
   ]);
-  const found = rows.length === 0 ? 'no problems found\n' : fields(rows);
+  const found = (findings.length === 0 ? 'no problems found\n' : '') + fields(rows);
   if (ways.length === 0) return found;
   const all = ways.map(({ name, there, back, detour, rttMs }) => [
     name,

@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backendAlias } from '../../base/backend-names.ts';
+import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import type { Named } from '../../net/members/reference.ts';
 import type { SetupStatusResponse, StatusResponse } from '../../node/schemas/schemas.ts';
@@ -66,6 +67,7 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ['up', durationText(s.uptimeMs)],
     ['version', s.version],
     ...versionsRow(s.versions ?? {}),
+    ...restRow(s.restBlockedBy ?? []),
     ...s.warnings.map((text) => ['warning', text] as const),
   ]) + (s.components.length === 0 ? '' : `\n${healthText(s.components)}`);
 
@@ -74,6 +76,14 @@ function versionsRow(versions: StatusResponse['versions']): readonly (readonly [
   const all = Object.entries(versions);
   if (all.length < 2) return [];
   return [['versions', all.map(([version, hosts]) => `${version} on ${hosts}`).join(', ')]];
+}
+
+function restRow(blockers: readonly string[]): readonly (readonly [string, string])[] {
+  if (blockers.length === 0) return [];
+  const hosts = counted(blockers.length, 'host');
+  return [
+    ['note', `idle heartbeats stay at the full rate because of ${hosts}: run \`bzzz doctor\``],
+  ];
 }
 
 /** The components whose backend is selectable. */

@@ -97,6 +97,11 @@ async function diff(context: Context, all: boolean): Promise<void> {
   // Never truncate the host names, because they tell the operator where to look.
   if (rows.length > 0) context.data(table(['KEY', 'VALUE', 'HOSTS'], rows, 1_000));
   else context.data(`${words.same}\n`);
+  for (const { key, explicitDefault } of context.quiet ? [] : found.settings) {
+    if (explicitDefault === undefined) continue;
+    const effect = 'which keeps the election timing from adapting to load';
+    context.data(`${key} is set to its default, ${effect}, on: ${nameOf(explicitDefault)}\n`);
+  }
   if (found.unknown.length > 0) context.data(`${words.unknown}: ${nameOf(found.unknown)}\n`);
 }
 

@@ -37,6 +37,7 @@ export interface NodeRoutes {
           logLinesLost: number;
           recordStoreUsed: number;
           backup: { createdAt: string | null; missing: string[]; outdated: string[] };
+          restBlockedBy: string[];
           components: {
             component: string;
             backend: 'mock' | 'real' | 'hybrid';
@@ -67,6 +68,7 @@ export interface NodeRoutes {
           logLinesLost: number;
           recordStoreUsed: number;
           backup: { createdAt: string | null; missing: string[]; outdated: string[] };
+          restBlockedBy: string[];
           components: {
             component: string;
             backend: 'mock' | 'real' | 'hybrid';
@@ -188,6 +190,7 @@ export interface NodeRoutes {
   'GET /v1/doctor': {
     result: {
       findings: { id: string; level: 'error' | 'warning'; text: string; remedy: string }[];
+      notes?: { id: string; text: string; remedy: string }[];
       ways: {
         peerId: string;
         name: string;
@@ -232,7 +235,12 @@ export interface NodeRoutes {
   };
   'GET /v1/config/diff': {
     result: {
-      settings: { key: string; same: boolean; values: { value: string; hosts: string[] }[] }[];
+      settings: {
+        key: string;
+        same: boolean;
+        values: { value: string; hosts: string[] }[];
+        explicitDefault?: string[];
+      }[];
       unknown: string[];
     };
   };

@@ -4,6 +4,7 @@
  * JSON, so their field names are fixed.
  * @module
  */
+import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
 import type { IgnorableWarning } from '../../config/settings-host.ts';
 
@@ -126,6 +127,15 @@ export interface MemberFacts {
   readonly back: DialResult | null;
 }
 
+/** A host that keeps the leader of an idle cluster from slowing its heartbeats. */
+export interface RestBlocker {
+  readonly peerId: PeerId;
+  /** Whether its release predates that feature. */
+  readonly isOld: boolean;
+  /** The election timing settings that it sets. Empty if it does not announce its settings. */
+  readonly settings: readonly string[];
+}
+
 /** Facts reported by a running node. */
 export interface NodeFacts {
   readonly peerId: string;
@@ -144,6 +154,9 @@ export interface NodeFacts {
   readonly slowDisk?: string;
   /** Why elections are halted on this host until its next restart. */
   readonly electionStop?: string;
+  /** The grace period of base/overload.ts, which is 0 unless this host is overloaded. */
+  readonly graceMs: number;
+  readonly restBlockers: readonly RestBlocker[];
   readonly members: readonly MemberFacts[];
   readonly risks: readonly Risk[];
   /** The warnings of `bzzz status` that the other fields do not cover, each ending in a remedy. */
@@ -172,9 +185,13 @@ export interface Risk extends Advice {
   readonly id: 'member-away' | 'key-cannot-sign' | 'key-no-spare' | 'restored' | IgnorableWarning;
 }
 
-export interface Finding extends Advice {
+/** Information that does not affect the exit code. */
+export interface Note extends Advice {
   /** A stable id that scripts may rely on. docs/reference/doctor-findings.md lists them. */
   readonly id: string;
+}
+
+export interface Finding extends Note {
   readonly level: Level;
 }
 

@@ -74,6 +74,10 @@ export const status = z.strictObject({
   /** The used fraction of this host's record store. A warning appears from 0.8. */
   recordStoreUsed: z.number(),
   backup: backupStatus,
+  restBlockedBy: z.array(peerId).meta({
+    description:
+      'Connected hosts, including this one, that keep an idle leader from slowing its heartbeats',
+  }),
   components: z.array(healthStatus),
   /** Conditions that need an operator's attention, one sentence each. */
   warnings: z.array(z.string()),
@@ -101,6 +105,10 @@ export const diagnosis = z.strictObject({
       remedy: z.string(),
     }),
   ),
+  notes: z
+    .array(z.strictObject({ id: z.string(), text: z.string(), remedy: z.string() }))
+    .optional()
+    .meta({ description: 'Information that does not indicate a problem' }),
   /** Reachability of each other member by a fresh dial: `there` is outbound, `back` inbound. */
   ways: z.array(
     z.strictObject({

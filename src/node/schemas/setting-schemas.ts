@@ -51,6 +51,10 @@ const clusterSetting = z.strictObject({
   key: z.string(),
   same: z.boolean(),
   values: z.array(z.strictObject({ value: z.string(), hosts: z.array(peerId) })),
+  explicitDefault: z.array(peerId).optional().meta({
+    description:
+      'Hosts that set this election timing setting to its default, which has side effects',
+  }),
 });
 export const clusterSettings = z.strictObject({
   settings: z.array(clusterSetting),

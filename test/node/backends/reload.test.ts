@@ -145,6 +145,13 @@ describe('reloading the configuration', () => {
     }
   });
 
+  it('asks for a restart when election timing that was set to its default is removed', async () => {
+    const w = await setup({ BZZZ_ELECTION_TIMEOUT: '1s', BZZZ_REPLICATION: '5' });
+    w.env.now = {};
+    expect(await w.reloading.reload()).toEqual({ applied: [], needRestart: ['election.timeout'] });
+    expect(w.other.filter(([what]) => what === 'told')).toEqual([]);
+  });
+
   it('reports settings that need a restart on every reload, and does not apply them', async () => {
     const w = await setup();
     w.env.now = { BZZZ_REPLICATION: '3', BZZZ_ROLLOUT_PERCENT: '5' };

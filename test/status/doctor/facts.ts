@@ -45,6 +45,8 @@ const NODE: NodeFacts = {
   standing: 'member',
   missingAddresses: [],
   duplicateIdentities: [],
+  graceMs: 0,
+  restBlockers: [],
   risks: [],
   members: [member(2), member(3)],
 };

@@ -163,6 +163,11 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
         unit: 'percentunit',
         queries: [[of('rate(bzzz_event_loop_busy_seconds_total$[5m])'), HOST]],
       },
+      {
+        title: 'Timeout extension due to overload',
+        unit: 's',
+        queries: [[of('bzzz_overload_grace_seconds$'), HOST]],
+      },
     ],
   ],
 ];

@@ -1,0 +1,43 @@
+/** Tests how `status`, `doctor` and `config diff` print conditions that are not problems. */
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { PEER_A, PEER_B } from '../api/fake-node.ts';
+import { Harness } from '../api/harness.ts';
+import { inProcess } from './harness.ts';
+
+let h: Harness;
+beforeAll(async () => {
+  h = await Harness.start();
+});
+afterAll(() => h.stop());
+
+const run = (line: string) =>
+  inProcess(line.split(' '), { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
+
+it('`status` has a note only if a host keeps the election from resting', async () => {
+  expect((await run('status')).stdout).not.toMatch(/^note/m);
+  const before = await h.node.status();
+  h.node.set('status', async () => ({ ...before, restBlockedBy: [PEER_B] }));
+  expect((await run('status')).stdout).toMatch(
+    /^note +idle heartbeats .* 1 host: run `bzzz doctor`$/m,
+  );
+});
+
+it('`doctor` prints its notes and exits with 0', async () => {
+  expect(await run('doctor')).toMatchObject({ code: 0, stdout: 'no problems found\n' });
+  const notes = [{ id: 'overloaded', text: 'a text', remedy: 'a remedy' }];
+  h.node.set('diagnose', async () => ({ findings: [], notes, ways: [] }));
+  expect(await run('doctor')).toMatchObject({
+    code: 0,
+    stdout: 'no problems found\nnote  a text\n      fix: a remedy\n',
+  });
+});
+
+it('`config diff` names the hosts that set election timing to its default', async () => {
+  const values = [{ value: '1s', hosts: [PEER_A, PEER_B] }];
+  const settings = [{ key: 'election.timeout', same: true, values, explicitDefault: [PEER_B] }];
+  h.node.set('settingsEverywhere', () => ({ settings, unknown: [] }));
+  expect((await run('config diff')).stdout).toMatch(
+    /^election.timeout is set to its default, .* on: shelf$/m,
+  );
+  expect((await run('config diff --quiet')).stdout).not.toContain('election.timeout');
+});

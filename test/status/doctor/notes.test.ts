@@ -1,0 +1,75 @@
+/** Tests the notes of `bzzz doctor`, and the search for the hosts that they name. */
+import { expect, it } from 'vitest';
+import type { PeerId } from '../../../src/base/brands.ts';
+import { TAGS } from '../../../src/base/tags.ts';
+import { loadConfig } from '../../../src/config/load.ts';
+import { sharedSettings } from '../../../src/config/shared.ts';
+import type { NodeFacts } from '../../../src/net/diagnostics/types.ts';
+import { ownTags } from '../../../src/node/own-tags.ts';
+import { diagnose } from '../../../src/status/doctor/diagnose.ts';
+import { notesOf } from '../../../src/status/doctor/notes.ts';
+import { restBlockers } from '../../../src/status/rest-blockers.ts';
+import { member, running } from './facts.ts';
+
+const TIMEOUT = { BZZZ_ELECTION_TIMEOUT: '1s' };
+
+/** Returns the announcement of a host with this environment. */
+async function host(number: number, env: Record<string, string> = {}) {
+  const effective = await loadConfig({ env: { HOME: '/nowhere', ...env } });
+  return {
+    peerId: `peer${number}` as PeerId,
+    capabilities: { suites: [], protocols: ownTags(effective) },
+    settings: sharedSettings(effective),
+  };
+}
+type Host = Omit<Awaited<ReturnType<typeof host>>, 'settings'>;
+
+const blockers = (
+  self: Host,
+  others: readonly Host[],
+  { connected = true, isEnabled = true } = {},
+) =>
+  restBlockers({
+    leadership: { isEnabled },
+    network: {
+      announcer: { self: () => self },
+      peers: () => others.map((announcement) => ({ connected, announcement })),
+    },
+  });
+
+function notes(facts: Partial<NodeFacts>): readonly string[] {
+  const all = running({ members: [2, 3, 4, 5].map((number) => member(number)), ...facts });
+  expect(diagnose(all)).toEqual([]);
+  return notesOf(all.node!).map(({ id, text }) => `${id}: ${text.split(', so ')[0]}`);
+}
+
+it('names the hosts that keep the election from resting, grouped by cause', async () => {
+  const { settings, ...undisclosed } = await host(4, TIMEOUT);
+  const protocols = TAGS.slice(0, TAGS.indexOf('rest/1'));
+  const restBlockers = blockers(await host(1, TIMEOUT), [
+    await host(2, TIMEOUT),
+    await host(3, { ...TIMEOUT, BZZZ_HEARTBEAT_INTERVAL: '50ms' }),
+    undisclosed,
+    { ...(await host(5)), capabilities: { suites: [], protocols } },
+    await host(6, { BZZZ_REPLICATION: '3' }),
+  ]);
+  expect(notes({ restBlockers })).toEqual([
+    'fixed-timing: election.timeout is set on this host, n2',
+    'fixed-timing: election.heartbeat_interval and election.timeout are set on n3',
+    'fixed-timing: election.heartbeat_interval or election.timeout is set on n4',
+    'old-heartbeats: bzzz 0.2 or earlier runs on n5',
+  ]);
+});
+
+it('ignores offline hosts, and all hosts if elections are disabled', async () => {
+  const [self, other] = [await host(1), await host(2, TIMEOUT)];
+  expect(blockers(self, [other], { connected: false })).toEqual([]);
+  expect(blockers(self, [other], { isEnabled: false })).toEqual([]);
+});
+
+it('reports overload, and nothing on a healthy host', () => {
+  expect(notes({})).toEqual([]);
+  expect(notes({ graceMs: 2_340 })).toEqual([
+    'overloaded: this host is short of CPU time and has extended its timeouts by 2.3 s',
+  ]);
+});
