@@ -12,7 +12,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, posix, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type OutputChunk, rolldown } from 'rolldown';
+import { type OutputChunk, type Plugin, rolldown } from 'rolldown';
 import { clientBundle, clientOutput, programOutput, writePage } from '../../bin/client-bundle.mjs';
 import { CLIENT_PACKAGE } from '../../src/system/version.ts';
 import { licenceText, packageAt } from '../packages.ts';
@@ -34,23 +34,11 @@ const AGE_PLUGIN = 'age-plugin/main';
 /** tiny-secp256k1 reads this file from the folder of its own code. */
 const SECP256K1 = join(root, 'node_modules/tiny-secp256k1/lib');
 
-/** A plugin that bundles libsecp256k1, which the sources load from node_modules on first use. */
-const bundledSecp256k1 = {
-  name: 'bundled-secp256k1',
-  load: (id: string) =>
-    id === join(root, 'src/mpc/suites/libsecp256k1.ts')
-      ? "import * as library from 'tiny-secp256k1'; export const libsecp256k1 = () => library;"
-      : null,
-};
-
-/** A plugin that leaves out the libsodium addon, because this package has no native code. */
-const withoutNativeSodium = {
-  name: 'without-native-sodium',
-  load: (id: string) =>
-    id === join(root, 'src/base/native-sodium.ts')
-      ? 'export const nativeSodium = () => ({});'
-      : null,
-};
+/** Returns a plugin that bundles `code` in place of the source file at `path`. */
+const replaceModule = (path: string, code: string): Plugin => ({
+  name: `replace ${path}`,
+  load: (id) => (id === join(root, path) ? code : null),
+});
 
 /**
  * Bundles the command line and the age plugin.
@@ -66,7 +54,15 @@ async function addProgram(stage: Stage): Promise<readonly string[]> {
     },
     platform: 'node',
     transform: { target: 'node20' },
-    plugins: [bundledSecp256k1, withoutNativeSodium],
+    plugins: [
+      // The sources load libsecp256k1 from node_modules, but this package has no dependencies.
+      replaceModule(
+        'src/mpc/suites/libsecp256k1.ts',
+        "import * as library from 'tiny-secp256k1'; export const libsecp256k1 = () => library;",
+      ),
+      // This package has no native code.
+      replaceModule('src/base/native-sodium.ts', 'export const nativeSodium = () => ({});'),
+    ],
     external: ['level'],
   });
   // Names are kept, so that stack traces stay readable.
