@@ -1,5 +1,5 @@
 /**
- * A cancellable sleep on the injected clock.
+ * A cancellable sleep on the injected clock, and a reusable signal that ends it ({@link Wakeup}).
  * @module
  */
 import type { Clock } from './ports.ts';
@@ -21,4 +21,36 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal = NEVER): Pr
     const cancel = ms === Number.POSITIVE_INFINITY ? undefined : clock.after(ms, done);
     signal.addEventListener('abort', done, { once: true });
   });
+}
+
+/**
+ * A manual-reset event that ends a loop's sleep early. A wake-up lasts until the next `reset`, so
+ * one that arrives while the loop is busy is not lost.
+ *
+ * @example
+ * await pause(clock, 60_000, wakeup.signal);
+ * wakeup.reset();
+ */
+export class Wakeup {
+  readonly #stop: AbortSignal;
+  #controller = new AbortController();
+
+  /** @param stop when it aborts, it causes a wake-up that cannot be reset. */
+  constructor(stop: AbortSignal) {
+    this.#stop = stop;
+    stop.addEventListener('abort', () => this.wake(), { once: true });
+  }
+
+  /** Aborts on a wake-up. Read it again after each `reset`. */
+  get signal(): AbortSignal {
+    return this.#stop.aborted ? this.#stop : this.#controller.signal;
+  }
+
+  wake(): void {
+    this.#controller.abort();
+  }
+
+  reset(): void {
+    if (this.#controller.signal.aborted) this.#controller = new AbortController();
+  }
 }

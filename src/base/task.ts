@@ -3,7 +3,7 @@
  * resettable timeout ({@link Timer}) and an interval ({@link every}).
  * @module
  */
-import { pause } from './pause.ts';
+import { pause, Wakeup } from './pause.ts';
 import type { Cancel, Clock } from './ports.ts';
 
 /** Controls one run of a {@link Task}. */
@@ -32,7 +32,7 @@ export class Task {
   readonly #body: (context: TaskContext) => Promise<void>;
   #controller: AbortController | undefined;
   #finished: Promise<unknown> = Promise.resolve();
-  #wake: (() => void) | undefined;
+  #wakeup: Wakeup | undefined;
 
   /** @param body must handle its own errors. If it rejects, the rejection is unhandled. */
   constructor(clock: Clock, body: (context: TaskContext) => Promise<void>) {
@@ -45,15 +45,15 @@ export class Task {
     if (this.#controller !== undefined) return;
     this.#controller = new AbortController();
     const { signal } = this.#controller;
-    let woken = new AbortController();
-    this.#wake = () => woken.abort();
+    const wakeup = new Wakeup(signal);
+    this.#wakeup = wakeup;
     const sleep = async (ms: number): Promise<boolean> => {
       await pause(this.#clock, ms, signal);
       return !signal.aborted;
     };
     const wait = async (ms = Number.POSITIVE_INFINITY): Promise<boolean> => {
-      if (!signal.aborted) await pause(this.#clock, ms, woken.signal);
-      if (woken.signal.aborted) woken = new AbortController();
+      await pause(this.#clock, ms, wakeup.signal);
+      wakeup.reset();
       return !signal.aborted;
     };
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -63,15 +63,13 @@ export class Task {
 
   /** Ends the current or next `wait`. Does nothing while the task is stopped. */
   wake(): void {
-    this.#wake?.();
+    this.#wakeup?.wake();
   }
 
   /** Aborts the signal, and resolves when the body has returned. The task can be started again. */
   async stop(): Promise<void> {
     this.#controller?.abort();
-    this.#wake?.();
     this.#controller = undefined;
-    this.#wake = undefined;
     await this.#finished;
   }
 }

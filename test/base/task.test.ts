@@ -1,6 +1,7 @@
 /** Tests the background task, the resettable timer and the interval in virtual time. */
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
+import { Wakeup } from '../../src/base/pause.ts';
 import { every, Task, Timer } from '../../src/base/task.ts';
 import { testClock } from '../support/world.ts';
 
@@ -65,6 +66,19 @@ describe('Task', () => {
     busy.resolve();
     expect(await stopped).toBe('stopped');
   });
+});
+
+it('Wakeup can be reset after a wake-up, but not after a stop', () => {
+  const stop = new AbortController();
+  const wakeup = new Wakeup(stop.signal);
+  wakeup.wake();
+  expect(wakeup.signal.aborted).toBe(true);
+  wakeup.reset();
+  const { signal } = wakeup;
+  expect(signal.aborted).toBe(false);
+  stop.abort();
+  wakeup.reset();
+  expect([signal.aborted, wakeup.signal.aborted]).toEqual([true, true]);
 });
 
 it('Timer calls only the callback that was set last', () => {

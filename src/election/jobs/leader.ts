@@ -9,7 +9,7 @@
 import { type Millis, millis, type PeerId, type Term } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { pause } from '../../base/pause.ts';
+import { pause, Wakeup } from '../../base/pause.ts';
 import { type Progress, sleepInTask } from '../leader-task.ts';
 import { abortable, type Requester } from './calls.ts';
 
@@ -51,8 +51,8 @@ export class JobLeader {
   readonly #signal: AbortSignal;
   readonly #replicator: Replicator;
   readonly #direct: Requester;
-  /** Aborted to end the sleep between two batches early. */
-  #wake = new AbortController();
+  /** Ends the sleep between two batches early. */
+  readonly #wakeup: Wakeup;
   #table: JobTable = EMPTY_TABLE;
   #ready = false;
   #stopped = false;
@@ -81,7 +81,7 @@ export class JobLeader {
     this.#options = options;
     this.#signal = signal;
     this.#deps = deps;
-    signal.addEventListener('abort', () => this.#wake.abort(), { once: true });
+    this.#wakeup = new Wakeup(signal);
     this.#submitters = new Submitters(deps.self);
     // Pending requests fail when the term ends, so that they do not delay `run`.
     const direct = abortable(deps.direct, signal, 'LEADERSHIP_LOST');
@@ -132,8 +132,8 @@ export class JobLeader {
         await this.#runBatch();
         if (this.#pending.length > 0) continue;
         const ms = [...this.#table.jobs.values()].every(isEnded) ? IDLE_MS : this.#options.tickMs;
-        await sleepInTask(this.#deps.clock, ms, this.#wake.signal, progress);
-        if (this.#wake.signal.aborted) this.#wake = new AbortController();
+        await sleepInTask(this.#deps.clock, ms, this.#wakeup.signal, progress);
+        this.#wakeup.reset();
       }
     } finally {
       this.#stopped = true;
@@ -145,7 +145,7 @@ export class JobLeader {
 
   /** Runs the next batch without delay. */
   wake(): void {
-    this.#wake.abort();
+    this.#wakeup.wake();
   }
 
   /**

@@ -8,6 +8,7 @@
  */
 import { millis, type Term } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
+import { Wakeup } from '../../base/pause.ts';
 import type { Env } from '../../base/ports.ts';
 import { type LeaderTask, type Progress, sleepInTask } from '../../election/leader-task.ts';
 import { type TransferWatch, transferTarget } from '../../election/machine/score.ts';
@@ -57,10 +58,8 @@ export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): Le
     async run(term, signal, progress) {
       let watch: TransferWatch = new Map();
       let fastUntil = clock.now();
-      /** Aborted by the first event after a check has begun. */
-      let event = new AbortController();
-      const onEvent = (): void => event.abort();
-      signal.addEventListener('abort', onEvent, { once: true });
+      const wakeup = new Wakeup(signal);
+      const onEvent = (): void => wakeup.wake();
       const subscriptions = [
         roster.onChange(onEvent),
         network.direct.onPeer(onEvent),
@@ -69,7 +68,7 @@ export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): Le
       const sleep = (ms: number): Promise<void> => sleepInTask(clock, ms, signal, progress);
       try {
         while (!signal.aborted) {
-          if (event.signal.aborted) event = new AbortController();
+          wakeup.reset();
           const change = options.autoPromote() ? nextChange(deps) : undefined;
           if (
             change !== undefined &&
@@ -82,8 +81,8 @@ export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): Le
           if (clock.now() < fastUntil) await sleep(FAST_INTERVAL_MS);
           else if (change !== undefined || watch.size > 0) await sleep(INTERVAL_MS);
           else {
-            await sleepInTask(clock, IDLE_INTERVAL_MS, event.signal, progress);
-            if (event.signal.aborted) await sleep(DEBOUNCE_MS);
+            await sleepInTask(clock, IDLE_INTERVAL_MS, wakeup.signal, progress);
+            if (wakeup.signal.aborted) await sleep(DEBOUNCE_MS);
           }
         }
       } finally {
