@@ -54,7 +54,7 @@ const contents = new Map<string, Promise<Content>>();
 
 /**
  * @param acceptEncoding the request's `Accept-Encoding` header.
- * @throws NOT_FOUND for an unknown path, or if the page has not been built.
+ * @throws NOT_FOUND for an unknown path, or if the page's files are missing.
  */
 export async function pageFile(path: string, acceptEncoding = ''): Promise<PageResponse> {
   const file = FILES.get(path);
@@ -86,7 +86,8 @@ async function read(name: string): Promise<Content> {
     const plain = await readFile(new URL(name, folder)).catch(() => undefined);
     if (plain !== undefined) return { plain, compressed: await compress(plain) };
   }
-  throw new BzzzError('NOT_FOUND', 'this build of bzzz does not include the web UI', {
-    hint: 'run `npm run build` in the source directory',
+  throw new BzzzError('NOT_FOUND', 'the web UI is missing from the bzzz installation', {
+    why: 'an upgrade deleted its files, or they were never built',
+    hint: 'if bzzz was upgraded, restart the daemon; in a source checkout, run `npm run build`',
   });
 }

@@ -5,10 +5,22 @@
  */
 import { createRequire } from 'node:module';
 import type * as Library from 'tiny-secp256k1';
+import { BzzzError, errorText } from '../../base/errors.ts';
 
 let library: typeof Library | undefined;
 
+/** @throws INTERNAL if the library cannot be loaded. The next call tries again. */
 export function libsecp256k1(): typeof Library {
-  library ??= createRequire(import.meta.url)('tiny-secp256k1') as typeof Library;
+  try {
+    library ??= createRequire(import.meta.url)('tiny-secp256k1') as typeof Library;
+  } catch (cause) {
+    // Node appends the stack of `require` calls to the message.
+    const [reason] = errorText(cause).split('\n');
+    throw new BzzzError('INTERNAL', 'failed to load libsecp256k1 from the bzzz installation', {
+      why: `an upgrade may have replaced or deleted its files: ${reason}`,
+      hint: 'restart the daemon; if this persists, reinstall bzzz',
+      cause,
+    });
+  }
   return library;
 }

@@ -1,9 +1,9 @@
 /**
- * Loads libsecp256k1 as soon as the daemon knows a key on that curve. By the key's first signature,
- * a package upgrade may have deleted the library's files, or too many files may be open.
+ * Loads libsecp256k1 as soon as the daemon knows a key on that curve. Loading it for the key's
+ * first signature would fail if an upgrade had deleted its files, or too many files were open.
  * @module
  */
-import { errorText } from '../../base/errors.ts';
+import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import type { KeyInfo } from '../types.ts';
 import { libsecp256k1 } from './libsecp256k1.ts';
@@ -23,8 +23,8 @@ export function preloadForKeys(
       if (needsIt(entry)) libsecp256k1();
     } catch (error) {
       // The keyring's other listeners must still run.
-      const hint = 'if bzzz was upgraded, restart the daemon';
-      log.error({ error: errorText(error), hint }, 'failed to load libsecp256k1');
+      const { hint } = toBzzzError(error);
+      log.error({ error: errorText(error), hint }, 'this host cannot use secp256k1 keys');
     }
   });
 }
