@@ -1,6 +1,6 @@
 /**
- * Measures the time of `bzzz version` against a bare Node process, in turns (`--runs N`). It runs
- * the installed layout and the clone, whose launcher first checks the sources for edits.
+ * Measures the time of `bzzz version` against a bare Node process, interleaved (`--runs N`). It
+ * runs the installed layout and the clone, whose launcher first checks the sources for edits.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';

@@ -30,7 +30,7 @@ const { values } = parseArgs({
 
 function count(option: keyof typeof values): number {
   const value = Number(values[option]);
-  if (!Number.isInteger(value) || value < 0) throw new Error(`--${option} takes a whole number`);
+  if (!Number.isInteger(value) || value < 0) throw new Error(`--${option} must be a whole number`);
   return value;
 }
 

@@ -75,9 +75,9 @@ function withImports(roots, graph) {
 }
 
 /**
- * For a short command, each extra file costs as much as the code in it. Each of these chunks
- * therefore holds modules that many commands load together, with their imports. The chunk `always`
- * comes before them and holds what every command loads.
+ * For a short command, loading one more file takes as long as running its code. Each of these
+ * chunks therefore holds modules that many commands load together, with their imports. The chunk
+ * `always` comes before them and holds what every command loads.
  */
 const SHARED_CHUNKS = {
   connection: ['terminal/connection.ts', 'terminal/input.ts', 'terminal/setting-options.ts'],

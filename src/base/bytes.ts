@@ -68,7 +68,7 @@ function fromBinary(text: string): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
-/** A part of a tagged hash. Text stands for its UTF-8 encoding. */
+/** A part of a tagged hash. A string is hashed as UTF-8. */
 type HashPart = Uint8Array | string;
 
 /**

@@ -82,7 +82,7 @@ function parse<T>(name: string, schema: z.ZodType<T>, value: unknown): z.ZodSafe
   }
 }
 
-/** Compiling costs as much as a few dozen parses, and memory, so rarely used schemas are spared. */
+/** Compiling takes memory and the time of a few dozen parses, so rare schemas are not compiled. */
 const COMPILE_AFTER_USES = 32;
 
 /** For each schema, the number of its uses, and later its compiled form. */

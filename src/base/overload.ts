@@ -4,8 +4,8 @@
  * retries, it adds to the load that caused them. Such a host therefore adds a *grace period* to its
  * timeouts.
  *
- * The measure is the lateness of the ticks of coarse-clock.ts. Only repeated lateness counts, so
- * one long stall, such as a suspended machine, does not cause a grace period.
+ * Overload is measured as event loop lag on the ticks of coarse-clock.ts. Only repeated lag counts,
+ * so one long stall, such as a suspended machine, does not cause a grace period.
  *
  * @example
  * const isSilent = now - lastSeenAt > timeoutMs + graceMs(clock);
@@ -25,7 +25,7 @@ const GRACE_PER_STALL = 20;
 
 const graces = new WeakMap<Clock, number>();
 
-/** Returns the grace period in ms. It is 0 on a healthy host, and unless `watchOverload` runs. */
+/** Returns the grace period in ms. It is 0 if the host is healthy or is not being watched. */
 export const graceMs = (clock: Clock): number => graces.get(clock) ?? 0;
 
 /**
@@ -33,7 +33,7 @@ export const graceMs = (clock: Clock): number => graces.get(clock) ?? 0;
  * @param onChange called when an overload begins or ends.
  */
 export function watchOverload(clock: Clock, onChange: (isOverloaded: boolean) => void): Cancel {
-  /** The lateness of recent ticks, newest first. */
+  /** The lag of recent ticks, newest first. */
   let recent: readonly number[] = [];
   let cancel: Cancel;
   const record = (lateMs: number): void => {

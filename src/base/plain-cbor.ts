@@ -19,7 +19,7 @@ const FALSE = 0xf4;
 const TRUE = 0xf5;
 const NULL = 0xf6;
 
-/** Also ends the walk through a circular value. */
+/** Limits nesting, which also stops the recursion on a circular value. */
 const MAX_DEPTH = 32;
 /** The longest head: one byte and a 64-bit argument. */
 const HEAD_BYTES = 9;
@@ -47,7 +47,7 @@ const CACHED_KEY_BYTES = 24;
 
 class Reader {
   readonly #bytes: Buffer;
-  /** The same memory. Unlike that of a `Buffer`, its `slice` copies. */
+  /** A view of `#bytes` whose `slice` makes a copy, which `Buffer.slice` does not. */
   readonly #plain: Uint8Array;
   #at = 0;
 

@@ -1,9 +1,9 @@
 /**
- * Gives memory back while the daemon is idle. In V8's *memory saver mode*, the garbage collector
+ * Releases memory while the daemon is idle. In V8's *memory saver mode*, the garbage collector
  * shrinks the young generation, compacts the heap in incremental steps and lets it grow only
- * slowly. That costs CPU time under load, so the mode is on only while the process uses little.
- * An idle process allocates too little to cause a full collection, so one is started if the
- * process has grown since the last.
+ * slowly. That costs CPU time under load, so the mode is on only while CPU usage is low. An idle
+ * process allocates too little to trigger a full collection, so this file starts one if resident
+ * memory has grown since the last collection.
  * @module
  */
 
@@ -79,12 +79,12 @@ export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
   let smallest = 0;
   return every(coarseClock(clock), CHECK_MS, () => {
     const now = { at: clock.now(), cpuMs: cpuMs() };
-    // An overloaded host may use little CPU time only because it gets no more.
+    // An overloaded host may use little CPU time only because it is starved.
     const isIdle = now.cpuMs - last.cpuMs < BUSY_SHARE * (now.at - last.at) && graceMs(clock) === 0;
     last = now;
     if (isIdle !== isSaving) {
       isSaving = isIdle;
-      // Unlike the heap's size limits, V8 reads these flags anew for every decision.
+      // These flags take effect at run time, unlike those that limit the heap size.
       setFlag(isIdle ? `--memory-saver-mode ${KEEP_BYTECODE}` : '--no-memory-saver-mode');
     }
     if (!isIdle) notBefore = Math.max(notBefore, now.at + SETTLE_MS);

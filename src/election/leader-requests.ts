@@ -161,8 +161,8 @@ export class LeaderRequests {
   }
 
   /**
-   * Asks another node to end its leadership. If it is replaced before it responds, the request has
-   * reached its goal, unless the successor should have been `to`.
+   * Asks another node to end its leadership. If it is replaced before it responds, the request
+   * succeeds, unless `to` names a different host than the successor.
    * @throws NOT_LEADER if the request must be repeated with the successor.
    */
   async #requestSuccession(

@@ -388,9 +388,9 @@ export class LeaderTaskRunner {
       this.#timer.clear();
       return;
     }
-    // A task that is under way can only stall, which has the longest limit.
-    const isUnderWay = state.phase === 'running' && state.started;
-    const tickMs = Math.max(1, (isUnderWay ? this.#limits.stallMs : this.#shortestMs) / 4);
+    // Once a task has started, only the stall timeout applies, which is the longest.
+    const hasStarted = state.phase === 'running' && state.started;
+    const tickMs = Math.max(1, (hasStarted ? this.#limits.stallMs : this.#shortestMs) / 4);
     if (this.#timer.isPending && tickMs === this.#tickMs) return;
     this.#tickMs = tickMs;
     this.#timer.set(tickMs, () => this.#feed({ type: 'tick' }));

@@ -107,7 +107,7 @@ export function withoutImpossibleTerm(
  */
 export async function saveHardState(store: KeyValue, hard: HardState): Promise<void> {
   const { term, votedFor, accepted, ahead } = hard;
-  // The election stands still until the write ends, so it must not wait for other writes.
+  // The election is blocked until this write completes, so do not wait for other writes.
   const options = { sync: true, immediate: true };
   if (ahead !== undefined) await store.put(AHEAD, encode({ v: VERSION, epoch: ahead }), options);
   await store.put(KEY, encode({ v: VERSION, term, votedFor, accepted }), options);

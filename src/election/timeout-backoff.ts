@@ -1,5 +1,5 @@
 /**
- * Exponential backoff of the election timeout. If leaders keep falling silent, the cause is more
+ * Exponential backoff of the election timeout. If leaders keep timing out, the cause is more
  * likely overload than failure, and each further election adds to it. The result is a grace period
  * for the machine, like that of base/overload.ts, which covers only this host's own stalls.
  * @module
@@ -23,7 +23,7 @@ export class TimeoutBackoff {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Records that this host gave up on a silent leader, or as the leader on a silent majority. */
+  /** Records that this host timed out waiting for the leader or, as the leader, for a majority. */
   lost(now: number): void {
     const doublings = this.#doublingsAt(now);
     this.#losses = [now, ...this.#losses].slice(0, BURST_LOSSES);

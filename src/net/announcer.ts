@@ -97,7 +97,7 @@ export interface AnnouncerDeps extends NetEnv {
    * this function is absent, no probes are sent.
    */
   readonly supportsProbe?: (peer: PeerId) => boolean;
-  /** Whether a member has the tag `on-change/1`. If this function is absent, none has. */
+  /** Whether a member has the tag `on-change/1`. By default, no member has it. */
   readonly announcesOnChange?: (peer: PeerId) => boolean;
   /** Called for each new or renewed announcement from a member. */
   readonly onAnnouncement: (announcement: Announcement) => void;

@@ -6,7 +6,8 @@
  * updating the peer store would be most of an idle node's work. Here a ping is a five-byte
  * best-effort message on the direct stream, the long-lived stream that carries all point-to-point
  * messages between two members. Any frame on that stream proves liveness, so hosts that exchange
- * other messages ping only to measure. On a quiet stream, the host with the smaller peer id pings.
+ * other messages ping only to measure the round-trip time. On a quiet stream, the host with the
+ * smaller peer ID pings.
  *
  * | Peer | Checked | Action |
  * | --- | --- | --- |
@@ -15,8 +16,8 @@
  * | is silent, and has ignored two pings | after `deadMs` | disconnect |
  * | is connected without a direct stream | after `noStreamMs` | disconnect |
  *
- * If this process itself was paused, the timeouts start over. While it is overloaded, they are longer
- * by its grace period (base/overload.ts), because a reconnection costs more than anything it saves.
+ * If this process itself was paused, the timeouts start over. While it is overloaded, they are
+ * extended by its grace period (base/overload.ts), because reconnecting would add to the load.
  * @module
  */
 
@@ -65,7 +66,7 @@ const PING = 0;
 const PONG = 1;
 const RTT_SAMPLES = 5;
 /**
- * The silence, in rounds, after which a host pings. The host with the smaller peer id thus pings in
+ * The silence, in rounds, after which a host pings. The host with the smaller peer ID thus pings in
  * every second round, and the other only if those pings stop.
  */
 const QUIET_ROUNDS = { smallerId: 1.25, largerId: 2.25 };

@@ -250,8 +250,9 @@ const pubsub = gossipsub({
   emitSelf: false,
   doPX: false,
   // Drop a duplicate before its signature is verified. Gossipsub remembers an ID only once a message
-  // with it has passed verification, so a forgery cannot suppress the real message. `from` is cut
-  // because padding passes verification too. It starts with its length, so it then matches no member.
+  // with it has passed verification, so a forgery cannot suppress the real message. `from` is
+  // truncated, because a padded peer ID also passes verification. A multihash starts with its
+  // length, so a longer ID never matches a member's after truncation.
   fastMsgIdFn: ({ from, seqno }) =>
     from && seqno ? `${toHex(from.subarray(0, PEER_ID_BYTES))}/${toHex(seqno)}` : '',
   // More than ten members on one IP address is normal on a container host, so do not penalize it.

@@ -18,7 +18,7 @@ export const systemClock: Clock = {
       timer = setTimeout(() => (left > step ? wait(left - step) : fn()), step).unref();
     };
     wait(ms);
-    // Node still wakes up for a cleared timer, unless the timer was referenced.
+    // Node still wakes up for an unreferenced timer that was cleared, so reference it first.
     return () => clearTimeout(timer.ref());
   },
 };

@@ -12,7 +12,7 @@ type EdwardsPoint = typeof BASE;
 const DOMAIN = 'bzzz/test';
 const torsion = ED25519_TORSION_SUBGROUP.map((hex) => Point.fromHex(hex));
 
-/** Loads the modules anew, so that their caches are empty. */
+/** Reloads the modules, so that their caches are empty. */
 async function load(hasAddon: boolean) {
   vi.resetModules();
   const path = '../../src/base/native-sodium.ts';

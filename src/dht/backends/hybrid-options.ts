@@ -16,7 +16,7 @@ export interface HybridOptions extends Partial<DhtSettings> {
 
 export interface MonitorOptions extends BreakerOptions {
   readonly probeMs: number;
-  /** Whether overload may delay a probe. It may not if the operator has changed the probe timing. */
+  /** Whether overload may delay a probe. False if the operator has changed the probe timing. */
   readonly mayDelay: boolean;
 }
 

@@ -199,7 +199,7 @@ export class JobService implements Service {
 
   /**
    * Starts the scheduler early if this node leads. A new leader delays its tasks, but a waiting
-   * submission should not bear that delay. The submitter's retry then finds the scheduler.
+   * submission should not be delayed too. The submitter's retry then finds the scheduler.
    */
   #startIfLeading(): void {
     const known = this.#deps.leader();

@@ -15,7 +15,7 @@
  * | follower | a local request                         | stop resting, send `wake` to the voters |
  * | follower | `wake`, while resting                   | stop resting, relay it to the voters    |
  *
- * Voters must miss a silent leader at the same time, because a resting voter refuses its vote.
+ * Voters must time out on a silent leader together, because a resting voter refuses to vote.
  * Relaying achieves that even if some `wake` messages are lost. It also means that a faulty member
  * cannot wake the followers without waking the leader.
  * @module
@@ -98,7 +98,7 @@ export function acceptRest(step: StepContext, leader: PeerId, next: number | und
   const { now, timing, rest } = context;
   if (next === undefined || rest === undefined) return now;
   if (now - state.wokenAt < timing.timeoutMs) {
-    // The wake-up was lost, or crossed this heartbeat.
+    // The wake-up was lost, or was still in flight when the leader sent this heartbeat.
     sendWake(step, [leader]);
     return now;
   }

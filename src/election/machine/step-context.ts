@@ -92,7 +92,7 @@ export const timeAfter = ({ context }: StepContext, ms: number): Millis =>
 export const earlier = (a: Millis, b: Millis): Millis => (a < b ? a : b);
 export const later = (a: Millis, b: Millis): Millis => (a > b ? a : b);
 
-/** Makes silence count from now at the latest. */
+/** Ends an announced pause, so that silence counts toward the election timeout again. */
 export function endRest(step: StepContext): void {
   const { state, context } = step;
   if (state.restUntil > context.now) step.state = { ...state, restUntil: context.now };

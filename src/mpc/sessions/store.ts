@@ -234,8 +234,8 @@ export class SessionStore {
         : { ...before.record, taking: true };
     this.#set({ signed, record, meta, chains: before?.chains ?? new Map() });
     try {
-      // A signing session computes its first messages during this write. With a `meta` row, one
-      // commit for both rows is faster.
+      // A signing session computes its first messages during this write. If a `meta` row must be
+      // written too, it is faster to wait and commit both rows together.
       const immediate = options.participating && meta === before?.meta;
       const how = { sync: options.sync, immediate };
       const stored = this.#deps.kv.put(recordKey(signed), encode(record), how);

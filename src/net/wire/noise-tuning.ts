@@ -66,7 +66,7 @@ function importKeysOnce({ crypto }: Internals): void {
   }
 }
 
-/** While the prefix is incomplete, reports an empty message. That is incomplete too. */
+/** Reports a length of 0 until the prefix is complete, so the decoder waits for more data. */
 function waitForPrefix({ decoder }: Internals): void {
   assert(typeof decoder?.lengthDecoder === 'function', 'a Noise stream must have a frame decoder');
   const { lengthDecoder } = decoder;

@@ -34,8 +34,12 @@ export type LatencyReader = (kind: string, data: Readonly<Record<string, unknown
 
 export class AttemptLatency {
   readonly #clock: Clock;
+  /** Sets the FROST timeouts. It applies from the first measurement, and never expires. */
   readonly #times = new BoundedMap<KeyId, AttemptTimes>(MAX_KEYS);
-  /** The same measurements, but only since the key was last idle. */
+  /**
+   * Estimates the current load for the ECDSA timeouts. It starts again from {@link NO_LOAD} after
+   * the key was idle, so only sustained load raises its median.
+   */
   readonly #recent = new BoundedMap<KeyId, { at: Millis; times: AttemptTimes }>(MAX_KEYS);
 
   constructor(clock: Clock) {
