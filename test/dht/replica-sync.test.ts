@@ -37,7 +37,7 @@ async function setup() {
     return true;
   };
   const page = async () => ({ keys: [], next: undefined });
-  const datastore = { isStored, page, space: { isNearlyFull: false } };
+  const datastore = { isStored, page, arrivedAt: () => undefined, space: { isNearlyFull: false } };
   const deps = { ...base, journal, datastore, untilNetworkResumes: () => undefined };
   const replicaSync = new ReplicaSync(deps as unknown as ReplicaSyncDeps);
   return { replicaSync, count, clock, base };
@@ -58,6 +58,38 @@ it('republishing checks the journal in batches', async () => {
   }
   expect(count.looked).toBe(RECORDS);
   expect(most).toBeLessThanOrEqual(MAX_BATCH);
+});
+
+it('republishing skips the records that arrive during the pass', async () => {
+  const { clock, base } = await setup();
+  const keyOf = (name: string) => RULES.key('c', content(name).suffix);
+  const [forgotten, before, during] = [keyOf('forgotten'), keyOf('before'), keyOf('during')];
+  const arrivals = new Map([[before, clock.now()]]);
+  const checked: Uint8Array[] = [];
+  const replicaSync = new ReplicaSync({
+    ...base,
+    journal: { keys: async function* () {} },
+    datastore: {
+      page: async (after: string) =>
+        after === ''
+          ? { keys: [], next: '/second' }
+          : { keys: [forgotten, before, during], next: undefined },
+      arrivedAt: (key: Uint8Array) => arrivals.get(key),
+      space: { isNearlyFull: false },
+    },
+    own: { read: async (key: Uint8Array) => void checked.push(key) },
+    untilNetworkResumes: () => undefined,
+  } as unknown as ReplicaSyncDeps);
+  const { signal } = new AbortController();
+  const pass = async (): Promise<Uint8Array[]> => {
+    const next = await replicaSync.republish('', signal);
+    clock.advance(100);
+    if (!arrivals.has(during)) arrivals.set(during, clock.now());
+    await replicaSync.republish(next!, signal);
+    return checked.splice(0);
+  };
+  expect(await pass()).toEqual([forgotten, before]);
+  expect(await pass()).toEqual([forgotten, before, during]);
 });
 
 it('a repair checks the journal in batches, with a pause after each', async () => {

@@ -8,6 +8,7 @@
  * @module
  */
 
+import type { Clock } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
 import {
   isBelowQuorum,
@@ -28,6 +29,7 @@ export interface ReplicaSyncDeps {
   readonly replicas: Replicas;
   readonly rules: Rules;
   readonly counters: Counters;
+  readonly clock: Clock;
   /** Returns the retry queue for records that are still under-replicated after an attempt. */
   readonly replicator: () => Replicator;
   /** Timeout for one record. */
@@ -59,6 +61,8 @@ export class ReplicaSync {
   #journalRest: AsyncGenerator<readonly Uint8Array[]> | undefined;
   /** Whether the network was suspended during the current pass. */
   #isInterrupted = false;
+  /** When the current pass finished the journal and began to read the datastore. */
+  #pagingSince = Number.POSITIVE_INFINITY;
 
   constructor(deps: ReplicaSyncDeps) {
     this.#deps = deps;
@@ -105,6 +109,7 @@ export class ReplicaSync {
   }
 
   async #runBatch(from: string, signal: AbortSignal): Promise<string | undefined> {
+    const { clock, datastore } = this.#deps;
     if (from === '') this.#journalRest = this.journalled();
     if (from === '' || from === JOURNAL) {
       const batch = await this.#journalRest?.next();
@@ -113,9 +118,13 @@ export class ReplicaSync {
         return JOURNAL;
       }
       this.#journalRest = undefined;
+      this.#pagingSince = clock.now();
     }
     const { keys, next } = await this.page(from === JOURNAL ? '' : from);
-    await this.#syncAll(keys, signal);
+    // The sender of a newer record is still replicating it. Checking such records too would keep a
+    // pass running for as long as the cluster is busy.
+    const older = keys.filter((key) => (datastore.arrivedAt(key) ?? 0) <= this.#pagingSince);
+    await this.#syncAll(older, signal);
     return next;
   }
 
