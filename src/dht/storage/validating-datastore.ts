@@ -38,8 +38,8 @@ import { readStored, type StoredRecord, viewStored } from './stored-record.ts';
 export const KAD_PREFIX = '/dht';
 const RECORDS = `${KAD_PREFIX}/record/`;
 const PROVIDERS = `${KAD_PREFIX}/provider/`;
-/** Number of arrival times kept in memory. This covers several minutes of heavy signing. */
-const MAX_ARRIVALS = 16_384;
+/** Number of arrival times kept in memory. They only spare anti-entropy redundant checks. */
+const MAX_ARRIVALS = 4_096;
 /** Read size for full scans: about 250 records, which take a few ms. */
 const SCAN_BYTES = 262_144;
 const DAY_MS = 24 * 3_600_000;

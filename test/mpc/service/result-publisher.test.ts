@@ -64,7 +64,7 @@ describe('unpublished results', () => {
     for (let i = 0; i < 2 * BATCH_RECORDS; i++) publisher.author(result(i));
     await pass(100);
     // The publisher is now in a pause of 600 ms.
-    for (let i = 2 * BATCH_RECORDS; i < 3_072 + 5 * BATCH_RECORDS; i++) publisher.author(result(i));
+    for (let i = 2 * BATCH_RECORDS; i < 384 + 5 * BATCH_RECORDS; i++) publisher.author(result(i));
     await pass(400);
     expect(published).toHaveLength(5 * BATCH_RECORDS);
     expect(spread).toEqual([]);

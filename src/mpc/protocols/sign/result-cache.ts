@@ -10,6 +10,7 @@ import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, PeerId, RequestId, SessionId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { isBadMessage, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
 import type { KeyValue } from '../../../base/ports.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
@@ -32,8 +33,11 @@ import type { Outbox } from './outbox.ts';
 import { ResultPublisher } from './result-publisher.ts';
 import { SignatureStore } from './signature-store.ts';
 
-/** The number of results in each in-memory cache. A result takes about 1 KB. */
-const CACHE_SIZE = 4_096;
+/**
+ * The number of results in each in-memory cache. A host forgets older sessions anyway, and finds
+ * older results on disk. A result takes about 1 KB.
+ */
+const CACHE_SIZE = LIMITS.sessionHistory;
 
 interface CachedResult extends Pick<OpenedResult, 'envelope' | 'cid'> {
   readonly signers: readonly PeerId[];
