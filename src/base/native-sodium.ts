@@ -18,6 +18,22 @@ export interface NativeSodium {
   crypto_scalarmult_ed25519_noclamp(product: Uint8Array, scalar: Uint8Array, p: Uint8Array): void;
   crypto_core_ed25519_add(sum: Uint8Array, a: Uint8Array, b: Uint8Array): void;
   crypto_core_ed25519_is_valid_point(point: Uint8Array): boolean;
+  crypto_aead_chacha20poly1305_ietf_encrypt(
+    ciphertext: Uint8Array,
+    plaintext: Uint8Array,
+    associated: Uint8Array,
+    unused: null,
+    nonce: Uint8Array,
+    key: Uint8Array,
+  ): void;
+  crypto_aead_chacha20poly1305_ietf_decrypt(
+    plaintext: Uint8Array,
+    unused: null,
+    ciphertext: Uint8Array,
+    associated: Uint8Array,
+    nonce: Uint8Array,
+    key: Uint8Array,
+  ): void;
 }
 
 /** The addon, or the reason why it cannot be loaded. */

@@ -40,7 +40,7 @@ it.each([
   const chunks = stream[Symbol.asyncIterator]();
   // With yamux's header and the tag, the middle lengths cross the point where the cipher changes.
   // The last is longer than the 65,535 bytes of one Noise message.
-  for (const length of [1, 1_171, 1_172, 1_187, 1_188, 150_000]) {
+  for (const length of [1, 16_356, 16_357, 16_372, 16_373, 150_000]) {
     const sent = randomBytes(length);
     stream.send(sent);
     let echoed = Buffer.alloc(0);
@@ -50,4 +50,21 @@ it.each([
     expect(echoed.equals(sent)).toBe(true);
   }
   expect(listener.getPeers().map(String)).toEqual([String(dialer.peerId)]);
+});
+
+it.each([10, 20_000])('rejects a modified message of %d bytes', (length) => {
+  type Cipher = (...args: Uint8Array[]) => { subarray(): Uint8Array };
+  const components = { logger: { forComponent: () => () => {} } };
+  const encrypter = withNoiseTuning(noise())(components as never);
+  const { encrypt, decrypt } = Reflect.get(encrypter, 'crypto') as Record<string, Cipher>;
+  const [message, nonce, associated, key] = [length, 12, 32, 32].map((size) => randomBytes(size));
+  const sealed = Buffer.from(encrypt!(message!, nonce!, associated!, key!).subarray());
+  const open = (bytes: Uint8Array, data = associated!) =>
+    Buffer.from(decrypt!(bytes, nonce!, data, key!).subarray());
+  expect(open(sealed)).toEqual(message);
+  expect(() => open(sealed, randomBytes(32))).toThrow();
+  expect(() => open(sealed.subarray(0, 15))).toThrow();
+  for (const at of [0, sealed.length - 1]) {
+    expect(() => open(sealed.with(at, sealed[at]! ^ 1))).toThrow();
+  }
 });

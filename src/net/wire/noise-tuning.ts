@@ -1,36 +1,40 @@
 /**
- * Removes two exceptions that the Noise encrypter would throw and catch for every message. Each
- * captures a stack trace, and together they cost more than the encryption of a small message.
+ * Lowers the fixed cost of each message in the Noise encrypter, which exceeds the cost of
+ * encrypting a small message.
  *
- * - Its frame decoder detects the end of the received data by a `RangeError`.
- * - `node:crypto` detects that a cipher's key is not a `KeyObject` by a failed brand check.
+ * - Its frame decoder detects the end of the received data by throwing a `RangeError`.
+ * - It creates a `node:crypto` cipher object per message, or copies the message to WebAssembly.
+ *   libsodium needs a single call.
  *
  * The handshake, the cipher and the bytes on the wire stay the same.
  * @module
  */
-import { createSecretKey, type KeyObject } from 'node:crypto';
 import type { ConnectionEncrypter } from '@libp2p/interface';
 import { assert } from '../../base/errors.ts';
+import { nativeSodium } from '../../base/native-sodium.ts';
 
-interface Sized {
+/** A `Uint8Array`, or a list of them that `subarray` joins. */
+interface Bytes {
   readonly byteLength: number;
+  subarray(): Uint8Array;
 }
 type Cipher = (
-  data: Sized,
+  data: Bytes,
   nonce: Uint8Array,
   associated: Uint8Array,
-  key: Uint8Array | KeyObject,
+  key: Uint8Array,
   into?: Uint8Array,
-) => unknown;
+) => Bytes;
 
 /** Private fields of the encrypter and its streams. package.json fixes the exact version. */
 interface Internals {
   readonly crypto?: Record<'encrypt' | 'decrypt', Cipher>;
-  readonly decoder?: { lengthDecoder(data: Sized): number };
+  readonly decoder?: { lengthDecoder(data: Bytes): number };
 }
 
-/** The package passes shorter messages to a WebAssembly cipher, which needs the key's bytes. */
-const NATIVE_CIPHER_BYTES = 1_200;
+/** OpenSSL is faster than libsodium for longer messages. */
+const SODIUM_BYTES = 16_384;
+const TAG_BYTES = 16;
 const PREFIX_BYTES = 2;
 
 type Factory<C> = (components: C) => ConnectionEncrypter;
@@ -39,7 +43,7 @@ type Factory<C> = (components: C) => ConnectionEncrypter;
 export function withNoiseTuning<C>(factory: Factory<C>): Factory<C> {
   return (components) => {
     const encrypter = factory(components);
-    importKeysOnce(encrypter as Internals);
+    encryptWithSodium(encrypter as Internals);
     for (const side of ['secureInbound', 'secureOutbound'] as const) {
       const secure = encrypter[side].bind(encrypter);
       encrypter[side] = async (connection, options) => {
@@ -52,18 +56,24 @@ export function withNoiseTuning<C>(factory: Factory<C>): Factory<C> {
   };
 }
 
-function importKeysOnce({ crypto }: Internals): void {
+/** ChaCha20-Poly1305 (RFC 8439). Without the addon, the package's own ciphers stay in use. */
+function encryptWithSodium({ crypto }: Internals): void {
   assert(typeof crypto?.encrypt === 'function', 'the Noise encrypter must have a cipher');
-  const imported = new WeakMap<object, KeyObject>();
-  for (const name of ['encrypt', 'decrypt'] as const) {
-    const cipher = crypto[name];
-    crypto[name] = (data, nonce, associated, key, into) => {
-      if (data.byteLength < NATIVE_CIPHER_BYTES) return cipher(data, nonce, associated, key, into);
-      const object = imported.get(key) ?? createSecretKey(key as Uint8Array);
-      imported.set(key, object);
-      return cipher(data, nonce, associated, object, into);
-    };
-  }
+  const { library } = nativeSodium();
+  if (library === undefined) return;
+  const { encrypt, decrypt } = crypto;
+  crypto.encrypt = (data, nonce, associated, key) => {
+    if (data.byteLength > SODIUM_BYTES) return encrypt(data, nonce, associated, key);
+    const [input, output] = [data.subarray(), Buffer.allocUnsafe(data.byteLength + TAG_BYTES)];
+    library.crypto_aead_chacha20poly1305_ietf_encrypt(output, input, associated, null, nonce, key);
+    return output;
+  };
+  crypto.decrypt = (data, nonce, associated, key, into) => {
+    if (data.byteLength > SODIUM_BYTES) return decrypt(data, nonce, associated, key, into);
+    const [input, output] = [data.subarray(), into ?? Buffer.alloc(data.byteLength - TAG_BYTES)];
+    library.crypto_aead_chacha20poly1305_ietf_decrypt(output, null, input, associated, nonce, key);
+    return output;
+  };
 }
 
 /** Reports a length of 0 until the prefix is complete, so the decoder waits for more data. */
