@@ -16,7 +16,7 @@ import { every } from '../base/task.ts';
 const CHECK_MS = 2_000;
 /** The share of one core above which the daemon is busy. One collection stays below it. */
 const BUSY_SHARE = 0.15;
-/** How long the daemon must be idle before the collection. */
+/** How long the daemon must be idle before it saves memory. Shorter pauses are part of a burst. */
 const SETTLE_MS = 10_000;
 /** The growth that is worth a collection. It is more than an idle daemon gains after one. */
 const GROWTH_BYTES = 5 * 2 ** 20;
@@ -26,11 +26,19 @@ const GAP_MS = 30_000;
 const PRESSURE_BYTES = 80 * 2 ** 20;
 
 /**
- * By default V8 discards the bytecode of a function that six full collections have found unused,
- * such as the election's. This flag cannot go on the command line, where it would make every
- * command recompile Node's built-in modules.
+ * Flags for both modes. They cannot go on the command line, where they would make every command
+ * recompile Node's built-in modules.
+ *
+ * - By default V8 discards the bytecode of a function that six full collections have found unused,
+ *   such as the election's.
+ * - A request calls thousands of functions a few times each. Compiling them all with the top-tier
+ *   optimizer, which by default happens after 3,000 calls, costs more CPU time than it saves.
  */
-const KEEP_BYTECODE = '--bytecode-old-age=60000';
+const COMPILER_FLAGS = '--bytecode-old-age=60000 --invocation-count-for-turbofan=20000';
+/** A growth of 0 lets V8 choose. */
+export const IDLE_FLAGS = `--memory-saver-mode --heap-growing-percent=0 ${COMPILER_FLAGS}`;
+/** V8's own choice for a heap this small would cause a full collection every few seconds. */
+export const BUSY_FLAGS = `--no-memory-saver-mode --heap-growing-percent=60 ${COMPILER_FLAGS}`;
 
 export interface MemorySaverDeps {
   readonly clock: Clock;
@@ -73,8 +81,9 @@ export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
   const { clock, cpuMs = processCpuMs, residentBytes = processResidentBytes } = deps;
   const { setFlag = setFlagsFromString, collect = startCollection } = deps;
   let last = { at: clock.now(), cpuMs: cpuMs() };
-  let isSaving = false;
-  let notBefore = last.at + SETTLE_MS;
+  let isSaving: boolean | undefined;
+  let settledAt = last.at + SETTLE_MS;
+  let notBefore = last.at;
   /** The smallest size since the last collection. Zero makes the first one unconditional. */
   let smallest = 0;
   return every(coarseClock(clock), CHECK_MS, () => {
@@ -82,16 +91,17 @@ export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
     // An overloaded host may use little CPU time only because it is starved.
     const isIdle = now.cpuMs - last.cpuMs < BUSY_SHARE * (now.at - last.at) && graceMs(clock) === 0;
     last = now;
-    if (isIdle !== isSaving) {
-      isSaving = isIdle;
-      // These flags take effect at run time, unlike those that limit the heap size.
-      setFlag(isIdle ? `--memory-saver-mode ${KEEP_BYTECODE}` : '--no-memory-saver-mode');
+    if (!isIdle) settledAt = now.at + SETTLE_MS;
+    const isSettled = now.at >= settledAt;
+    if (isSettled !== isSaving) {
+      isSaving = isSettled;
+      // Unlike the heap's size limits, these flags can change while V8 runs.
+      setFlag(isSaving ? IDLE_FLAGS : BUSY_FLAGS);
     }
-    if (!isIdle) notBefore = Math.max(notBefore, now.at + SETTLE_MS);
     const size = residentBytes();
     if (size === undefined) return;
     smallest = Math.min(smallest, size);
-    if (now.at < notBefore || size < smallest + GROWTH_BYTES) return;
+    if (!isSaving || now.at < notBefore || size < smallest + GROWTH_BYTES) return;
     notBefore = now.at + GAP_MS;
     smallest = size;
     collect();

@@ -1,10 +1,10 @@
 /** Tests when the daemon saves memory, and that this runtime reacts as the daemon expects. */
 import { expect, it } from 'vitest';
-import { saveMemoryWhileIdle } from '../../src/daemon/memory-saver.ts';
+import { BUSY_FLAGS, IDLE_FLAGS, saveMemoryWhileIdle } from '../../src/daemon/memory-saver.ts';
 import { run } from '../support/cluster.ts';
 import { testClock } from '../support/world.ts';
 
-const [ON, OFF] = ['--memory-saver-mode --bytecode-old-age=60000', '--no-memory-saver-mode'];
+const [ON, OFF] = [IDLE_FLAGS, BUSY_FLAGS];
 
 it('saves memory only while the process is idle', () => {
   const clock = testClock();
@@ -16,21 +16,24 @@ it('saves memory only while the process is idle', () => {
     setFlag: (f) => flags.push(f),
     collect: () => {},
   });
-  const work = (share: number): void => {
-    for (let second = 0; second < 10; second++) {
+  const work = (seconds: number, share: number): void => {
+    for (let second = 0; second < seconds; second++) {
       cpuMs += share * 1_000;
       clock.advance(1_000);
     }
   };
-  work(0.9);
-  expect(flags).toEqual([]);
-  work(0.01);
-  expect(flags).toEqual([ON]);
-  work(0.5);
-  expect(flags).toEqual([ON, OFF]);
+  work(10, 0.9);
+  // A short pause between two bursts changes nothing.
+  work(6, 0.01);
+  work(10, 0.9);
+  expect(flags).toEqual([OFF]);
+  work(12, 0.01);
+  expect(flags).toEqual([OFF, ON]);
+  work(2, 0.5);
+  expect(flags).toEqual([OFF, ON, OFF]);
   stop();
-  work(0);
-  expect(flags).toEqual([ON, OFF]);
+  work(20, 0);
+  expect(flags).toEqual([OFF, ON, OFF]);
 });
 
 it('collects only when the process is idle and has grown', () => {
@@ -92,5 +95,5 @@ it('uses flags that this runtime knows', async () => {
   const errorsOf = async (flags: string) =>
     (await run(process.execPath, ['-e', `v8.setFlagsFromString('${flags}')`])).stderr;
   expect(await errorsOf(`${ON} ${OFF}`)).toBe('');
-  expect(await errorsOf(`${OFF}-2`)).toContain('unrecognized flag');
+  expect(await errorsOf(`${OFF} --no-memory-saver-mode-2`)).toContain('unrecognized flag');
 });
