@@ -42,6 +42,8 @@ export class SessionRegistry {
   readonly #services: Services;
   readonly #kinds: SessionKind[] = [];
   readonly #sessions = new Map<SessionId, ActiveSession>();
+  /** The sessions for which `markEnded` has not been called. Usually far fewer than all. */
+  readonly #running = new Set<ActiveSession>();
   /** The ended sessions that may be evicted, oldest first. */
   readonly #evictable = new Set<ActiveSession>();
   #endedBytes = 0;
@@ -88,7 +90,7 @@ export class SessionRegistry {
 
   /** The number of sessions that have not ended. */
   get runningCount(): number {
-    return this.list().filter(({ ended }) => !ended).length;
+    return this.running().length;
   }
 
   get draining(): boolean {
@@ -115,12 +117,10 @@ export class SessionRegistry {
       self,
       roster: deps.roster(),
       draining: this.#draining,
-      running: this.list()
-        .filter(({ ended }) => !ended)
-        .map(({ signed, body }) => ({
-          proposer: signed.proposal.proposer,
-          bytes: sizeOf(body),
-        })),
+      running: this.running().map(({ signed, body }) => ({
+        proposer: signed.proposal.proposer,
+        bytes: sizeOf(body),
+      })),
       suites: deps.suites,
       hasKeyCapacity: (creator) => deps.keyring.hasCapacity(creator),
       wallMs: deps.clock.wallMs(),
@@ -130,6 +130,11 @@ export class SessionRegistry {
   /** All sessions in memory, including the ended ones that still respond to peers. */
   list(): readonly ActiveSession[] {
     return [...this.#sessions.values()];
+  }
+
+  /** The sessions that have not ended. */
+  running(): readonly ActiveSession[] {
+    return [...this.#running].filter(({ ended }) => !ended);
   }
 
   /** Like `list`, but only the sessions of one class. */
@@ -184,6 +189,7 @@ export class SessionRegistry {
     this.#closed = true;
     for (const session of this.#sessions.values()) session.close();
     this.#sessions.clear();
+    this.#running.clear();
     this.#evictable.clear();
     this.#endedBytes = 0;
     this.#unsubscribe?.();
@@ -220,13 +226,14 @@ export class SessionRegistry {
     const { sid, signed, parties } = session;
     // Add the session before the first await, so that a concurrent proposal sees the session and
     // any key name that it reserves.
-    this.#sessions.set(sid, session);
+    this.#add(session);
     this.reports.meter.begin(sid);
     try {
       await this.#services.deps.sessions.register(signed, parties, needed, options);
     } catch (error) {
       session.close();
       this.#sessions.delete(sid);
+      this.#running.delete(session);
       this.reports.forget(sid);
       throw error;
     }
@@ -243,8 +250,13 @@ export class SessionRegistry {
 
   /** Adds a session that was restored from disk. The caller must resume its machine at once. */
   restore(session: ActiveSession): void {
-    this.#sessions.set(session.sid, session);
+    this.#add(session);
     this.#watchdog.wake();
+  }
+
+  #add(session: ActiveSession): void {
+    this.#sessions.set(session.sid, session);
+    this.#running.add(session);
   }
 
   /**
@@ -252,6 +264,7 @@ export class SessionRegistry {
    * epoch's certificate). Evicts the oldest ended sessions if a limit is exceeded.
    */
   markEnded(session: ActiveSession): void {
+    this.#running.delete(session);
     if (session.pending || this.#evictable.has(session)) return;
     this.#evictable.add(session);
     this.#endedBytes += sizeOf(session.body);

@@ -169,7 +169,7 @@ export class SignRequests {
   ): Promise<SignResult | undefined> {
     const { requestId } = request;
     const { self } = this.#context;
-    for (const session of this.#sessions.list()) {
+    for (const session of this.#sessions.running()) {
       if (session.ended) continue;
       const { proposal } = session.signed;
       if (proposal.requestId !== requestId || proposal.fresh || proposal.proposer === self)

@@ -56,6 +56,11 @@ export class SigningSessions {
     return this.#context.registry.listOf(SigningSession);
   }
 
+  /** The signing sessions that have not ended. */
+  running(): readonly SigningSession[] {
+    return this.#context.registry.running().filter((session) => session instanceof SigningSession);
+  }
+
   find(sid: SessionId): SigningSession | undefined {
     return this.#context.registry.findOf(SigningSession, sid);
   }
@@ -105,7 +110,7 @@ export class SigningSessions {
     }
     background('delete a used approval', deps.sessions.approvals.deleteForRequest(requestId));
     const made = this.find(sid);
-    for (const session of this.list()) {
+    for (const session of this.running()) {
       const { proposal } = session.signed;
       if (session.sid === sid || session.ended || proposal.requestId !== requestId) continue;
       if (!proposal.fresh) session.offer(result.envelope);
@@ -160,7 +165,7 @@ export class SigningSessions {
       }
     } else {
       // The peer may have missed a decision while it was disconnected.
-      for (const session of this.list()) if (!session.ended) session.publishDecision();
+      for (const session of this.running()) session.publishDecision();
     }
     this.#rankStuck();
   }
@@ -194,7 +199,7 @@ export class SigningSessions {
    * @param only limits the update to one request.
    */
   #rankStuck(only?: RequestId): void {
-    for (const session of this.list()) {
+    for (const session of this.running()) {
       if (session.ended || !session.wasRefused) continue;
       if (only !== undefined && session.signed.proposal.requestId !== only) continue;
       this.#arbitration.step({ type: session.isStuck ? 'stuck' : 'able' }, session.signed);
