@@ -73,6 +73,7 @@ export class FakeNetwork {
       addressManager: { getAddresses: () => [] },
       peerStore: { has: async () => true },
     };
+    const handler = { handle: async () => undefined, peerRouting: {} };
     const sendRequest = this.#request.bind(this);
     return {
       routingTable,
@@ -80,7 +81,7 @@ export class FakeNetwork {
       components,
       get: async function* () {},
       network: { sendRequest, sendMessage: sendRequest },
-      rpc: { handlers: { [MessageType.PUT_VALUE]: { handle: async () => undefined } } },
+      rpc: { handlers: { [MessageType.PUT_VALUE]: handler, [MessageType.GET_VALUE]: handler } },
     } as unknown as KadDHT;
   }
 

@@ -6,7 +6,7 @@
 import { publicKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { Ed25519PublicKey } from '@libp2p/interface';
 import { Libp2pRecord } from '@libp2p/record';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { UNCERTAIN } from '../../src/dht/store.ts';
 import { steadyClock } from '../support/steady-clock.ts';
@@ -16,6 +16,7 @@ import {
   barePut,
   cluster,
   content,
+  internals,
   mesh,
   type Node,
   onDisk,
@@ -27,6 +28,7 @@ import {
   sequence,
   stopAll,
   storeNode,
+  until,
 } from './support.ts';
 
 let bare: readonly BareNode[];
@@ -66,6 +68,38 @@ describe('an older value', () => {
     expect(await seqs(ours)).toEqual([10, 10, 10, 10, 10]);
     await barePut(ours[1]!, key, sequence('x', 11));
     expect(await seqs(ours)).toEqual([11, 11, 11, 11, 11]);
+  });
+});
+
+describe('the response to a read', () => {
+  /** Records the number of peers in each response that `node` sends. */
+  function countListedPeers(node: BareNode): number[] {
+    const { handlers } = internals(node.dht).rpc;
+    const handler = handlers.GET_VALUE!;
+    const counts: number[] = [];
+    handlers.GET_VALUE = {
+      async handle(peer, message) {
+        const response = await handler.handle(peer, message);
+        counts.push(response!.closer.length);
+        return response;
+      },
+    };
+    onTestFinished(() => {
+      handlers.GET_VALUE = handler;
+    });
+    return counts;
+  }
+
+  it('validated: lists other peers only for an iterative query', async () => {
+    const counts = countListedPeers(ours[1]!);
+    await ours[0]!.store.put('n', 'listed', sequence('listed', 1));
+    await until(() => counts.length > 0);
+    expect(new Set(counts.splice(0))).toEqual(new Set([0]));
+    const signal = AbortSignal.timeout(15_000);
+    for await (const _event of ours[0]!.dht.get(RULES.key('n', 'missing'), { signal })) {
+      // Only the requests matter.
+    }
+    expect(counts).toContain(4);
   });
 });
 

@@ -34,3 +34,14 @@ it('the DHT returns the new address of a member that moved, even hours later', a
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * 3_600_000 });
   expect(await found()).toContain(bootstrapPeerOf(cyd).addr);
 });
+
+it('does not refresh buckets, and still knows every connected member', async () => {
+  const ada = await lab.start('ada', chain);
+  const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
+  const { dht } = ada.network.host.services;
+  await until('the DHT knows ben', () => meshed([ada, ben]) && finderOf(dht).size() === 1);
+  const refresh = Reflect.get(dht, 'routingTableRefresh');
+  const lookups = vi.spyOn(refresh, '_refreshCommonPrefixLength');
+  await refresh.afterStart();
+  expect(lookups).not.toHaveBeenCalled();
+});

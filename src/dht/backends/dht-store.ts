@@ -29,7 +29,12 @@ import type { BacklogEvent } from '../anti-entropy/replicate.ts';
 import type { Counters } from '../counters.ts';
 import type { HealthStatus } from '../health.ts';
 import { toHealthStatus } from '../health.ts';
-import { attributeWrites, createPeerRequests, type PeerRequests } from '../kad/peer-requests.ts';
+import {
+  attributeWrites,
+  createPeerRequests,
+  omitPeersFromReads,
+  type PeerRequests,
+} from '../kad/peer-requests.ts';
 import { Providers } from '../kad/providers.ts';
 import { readNetwork } from '../kad/read-network.ts';
 import { ReplicaBatches } from '../kad/replica-batches.ts';
@@ -177,6 +182,7 @@ export class DhtStore implements RecordStore, Service {
       sentBy: (peer, work, ageMs) => deps.datastore.sentBy(peer, work, ageMs),
       refused,
     });
+    omitPeersFromReads(deps.kad);
     const batches = direct && new ReplicaBatches(this.#options, { ...deps, direct, refused });
     this.#replicas = new Replicas(this.#options, { ...deps, requests: this.#requests, batches });
     this.providers = new Providers(deps, this.#options);

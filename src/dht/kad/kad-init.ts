@@ -16,6 +16,8 @@ const MAX_STREAMS = 256;
  * queue, because a hostile response could name thousands.
  */
 const MAX_TABLE_UPDATES = 512;
+/** A host learns of its neighbors from the roster, so it rarely needs to look for them. */
+const QUERY_SELF_MS = 3_600_000;
 
 /**
  * Returns the argument for `kadDHT(...)`.
@@ -54,6 +56,7 @@ export function kadInit(
     clientMode: false,
     peerInfoMapper: passthroughMapper,
     initialQuerySelfInterval: 100,
+    querySelfInterval: QUERY_SELF_MS,
     networkDialTimeout: { minTimeout: 500, maxTimeout: 2_000 },
     pingNewContactTimeout: { minTimeout: 500, maxTimeout: 2_000 },
     pingOldContactTimeout: { minTimeout: 500, maxTimeout: 2_000 },

@@ -102,6 +102,32 @@ export function attributeWrites(dht: KadDHT, { sentBy, refused }: WriteHooks): v
 }
 
 /**
+ * A value of the otherwise unused field `clusterLevel`, which marks a read that is not part of an
+ * iterative query. Older releases ignore it.
+ */
+const RECORD_ONLY = 1;
+
+/**
+ * Patches kad-dht to answer a marked read with the record alone. By default every response also
+ * lists 20 peers with their addresses. Both sides look each of them up in their peer stores, which
+ * in a large cluster costs several times as much as the read.
+ * @throws INTERNAL if `dht` is an unsupported version of kad-dht.
+ */
+export function omitPeersFromReads(dht: KadDHT): void {
+  const { handlers } = internalsOf(dht).rpc;
+  const full = handlers[MessageType.GET_VALUE];
+  assert(full !== undefined && 'peerRouting' in full, 'kad-dht must have a GET_VALUE handler');
+  const peerRouting = { getClosestPeersOffline: async () => [] };
+  const recordOnly: typeof full = Object.create(full, { peerRouting: { value: peerRouting } });
+  handlers[MessageType.GET_VALUE] = {
+    handle(peer, message) {
+      const { clusterLevel } = message as { readonly clusterLevel?: number };
+      return (clusterLevel === RECORD_ONLY ? recordOnly : full).handle(peer, message);
+    },
+  };
+}
+
+/**
  * Returns the age that the sender put in the record's time field (see `store`), or 0 if the field
  * holds something else. The age is never negative, so a false age cannot make a record outlast a
  * new one. If the age is above 0, a record that names no writer is charged to a shared quota instead
@@ -136,7 +162,7 @@ export function createPeerRequests(
 
   const send = async (
     peer: PeerId,
-    message: { type: MessageType; key: Uint8Array; record?: Uint8Array },
+    message: { type: MessageType; key: Uint8Array; record?: Uint8Array; clusterLevel?: number },
     outer: AbortSignal,
   ): Promise<Libp2pRecord | undefined> =>
     limiterOf(peer).run(outer, async () => {
@@ -177,7 +203,8 @@ export function createPeerRequests(
       throw new BzzzError('PEER_UNREACHABLE', `${peer} did not acknowledge the record`);
     },
     async fetch(peer, key, signal) {
-      const record = await send(peer, { type: MessageType.GET_VALUE, key }, signal);
+      const request = { type: MessageType.GET_VALUE, key, clusterLevel: RECORD_ONLY };
+      const record = await send(peer, request, signal);
       if (record === undefined) return { kind: 'none' };
       if (!equalBytes(record.key, key)) return { kind: 'invalid' };
       return { kind: 'value', value: new Uint8Array(record.value) };
