@@ -1,20 +1,20 @@
 /**
  * Measures the latency, the throughput and the total CPU time of all daemons per signature, against
- * noble in one process. The daemons and noble take turns, so that machine load affects both alike.
- * For ECDSA suites, the baseline is FROST with `ed25519`.
+ * noble in one process. For ECDSA suites, the baseline is FROST with `ed25519`.
  *
- * A daemon defers the publication of results while it signs, so there are two kinds of line:
+ * The speed of a shared machine changes within seconds. The daemons and noble therefore take short
+ * turns, and each turn of the daemons is compared with the noble turn that follows it. The daemons
+ * are frozen during noble's turns, so that they neither slow it down nor catch up on deferred work.
+ *
+ * A daemon defers the publication of results during a short burst, so there are two kinds of line:
  *
  * - `sign-sustained` is the rate with 8 in flight over `--sustain N` signatures, which follow
- *   `--warm N` without a break. The default warm-up fills the publisher's queue, so the daemon must
- *   then publish as fast as it signs.
- * - `sign-cost` covers bursts: `--total N` signatures in `--rounds N` turns, for each of
- *   `--in-flight a,b`. The CPU time and `settled_rate_ratio` include the time until the daemons are
- *   idle again. `burst_rate_ratio` ends with the last response.
+ *   `--warm N` without a break. The daemon must then publish as fast as it signs.
+ * - `sign-cost` covers bursts: `--total N` signatures in `--rounds N` bursts, for each of
+ *   `--in-flight a,b`. The CPU time includes the work until the daemons are idle again.
  *
- * Other options: `--suite` and `--shape t/n`. Idle CPU usage is measured for `--idle S` seconds and
- * subtracted. `--profile DIR` writes a CPU profile of each daemon. `--release` measures the release
- * 7c34aee0 instead of this checkout.
+ * Other options: `--suite` and `--shape t/n`. `--profile DIR` writes a CPU profile of each daemon.
+ * `--release` measures the release 7c34aee0 instead of this checkout.
  */
 import { loadavg } from 'node:os';
 import { resolve } from 'node:path';
@@ -23,7 +23,6 @@ import { parseArgs } from 'node:util';
 import { Cluster } from '../test/support/cluster.ts';
 import { openOldRelease } from '../test/support/old-release.ts';
 import { cpuMs } from './cpu.ts';
-import { interleave } from './interleave.ts';
 import { nobleSigner } from './noble.ts';
 import { createKey, type SignedMany, signMany } from './signing.ts';
 import { quantiles, report, round, timed } from './stats.ts';
@@ -33,11 +32,10 @@ const { values } = parseArgs({
     suite: { type: 'string', default: 'ed25519' },
     shape: { type: 'string', default: '2/3' },
     'in-flight': { type: 'string', default: '1,8' },
-    total: { type: 'string', default: '900' },
-    warm: { type: 'string', default: '4500' },
-    sustain: { type: 'string', default: '1500' },
-    rounds: { type: 'string', default: '3' },
-    idle: { type: 'string', default: '5' },
+    total: { type: 'string', default: '1200' },
+    warm: { type: 'string', default: '3000' },
+    sustain: { type: 'string', default: '3000' },
+    rounds: { type: 'string', default: '4' },
     profile: { type: 'string' },
     release: { type: 'boolean', default: false },
   },
@@ -46,8 +44,10 @@ const [t = 2, n = 3] = values.shape.split('/').map(Number);
 
 const sum = (all: readonly number[]): number => all.reduce((total, one) => total + one, 0);
 
-/** Noble's signatures per round. */
-const NOBLE_RUNS = 20;
+/** The signatures per turn of the daemons. Many in flight need a longer turn to reach their rate. */
+const turnSize = (inFlight: number): number => Math.max(50, 25 * inFlight);
+/** Noble's signatures per turn. The daemons' pause must be shorter than their election timeout. */
+const NOBLE_RUNS = 3;
 const SUSTAINED_IN_FLIGHT = 8;
 /** The limit for each long phase. */
 const BOUND_MS = 600_000;
@@ -57,23 +57,42 @@ const BUSY_CPU_MS = 15 * n;
 /** Longer than any pause before a result is published or a replica of it is stored. */
 const QUIET_MS = 3_500;
 
-interface Batch extends SignedMany {
-  /** CPU time of each daemon and of this process, from the start until the daemons have settled. */
+/** A turn of the daemons, with the median time of noble's signatures right after it. */
+interface Turn extends SignedMany {
+  readonly nobleMs: number;
+}
+
+interface Burst {
+  readonly turns: readonly Turn[];
+  /** The CPU time of each daemon, from the start until the daemons have settled. */
   readonly cpu: readonly number[];
-  readonly clientCpu: number;
-  /** The time from the last response until the daemons' last work. */
-  readonly deferredMs: number;
-  /** The period that `cpu` covers. */
-  readonly watchedMs: number;
 }
 
-function ownCpuMs(): number {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1_000;
+function summarize(turns: readonly Turn[]) {
+  const total = (pick: (turn: Turn) => number): number => sum(turns.map(pick));
+  const signed = total((turn) => turn.signed);
+  const errors: Record<string, number> = {};
+  for (const [text, count] of turns.flatMap((turn) => Object.entries(turn.errors))) {
+    errors[text] = (errors[text] ?? 0) + count;
+  }
+  // `quantiles` rounds, so give it percentages.
+  const percentages = turns.flatMap((turn) =>
+    turn.latencies.map((ms) => (100 * ms) / turn.nobleMs),
+  );
+  return {
+    signed,
+    errors,
+    attempts: round(total((turn) => turn.attempts) / signed),
+    ms: quantiles(turns.flatMap((turn) => turn.latencies)),
+    per_second: round((signed * 1_000) / total((turn) => turn.ms), 1),
+    noble_ms: quantiles(turns.map((turn) => turn.nobleMs)).p50,
+    latency_ratio: round(quantiles(percentages).p50 / 100, 3),
+    rate_ratio: round(signed / total((turn) => turn.ms / turn.nobleMs)),
+  };
 }
 
-/** Waits until the daemons are idle. @returns the time until their last work. */
-async function settle({ nodes }: Cluster): Promise<number> {
+/** Waits until the daemons are idle. */
+async function settle({ nodes }: Cluster): Promise<void> {
   const started = performance.now();
   let busyAt = started;
   while (performance.now() - busyAt < QUIET_MS) {
@@ -82,7 +101,6 @@ async function settle({ nodes }: Cluster): Promise<number> {
     await sleep(SAMPLE_MS);
     if (sum(nodes.map(cpuMs)) - before > BUSY_CPU_MS) busyAt = performance.now();
   }
-  return busyAt - started;
 }
 
 const { profile } = values;
@@ -98,100 +116,70 @@ const cluster = await Cluster.start(
   undefined,
   release?.program,
 );
+const signalAll = (signal: NodeJS.Signals) =>
+  Promise.all(cluster.nodes.map((node) => node.kill(signal)));
 try {
   const target = cluster.node(1);
   const key = await createKey(target, values.suite, t, n);
   const nobleOnce = nobleSigner(values.suite.startsWith('ecdsa-') ? 'ed25519' : values.suite, t, n);
-  const timeNoble = async (): Promise<number[]> => {
+  const timeNoble = async (runs: number): Promise<number> => {
     const times: number[] = [];
-    while (times.length < NOBLE_RUNS) times.push(await timed(async () => nobleOnce()));
-    return times;
+    while (times.length < runs) times.push(await timed(async () => nobleOnce()));
+    return quantiles(times).p50;
+  };
+  const takeTurns = async (count: number, inFlight: number): Promise<Turn[]> => {
+    const turns: Turn[] = [];
+    for (let left = count; left > 0; left -= turnSize(inFlight)) {
+      const many = await signMany(target, key, Math.min(left, turnSize(inFlight)), inFlight);
+      await signalAll('SIGSTOP');
+      turns.push({ ...many, nobleMs: await timeNoble(NOBLE_RUNS) });
+      await signalAll('SIGCONT');
+    }
+    return turns;
   };
 
-  // The first runs only warm noble up.
-  await timeNoble();
-  const nobleBefore = await timeNoble();
+  // These runs only warm noble up.
+  await timeNoble(20);
   const warm = await signMany(target, key, Number(values.warm), SUSTAINED_IN_FLIGHT, BOUND_MS);
-  const long = await signMany(target, key, Number(values.sustain), SUSTAINED_IN_FLIGHT, BOUND_MS);
-  await settle(cluster);
-  const nobleAround = quantiles([...nobleBefore, ...(await timeNoble())]).p50;
   report('sign-sustained', {
     ...subject,
     in_flight: SUSTAINED_IN_FLIGHT,
     after: warm.signed,
-    signed: long.signed,
-    errors: long.errors,
-    per_second: round((long.signed * 1_000) / long.ms, 1),
-    noble_ms: nobleAround,
-    rate_ratio: round((long.signed * nobleAround) / long.ms),
+    ...summarize(await takeTurns(Number(values.sustain), SUSTAINED_IN_FLIGHT)),
     load: round(loadavg()[0] ?? 0, 1),
   });
+  await settle(cluster);
 
   const rounds = Number(values.rounds);
-  const batches = new Map(
-    values['in-flight'].split(',').map((text): [number, Batch[]] => [Number(text), []]),
+  const bursts = new Map(
+    values['in-flight'].split(',').map((text): [number, Burst[]] => [Number(text), []]),
   );
-  let nobleCpu = 0;
-  const latencies = await interleave(
-    ['noble' as const, ...batches.keys()],
-    rounds,
-    async (name) => {
-      const [before, ownBefore] = [cluster.nodes.map(cpuMs), ownCpuMs()];
-      const started = performance.now();
-      if (name === 'noble') {
-        const times = await timeNoble();
-        nobleCpu += (ownCpuMs() - ownBefore) / NOBLE_RUNS / rounds;
-        return times;
-      }
-      const many = await signMany(target, key, Math.ceil(Number(values.total) / rounds), name);
-      const deferredMs = await settle(cluster);
-      const watchedMs = performance.now() - started;
-      const cpu = cluster.nodes.map((node, i) => cpuMs(node) - (before[i] ?? 0));
-      batches
-        .get(name)
-        ?.push({ ...many, cpu, clientCpu: ownCpuMs() - ownBefore, deferredMs, watchedMs });
-      return many.latencies;
-    },
-  );
-
-  const idleFrom = sum(cluster.nodes.map(cpuMs));
-  const idleMs = await timed(() => sleep(Number(values.idle) * 1_000));
-  const idlePerMs = (sum(cluster.nodes.map(cpuMs)) - idleFrom) / idleMs;
-
-  const nobleMs = quantiles(latencies.get('noble') ?? []).p50;
-  for (const [inFlight, all] of batches) {
-    const total = (pick: (batch: Batch) => number): number => sum(all.map(pick));
-    const [signed, ms] = [total((one) => one.signed), total((one) => one.ms)];
-    const spent = cluster.nodes.map((_node, i) => total((one) => one.cpu[i] ?? 0));
-    const cpu = (sum(spent) - idlePerMs * total((one) => one.watchedMs)) / signed;
-    const latency = quantiles(latencies.get(inFlight) ?? []);
-    const errors: Record<string, number> = {};
-    for (const [text, count] of all.flatMap((one) => Object.entries(one.errors))) {
-      errors[text] = (errors[text] ?? 0) + count;
+  for (let i = 0; i < rounds; i++) {
+    for (const [inFlight, all] of bursts) {
+      const before = cluster.nodes.map(cpuMs);
+      const turns = await takeTurns(Math.ceil(Number(values.total) / rounds), inFlight);
+      await settle(cluster);
+      const cpu = cluster.nodes.map((node, at) => cpuMs(node) - (before[at] ?? 0));
+      all.push({ turns, cpu });
     }
+  }
+
+  for (const [inFlight, all] of bursts) {
+    const summary = summarize(all.flatMap(({ turns }) => turns));
+    const spent = cluster.nodes.map((_node, i) => sum(all.map(({ cpu }) => cpu[i] ?? 0)));
+    const cpu = sum(spent) / summary.signed;
     report('sign-cost', {
       ...subject,
       in_flight: inFlight,
-      signed,
-      errors,
-      attempts: round(total((one) => one.attempts) / signed),
+      ...summary,
       cpu_ms: round(cpu),
-      idle_cpu_ms_per_second: round(idlePerMs * 1_000),
-      noble_cpu_ms: round(nobleCpu),
-      cpu_ratio: round(cpu / nobleCpu),
-      cpu_ms_by_node: spent.map((one) => round(one / signed)),
-      cpu_ms_client: round(total((one) => one.clientCpu) / signed),
-      burst_per_second: round((signed * 1_000) / ms, 1),
-      ms: latency,
-      noble_ms: nobleMs,
-      latency_ratio: round(latency.p50 / nobleMs),
-      burst_rate_ratio: round((signed * nobleMs) / ms),
-      settled_rate_ratio: round((signed * nobleMs) / (ms + total((one) => one.deferredMs))),
+      cpu_ratio: round(cpu / summary.noble_ms),
+      cpu_ms_by_node: spent.map((one) => round(one / summary.signed)),
       load: round(loadavg()[0] ?? 0, 1),
     });
   }
   // A daemon writes its profile only on a clean exit.
-  if (profile !== undefined) await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
+  if (profile !== undefined) await signalAll('SIGTERM');
 } finally {
   await cluster.stop();
   release?.remove();
