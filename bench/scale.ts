@@ -10,9 +10,9 @@
  * machine was overloaded and the cluster was not idle.
  *
  * All daemons share this machine's cores, so the times of large clusters are upper bounds. The
- * default sizes take about two minutes. `--sizes 3,5,10,25,50` needs 8 GB of memory.
+ * default sizes take about five minutes. `--sizes 3,5,10,25,50` needs 8 GB of memory.
  *
- * Progress goes to standard error. If a step fails or a wave takes longer than `--patience S`, the
+ * Progress goes to standard error. If a step fails or a wave takes longer than `--timeout S`, the
  * row has the results so far and an `error`. The run ends only if the mesh did not form.
  */
 import { randomBytes } from 'node:crypto';
@@ -33,9 +33,9 @@ const { values } = parseArgs({
   options: {
     sizes: { type: 'string', default: '3,5,10' },
     wave: { type: 'string', default: '5' },
-    patience: { type: 'string', default: '180' },
-    settle: { type: 'string', default: '30' },
-    seconds: { type: 'string', default: '10' },
+    timeout: { type: 'string', default: '300' },
+    settle: { type: 'string', default: '60' },
+    seconds: { type: 'string', default: '20' },
   },
 });
 const sizes = values.sizes.split(',').map(Number);
@@ -45,13 +45,13 @@ if (!sizes.every((size, i) => Number.isInteger(size) && size > (sizes[i - 1] ?? 
 const seconds = Number(values.seconds);
 const settle = Number(values.settle);
 const wave = Number(values.wave);
-const patience = Number(values.patience);
-if (!(seconds > 0 && settle > 0 && wave >= 1 && patience > 0))
-  throw new Error('--seconds, --settle, --wave and --patience take a positive number');
+const timeout = Number(values.timeout);
+if (!(seconds > 0 && settle > 0 && wave >= 1 && timeout > 0))
+  throw new Error('--seconds, --settle, --wave and --timeout take a positive number');
 
 /** Waits for one host at a time, because polling all of them would slow a large cluster down. */
 async function waitForMesh(nodes: readonly TestNode[]): Promise<void> {
-  const deadline = performance.now() + patience * 1_000;
+  const deadline = performance.now() + timeout * 1_000;
   // The newest hosts finish last.
   for (const node of nodes.toReversed()) {
     let seen = 0;
