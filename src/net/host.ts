@@ -40,7 +40,6 @@ import { ConnectionLimit, hostOf } from './members/connection-limit.ts';
 import type { MemberGate } from './members/gate.ts';
 import { normalise } from './peering/address-book.ts';
 import { isLoopback } from './peering/dial-order.ts';
-import { disableBucketRefresh } from './peering/finder.ts';
 import { DIAL_TIMEOUT_MS } from './peering/peering-core.ts';
 import { PingService } from './ping.ts';
 import { relayTransport } from './relay.ts';
@@ -211,7 +210,6 @@ function services(options: HostOptions, deps: HostDeps): Factories {
       const connections = membersOnly(components.connectionManager, gate);
       const extra = { datastore: deps.datastore, connectionManager: connections };
       const dht = kadDHT(deps.kad)(gate.components(components, extra));
-      disableBucketRefresh(dht);
       const events = dht as unknown as TypedEventTarget<PeerDiscoveryEvents>;
       events.addEventListener('peer', (event) => {
         const { id, multiaddrs } = event.detail;

@@ -1,7 +1,7 @@
-/** Tests DHT lookups of a member that is not connected. */
+/** Tests DHT lookups of a member that is not connected, and background lookups. */
 import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { finderOf } from '../../src/net/peering/finder.ts';
 import { bootstrapPeerOf, genesisOf, meshed, TestNetwork, until } from './support.ts';
 
@@ -35,13 +35,14 @@ it('the DHT returns the new address of a member that moved, even hours later', a
   expect(await found()).toContain(bootstrapPeerOf(cyd).addr);
 });
 
-it('does not refresh buckets, and still knows every connected member', async () => {
+// A bucket refresh sends hundreds of requests in a large cluster, and cannot add a contact: only
+// connected members qualify. This version of kad-dht never starts it. If an upgrade does, disable it.
+it('kad-dht does not refresh buckets', async () => {
   const ada = await lab.start('ada', chain);
+  const refresh = Reflect.get(ada.network.host.services.dht, 'routingTableRefresh');
+  const refreshes = vi.spyOn(Object.getPrototypeOf(refresh), 'refreshTable');
+  onTestFinished(() => refreshes.mockRestore());
   const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
-  const { dht } = ada.network.host.services;
-  await until('the DHT knows ben', () => meshed([ada, ben]) && finderOf(dht).size() === 1);
-  const refresh = Reflect.get(dht, 'routingTableRefresh');
-  const lookups = vi.spyOn(refresh, '_refreshCommonPrefixLength');
-  await refresh.afterStart();
-  expect(lookups).not.toHaveBeenCalled();
+  await until('the DHT knows ada', () => finderOf(ben.network.host.services.dht).size() === 1);
+  expect(refreshes).not.toHaveBeenCalled();
 });

@@ -6,7 +6,7 @@
 import type { PeerId as LibPeerId } from '@libp2p/interface';
 import type { KadDHT } from '@libp2p/kad-dht';
 import type { PeerId } from '../../base/brands.ts';
-import { assert, BzzzError } from '../../base/errors.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { BUCKET_SIZE } from '../../dht/kad/kad-internals.ts';
 import { idOf } from '../common/connections.ts';
 import type { Finder } from './discovery.ts';
@@ -25,18 +25,6 @@ export const routingTableOf = (dht: KadDHT): RoutingTable =>
 export function isMissingFromTable(dht: KadDHT, peer: PeerId): boolean {
   const { size, kb } = routingTableOf(dht);
   return size < BUCKET_SIZE && ![...kb.toIterable()].some(({ peerId }) => idOf(peerId) === peer);
-}
-
-/**
- * Disables Kademlia's bucket refresh, which looks up a random ID in every bucket every five minutes
- * and sends hundreds of requests in a large cluster. It cannot add a contact here: only connected
- * members qualify, and those are added when they connect. Call this before kad-dht starts.
- * @throws INTERNAL if `dht` is an unsupported version of kad-dht.
- */
-export function disableBucketRefresh(dht: KadDHT): void {
-  const { routingTableRefresh } = dht as { routingTableRefresh?: { refreshTable?: () => void } };
-  assert(routingTableRefresh?.refreshTable !== undefined, 'kad-dht must have a bucket refresh');
-  routingTableRefresh.refreshTable = () => {};
 }
 
 export function finderOf(dht: KadDHT): Finder {
