@@ -5,6 +5,8 @@
 import type { Clock } from './ports.ts';
 
 const NEVER = new AbortController().signal;
+/** Without a reason, `abort` creates an exception with a stack trace, which is slow. */
+const WOKEN = 'woken';
 
 /** Resolves after `ms`, which may be infinite, or as soon as the signal aborts. Never rejects. */
 export function pause(clock: Clock, ms: number, signal: AbortSignal = NEVER): Promise<void> {
@@ -32,22 +34,25 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal = NEVER): Pr
  * wakeup.reset();
  */
 export class Wakeup {
-  readonly #stop: AbortSignal;
+  readonly #stop: AbortSignal | undefined;
   #controller = new AbortController();
 
-  /** @param stop when it aborts, it causes a wake-up that cannot be reset. */
-  constructor(stop: AbortSignal) {
+  /**
+   * @param stop when it aborts, it causes a wake-up that cannot be reset. It keeps a listener until
+   * then, so it must not outlive the loop.
+   */
+  constructor(stop?: AbortSignal) {
     this.#stop = stop;
-    stop.addEventListener('abort', () => this.wake(), { once: true });
+    stop?.addEventListener('abort', () => this.wake(), { once: true });
   }
 
   /** Aborts on a wake-up. Read it again after each `reset`. */
   get signal(): AbortSignal {
-    return this.#stop.aborted ? this.#stop : this.#controller.signal;
+    return this.#stop?.aborted === true ? this.#stop : this.#controller.signal;
   }
 
   wake(): void {
-    this.#controller.abort();
+    this.#controller.abort(WOKEN);
   }
 
   reset(): void {

@@ -7,7 +7,7 @@
  */
 
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import { pause } from '../base/pause.ts';
+import { pause, Wakeup } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { canonicalAddress } from './addresses.ts';
@@ -65,8 +65,8 @@ export class Outbox {
   #loaded: Promise<void> | undefined;
   readonly #additions = new SerialQueue();
   #running: Promise<void> | undefined;
-  /** Aborting this ends the delivery loop's current wait. */
-  #wake = new AbortController();
+  /** Ends the delivery loop's wait. */
+  readonly #wakeup = new Wakeup(this.#closed.signal);
   #lastId = '';
   /** The store's error from the last delivery attempt. */
   #failure: unknown;
@@ -161,7 +161,7 @@ export class Outbox {
 
   /** Starts the delivery loop, or wakes it if it is running. */
   deliver(): void {
-    this.#wake.abort();
+    this.#wakeup.wake();
     if (this.#running !== undefined || this.#closed.signal.aborted) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
@@ -197,7 +197,6 @@ export class Outbox {
   /** Stops delivery. Pending writes stay in the store. */
   async close(): Promise<void> {
     this.#closed.abort();
-    this.#wake.abort();
     await this.#running;
   }
 
@@ -283,7 +282,7 @@ export class Outbox {
     const { store, idleClock } = this.#deps;
     let hasLock = false;
     while (!this.#closed.signal.aborted) {
-      this.#wake = new AbortController();
+      this.#wakeup.reset();
       let ms = POLL_MS;
       try {
         // Skip the reload while all pending writes are backing off. Otherwise every new write would
@@ -298,7 +297,7 @@ export class Outbox {
         this.#failure = thrown;
         hasLock = false;
       }
-      if (ms > 0) await pause(idleClock, ms, this.#wake.signal);
+      if (ms > 0) await pause(idleClock, ms, this.#wakeup.signal);
     }
   }
 

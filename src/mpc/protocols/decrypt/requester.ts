@@ -6,7 +6,7 @@
  */
 import type { KeyId, PeerId, RequestId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { pause } from '../../../base/pause.ts';
+import { pause, Wakeup } from '../../../base/pause.ts';
 import type { DecisionView } from '../../api/responses.ts';
 import type { Services } from '../../runtime/services.ts';
 import { throwIfAborted } from '../../runtime/wait.ts';
@@ -19,8 +19,6 @@ import { decryptRpc, type RequestMessage, type ResponseMessage } from './wire.ts
 
 /** How often a request that is waiting rechecks connections, deadlines and its abort signal. */
 const TICK_MS = 100;
-/** Without a reason, `abort` creates an exception with a stack trace, which is slow. */
-const RESPONDED = 'a holder responded';
 
 /** A client's call. */
 export interface Job {
@@ -67,7 +65,7 @@ export class Requester {
       deadlineMs: clock.wallMs() + deadline - clock.now(),
     };
     let tally: Tally | undefined;
-    let wakeUp = new AbortController();
+    const wakeup = new Wakeup();
     try {
       for (;;) {
         throwIfAborted(signal);
@@ -80,7 +78,7 @@ export class Requester {
         const needsApproval = key.policy === 'approve';
         if (needsApproval) this.#approvals.trackOwn(request, tally.isWaiting);
         for (const peer of tally.takeDue(clock.now(), (peer) => this.#reachabilityOf(peer))) {
-          const asked = this.#ask(peer, tally, input, job).finally(() => wakeUp.abort(RESPONDED));
+          const asked = this.#ask(peer, tally, input, job).finally(() => wakeup.wake());
           this.#services.background('request a partial decryption', asked);
         }
         const secrets = tally.outcome(clock.now(), deadline);
@@ -89,8 +87,8 @@ export class Requester {
           const decisions = needsApproval ? this.#approvals.finishOwn(request) : [];
           return { requestId: request.requestId, secrets, decisions };
         }
-        await pause(clock, TICK_MS, wakeUp.signal);
-        wakeUp = new AbortController();
+        await pause(clock, TICK_MS, wakeup.signal);
+        wakeup.reset();
       }
     } finally {
       tally?.wipe();
