@@ -60,7 +60,7 @@ export class SessionRegistry {
     const { deps, options, self, clusterId, background } = services;
     const participants = (proposal: Proposal) => this.kindOf(proposal).participants(proposal);
     this.archive = new SessionArchive({ ...deps, clusterId, participants });
-    this.#watchdog = new Watchdog(deps, options.stallMs ?? 10_000, () => this.list());
+    this.#watchdog = new Watchdog(deps, options.stallMs ?? 10_000, () => this.running());
     this.#gossip = new SessionGossip({
       ...deps,
       clusterId,

@@ -164,9 +164,7 @@ export class Approvals {
   /** The running sessions to which a decision about `proposal` may apply. */
   #running(proposal: SignProposal): readonly SigningSession[] {
     return this.#sessions
-      .list()
-      .filter(
-        (session) => !session.ended && isSameApprovalScope(session.signed.proposal, proposal),
-      );
+      .running()
+      .filter((session) => isSameApprovalScope(session.signed.proposal, proposal));
   }
 }
