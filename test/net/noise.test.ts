@@ -7,7 +7,8 @@ import { noise as releasedNoise } from '@libp2p/noise';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { nativeSodium } from '../../src/base/native-sodium.ts';
 import { withNoiseTuning } from '../../src/net/wire/noise-tuning.ts';
 import { withWriteCoalescing } from '../../src/net/wire/write-coalescing.ts';
 
@@ -51,6 +52,21 @@ it.each([
   }
   expect(listener.getPeers().map(String)).toEqual([String(dialer.peerId)]);
 });
+
+const { library } = nativeSodium();
+
+it.skipIf(library === undefined)(
+  'encrypts and decrypts short messages with libsodium',
+  async () => {
+    const encrypt = vi.spyOn(library!, 'crypto_aead_chacha20poly1305_ietf_encrypt');
+    const decrypt = vi.spyOn(library!, 'crypto_aead_chacha20poly1305_ietf_decrypt');
+    onTestFinished(() => void vi.restoreAllMocks());
+    const [dialer, listener] = await Promise.all([host('current'), host('released')]);
+    await dialer.dial(listener.getMultiaddrs());
+    expect(encrypt).toHaveBeenCalled();
+    expect(decrypt).toHaveBeenCalled();
+  },
+);
 
 it.each([10, 20_000])('rejects a modified message of %d bytes', (length) => {
   type Cipher = (...args: Uint8Array[]) => { subarray(): Uint8Array };

@@ -3,7 +3,11 @@ import { describe, expect, it } from 'vitest';
 import { compareBytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
 import { BATCH_RECORDS } from '../../../src/dht/kad/replica-batches.ts';
-import { ResultPublisher } from '../../../src/mpc/protocols/sign/result-publisher.ts';
+import {
+  MAX_BACKLOG,
+  ResultPublisher,
+  URGENT_BACKLOG,
+} from '../../../src/mpc/protocols/sign/result-publisher.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 
 /** Creates a publisher whose store takes `takesMs` per record. */
@@ -59,15 +63,24 @@ describe('unpublished results', () => {
     publisher.close();
   });
 
-  it('P3: are published without pauses while the queue is nearly full', async () => {
+  it('P3: are published without pauses while the queue is long', async () => {
     const { publisher, published, spread, result, pass } = setup(20, () => true);
     for (let i = 0; i < 2 * BATCH_RECORDS; i++) publisher.author(result(i));
     await pass(100);
     // The publisher is now in a pause of 600 ms.
-    for (let i = 2 * BATCH_RECORDS; i < 384 + 5 * BATCH_RECORDS; i++) publisher.author(result(i));
+    for (let i = 2 * BATCH_RECORDS; i < URGENT_BACKLOG + 5 * BATCH_RECORDS; i++)
+      publisher.author(result(i));
     await pass(400);
     expect(published).toHaveLength(5 * BATCH_RECORDS);
     expect(spread).toEqual([]);
+    publisher.close();
+  });
+
+  it('P3: go directly to the store while the queue is full', () => {
+    const { publisher, spread, result } = setup(20, () => true);
+    for (let i = 0; i < MAX_BACKLOG; i++) publisher.author(result(0));
+    publisher.author(result(1));
+    expect(spread).toEqual([Uint8Array.of(1)]);
     publisher.close();
   });
 

@@ -36,12 +36,12 @@ const WITNESS_MS = 3_000;
  * When this many results are queued, further results go directly to the DHT store, which has its
  * own bounded queue for replication.
  */
-const MAX_BACKLOG = 1_024;
+export const MAX_BACKLOG = 1_024;
 /**
  * Above this many queued results, the author stops pausing and keeps up with signing. With a longer
  * queue, results would leave the cache of `openResult` and have to be verified again.
  */
-const URGENT_BACKLOG = 384;
+export const URGENT_BACKLOG = 384;
 
 interface Result {
   readonly address: string;
