@@ -1,7 +1,7 @@
 /**
  * Loads libsodium as a native addon on first use. Its Ed25519 operations take half the time of
- * OpenSSL's and of libsodium in WebAssembly. It is loaded with `require`, because its callers are
- * synchronous.
+ * OpenSSL's and of libsodium in WebAssembly, and it encrypts short Noise messages faster. It is
+ * loaded with `require`, because its callers are synchronous.
  *
  * The addon is prebuilt and does not run everywhere: on Linux x64 it needs glibc 2.33. Each caller
  * therefore has a slower alternative that gives the same results.

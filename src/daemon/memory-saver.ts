@@ -4,6 +4,8 @@
  * slowly. That costs CPU time under load, so the mode is on only while CPU usage is low. An idle
  * process allocates too little to trigger a full collection, so this file starts one if resident
  * memory has grown since the last collection.
+ *
+ * This file also sets the daemon's other V8 flags that cannot go on the command line.
  * @module
  */
 

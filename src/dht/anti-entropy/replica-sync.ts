@@ -121,8 +121,8 @@ export class ReplicaSync {
       this.#pagingSince = clock.now();
     }
     const { keys, next } = await this.page(from === JOURNAL ? '' : from);
-    // The sender of a newer record is still replicating it. Checking such records too would keep a
-    // pass running for as long as the cluster is busy.
+    // Leave records that arrived during this pass to the next one. Their writers are normally still
+    // replicating them, and checking them would keep the pass running while the cluster is busy.
     const older = keys.filter((key) => (datastore.arrivedAt(key) ?? 0) <= this.#pagingSince);
     await this.#syncAll(older, signal);
     return next;

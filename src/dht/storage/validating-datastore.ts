@@ -38,7 +38,10 @@ import { readStored, type StoredRecord, viewStored } from './stored-record.ts';
 export const KAD_PREFIX = '/dht';
 const RECORDS = `${KAD_PREFIX}/record/`;
 const PROVIDERS = `${KAD_PREFIX}/provider/`;
-/** Number of arrival times kept in memory. They only spare anti-entropy redundant checks. */
+/**
+ * Number of arrival times kept in memory. Anti-entropy skips recent records, so a forgotten time
+ * costs only a redundant check.
+ */
 const MAX_ARRIVALS = 4_096;
 /** Read size for full scans: about 250 records, which take a few ms. */
 const SCAN_BYTES = 262_144;
@@ -144,7 +147,8 @@ export class ValidatingDatastore extends LevelDatastore {
   }
 
   /**
-   * Returns when a record first arrived, by the monotonic clock, or undefined if that was long ago.
+   * Returns when a record first arrived, by the monotonic clock, or undefined if that was before
+   * this process started or before the latest {@link MAX_ARRIVALS} records.
    */
   arrivedAt(key: Uint8Array): Millis | undefined {
     return this.#arrivals.get(datastoreKey(KAD_PREFIX, key));
