@@ -85,7 +85,7 @@ export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
   let last = { at: clock.now(), cpuMs: cpuMs() };
   let isSaving: boolean | undefined;
   let settledAt = last.at + SETTLE_MS;
-  let notBefore = last.at;
+  let notBefore = 0;
   /** The smallest size since the last collection. Zero makes the first one unconditional. */
   let smallest = 0;
   return every(coarseClock(clock), CHECK_MS, () => {
