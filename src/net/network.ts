@@ -54,7 +54,7 @@ import { ProtocolViolations } from './members/violations.ts';
 import { isOwnAddress, ownAddresses, ownResources } from './own-host.ts';
 import type { PeerStatus } from './peer-status.ts';
 import { Discovery } from './peering/discovery.ts';
-import { finderOf, isMissingFromTable, routingTableOf } from './peering/finder.ts';
+import { addMissingContacts, finderOf, routingTableOf } from './peering/finder.ts';
 import { Peering } from './peering/peering.ts';
 import { Presence } from './presence.ts';
 import { relayAddressesOf } from './relay.ts';
@@ -336,8 +336,8 @@ export class Network implements Service {
   static async create(options: NetworkOptions, deps: NetworkDeps): Promise<Network> {
     // The host's callbacks need the network, which is created later. None fires before `start`.
     const late: { network?: Network } = {};
-    const beforeSweep = () => late.network?.sweepStreams();
-    const isLost = (peer: PeerId) => late.network?.isLost(peer) ?? false;
+    const beforeSweep = () => late.network?.sweep();
+    const isLost = (peer: PeerId) => late.network?.gossip.hasStream(peer) === false;
     const gate = new MemberGate({ ...deps, beforeSweep, isLost });
     const host = await createHost(
       {
@@ -412,15 +412,12 @@ export class Network implements Service {
     await this.host.stop();
   }
 
-  /** Cleans up dead and abandoned gossipsub and identify streams. */
-  sweepStreams(): void {
+  /** Cleans up dead gossipsub and identify streams, and completes the DHT's routing table. */
+  sweep(): void {
     this.gossip.dropDeadStreams();
     this.#unread.sweep();
-  }
-
-  /** Whether gossipsub or kad-dht has lost track of a connected member. */
-  isLost(peer: PeerId): boolean {
-    return !this.gossip.hasStream(peer) || isMissingFromTable(this.host.services.dht, peer);
+    const admitted = this.#connectedMembers().filter((peer) => this.gate.isMember(peer));
+    addMissingContacts(this.host.services.dht, admitted);
   }
 
   /** This node's multiaddrs, including its peer id. */

@@ -2,8 +2,8 @@
 import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
-import { finderOf } from '../../src/net/peering/finder.ts';
-import { bootstrapPeerOf, genesisOf, meshed, TestNetwork, until } from './support.ts';
+import { addMissingContacts, finderOf } from '../../src/net/peering/finder.ts';
+import { bootstrapPeerOf, genesisOf, meshed, peerIdOf, TestNetwork, until } from './support.ts';
 
 const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
@@ -45,4 +45,25 @@ it('kad-dht does not refresh buckets', async () => {
   const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
   await until('the DHT knows ada', () => finderOf(ben.network.host.services.dht).size() === 1);
   expect(refreshes).not.toHaveBeenCalled();
+});
+
+it('adds a member whose identify failed on an inbound connection', async () => {
+  const ada = await lab.start('ada', chain);
+  const { dht, identify } = ada.network.host.services;
+  const identified = vi.spyOn(identify, 'identify').mockRejectedValue(new Error('timed out'));
+  const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
+  // A host's provider record lists its addresses, but a host that started earlier has sent it.
+  vi.spyOn(ben.network.host.services.dht, 'provide').mockImplementation(async function* () {});
+  await until('full mesh', () => meshed([ada, ben]));
+  expect(identified).toHaveBeenCalled();
+  await until('the DHT knows ben', () => finderOf(dht).size() === 1, 30_000);
+});
+
+it('adds a member that is missing from a table of more than 20 contacts', async () => {
+  const [known, missing] = await Promise.all([peerIdOf('ben'), peerIdOf('cyd')]);
+  const contacts = Array.from({ length: 40 }, () => ({ peerId: peerIdFromString(known) }));
+  const queueRoutingTableUpdate = vi.fn();
+  const routingTable = { size: 40, kb: { toIterable: () => contacts }, queueRoutingTableUpdate };
+  addMissingContacts({ routingTable } as never, [known, missing]);
+  expect(queueRoutingTableUpdate.mock.calls.map(([peer]) => String(peer))).toEqual([missing]);
 });

@@ -5,26 +5,41 @@
  */
 import type { PeerId as LibPeerId } from '@libp2p/interface';
 import type { KadDHT } from '@libp2p/kad-dht';
+import { peerIdFromString } from '@libp2p/peer-id';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { BUCKET_SIZE } from '../../dht/kad/kad-internals.ts';
 import { idOf } from '../common/connections.ts';
 import type { Finder } from './discovery.ts';
+
+/** Timeout for pinging a member and adding it to the routing table. */
+const ADD_TIMEOUT_MS = 2_000;
 
 /** kad-dht's routing table, which its public type does not expose. */
 export interface RoutingTable {
   readonly size: number;
   readonly kb: { toIterable(): Iterable<{ readonly peerId: LibPeerId }> };
+  queueRoutingTableUpdate(peer: LibPeerId, options: { activeTimeout: number }): void;
   remove(peer: LibPeerId): Promise<void>;
 }
 
 export const routingTableOf = (dht: KadDHT): RoutingTable =>
   (dht as unknown as { readonly routingTable: RoutingTable }).routingTable;
 
-/** Whether the routing table lacks a peer although it has room, because no bucket can be full. */
-export function isMissingFromTable(dht: KadDHT, peer: PeerId): boolean {
-  const { size, kb } = routingTableOf(dht);
-  return size < BUCKET_SIZE && ![...kb.toIterable()].some(({ peerId }) => idOf(peerId) === peer);
+/**
+ * Adds the connected members that the routing table lacks. kad-dht pings each one first, so call
+ * this periodically. The table has room for the largest roster, because every full bucket splits,
+ * up to 64 buckets of 20.
+ *
+ * kad-dht itself ignores a new connection unless the peer store has an address for the peer. An
+ * inbound connection leaves none there if identify times out.
+ */
+export function addMissingContacts(dht: KadDHT, members: readonly PeerId[]): void {
+  const table = routingTableOf(dht);
+  const known = new Set([...table.kb.toIterable()].map(({ peerId }) => idOf(peerId)));
+  for (const peer of members) {
+    if (known.has(peer)) continue;
+    table.queueRoutingTableUpdate(peerIdFromString(peer), { activeTimeout: ADD_TIMEOUT_MS });
+  }
 }
 
 export function finderOf(dht: KadDHT): Finder {
