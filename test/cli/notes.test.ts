@@ -18,7 +18,7 @@ it('`status` has a note only if a host keeps the election from resting', async (
   const before = await h.node.status();
   h.node.set('status', async () => ({ ...before, restBlockedBy: [PEER_B] }));
   expect((await run('status')).stdout).toMatch(
-    /^note +idle heartbeats .* 1 host: run `bzzz doctor`$/m,
+    /^note +1 host keeps the election from resting, .*; run `bzzz doctor` for details$/m,
   );
 });
 
@@ -37,7 +37,7 @@ it('`config diff` names the hosts that set election timing to its default', asyn
   const settings = [{ key: 'election.timeout', same: true, values, explicitDefault: [PEER_B] }];
   h.node.set('settingsEverywhere', () => ({ settings, unknown: [] }));
   expect((await run('config diff')).stdout).toMatch(
-    /^election.timeout is set to its default, .* on: shelf$/m,
+    /^note: election.timeout is explicitly set to its default on shelf, which /m,
   );
   expect((await run('config diff --quiet')).stdout).not.toContain('election.timeout');
 });

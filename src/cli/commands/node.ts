@@ -81,9 +81,9 @@ function versionsRow(versions: StatusResponse['versions']): readonly (readonly [
 function restRow(blockers: readonly string[]): readonly (readonly [string, string])[] {
   if (blockers.length === 0) return [];
   const hosts = counted(blockers.length, 'host');
-  return [
-    ['note', `idle heartbeats stay at the full rate because of ${hosts}: run \`bzzz doctor\``],
-  ];
+  const verb = blockers.length === 1 ? 'keeps' : 'keep';
+  const text = `${hosts} ${verb} the election from resting, which raises idle CPU usage`;
+  return [['note', `${text}; run \`bzzz doctor\` for details`]];
 }
 
 /** The components whose backend is selectable. */

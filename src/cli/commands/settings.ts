@@ -99,8 +99,9 @@ async function diff(context: Context, all: boolean): Promise<void> {
   else context.data(`${words.same}\n`);
   for (const { key, explicitDefault } of context.quiet ? [] : found.settings) {
     if (explicitDefault === undefined) continue;
-    const effect = 'which keeps the election timing from adapting to load';
-    context.data(`${key} is set to its default, ${effect}, on: ${nameOf(explicitDefault)}\n`);
+    const hosts = explicitDefault.map(hostName).join(', ');
+    const effect = 'which keeps the election from resting; run `bzzz doctor` for details';
+    context.data(`note: ${key} is explicitly set to its default on ${hosts}, ${effect}\n`);
   }
   if (found.unknown.length > 0) context.data(`${words.unknown}: ${nameOf(found.unknown)}\n`);
 }

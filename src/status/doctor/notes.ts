@@ -3,9 +3,16 @@
  * intended or temporary. Unlike a finding, it does not affect the exit code. Pure.
  * @module
  */
+import { SETTINGS } from '../../config/config.ts';
+import { ELECTION_TIMING } from '../../config/shared.ts';
 import type { NodeFacts, Note, RestBlocker } from '../../net/diagnostics/types.ts';
 
-const NO_REST = 'so the leader does not slow its heartbeats while the cluster is idle';
+const NO_REST = 'so the election does not rest and idle hosts use more CPU time';
+const TIMING_KEYS = ELECTION_TIMING.map((key) => SETTINGS[key].yaml);
+
+/** Returns, for example, `a, b and c`. With only a comma, "this host, b" would read as one host. */
+const listed = (items: readonly string[]): string =>
+  items.length < 2 ? items.join() : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`;
 
 export const notesOf = (node: NodeFacts): readonly Note[] => [
   ...overloadNotes(node),
@@ -31,18 +38,23 @@ function restNotes({ restBlockers, members }: NodeFacts): readonly Note[] {
   const causeOf = ({ isOld, settings }: RestBlocker): string => (isOld ? 'old' : settings.join());
   return [...new Set(restBlockers.map(causeOf))].map((cause) => {
     const hosts = restBlockers.filter((host) => causeOf(host) === cause);
-    const names = hosts.map(nameOf).join(', ');
+    const names = listed(hosts.map(nameOf));
     if (cause === 'old') {
       const text = `bzzz 0.2 or earlier runs on ${names}, ${NO_REST}`;
       return { id: 'old-heartbeats', text, remedy: `upgrade ${names}` };
     }
     const keys = hosts[0]?.settings ?? [];
-    const what = keys.join(' and ') || 'election.heartbeat_interval or election.timeout';
-    const [is, it] = keys.length > 1 ? ['are', 'them'] : ['is', 'it'];
+    const what = listed(keys) || TIMING_KEYS.join(' or ');
+    // `config unset` asks the daemon, so it reports a setting in the daemon's environment.
+    // `config show --origin` would miss it.
+    const commands = (keys.length > 0 ? keys : TIMING_KEYS).map(
+      (key) => `\`bzzz config unset ${key} --after-restart\``,
+    );
+    const daemons = hosts.length > 1 ? 'their daemons' : 'its daemon';
     return {
       id: 'fixed-timing',
-      text: `${what} ${is} set on ${names}, ${NO_REST}`,
-      remedy: `unless the network has high latency, remove ${it} there and restart the daemon; \`bzzz config show --origin\` shows where a setting comes from`,
+      text: `${what} ${keys.length > 1 ? 'are' : 'is'} set on ${names}, ${NO_REST}`,
+      remedy: `unless the network has high latency, run ${listed(commands)} on ${names}, then restart ${daemons}`,
     };
   });
 }

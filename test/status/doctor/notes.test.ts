@@ -54,11 +54,27 @@ it('names the hosts that keep the election from resting, grouped by cause', asyn
     await host(6, { BZZZ_REPLICATION: '3' }),
   ]);
   expect(notes({ restBlockers })).toEqual([
-    'fixed-timing: election.timeout is set on this host, n2',
+    'fixed-timing: election.timeout is set on this host and n2',
     'fixed-timing: election.heartbeat_interval and election.timeout are set on n3',
     'fixed-timing: election.heartbeat_interval or election.timeout is set on n4',
     'old-heartbeats: bzzz 0.2 or earlier runs on n5',
   ]);
+});
+
+it('gives the commands that remove the election timing settings', async () => {
+  const remedy = async (self: Host, ...others: readonly Host[]) => {
+    const { node } = running({ members: [member(2)], restBlockers: blockers(self, others) });
+    return notesOf(node!)[0]?.remedy;
+  };
+  const timeout = '`bzzz config unset election.timeout --after-restart`';
+  const heartbeat = '`bzzz config unset election.heartbeat_interval --after-restart`';
+  expect(await remedy(await host(1, TIMEOUT), await host(2, TIMEOUT))).toContain(
+    `run ${timeout} on this host and n2, then restart their daemons`,
+  );
+  const { settings, ...undisclosed } = await host(2, TIMEOUT);
+  expect(await remedy(await host(1), undisclosed)).toContain(
+    `run ${heartbeat} and ${timeout} on n2, then restart its daemon`,
+  );
 });
 
 it('ignores offline hosts, and all hosts if elections are disabled', async () => {
