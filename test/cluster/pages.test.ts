@@ -71,6 +71,10 @@ describe('a healthy cluster', () => {
     const set = await type('cellar', steps('monitoring:set'));
     expect(set).toMatch(/^changed log.level and saved it to [\s\S]*^removed log.level from /m);
     await type('cellar', steps('monitoring:diff'));
+    const socket = { '/run/bzzz/control.sock': socketPath };
+    expect(await type('cellar', steps('settings:running', socket))).toContain('env BZZZ_MIN_TERM');
+    const resting = await type('cellar', steps('trouble:resting', socket));
+    expect(resting).toMatch(/^bzzz_election_resting [01]$/m);
     expect(await type('cellar', steps('monitoring:top'))).toMatch(
       /^release +can sign, 1 spare holder/m,
     );
