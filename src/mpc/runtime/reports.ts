@@ -19,7 +19,7 @@ import { SessionMeter } from './meter.ts';
 import type { PartyDeps } from './ports.ts';
 
 export interface ReportsDeps
-  extends Pick<PartyDeps, 'sessions' | 'keyring' | 'clock' | 'log' | 'emit'> {
+  extends Pick<PartyDeps, 'sessions' | 'keyring' | 'clock' | 'log' | 'emit' | 'nextTurn'> {
   readonly self: PeerId;
   readonly gossip: SessionGossip;
   /** Logs a warning if `work` fails. */
@@ -66,15 +66,17 @@ export class SessionReports {
    * client.
    */
   add(sid: SessionId, kind: EventKind, data: EventData = {}, content: SignedContent = {}): void {
-    const { sessions, gossip, emit, background } = this.#deps;
+    const { sessions, gossip, emit, background, nextTurn } = this.#deps;
     const event = sessions.append(sid, kind, data);
     // Gossip in the order of the calls, even if the disk writes finish in a different order.
     const work = this.#order.run(sid, async () => {
       const opened = await event;
       if (opened === undefined) return;
       gossip.event(opened);
-      if (kind !== 'note')
-        emit(`session.${kind}`, { sessionId: sid, ...data, ...contentSummary(content) });
+      if (kind === 'note') return;
+      // The result shares this event's disk write. Let the response to the client go out first.
+      if (kind === 'completed') await nextTurn();
+      emit(`session.${kind}`, { sessionId: sid, ...data, ...contentSummary(content) });
     });
     background('report a session event', Promise.all([event, work]));
   }
