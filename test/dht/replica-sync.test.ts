@@ -92,6 +92,32 @@ it('republishing skips the records that arrive during the pass', async () => {
   expect(await pass()).toEqual([forgotten, before, during]);
 });
 
+it('republishing checks evictable records together, and other records one by one', async () => {
+  const { base } = await setup();
+  const keysIn = (namespace: string) => ['x', 'y', 'z'].map((name) => RULES.key(namespace, name));
+  let running = 0;
+  const concurrency: number[] = [];
+  const replicaSync = new ReplicaSync({
+    ...base,
+    journal: { keys: async function* () {} },
+    datastore: {
+      page: async () => ({ keys: [...keysIn('a'), ...keysIn('n')], next: undefined }),
+      arrivedAt: () => undefined,
+      space: { isNearlyFull: false },
+    },
+    own: {
+      async read() {
+        concurrency.push(++running);
+        await turns();
+        running--;
+      },
+    },
+    untilNetworkResumes: () => undefined,
+  } as unknown as ReplicaSyncDeps);
+  await replicaSync.republish('', new AbortController().signal);
+  expect(concurrency).toEqual([1, 1, 1, 1, 2, 3]);
+});
+
 it('a repair checks the journal in batches, with a pause after each', async () => {
   const { replicaSync, count, clock, base } = await setup();
   const [self, gone] = (await Promise.all(

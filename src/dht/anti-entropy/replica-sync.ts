@@ -10,6 +10,7 @@
 
 import type { Clock } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
+import { BATCH_RECORDS } from '../kad/replica-batches.ts';
 import {
   isBelowQuorum,
   isFullyReplicated,
@@ -154,18 +155,27 @@ export class ReplicaSync {
     if (checkedCount > 0) yield missing;
   }
 
+  /** Evictable records are synchronized together, because they can share requests. */
   async #syncAll(keys: readonly Uint8Array[], signal: AbortSignal): Promise<void> {
-    const { counters, rules, replicator, datastore, untilNetworkResumes } = this.#deps;
-    for (const key of keys) {
+    const { rules, untilNetworkResumes } = this.#deps;
+    const isEvictable = (key: Uint8Array): boolean => rules.of(key).namespace.isEvictable === true;
+    const groups = keys.filter((key) => !isEvictable(key)).map((key) => [key]);
+    const evictable = keys.filter(isEvictable);
+    while (evictable.length > 0) groups.push(evictable.splice(0, BATCH_RECORDS));
+    for (const group of groups) {
       this.#isInterrupted ||= untilNetworkResumes() !== undefined;
       if (signal.aborted || this.#isInterrupted) return;
-      const rule = rules.of(key);
-      // A member with a full store may have evicted the record, so leave the retry to the next
-      // pass.
-      const waitsForNextPass = rule.namespace.isEvictable === true && datastore.space.isNearlyFull;
-      const result = await this.ensure(key, signal);
-      if (result === undefined || isFullyReplicated(result)) counters.add('republished');
-      else if (!waitsForNextPass) replicator().add(nameOf(rule), key, isBelowQuorum(result));
+      await Promise.all(group.map((key) => this.#sync(key, signal)));
     }
+  }
+
+  async #sync(key: Uint8Array, signal: AbortSignal): Promise<void> {
+    const { counters, rules, replicator, datastore } = this.#deps;
+    const rule = rules.of(key);
+    // A member with a full store may have evicted the record, so leave the retry to the next pass.
+    const waitsForNextPass = rule.namespace.isEvictable === true && datastore.space.isNearlyFull;
+    const result = await this.ensure(key, signal);
+    if (result === undefined || isFullyReplicated(result)) counters.add('republished');
+    else if (!waitsForNextPass) replicator().add(nameOf(rule), key, isBelowQuorum(result));
   }
 }
