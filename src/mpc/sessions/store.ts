@@ -42,6 +42,8 @@ import { RefusalStore } from './refusals.ts';
 
 /** Eviction starts only this far above the limit, so that one write deletes many sessions. */
 const EVICTION_BATCH = 32;
+/** The most ended sessions that the store keeps. */
+export const MAX_HISTORY = LIMITS.sessionHistory + EVICTION_BATCH;
 
 export const SESSION_PREFIXES = ['s/', 's2/'] as const;
 
@@ -470,7 +472,7 @@ export class SessionStore {
    * those with a valid approval.
    */
   async #evict(): Promise<void> {
-    if (this.#entries.size <= LIMITS.sessionHistory + EVICTION_BATCH) return;
+    if (this.#entries.size <= MAX_HISTORY) return;
     const ops: KeyValueOp[] = [];
     const approved = this.#approved();
     for (const [sid, { signed, record, view, chains, meta }] of this.#entries) {

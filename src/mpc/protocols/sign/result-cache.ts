@@ -10,10 +10,10 @@ import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, PeerId, RequestId, SessionId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { isBadMessage, toBzzzError } from '../../../base/errors.ts';
-import { LIMITS } from '../../../base/limits.ts';
 import type { KeyValue } from '../../../base/ports.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
+import { MAX_HISTORY } from '../../sessions/store.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { HashedMessage } from '../../suites/types.ts';
 import type { SignProposal } from '../../types.ts';
@@ -37,7 +37,7 @@ import { SignatureStore } from './signature-store.ts';
  * The number of results in each in-memory cache. A host forgets older sessions anyway, and finds
  * older results on disk. A result takes about 1 KB.
  */
-const CACHE_SIZE = LIMITS.sessionHistory;
+const CACHE_SIZE = MAX_HISTORY;
 
 interface CachedResult extends Pick<OpenedResult, 'envelope' | 'cid'> {
   readonly signers: readonly PeerId[];
