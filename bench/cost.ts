@@ -9,7 +9,8 @@
  * A daemon defers the publication of results during a short burst, so there are two kinds of line:
  *
  * - `sign-sustained` is the rate with 8 in flight over `--sustain N` signatures, which follow
- *   `--warm N` without a break. The daemon must then publish as fast as it signs.
+ *   `--warm N` without a break. The daemon must then publish as fast as it signs. If it did,
+ *   `deferred_ms`, the time until the daemons are idle, is a few seconds.
  * - `sign-cost` covers bursts: `--total N` signatures in `--rounds N` bursts, for each of
  *   `--in-flight a,b`. The CPU time includes the work until the daemons are idle again.
  *
@@ -91,8 +92,8 @@ function summarize(turns: readonly Turn[]) {
   };
 }
 
-/** Waits until the daemons are idle. */
-async function settle({ nodes }: Cluster): Promise<void> {
+/** Waits until the daemons are idle. @returns the time until their last work. */
+async function settle({ nodes }: Cluster): Promise<number> {
   const started = performance.now();
   let busyAt = started;
   while (performance.now() - busyAt < QUIET_MS) {
@@ -101,6 +102,7 @@ async function settle({ nodes }: Cluster): Promise<void> {
     await sleep(SAMPLE_MS);
     if (sum(nodes.map(cpuMs)) - before > BUSY_CPU_MS) busyAt = performance.now();
   }
+  return busyAt - started;
 }
 
 const { profile } = values;
@@ -146,9 +148,9 @@ try {
     in_flight: SUSTAINED_IN_FLIGHT,
     after: warm.signed,
     ...summarize(await takeTurns(Number(values.sustain), SUSTAINED_IN_FLIGHT)),
+    deferred_ms: round(await settle(cluster), 0),
     load: round(loadavg()[0] ?? 0, 1),
   });
-  await settle(cluster);
 
   const rounds = Number(values.rounds);
   const bursts = new Map(
