@@ -139,6 +139,7 @@ async function soak(cluster: Cluster) {
         `${faults} faults, resident MiB: ${gauges.latest().join(', ')}, ` +
         `CPU pressure ${recentPressure() ?? '?'} %${failed}`,
     );
+    if (includeHeap) print(`${cluster.founder.name}: ${gauges.latestHeap(cluster.founder.pid)}`);
   };
   for (let minute = 0; !stopping.signal.aborted; minute++) {
     await sample(minute % heapEvery === 0);

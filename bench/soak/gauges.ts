@@ -6,7 +6,14 @@ import { diskOf, memoryOf } from '../../test/support/load/gauge.ts';
 import { round } from '../stats.ts';
 import { type Sample, type Trend, trendOf } from './trend.ts';
 
-const GAUGES = ['residentMib', 'heapMib', 'buffersMib', 'files', 'diskMib'] as const;
+export const GAUGES = [
+  'residentMib',
+  'heapMib',
+  'codeMib',
+  'buffersMib',
+  'files',
+  'diskMib',
+] as const;
 type Gauge = (typeof GAUGES)[number];
 
 /** The samples of one daemon process. A restart begins a new series. */
@@ -65,6 +72,7 @@ export class Gauges {
     if (!includeHeap) return;
     const memory = await memoryOf(node);
     add('heapMib', memory.heap);
+    add('codeMib', memory.code);
     add('buffersMib', memory.buffers);
   }
 
@@ -75,6 +83,12 @@ export class Gauges {
       latest.set(host, Math.round(samples.residentMib.at(-1)?.value ?? 0));
     }
     return [...latest].map(([host, mib]) => `${host} ${mib}`);
+  }
+
+  /** Describes the latest heap measurement of a process. */
+  latestHeap(pid: number): string {
+    const last = (gauge: Gauge) => this.#processes.get(pid)?.samples[gauge].at(-1)?.value;
+    return `heap ${last('heapMib')} MiB (code ${last('codeMib')}), buffers ${last('buffersMib')} MiB`;
   }
 
   /** Reports each process with at least two samples, longest-lived first. */
@@ -99,5 +113,5 @@ const newProcessSamples = (host: string, pid: number): ProcessSamples => ({
   host,
   pid,
   cpuSeconds: 0,
-  samples: { residentMib: [], heapMib: [], buffersMib: [], files: [], diskMib: [] },
+  samples: { residentMib: [], heapMib: [], codeMib: [], buffersMib: [], files: [], diskMib: [] },
 });

@@ -1,6 +1,7 @@
 /** Formats the soak report as text. */
 import { table as columns } from '../../src/cli/terminal/text.ts';
 import type { SoakReport } from '../soak.ts';
+import { GAUGES } from './gauges.ts';
 
 type Document = SoakReport & { readonly problems: readonly string[] };
 
@@ -19,7 +20,7 @@ export function soakText(report: Document): string {
   ]);
   const processRows = processes.slice(0, 10).map((daemon) => [
     ...[daemon.host, daemon.minutes, daemon.cpuSeconds],
-    ...(['residentMib', 'heapMib', 'buffersMib', 'files', 'diskMib'] as const).map((gauge) => {
+    ...GAUGES.map((gauge) => {
       const trend = daemon[gauge];
       if (trend === undefined) return '-';
       const { first, last, perHour, noise } = trend;
@@ -41,7 +42,17 @@ export function soakText(report: Document): string {
     ),
     `\nprocesses, longest-lived first; ${report.stableHost} was never killed or stopped\n`,
     table(
-      ['HOST', 'MINUTES', 'CPU S', 'RESIDENT MIB', 'HEAP MIB', 'BUFFERS MIB', 'FILES', 'DISK MIB'],
+      [
+        'HOST',
+        'MINUTES',
+        'CPU S',
+        'RESIDENT MIB',
+        'HEAP MIB',
+        'CODE MIB',
+        'BUFFERS MIB',
+        'FILES',
+        'DISK MIB',
+      ],
       processRows,
     ),
     ...(causes.length === 0 ? [] : ['\nfailures\n', ...causes]),

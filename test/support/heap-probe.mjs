@@ -4,7 +4,7 @@
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { setFlagsFromString, writeHeapSnapshot } from 'node:v8';
+import { getHeapCodeStatistics, setFlagsFromString, writeHeapSnapshot } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 setFlagsFromString('--expose-gc');
@@ -17,9 +17,11 @@ process.on('SIGUSR2', async () => {
   await sleep(50);
   gc();
   const { rss, heapUsed, external, arrayBuffers } = process.memoryUsage();
+  const compiled = getHeapCodeStatistics();
+  const code = compiled.code_and_metadata_size + compiled.bytecode_and_metadata_size;
   if (process.env.HEAP_SNAPSHOT !== undefined) {
     writeHeapSnapshot(`${process.env.HEAP_SNAPSHOT}/${process.pid}-${Date.now()}.heapsnapshot`);
   }
-  writeFileSync(`${file}.new`, JSON.stringify({ rss, heapUsed, external, arrayBuffers }));
+  writeFileSync(`${file}.new`, JSON.stringify({ rss, heapUsed, external, arrayBuffers, code }));
   renameSync(`${file}.new`, file);
 });

@@ -8,6 +8,8 @@ import { projectRoot, type TestNode, until } from '../cluster.ts';
 export interface Memory {
   readonly rss: number;
   readonly heap: number;
+  /** The part of `heap` that is bytecode and machine code. */
+  readonly code: number;
   readonly buffers: number;
 }
 
@@ -24,9 +26,14 @@ export async function memoryOf(node: TestNode): Promise<Memory> {
   const file = join(node.home, 'heap');
   rmSync(file, { force: true });
   process.kill(node.pid, 'SIGUSR2');
-  const read = () => JSON.parse(readFileSync(file, 'utf8')) as NodeJS.MemoryUsage;
-  const { rss, heapUsed, external } = await until(`${node.name} tells its memory`, read, 30_000);
-  return { rss: mib(rss), heap: mib(heapUsed), buffers: mib(external) };
+  const read = () =>
+    JSON.parse(readFileSync(file, 'utf8')) as NodeJS.MemoryUsage & { code: number };
+  const { rss, heapUsed, code, external } = await until(
+    `${node.name} tells its memory`,
+    read,
+    30_000,
+  );
+  return { rss: mib(rss), heap: mib(heapUsed), code: mib(code), buffers: mib(external) };
 }
 
 /** Returns the total size of the data directory in MiB. */
