@@ -89,18 +89,25 @@ function complete(context: StepContext, result: VerifiedResult): void {
 }
 
 /**
- * Returns the hosts to which this party, as a coordinator, must forward a result. Normally the
- * author broadcasts the result. Forwarding covers two exceptions: the author crashed while
- * broadcasting, or the result is from an earlier session and was sent only to this coordinator.
- * Without forwarding, the other holders would time out and take over as coordinators.
+ * Returns the hosts to which this party must forward a result. Normally the author broadcasts the
+ * result. There are two exceptions, in which the other holders would otherwise wait for a timeout:
+ *
+ * - The author crashed while broadcasting. A coordinator that has taken over forwards the result.
+ * - The result is from an earlier session, and only a coordinator or the proposer has found it. The
+ *   proposer forwards it even if it has yielded, because the new coordinator does not ask a holder
+ *   again once it has that holder's commitment.
  */
 function forwardTargets(
   { state, deps }: StepContext,
   { author, record }: VerifiedResult,
 ): readonly PeerId[] {
-  const { sid, rank, members } = state.session;
-  const existed = record.sid !== sid || rank > 0;
-  return state.coordination !== undefined && existed && author !== deps.self ? members : [];
+  const { sid, rank, members, proposer } = state.session;
+  const isCoordinator = state.coordination !== undefined;
+  const mustForward =
+    record.sid === sid
+      ? isCoordinator && rank > 0 && author !== deps.self
+      : isCoordinator || proposer === deps.self;
+  return mustForward ? members : [];
 }
 
 /**
