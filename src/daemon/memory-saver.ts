@@ -37,10 +37,8 @@ const PRESSURE_BYTES = 80 * 2 ** 20;
  *   optimizer, which by default happens after 3,000 calls, costs more CPU time than it saves.
  */
 const COMPILER_FLAGS = '--bytecode-old-age=60000 --invocation-count-for-turbofan=20000';
-/** A growth of 0 lets V8 choose. */
-export const IDLE_FLAGS = `--memory-saver-mode --heap-growing-percent=0 ${COMPILER_FLAGS}`;
-/** V8's own choice for a heap this small would cause a full collection every few seconds. */
-export const BUSY_FLAGS = `--no-memory-saver-mode --heap-growing-percent=60 ${COMPILER_FLAGS}`;
+export const IDLE_FLAGS = `--memory-saver-mode ${COMPILER_FLAGS}`;
+export const BUSY_FLAGS = `--no-memory-saver-mode ${COMPILER_FLAGS}`;
 
 export interface MemorySaverDeps {
   readonly clock: Clock;
