@@ -112,12 +112,18 @@ describe('policy on real daemons', () => {
     ]);
     const first = await waiting(0);
     await cluster.founder.json(['session', 'approve', first.sessionId.slice(0, 16)]);
+    const endedEarly = async (): Promise<never> => {
+      throw new Error(`the request ended early: ${(await response).stderr}`);
+    };
     const later = (count: number) =>
-      until(`session ${count}`, async () => {
-        const all = await requester.get<SessionResponse[]>('/v1/sessions');
-        const own = all.filter(({ key, kind }) => key === 'all-of-us' && kind === 'sign');
-        return own.length >= count && own;
-      });
+      Promise.race([
+        endedEarly(),
+        until(`session ${count}`, async () => {
+          const all = await requester.get<SessionResponse[]>('/v1/sessions');
+          const own = all.filter(({ key, kind }) => key === 'all-of-us' && kind === 'sign');
+          return own.length >= count && own;
+        }),
+      ]);
     await later(2);
     await cluster.founder.kill('SIGKILL');
     await cluster.founder.start();
