@@ -56,7 +56,7 @@ export function createSigner(key: Ed25519PrivateKey): Signer {
 const SODIUM_BYTES = 16_384;
 
 const sodiumFor = (data: Uint8Array): NativeSodium | undefined =>
-  data.length <= SODIUM_BYTES ? nativeSodium().library : undefined;
+  data.length <= SODIUM_BYTES ? nativeSodium().addon : undefined;
 
 /** Ed25519 is deterministic, so both libraries create the same signature. */
 function signerOf(key: Ed25519PrivateKey): (data: Uint8Array) => Uint8Array {
@@ -64,7 +64,7 @@ function signerOf(key: Ed25519PrivateKey): (data: Uint8Array) => Uint8Array {
   // Derive the public half from the seed. Signing with a wrong one would reveal the private key.
   const secretKey = Buffer.alloc(64);
   const seed = key.raw.subarray(0, 32);
-  nativeSodium().library?.crypto_sign_seed_keypair(Buffer.alloc(32), secretKey, seed);
+  nativeSodium().addon?.crypto_sign_seed_keypair(Buffer.alloc(32), secretKey, seed);
   return (data) => {
     const sodium = sodiumFor(data);
     if (sodium === undefined) return sign(null, data, privateKey);

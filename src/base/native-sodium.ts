@@ -37,13 +37,13 @@ export interface NativeSodium {
 }
 
 /** The addon, or the reason why it cannot be loaded. */
-type Loaded = { readonly library?: NativeSodium; readonly error?: unknown };
+type Loaded = { readonly addon?: NativeSodium; readonly error?: unknown };
 
 let loaded: Loaded | undefined;
 
 export function nativeSodium(): Loaded {
   try {
-    loaded ??= { library: createRequire(import.meta.url)('sodium-native') as NativeSodium };
+    loaded ??= { addon: createRequire(import.meta.url)('sodium-native') as NativeSodium };
   } catch (error) {
     loaded = { error };
   }

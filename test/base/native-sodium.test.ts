@@ -56,9 +56,8 @@ function accepts({ openEnvelope }: typeof native, envelope: Uint8Array): boolean
 
 describe('the libsodium addon', () => {
   it('loads, unless it needs a newer glibc', () => {
-    expect(portable.library).toBeUndefined();
-    if (native.library === undefined)
-      expect(String((native.error as Error).cause)).toMatch(/GLIBC/);
+    expect(portable.addon).toBeUndefined();
+    if (native.addon === undefined) expect(String((native.error as Error).cause)).toMatch(/GLIBC/);
   });
 
   it('creates the same envelopes as OpenSSL', () => {
@@ -82,9 +81,9 @@ describe('the libsodium addon', () => {
     expect(envelopes.map((envelope) => accepts(native, envelope))).toEqual(verdicts);
   });
 
-  it.skipIf(native.library === undefined)('leaves the decision on a rejection to OpenSSL', () => {
+  it.skipIf(native.addon === undefined)('leaves the decision on a rejection to OpenSSL', () => {
     const verify = vi
-      .spyOn(native.library!, 'crypto_sign_verify_detached')
+      .spyOn(native.addon!, 'crypto_sign_verify_detached')
       .mockReturnValueOnce(false);
     expect(accepts(native, craft(5n, ZERO, 8n, ZERO))).toBe(true);
     expect(verify).toHaveBeenCalledOnce();

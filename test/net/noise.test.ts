@@ -53,20 +53,17 @@ it.each([
   expect(listener.getPeers().map(String)).toEqual([String(dialer.peerId)]);
 });
 
-const { library } = nativeSodium();
+const { addon } = nativeSodium();
 
-it.skipIf(library === undefined)(
-  'encrypts and decrypts short messages with libsodium',
-  async () => {
-    const encrypt = vi.spyOn(library!, 'crypto_aead_chacha20poly1305_ietf_encrypt');
-    const decrypt = vi.spyOn(library!, 'crypto_aead_chacha20poly1305_ietf_decrypt');
-    onTestFinished(() => void vi.restoreAllMocks());
-    const [dialer, listener] = await Promise.all([host('current'), host('released')]);
-    await dialer.dial(listener.getMultiaddrs());
-    expect(encrypt).toHaveBeenCalled();
-    expect(decrypt).toHaveBeenCalled();
-  },
-);
+it.skipIf(addon === undefined)('encrypts and decrypts short messages with libsodium', async () => {
+  const encrypt = vi.spyOn(addon!, 'crypto_aead_chacha20poly1305_ietf_encrypt');
+  const decrypt = vi.spyOn(addon!, 'crypto_aead_chacha20poly1305_ietf_decrypt');
+  onTestFinished(() => void vi.restoreAllMocks());
+  const [dialer, listener] = await Promise.all([host('current'), host('released')]);
+  await dialer.dial(listener.getMultiaddrs());
+  expect(encrypt).toHaveBeenCalled();
+  expect(decrypt).toHaveBeenCalled();
+});
 
 it.each([10, 20_000])('rejects a modified message of %d bytes', (length) => {
   type Cipher = (...args: Uint8Array[]) => { subarray(): Uint8Array };

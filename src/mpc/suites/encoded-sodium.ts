@@ -12,12 +12,12 @@ await sodium.ready;
 const POINT_BYTES = 32;
 
 /** Returns the point that `write` computes with the addon, or undefined if there is no addon. */
-function natively(write: (library: NativeSodium, out: Uint8Array) => void): Uint8Array | undefined {
-  const { library } = nativeSodium();
-  if (library === undefined) return undefined;
+function natively(write: (addon: NativeSodium, out: Uint8Array) => void): Uint8Array | undefined {
+  const { addon } = nativeSodium();
+  if (addon === undefined) return undefined;
   // An addon needs memory outside V8's heap. Taking it from Buffer's pool saves an allocation.
   const out = Buffer.allocUnsafe(POINT_BYTES);
-  write(library, out);
+  write(addon, out);
   return new Uint8Array(out);
 }
 
@@ -25,15 +25,15 @@ function natively(write: (library: NativeSodium, out: Uint8Array) => void): Uint
 export const encodedEd25519 = encodedGroup({
   pointBytes: POINT_BYTES,
   base: (scalar) =>
-    natively((library, out) => library.crypto_scalarmult_ed25519_base_noclamp(out, scalar)) ??
+    natively((addon, out) => addon.crypto_scalarmult_ed25519_base_noclamp(out, scalar)) ??
     sodium.crypto_scalarmult_ed25519_base_noclamp(scalar),
   multiply: (scalar, point) =>
-    natively((library, out) => library.crypto_scalarmult_ed25519_noclamp(out, scalar, point)) ??
+    natively((addon, out) => addon.crypto_scalarmult_ed25519_noclamp(out, scalar, point)) ??
     sodium.crypto_scalarmult_ed25519_noclamp(scalar, point),
   add: (a, b) =>
-    natively((library, out) => library.crypto_core_ed25519_add(out, a, b)) ??
+    natively((addon, out) => addon.crypto_core_ed25519_add(out, a, b)) ??
     sodium.crypto_core_ed25519_add(a, b),
-  isValid: (point) => (nativeSodium().library ?? sodium).crypto_core_ed25519_is_valid_point(point),
+  isValid: (point) => (nativeSodium().addon ?? sodium).crypto_core_ed25519_is_valid_point(point),
 });
 
 const RISTRETTO_IDENTITY = new Uint8Array(POINT_BYTES);

@@ -59,19 +59,19 @@ export function withNoiseTuning<C>(factory: Factory<C>): Factory<C> {
 /** ChaCha20-Poly1305 (RFC 8439). Without the addon, the package's own ciphers stay in use. */
 function encryptWithSodium({ crypto }: Internals): void {
   assert(typeof crypto?.encrypt === 'function', 'the Noise encrypter must have a cipher');
-  const { library } = nativeSodium();
-  if (library === undefined) return;
+  const { addon } = nativeSodium();
+  if (addon === undefined) return;
   const { encrypt, decrypt } = crypto;
   crypto.encrypt = (data, nonce, associated, key) => {
     if (data.byteLength > SODIUM_BYTES) return encrypt(data, nonce, associated, key);
     const [input, output] = [data.subarray(), Buffer.allocUnsafe(data.byteLength + TAG_BYTES)];
-    library.crypto_aead_chacha20poly1305_ietf_encrypt(output, input, associated, null, nonce, key);
+    addon.crypto_aead_chacha20poly1305_ietf_encrypt(output, input, associated, null, nonce, key);
     return output;
   };
   crypto.decrypt = (data, nonce, associated, key, into) => {
     if (data.byteLength > SODIUM_BYTES) return decrypt(data, nonce, associated, key, into);
     const [input, output] = [data.subarray(), into ?? Buffer.alloc(data.byteLength - TAG_BYTES)];
-    library.crypto_aead_chacha20poly1305_ietf_decrypt(output, null, input, associated, nonce, key);
+    addon.crypto_aead_chacha20poly1305_ietf_decrypt(output, null, input, associated, nonce, key);
     return output;
   };
 }
