@@ -1,5 +1,5 @@
 /**
- * Formats a number with a singular or plural noun.
+ * Formats a number with a singular or plural noun, and a list of names.
  * @module
  */
 
@@ -9,3 +9,7 @@
  */
 export const counted = (n: number, singular: string, plural = `${singular}s`): string =>
   `${n} ${n === 1 ? singular : plural}`;
+
+/** Joins names as in `attic, cellar and shed`. */
+export const joinNames = (names: readonly string[]): string =>
+  names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;

@@ -5,12 +5,11 @@
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { counted } from '../base/counted.ts';
+import { counted, joinNames } from '../base/counted.ts';
 import { Loaded, type Query, useCluster, useQuery } from './cluster.tsx';
 import {
   availabilityLabel,
   holderProblem,
-  joinNames,
   type KeyRow,
   missingHostsText,
   type Overview,

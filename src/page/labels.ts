@@ -2,7 +2,7 @@
  * Pure functions that turn the daemon's cluster overview into the labels of the web UI.
  * @module
  */
-import { counted } from '../base/counted.ts';
+import { counted, joinNames } from '../base/counted.ts';
 import { durationText } from '../base/duration-text.ts';
 import type { Routes } from '../client/types.ts';
 
@@ -133,10 +133,6 @@ export function title(overview: Overview, pending: number, isLost: boolean): Lab
 
 export const errorText = (thrown: unknown): string =>
   thrown instanceof Error ? thrown.message : String(thrown);
-
-/** Joins names as in `attic, cellar and shed`. */
-export const joinNames = (names: readonly string[]): string =>
-  names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
 
 /** Names the keys that cannot sign or decrypt without a given host. */
 export function neededText({ count, names }: Overview['hosts'][number]['neededFor']): string {

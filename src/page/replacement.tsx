@@ -5,10 +5,10 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { counted } from '../base/counted.ts';
+import { counted, joinNames } from '../base/counted.ts';
 import { LIMITS } from '../base/limits.ts';
 import { Failure, type Query, useCluster } from './cluster.tsx';
-import { joinNames, type NameLookup, type Replacement, withNames } from './labels.ts';
+import { type NameLookup, type Replacement, withNames } from './labels.ts';
 import { Card, Properties } from './layout.tsx';
 import { Text } from './text.tsx';
 

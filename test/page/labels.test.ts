@@ -1,10 +1,10 @@
 /** Tests the labels of the web UI. */
 import { describe, expect, it } from 'vitest';
+import { joinNames } from '../../src/base/counted.ts';
 import {
   ago,
   availabilityLabel,
   headline,
-  joinNames,
   type KeyRow,
   missingHostsText,
   neededText,

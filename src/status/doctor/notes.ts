@@ -3,16 +3,13 @@
  * intended or temporary. Unlike a finding, it does not affect the exit code. Pure.
  * @module
  */
+import { joinNames } from '../../base/counted.ts';
 import { SETTINGS } from '../../config/config.ts';
 import { ELECTION_TIMING } from '../../config/shared.ts';
 import type { NodeFacts, Note, RestBlocker } from '../../net/diagnostics/types.ts';
 
 const NO_REST = 'so the election does not rest and idle hosts use more CPU time';
 const TIMING_KEYS = ELECTION_TIMING.map((key) => SETTINGS[key].yaml);
-
-/** Returns, for example, `a, b and c`. With only a comma, "this host, b" would read as one host. */
-const listed = (items: readonly string[]): string =>
-  items.length < 2 ? items.join() : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`;
 
 export const notesOf = (node: NodeFacts): readonly Note[] => [
   ...overloadNotes(node),
@@ -38,13 +35,13 @@ function restNotes({ restBlockers, members }: NodeFacts): readonly Note[] {
   const causeOf = ({ isOld, settings }: RestBlocker): string => (isOld ? 'old' : settings.join());
   return [...new Set(restBlockers.map(causeOf))].map((cause) => {
     const hosts = restBlockers.filter((host) => causeOf(host) === cause);
-    const names = listed(hosts.map(nameOf));
+    const names = joinNames(hosts.map(nameOf));
     if (cause === 'old') {
       const text = `bzzz 0.2 or earlier runs on ${names}, ${NO_REST}`;
       return { id: 'old-heartbeats', text, remedy: `upgrade ${names}` };
     }
     const keys = hosts[0]?.settings ?? [];
-    const what = listed(keys) || TIMING_KEYS.join(' or ');
+    const what = joinNames(keys) || TIMING_KEYS.join(' or ');
     // `config unset` asks the daemon, so it reports a setting in the daemon's environment.
     // `config show --origin` would miss it.
     const commands = (keys.length > 0 ? keys : TIMING_KEYS).map(
@@ -54,7 +51,7 @@ function restNotes({ restBlockers, members }: NodeFacts): readonly Note[] {
     return {
       id: 'fixed-timing',
       text: `${what} ${keys.length > 1 ? 'are' : 'is'} set on ${names}, ${NO_REST}`,
-      remedy: `unless the network has high latency, run ${listed(commands)} on ${names}, then restart ${daemons}`,
+      remedy: `unless the network has high latency, run ${joinNames(commands)} on ${names}, then restart ${daemons}`,
     };
   });
 }
