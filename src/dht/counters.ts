@@ -26,10 +26,7 @@ const EVENTS = [
   'readRepair',
   'replicated',
   'replicateFailed',
-  /**
-   * The retry queue overflowed and dropped a record. Periodic republishing will find that record
-   * again.
-   */
+  /** The retry queue overflowed and dropped a record. The next pass over all records finds it. */
   'replicateDropped',
   'republished',
   /** A repair pass ran: a scan that restores replicas after members have left or returned. */

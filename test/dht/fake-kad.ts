@@ -45,6 +45,8 @@ export class FakeNetwork {
   /** Names that the members reject, and names that they acknowledge but do not store. */
   readonly refused = new Set<string>();
   readonly forgotten = new Set<string>();
+  /** Members whose requests all fail, whatever the mode. */
+  readonly failing = new Set<PeerId>();
   readonly #clock: Clock;
   readonly #rules: Rules;
 
@@ -110,6 +112,7 @@ export class FakeNetwork {
   #respond(to: PeerId, { type, key, record }: Message): Libp2pRecord | undefined | 'error' {
     const values = this.held.get(to);
     if (values === undefined) throw new Error(`nobody is ${to}`);
+    if (this.failing.has(to)) return 'error';
     const rule = this.#rules.of(key);
     const name = nameOf(rule);
     if (type === MessageType.PUT_VALUE && record !== undefined) {

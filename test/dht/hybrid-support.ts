@@ -23,6 +23,7 @@ export interface HybridFixture {
   readonly dht: DhtStore;
   readonly store: HybridStore;
   readonly events: HybridEvent[];
+  readonly counters: Counters;
   /** The contents of the disk. */
   readonly map: Map<string, Uint8Array>;
   /** The contents of the datastore. */
@@ -77,6 +78,7 @@ export async function hybridFixture(
     dht,
     store,
     events,
+    counters: shared.counters,
     map,
     held,
     async advance(ms, step = 100) {

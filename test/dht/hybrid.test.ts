@@ -247,6 +247,48 @@ describe('when the network recovers, the hybrid store replicates', () => {
   });
 });
 
+describe('after the backlog overflows while the network works', () => {
+  /** Queues more background writes than the backlog holds, and lets it drain. */
+  async function burst(at: HybridFixture, prefix: string): Promise<readonly string[]> {
+    const texts = Array.from({ length: 1_030 }, (_, i) => `${prefix} ${i}`);
+    for (const text of texts) await put(at, text, { background: true });
+    await at.advance(1_000);
+    // The replicator runs one batch per step of the clock.
+    await at.advance(600, 1);
+    return texts;
+  }
+  const unreplicated = (at: HybridFixture, texts: readonly string[]): number =>
+    texts.filter((text) => replicasOf(at, text) === 0).length;
+
+  it('a pass replicates the dropped records, and the next one waits for a cooldown', async () => {
+    const at = await hybridFixture();
+    await at.advance(80_000, 1_000);
+    const first = await burst(at, 'first');
+    await at.advance(12_000);
+    expect(unreplicated(at, first)).toBe(0);
+    const second = await burst(at, 'second');
+    await at.advance(40_000, 500);
+    expect([at.dht.backlog, unreplicated(at, second)]).toEqual([0, 6]);
+    await at.advance(50_000, 500);
+    expect(unreplicated(at, second)).toBe(0);
+    await at.stop();
+  });
+
+  it('one pass runs even if a failing member keeps the backlog full', async () => {
+    const at = await hybridFixture();
+    await at.advance(80_000, 1_000);
+    at.network.failing.add(OTHERS[0]!);
+    const texts = await burst(at, 'burst');
+    await at.advance(30_000, 500);
+    expect([at.dht.backlog, unreplicated(at, texts)]).toEqual([1_024, 0]);
+    // That pass overflowed the backlog again, but only with records that have a quorum.
+    const dropped = at.counters.get('replicateDropped');
+    await at.advance(120_000, 5_000);
+    expect(at.counters.get('replicateDropped')).toBe(dropped);
+    await at.stop();
+  });
+});
+
 describe('a record that the other members do not store', () => {
   it.each(['refused', 'forgotten'] as const)(
     'is reported once as a dead letter when it is %s',

@@ -69,9 +69,9 @@ describe('the backlog', () => {
 
   it('is bounded and drops the oldest entry (P3)', () => {
     const backlog = new Backlog(options);
-    for (const name of ['a', 'b', 'c']) expect(backlog.add(name, key, 0, true)).toBe(false);
-    expect(backlog.add('a', key, 50, false)).toBe(false);
-    expect(backlog.add('d', key, 50, true)).toBe(true);
+    for (const name of ['a', 'b', 'c']) expect(backlog.add(name, key, 0, true)).toBeUndefined();
+    expect(backlog.add('a', key, 50, false)).toBeUndefined();
+    expect(backlog.add('d', key, 50, true)).toMatchObject({ name: 'a', isBelowQuorum: false });
     expect(backlog.due(1_000, 9).map(({ name }) => name)).toEqual(['b', 'c', 'd']);
     expect(backlog.belowQuorum).toBe(3);
   });

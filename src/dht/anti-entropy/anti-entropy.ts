@@ -25,11 +25,13 @@
  *
  * Records can be added to the backlog in every state. The backlog is bounded and in memory, so it
  * can lose entries. Durability does not depend on it: every put first saves its record with fsync
- * in the *journal*, this node's store of its own writes, and every pass reads the journal.
+ * in the *journal*, this node's store of its own writes, and every pass reads the journal. After
+ * an overflow, a pass runs once the backlog has drained and the last pass's cooldown has ended.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import type { Env, Service } from '../../base/ports.ts';
+import type { Clock, Env, Service } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import type { Counters } from '../counters.ts';
 import type { PeerRequests } from '../kad/peer-requests.ts';
 import { isBelowQuorum, isFullyReplicated, type Replicas } from '../kad/replicas.ts';
@@ -72,6 +74,11 @@ const CHECK_MS = 1_000;
 const ORDER_MS = 20_000;
 /** How many of the members that have a record try to repair it, one after the other. */
 const RANKS = 3;
+/**
+ * The cooldown after a pass, during which an overflow starts no new one: a minimum, and a multiple
+ * of the pass's duration. Under sustained overload, passes thus run at most a tenth of the time.
+ */
+const PASS_COOLDOWN = { minMs: 60_000, factor: 9 } as const;
 
 export class AntiEntropy implements Service {
   readonly name = 'copies';
@@ -82,10 +89,17 @@ export class AntiEntropy implements Service {
   #state: 'stopped' | 'working' | 'waiting' = 'stopped';
   /** Resolves when the state `waiting` ends. Undefined in the other states. */
   #waiting: PromiseWithResolvers<void> | undefined;
+  readonly #clock: Clock;
+  /** Pending during the cooldown after a pass. */
+  readonly #cooldown: Timer;
+  /** Whether a pass has been requested or is running. */
+  #isPassPending = false;
 
   constructor(options: AntiEntropyOptions, deps: AntiEntropyDeps) {
     const { clock, random, log, counters, requests } = deps;
     const { timeoutMs, retryMs, republishInterval: intervalMs, republishSoonMs: soonMs } = options;
+    this.#clock = clock;
+    this.#cooldown = new Timer(clock);
 
     const replicaSync = new ReplicaSync({
       ...deps,
@@ -103,6 +117,7 @@ export class AntiEntropy implements Service {
         random,
         log,
         counters,
+        afterBatch: () => this.#checkOverflow(),
 
         async ensure(key, signal) {
           // The backlog holds only recent writes, so assume an age of 0.
@@ -128,6 +143,7 @@ export class AntiEntropy implements Service {
 
   async stop(): Promise<void> {
     this.#state = 'stopped';
+    this.#cooldown.clear();
     const ended = [this.replicator, this.republisher, this.repairer].map((part) => part.stop());
     this.#resume();
     await Promise.all(ended);
@@ -144,12 +160,29 @@ export class AntiEntropy implements Service {
       this.#state = 'working';
       this.#resume();
       this.replicator.start();
-      if (this.replicator.isIncomplete) this.republisher.passSoon();
+      if (this.replicator.isIncomplete) this.#requestPass();
     } else if (!isUsed && this.#state === 'working') {
       this.#state = 'waiting';
       this.#waiting = Promise.withResolvers();
       void this.replicator.stop();
     }
+  }
+
+  /** Requests a pass for the records that the backlog has dropped, if one is due. */
+  #checkOverflow(): void {
+    if (this.#state !== 'working' || this.#isPassPending || this.#cooldown.isPending) return;
+    if (this.replicator.needsPass) this.#requestPass();
+  }
+
+  #requestPass(): void {
+    this.#isPassPending = true;
+    this.republisher.passSoon();
+  }
+
+  #startCooldown(passMs: number): void {
+    this.#isPassPending = false;
+    const ms = Math.max(PASS_COOLDOWN.minMs, PASS_COOLDOWN.factor * passMs);
+    this.#cooldown.set(ms, () => this.#checkOverflow());
   }
 
   /**
@@ -158,11 +191,23 @@ export class AntiEntropy implements Service {
    */
   #batchRunner(replicaSync: ReplicaSync) {
     let dropped = 0;
+    let startedAt = 0;
     return async (from: string, signal: AbortSignal): Promise<string | undefined> => {
-      if (from === '') dropped = this.replicator.dropped;
-      const next = await replicaSync.republish(from, signal);
-      if (next === undefined && !signal.aborted) this.replicator.passFinished(dropped);
-      return next;
+      if (from === '') {
+        dropped = this.replicator.dropped;
+        startedAt = this.#clock.now();
+        this.#isPassPending = true;
+      }
+      let next: string | undefined;
+      try {
+        next = await replicaSync.republish(from, signal);
+        if (next === undefined && !signal.aborted) this.replicator.passFinished(dropped);
+        return next;
+      } finally {
+        // A failure also ends the pass.
+        if (next === undefined && !signal.aborted)
+          this.#startCooldown(this.#clock.now() - startedAt);
+      }
     };
   }
 }

@@ -28,10 +28,7 @@ export interface BacklogOptions {
   readonly maxMs: number;
 }
 
-/**
- * When full, the backlog drops its oldest entry. The next periodic pass over all records finds that
- * record again.
- */
+/** When full, the backlog drops its oldest entry. A pass over all records finds it again. */
 export class Backlog {
   readonly #options: BacklogOptions;
   readonly #entries = new Map<string, BacklogEntry>();
@@ -51,22 +48,24 @@ export class Backlog {
 
   /**
    * Adds a record. A record that is already queued keeps the time of its next attempt.
-   * @returns whether the oldest entry was dropped to make space.
+   * @returns the entry that was dropped to make space, if any.
    */
-  add(name: string, key: Uint8Array, now: number, isBelowQuorum: boolean): boolean {
+  add(
+    name: string,
+    key: Uint8Array,
+    now: number,
+    isBelowQuorum: boolean,
+  ): BacklogEntry | undefined {
     const known = this.#entries.get(name);
     if (known !== undefined) {
       this.#entries.set(name, { ...known, isBelowQuorum });
-      return false;
+      return undefined;
     }
-    const full = this.#entries.size >= this.#options.limit;
-    if (full) {
-      const [oldest] = this.#entries.keys();
-      if (oldest !== undefined) this.#entries.delete(oldest);
-    }
+    const [dropped] = this.#entries.size >= this.#options.limit ? this.#entries.values() : [];
+    if (dropped !== undefined) this.#entries.delete(dropped.name);
     const dueAt = now + this.#options.firstMs;
     this.#entries.set(name, { name, key, attempts: 0, dueAt, isBelowQuorum });
-    return full;
+    return dropped;
   }
 
   /** Returns up to `max` entries that are due, oldest first. */

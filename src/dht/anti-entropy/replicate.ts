@@ -1,7 +1,7 @@
 /**
  * Retries under-replicated records from a bounded in-memory backlog, a few at a time and with
- * exponential back-off. If a restart or an overflow loses backlog entries, the next periodic *pass*
- * over all stored records finds those records again.
+ * exponential back-off. If a restart or an overflow loses backlog entries, the next *pass* over all
+ * stored records finds those records again.
  * @module
  */
 import { randomFraction } from '../../base/backoff.ts';
@@ -27,10 +27,14 @@ export interface ReplicatorDeps extends Env {
    * a quorum.
    */
   ensure(key: Uint8Array, signal: AbortSignal): Promise<boolean | 'belowQuorum'>;
+  /** Called after each batch of retries. */
+  readonly afterBatch?: () => void;
 }
 
 /** Maximum size of the backlog. */
 const LIMIT = 1_024;
+/** The backlog counts as drained at this size, because a busy host may never empty it. */
+const DRAINED = 64;
 /** Number of records retried concurrently. */
 const PARALLEL = 4;
 /** The maximum retry delay, as a multiple of the first. */
@@ -55,6 +59,8 @@ export class Replicator {
   #dropped = 0;
   /** How many of the dropped entries a later pass over all records has handled. */
   #covered = 0;
+  /** The value of `dropped` after the last drop of a record below quorum. */
+  #lastDropBelowQuorum = 0;
 
   constructor(options: { readonly retryMs: number }, deps: ReplicatorDeps) {
     const firstMs = options.retryMs;
@@ -72,6 +78,17 @@ export class Replicator {
   /** Whether some under-replicated records may be missing from the backlog. */
   get isIncomplete(): boolean {
     return this.#dropped > this.#covered;
+  }
+
+  /**
+   * Whether the backlog has dropped records and has since drained. An offline member keeps the
+   * backlog full of records that have a quorum. A pass is then needed only if a dropped record had
+   * none.
+   */
+  get needsPass(): boolean {
+    if (!this.isIncomplete) return false;
+    const isQuorumMissing = this.#lastDropBelowQuorum > this.#covered;
+    return (isQuorumMissing ? this.backlog.belowQuorum : this.backlog.size) <= DRAINED;
   }
 
   /**
@@ -96,8 +113,10 @@ export class Replicator {
   /** Queues an under-replicated record. */
   add(name: string, key: Uint8Array, isBelowQuorum = false): void {
     const { clock, counters } = this.#deps;
-    if (this.backlog.add(name, key, clock.now(), isBelowQuorum)) {
+    const dropped = this.backlog.add(name, key, clock.now(), isBelowQuorum);
+    if (dropped !== undefined) {
       this.#dropped++;
+      if (dropped.isBelowQuorum) this.#lastDropBelowQuorum = this.#dropped;
       counters.add('replicateDropped');
       this.events.emit({ type: 'dropped' });
     }
@@ -119,6 +138,7 @@ export class Replicator {
       const results = await Promise.all(due.map((entry) => this.#retry(entry, signal)));
       const factor = results.includes(false) ? COOLDOWN_FACTOR.failed : COOLDOWN_FACTOR.done;
       cooldownUntil = clock.now() + factor * (clock.now() - startedAt);
+      if (!signal.aborted) this.#deps.afterBatch?.();
     }
   }
 

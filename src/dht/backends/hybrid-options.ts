@@ -71,8 +71,8 @@ export type HybridEvent =
   | { readonly type: 'replayed'; readonly ms: number }
   | { readonly type: 'dead_letter'; readonly letter: DeadLetter }
   /**
-   * The queue of records that await replication overflowed. A later pass over all stored records
-   * will find the dropped ones. Emitted at most once each time the breaker opens. `dropped` counts
-   * all records dropped since the node started.
+   * The queue of records that await replication overflowed while the breaker was open. A pass over
+   * all stored records finds the dropped ones soon after it closes. Emitted at most once each time
+   * the breaker opens. `dropped` counts all records dropped since the node started.
    */
   | { readonly type: 'queue_full'; readonly dropped: number };
