@@ -11,7 +11,7 @@ import type { Env } from '../base/ports.ts';
 import { entriesFrom } from './chain.ts';
 import type { InvitationStore } from './invitation-store.ts';
 import { decodeReply, encodeQuery, type TokenStatus } from './invitation-wire.ts';
-import { type Decision, decideJoin, decideLeave } from './join-rules.ts';
+import { type Decision, decideJoin, decideLeave, nextTicketId } from './join-rules.ts';
 import type { JoinRequest, MembershipRequest, MembershipResponse } from './join-wire.ts';
 import type { RosterService } from './service.ts';
 
@@ -60,6 +60,26 @@ export class MembershipDecider {
       else epoch = await this.#admit(request, await this.#askIssuer(request));
     }
     return { ok: true, epoch, entries: entriesFrom(roster.chain, request.have + 1) };
+  }
+
+  /**
+   * Whether the request's invitation string has another ticket that the host can use. Any member
+   * may call this. It returns false if the issuer cannot be asked, and never rejects.
+   */
+  async hasTicketLeft(request: JoinRequest): Promise<boolean> {
+    const { roster, invitations, askIssuer, clock, log } = this.#deps;
+    const { issuer, token } = request;
+    const id = nextTicketId(roster.chain, request);
+    if (id === undefined || clock.wallMs() > token.expiresAt) return false;
+    try {
+      if (issuer === roster.self) return (await invitations.statusOf(id)) === 'issued';
+      if (askIssuer === undefined) return false;
+      return decodeReply(await askIssuer(issuer, encodeQuery(id))) === 'issued';
+    } catch (thrown) {
+      const error = toBzzzError(thrown, 'PEER_UNREACHABLE').toShape();
+      log.debug({ issuer, error }, 'failed to check whether the invitation has an unused ticket');
+      return false;
+    }
   }
 
   #admit(request: JoinRequest, tokenStatus: TokenStatus | 'silent'): Promise<Epoch> {

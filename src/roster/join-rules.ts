@@ -5,7 +5,7 @@
  *
  * | the invitation                                     | decision                          |
  * | -------------------------------------------------- | --------------------------------- |
- * | admitted this peer, which is still a member        | `already`                         |
+ * | is from a string that admitted this current member | `already`                         |
  * | was issued by a host that is no longer a voter     | INVALID_INVITATION                |
  * | is used, or its string admitted this peer before   | INVITATION_USED                   |
  * | is revoked                                         | INVITATION_REVOKED                |
@@ -15,7 +15,8 @@
  * | passes all checks                                  | admit, if membership.ts allows it |
  *
  * The first row makes joining idempotent. A host whose response was lost can retry at any time,
- * even after the invitation has expired or its issuer has stopped being a voter.
+ * even after the invitation has expired or its issuer has stopped being a voter. It also covers a
+ * delayed request with a ticket that the host tried before the one that admitted it.
  * @module
  */
 import type { Epoch } from '../base/brands.ts';
@@ -25,7 +26,7 @@ import type { Chain } from './chain.ts';
 import type { Change } from './entry.ts';
 import type { TokenStatus } from './invitation-wire.ts';
 import type { JoinRequest, LeaveRequest } from './join-wire.ts';
-import { seriesOf } from './tickets.ts';
+import { seriesOf, ticketId } from './tickets.ts';
 
 export type Decision =
   | { readonly kind: 'already'; readonly epoch: Epoch }
@@ -40,14 +41,34 @@ export interface JoinContext {
   readonly tokenStatus: TokenStatus | 'silent';
 }
 
+/** Whether any ticket of the request's invitation string has admitted the requesting peer. */
+function wasAdmitted({ membership }: Chain, { token, peer }: JoinRequest): boolean {
+  const series = seriesOf(toHex(token.id));
+  return [...membership.invitations].some(([id, by]) => by === peer && seriesOf(id) === series);
+}
+
+/**
+ * Returns the id of the first other ticket with which the peer could still join. Only the issuer
+ * knows whether the invitation string has that many tickets.
+ */
+export function nextTicketId(chain: Chain, request: JoinRequest): Uint8Array | undefined {
+  if (wasAdmitted(chain, request)) return undefined;
+  const { id } = request.token;
+  for (let index = 0; index <= 0xff; index++) {
+    const other = ticketId(id, index);
+    if (index !== id.at(-1) && !chain.membership.invitations.has(toHex(other))) return other;
+  }
+  return undefined;
+}
+
 /** @throws the errors in the table above. */
 export function decideJoin(chain: Chain, request: JoinRequest, context: JoinContext): Decision {
   const { members, voters, invitations } = chain.membership;
   const { token, issuer, peer, name } = request;
-  const id = toHex(token.id);
-  const usedBy = invitations.get(id);
+  const usedBy = invitations.get(toHex(token.id));
   const member = members.get(peer);
-  if (usedBy === peer && member !== undefined) return { kind: 'already', epoch: member.since };
+  const cameBefore = wasAdmitted(chain, request);
+  if (cameBefore && member !== undefined) return { kind: 'already', epoch: member.since };
   if (!voters.includes(issuer)) {
     throw new BzzzError(
       'INVALID_INVITATION',
@@ -58,9 +79,6 @@ export function decideJoin(chain: Chain, request: JoinRequest, context: JoinCont
       },
     );
   }
-  const cameBefore = [...invitations].some(
-    ([other, by]) => by === peer && seriesOf(other) === seriesOf(id),
-  );
   if (usedBy !== undefined || cameBefore) {
     throw new BzzzError('INVITATION_USED', 'the invitation has already been used', {
       why: cameBefore

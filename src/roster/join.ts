@@ -297,16 +297,42 @@ export class MembershipRequests {
     serve: (request: MembershipRequest) => Promise<MembershipResponse>,
   ): Promise<Uint8Array> {
     const { roster, log } = this.#deps;
+    let request: MembershipRequest | undefined;
     try {
-      const response = await serve(decodeMembershipRequest(roster.view.clusterId, bytes));
-      if (!response.ok)
-        log.warn({ peer, error: response.error }, 'voter rejected a join or leave request');
+      request = decodeMembershipRequest(roster.view.clusterId, bytes);
+      const response = await serve(request);
+      if (!response.ok) {
+        const { error } = response;
+        this.#logRefusal(request, error.code, () =>
+          log.warn({ peer, error }, 'voter rejected a join or leave request'),
+        );
+      }
       return encodeMembershipResponse(response);
     } catch (thrown) {
-      const error = toBzzzError(thrown);
-      log.warn({ peer, via, error: error.toShape() }, 'rejected a join or leave request');
-      return encodeMembershipResponse({ ok: false, error: error.toShape() });
+      const error = toBzzzError(thrown).toShape();
+      this.#logRefusal(request, error.code, () =>
+        log.warn({ peer, via, error }, 'rejected a join or leave request'),
+      );
+      return encodeMembershipResponse({ ok: false, error });
     }
+  }
+
+  /**
+   * Calls `warn`, unless the refusal is a normal step of a join. Hosts that share an invitation
+   * string cannot know which of its tickets are used, so they try one after another. The check runs
+   * in the background, so that an unresponsive issuer does not delay the response.
+   */
+  #logRefusal(request: MembershipRequest | undefined, code: ErrorCode, warn: () => void): void {
+    if (code !== 'INVITATION_USED' || request?.kind !== 'join') {
+      warn();
+      return;
+    }
+    const { log } = this.#deps;
+    const { peer } = request;
+    void this.#decider.hasTicketLeft(request).then((isLeft) => {
+      if (isLeft) log.info({ peer }, 'a joining host tried a used ticket; another one is left');
+      else warn();
+    });
   }
 }
 

@@ -21,11 +21,15 @@ export interface Ticket {
   readonly secret: Uint8Array;
 }
 
+/** Returns the token id of the ticket at `index`, given the id of any ticket in the same string. */
+export const ticketId = (id: Uint8Array, index: number): Uint8Array =>
+  Uint8Array.of(...id.subarray(0, -1), index);
+
 /** Derives the token and secret of the ticket at `index`, which is 0 for the first host. */
 function ticketParts(first: Token, secret: Uint8Array, index: number) {
   if (index === 0) return { token: first, secret };
   const own = taggedHash('bzzz/invitation-secret/1', secret, Uint8Array.of(index));
-  const id = Uint8Array.of(...first.id.subarray(0, -1), index);
+  const id = ticketId(first.id, index);
   return { token: { ...first, id, publicKey: publicKeyOf(own) }, secret: own };
 }
 
@@ -40,7 +44,7 @@ export function issueTickets(
   common: Omit<Token, 'v' | 'id' | 'publicKey'>,
   { id, secret, hosts }: { id: Uint8Array; secret: Uint8Array; hosts: number },
 ): readonly [Ticket, ...Ticket[]] {
-  const firstId = hosts === 1 ? id : Uint8Array.of(...id.subarray(0, -1), 0);
+  const firstId = hosts === 1 ? id : ticketId(id, 0);
   const first: Token = { v: 1, ...common, id: firstId, publicKey: publicKeyOf(secret) };
   const issue = (index: number): Ticket => {
     const parts = ticketParts(first, secret, index);

@@ -2,7 +2,7 @@
  * Tests joining and leaving a cluster with a single voter, including forged and replayed requests.
  */
 import { decode as decodeCbor, encode as encodeCbor } from '@ipld/dag-cbor';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -13,6 +13,7 @@ import { signerOfSecret, signToken } from '../../src/roster/invitation-token.ts'
 import { acceptJoinResponse, isFinalRefusal } from '../../src/roster/join.ts';
 import { decodeMembershipResponse, encodeLeave } from '../../src/roster/join-wire.ts';
 import { testClock, testRandom } from '../support/world.ts';
+import { FakeElection } from './certifier.ts';
 import {
   addresses,
   buildRequest,
@@ -144,15 +145,61 @@ describe('joining the cluster', () => {
   });
 });
 
+describe('with an invitation for two hosts', () => {
+  /** cyd joins with the first ticket. `ask` sends a request through a member that forwards it. */
+  async function firstTicketUsed() {
+    const election = new FakeElection();
+    election.leader = ada.peerId;
+    const net = new Net(election);
+    const founder = await net.add(ada);
+    await founder.roster.admit(ben.peerId, { role: 'persistent' });
+    const member = await net.add(ben, undefined, bytesOf(founder.roster.chain));
+    const first = await invite(founder, { hosts: 2 });
+    const second = { ...first, ...first.further[0] };
+    const ask = async (ticket: typeof first, who: typeof cyd): Promise<string> =>
+      outcomeOf(await member.membership.serveJoin(buildRequest(ticket, who), who.peerId));
+    const logged = (text: string): readonly number[] =>
+      [founder, member].map(({ lines }) => lines.filter((line) => line.includes(text)).length);
+    expect(await ask(first, cyd)).toBe('ok');
+    return { founder, first, second, ask, logged };
+  }
+
+  test('members warn about a used ticket only if no other ticket is left', async () => {
+    const { first, second, ask, logged } = await firstTicketUsed();
+    expect(await ask(first, dov)).toBe('INVITATION_USED');
+    expect(await ask(second, dov)).toBe('ok');
+    await vi.waitFor(() => expect(logged('a joining host tried a used ticket')).toEqual([1, 1]));
+    expect(logged('INVITATION_USED')).toEqual([0, 0]);
+    expect(await ask(first, eve)).toBe('INVITATION_USED');
+    await vi.waitFor(() => expect(logged('INVITATION_USED')).toEqual([1, 1]));
+  });
+
+  test('a delayed request with the used ticket succeeds once the host has joined', async () => {
+    const { founder, first, second, ask } = await firstTicketUsed();
+    expect(await ask(second, dov)).toBe('ok');
+    const before = founder.roster.view.epoch;
+    expect(await ask(first, dov)).toBe('ok');
+    expect(founder.roster.view.epoch).toBe(before);
+  });
+
+  test('a removed host is refused with a warning, although a ticket is left', async () => {
+    const { founder, second, ask, logged } = await firstTicketUsed();
+    await founder.roster.remove(cyd.peerId);
+    expect(await ask(second, cyd)).toBe('INVITATION_USED');
+    await vi.waitFor(() => expect(logged('INVITATION_USED')).toEqual([1, 1]));
+  });
+});
+
 describe('an invitation or join request is refused, with the reason in both logs, if it is', () => {
   const refused = async (host: Host, request: Uint8Array, remote: PeerId, code: string) => {
     const before = host.roster.view.epoch;
     const response = await host.membership.serveJoin(request, remote);
     expect(outcomeOf(response)).toBe(code);
     expect(host.roster.view.epoch).toBe(before);
-    const line = host.lines.at(-1)!;
-    expect(line).toContain('rejected a join or leave request');
-    expect(line).toContain(code);
+    await vi.waitFor(() => {
+      expect(host.lines.at(-1)).toContain('rejected a join or leave request');
+      expect(host.lines.at(-1)).toContain(code);
+    });
     const { roster } = await openNode(cyd);
     const error = await refusalOf(acceptJoinResponse(roster, response));
     expect([error.code, error.message === '']).toEqual([code, false]);
