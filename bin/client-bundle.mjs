@@ -77,10 +77,17 @@ function withImports(roots, graph) {
 /**
  * For a short command, loading one more file takes as long as running its code. Each of these
  * chunks therefore holds modules that many commands load together, with their imports. The chunk
- * `always` comes before them and holds what every command loads.
+ * `always` comes before them and holds what every command loads. A module belongs to the first
+ * chunk that needs it.
  */
 const SHARED_CHUNKS = {
-  connection: ['terminal/connection.ts', 'terminal/input.ts', 'terminal/setting-options.ts'],
+  connection: [
+    'terminal/connection.ts',
+    'terminal/input.ts',
+    'terminal/setting-options.ts',
+    // `status` uses this module, and would load all of `sessions` if it were in that chunk.
+    '../base/counted.ts',
+  ],
   sessions: [
     'commands/signing/session-progress.ts',
     'terminal/confirm.ts',

@@ -166,6 +166,7 @@ describe('the bundle', () => {
   it('loads few files for a command that calls the daemon', async () => {
     const { files, builtIn } = await loadedBy(bzzz, ['status', '--data-dir', join(home, 'none')]);
     expect(builtIn).toContain('http');
+    expect(files.filter((name) => ['sessions', 'counted'].includes(name))).toEqual([]);
     expect(builtIn.filter((name) => ['crypto', 'zlib', 'tls'].includes(name))).toEqual([]);
     expect(files.length, files.join(' ')).toBeLessThanOrEqual(10);
   });

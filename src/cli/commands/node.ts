@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backendAlias } from '../../base/backend-names.ts';
+import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import type { Named } from '../../net/members/reference.ts';
 import type { SetupStatusResponse, StatusResponse } from '../../node/schemas/schemas.ts';
@@ -79,7 +80,7 @@ function versionsRow(versions: StatusResponse['versions']): readonly (readonly [
 
 function restRow(blockers: readonly string[]): readonly (readonly [string, string])[] {
   if (blockers.length === 0) return [];
-  const subject = blockers.length === 1 ? '1 host keeps' : `${blockers.length} hosts keep`;
+  const subject = counted(blockers.length, 'host keeps', 'hosts keep');
   const text = `${subject} the election from resting, which raises idle CPU usage`;
   return [['note', `${text}; run \`bzzz doctor\` for details`]];
 }
