@@ -1,7 +1,14 @@
 /** Tests signing requests that wait for operator approval for longer than one session lasts. */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+import {
+  type ClusterOptions,
+  forever,
+  keyEverywhere,
+  TestCluster,
+  type TestNode,
+  until,
+} from './cluster.ts';
 
 /** Short enough that a test spans several sessions. */
 const SESSION_MS = 1_500;
@@ -9,8 +16,11 @@ const SESSION_MS = 1_500;
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-async function start(threshold: number): Promise<readonly [TestNode, TestNode, TestNode]> {
-  cluster = await TestCluster.start(3, { options: { longestSigningMs: SESSION_MS } });
+async function start(
+  threshold: number,
+  setup: ClusterOptions = {},
+): Promise<readonly [TestNode, TestNode, TestNode]> {
+  cluster = await TestCluster.start(3, { ...setup, options: { longestSigningMs: SESSION_MS } });
   const key = { name: 'pay', suite: 'ed25519', threshold, parties: 3 };
   await cluster.node(0).party.createKey({ ...key, policy: 'approve' }, forever());
   await keyEverywhere(cluster);
@@ -58,6 +68,27 @@ it('an approval applies to later sessions and survives a restart', async () => {
   expect(await signing).toMatchObject({ signed: { cached: false } });
   const ids = new Set(signings(a).map(({ requestId }) => requestId));
   expect(ids.size).toBe(1);
+});
+
+it('a request continues if a holder sees the session expire before the requester', async () => {
+  // The requester's deadline timer never fires, so its repeated requests reach expired sessions.
+  const isDeadline = (ms: number): boolean => ms > 0.95 * SESSION_MS && ms <= SESSION_MS;
+  let isLate = false;
+  const [a, b, c] = await start(3, {
+    patchDeps(name, deps) {
+      const { clock } = deps;
+      const after: typeof clock.after = (ms, fn) =>
+        isLate && isDeadline(ms) ? () => {} : clock.after(ms, fn);
+      return name === 'node0' ? { ...deps, clock: { ...clock, after } } : deps;
+    },
+  });
+  isLate = true;
+  const signing = ask(a);
+  await b.party.sessions.approve(await pendingApproval(b));
+  isLate = false;
+  expect(await Promise.race([signing, sessions(c, 2)])).toBeUndefined();
+  await c.party.sessions.approve(await pendingApproval(c));
+  expect(await signing).toHaveProperty('signed');
 });
 
 it('a denial ends the request on that host only, and a new request prompts again', async () => {

@@ -335,6 +335,8 @@ export class SignRequests {
     if (outcome.state === 'expired') {
       throw noSignature(session, request, outcome.silent, this.#context);
     }
+    const expired = outcome.state === 'failed' ? session.expiredHolders : [];
+    if (expired.length > 0) throw noSignature(session, request, expired, this.#context);
     if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
     const { result, attempts } = outcome;
     await this.#context.results.persisted(result.requestId);

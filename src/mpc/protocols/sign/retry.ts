@@ -2,8 +2,8 @@
  * The retry policy for signing requests. A client may wait for up to a day and a session lasts at
  * most ten minutes, so one request can need many sessions. While the client has time left:
  *
- * - If the session expired, or was cancelled because another client with an equal request
- *   disconnected, retry at once.
+ * - If the session expired, here or on a holder, or was cancelled because another client with an
+ *   equal request disconnected, retry at once.
  * - If a retry fails because the key's share holders are busy, restarting or rate-limited, retry
  *   after a delay.
  * - Otherwise, return the error.

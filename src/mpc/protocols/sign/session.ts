@@ -83,6 +83,12 @@ const SILENCE_MS = SIGNING_TIMING.retryMaxMs;
 /** A session's start is gossiped only if it takes longer than this and is slow for its key. */
 const REPORT_DELAY_MS = 250;
 
+/**
+ * The fraction of a session's lifetime after which it may have expired on another host, whose clock
+ * can run slightly faster.
+ */
+const EXPIRY_FRACTION = 0.99;
+
 /** The metrics phase that each machine event starts. The values are metric labels. */
 const PHASES: Readonly<Record<string, string>> = {
   driving: 'driving',
@@ -104,6 +110,8 @@ export class SigningSession extends Session<SigningTypes> {
   readonly #informed: Set<PeerId>;
   readonly #approval: Approval | undefined;
   readonly #openedAtMs: number;
+  /** From this time on the monotonic clock, the session may have expired on other hosts. */
+  readonly #mayExpireAt: number;
   readonly #latency: LatencyReader;
   /**
    * The sends that wait for `release`, or undefined once it has been called. The machine runs while
@@ -148,6 +156,7 @@ export class SigningSession extends Session<SigningTypes> {
     this.#informed = new Set([context.self, signed.proposal.proposer, ...informed]);
     this.#approval = this.#createApproval();
     this.#openedAtMs = context.deps.clock.wallMs();
+    this.#mayExpireAt = context.deps.clock.now() + EXPIRY_FRACTION * signed.proposal.ttlMs;
     // Large messages would distort the key's latency estimate.
     this.#latency =
       body.pieces === undefined
@@ -339,6 +348,16 @@ export class SigningSession extends Session<SigningTypes> {
   /** The holders that refused the session, with their reasons. */
   get refusals(): ReadonlyMap<PeerId, Refusal> {
     return this.state.refused;
+  }
+
+  /**
+   * The holders that refused because the session had expired there. Each host has its own deadline
+   * timer, and such a refusal can arrive just before this host's timer fires. Its code does not say
+   * why the session ended, so it counts as an expiry only at the end of the session's lifetime.
+   */
+  get expiredHolders(): readonly PeerId[] {
+    if (this.#context.deps.clock.now() < this.#mayExpireAt) return [];
+    return [...this.refusals].flatMap(([peer, { code }]) => (code === 'CONFLICT' ? [peer] : []));
   }
 
   get wasRefused(): boolean {
