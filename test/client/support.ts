@@ -94,6 +94,8 @@ export interface ClientFixture {
 let hashing = 0;
 const digest = crypto.subtle.digest.bind(crypto.subtle);
 Object.defineProperty(crypto.subtle, 'digest', {
+  // A worker loads this file again after another test has reset the module cache.
+  configurable: true,
   value: (...args: Parameters<typeof digest>): Promise<ArrayBuffer> => {
     hashing++;
     return digest(...args).finally(() => hashing--);
