@@ -33,12 +33,6 @@ export function toBase32(bytes: Uint8Array): string {
   return text.toString('latin1');
 }
 
-/**
- * Copies ASCII text into a flat string. V8 stores a string that was built one character at a time
- * as a rope, at about 30 bytes per character. That adds up when thousands of them are map keys.
- */
-export const flatText = (text: string): string => Buffer.from(text, 'latin1').toString('latin1');
-
 /** @throws SyntaxError if the text is not valid output of {@link toBase32}. */
 export const fromBase32 = (text: string): Uint8Array => base32.baseDecode(text);
 
@@ -55,8 +49,9 @@ export const utf8Bytes = (text: string): Uint8Array => utf8.encode(text);
 export const varintBytes = (n: number): Uint8Array =>
   varint.encodeTo(n, new Uint8Array(varint.encodingLength(n)));
 
-export const sha256 = (bytes: Uint8Array): Uint8Array =>
-  fromBinary(crypto.hash('sha256', bytes, 'binary'));
+/** A string is hashed as UTF-8. */
+export const sha256 = (data: Uint8Array | string): Uint8Array =>
+  fromBinary(crypto.hash('sha256', data, 'binary'));
 
 export const sha512 = (bytes: Uint8Array): Uint8Array<ArrayBuffer> =>
   fromBinary(crypto.hash('sha512', bytes, 'binary'));

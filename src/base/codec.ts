@@ -6,22 +6,19 @@
  */
 import * as dagCbor from '@ipld/dag-cbor';
 import { CID } from 'multiformats/cid';
-import * as raw from 'multiformats/codecs/raw';
-import { create as createDigest } from 'multiformats/hashes/digest';
 import { z } from 'zod';
 import type { Epoch, PeerId, Term } from './brands.ts';
-import { equalBytes, flatText, sha256 } from './bytes.ts';
+import { equalBytes, sha256, toBase32 } from './bytes.ts';
 import { BzzzError } from './errors.ts';
 import { memoize } from './memoize.ts';
 import { readPlain, writePlain } from './plain-cbor.ts';
-
-const SHA2_256 = 0x12;
 
 /** Encodes a value deterministically. The value must not contain `undefined`. */
 export const encode = (value: unknown): Uint8Array => writePlain(value) ?? dagCbor.encode(value);
 
 /**
- * Decodes and validates untrusted bytes.
+ * Decodes and validates untrusted bytes. The result shares no memory with `bytes`, which may be a
+ * view into a network buffer.
  * @param name identifies the message in errors.
  * @throws BAD_MESSAGE if the bytes are too long, are not canonical DAG-CBOR, or do not match the
  * schema.
@@ -126,53 +123,53 @@ function withoutMust<T extends object>(message: T): Omit<T, 'must'> {
   return message;
 }
 
-/** Returns the CID that IPFS computes for a raw block (`bafkrei...`). */
-export const contentCid = (bytes: Uint8Array): CID =>
-  CID.createV1(raw.code, createDigest(SHA2_256, sha256(bytes)));
+/** The start of a CID: version 1, the codec `raw`, the hash SHA-256, and the length of the digest. */
+const CID_PREFIX = Uint8Array.of(1, 0x55, 0x12, 32);
 
-/** Returns the pin of some content: its CID as a string, which is suitable as a map key. */
-export const contentPin = (bytes: Uint8Array): string => flatText(contentCid(bytes).toString());
+/** Returns the binary form of the CID that IPFS computes for a raw block. */
+export function contentCidBytes(bytes: Uint8Array): Uint8Array {
+  const cid = new Uint8Array(CID_PREFIX.length + 32);
+  cid.set(CID_PREFIX);
+  cid.set(sha256(bytes), CID_PREFIX.length);
+  return cid;
+}
 
-const hash = z
-  .string()
-  .regex(/^[0-9a-f]{64}$/, 'expected 32 bytes in hex')
-  .transform((s) => s);
+export const contentCid = (bytes: Uint8Array): CID => CID.decode(contentCidBytes(bytes));
+
+/** Returns the pin of some content: its CID as text (`bafkrei...`). */
+export const contentPin = (bytes: Uint8Array): string => `b${toBase32(contentCidBytes(bytes))}`;
+
+/** Gives a schema's output a branded type. Unlike a transform, this costs nothing at run time. */
+const branded = <B extends T, T>(schema: z.ZodType<T, T>): z.ZodType<B, T> =>
+  schema as z.ZodType<B, T>;
+
+const hash = z.string().regex(/^[0-9a-f]{64}$/, 'expected 32 bytes in hex');
+const uint = z.int().min(0);
 
 /**
  * Schemas for field types that many messages share. Equal fields share one schema object, because
  * each takes several kilobytes.
  */
 export const field = {
-  /**
-   * Exactly `length` bytes. They are copied, because received bytes are views into network buffers.
-   */
+  /** Exactly `length` bytes. */
   bytes: memoize((length: number) =>
     z
       .instanceof(Uint8Array)
-      .refine((b) => b.length === length, { message: `expected ${length} bytes` })
-      .transform((b) => new Uint8Array(b)),
+      .refine((b) => b.length === length, { message: `expected ${length} bytes` }),
   ),
   bytesUpTo: memoize((max: number) =>
     z
       .instanceof(Uint8Array)
-      .refine((b) => b.length <= max, { message: `expected at most ${max} bytes` })
-      .transform((b) => new Uint8Array(b)),
+      .refine((b) => b.length <= max, { message: `expected at most ${max} bytes` }),
   ),
   text: memoize((max: number) => z.string().max(max)),
   /** An Ed25519 peer id in base58. */
-  peerId: z
-    .string()
-    .regex(/^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$/, 'expected an Ed25519 peer ID')
-    .transform((s) => s as PeerId),
-  uint: z.int().min(0),
-  epoch: z
-    .int()
-    .min(0)
-    .transform((n) => n as Epoch),
-  term: z
-    .int()
-    .min(0)
-    .transform((n) => n as Term),
+  peerId: branded<PeerId, string>(
+    z.string().regex(/^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$/, 'expected an Ed25519 peer ID'),
+  ),
+  uint,
+  epoch: branded<Epoch, number>(uint),
+  term: branded<Term, number>(uint),
   /** Lower-case hex of a 32-byte hash, branded by the caller. */
-  hash: <B extends string>() => hash as z.ZodPipe<z.ZodString, z.ZodTransform<B, string>>,
+  hash: <B extends string>() => branded<B, string>(hash),
 } as const;

@@ -188,7 +188,7 @@ function write(value: unknown, depth: number): boolean {
 }
 
 function writeMap(map: Record<string, unknown>, depth: number): boolean {
-  const keys = Object.keys(map).sort(compareKeys);
+  const keys = sortedKeys(map);
   if (!writeHead(MAP, keys.length, 0)) return false;
   for (const key of keys) {
     if (isSpecial(key) || !writeText(key) || !write(map[key], depth + 1)) return false;
@@ -196,7 +196,20 @@ function writeMap(map: Record<string, unknown>, depth: number): boolean {
   return true;
 }
 
-const compareKeys = (a: string, b: string): number => (precedes(a, b) ? -1 : 1);
+/** Insertion sort is several times as fast as `Array.sort` up to this many keys. */
+const FEW_KEYS = 24;
+
+function sortedKeys(map: object): readonly string[] {
+  const keys = Object.keys(map);
+  if (keys.length > FEW_KEYS) return keys.sort((a, b) => (precedes(a, b) ? -1 : 1));
+  for (let i = 1; i < keys.length; i++) {
+    const key = keys[i] as string;
+    let at = i;
+    for (; at > 0 && precedes(key, keys[at - 1] as string); at--) keys[at] = keys[at - 1] as string;
+    keys[at] = key;
+  }
+  return keys;
+}
 
 function writeText(text: string): boolean {
   const { length } = text;

@@ -14,7 +14,7 @@
  * changes case and escapes characters that are significant here.
  * @module
  */
-import { sha256, toBase32, utf8Bytes } from '../base/bytes.ts';
+import { sha256, toBase32 } from '../base/bytes.ts';
 import { formatQuery, type Query } from './query.ts';
 import { formatTemporal, type Temporal } from './temporal.ts';
 
@@ -85,4 +85,4 @@ const SERIES_TAG = 'ucxl/series/1\0';
 
 /** Returns the store key of a series: SHA-256(tag, series) in base32, 52 characters. */
 export const seriesId = (canonicalSeries: string): string =>
-  toBase32(sha256(utf8Bytes(SERIES_TAG + canonicalSeries)));
+  toBase32(sha256(SERIES_TAG + canonicalSeries));

@@ -17,7 +17,7 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import { compareBytes, compareText, equalBytes } from '../base/bytes.ts';
-import { contentCid } from '../base/codec.ts';
+import { contentCidBytes } from '../base/codec.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Tag } from '../base/tags.ts';
 import type { Namespace } from '../dht/store.ts';
@@ -170,4 +170,4 @@ function mergeOrdered(
 }
 
 const compareBodies = (a: Uint8Array, b: Uint8Array): number =>
-  compareBytes(contentCid(a).bytes, contentCid(b).bytes);
+  compareBytes(contentCidBytes(a), contentCidBytes(b));

@@ -20,11 +20,11 @@
  * because each part before the path is limited to 63 characters.
  * @module
  */
-import { base32 } from 'multiformats/bases/base32';
 import type { Epoch, PeerId } from '../base/brands.ts';
-import { fromHex, toBase32, toHex } from '../base/bytes.ts';
+import { fromBase32, fromHex, toBase32, toHex } from '../base/bytes.ts';
 import { field } from '../base/codec.ts';
 import { assert } from '../base/errors.ts';
+import { memoizeLast } from '../base/memoize.ts';
 import type { Address } from './address.ts';
 import { keyAgent, selfAgent } from './agents.ts';
 import { makeAddress } from './parse.ts';
@@ -73,28 +73,41 @@ export const registryAddress = (cluster: string, peer: PeerId): Address =>
 export const leaderAddress = (cluster: string): Address =>
   addressOf('leader', 'slurp', cluster, 'election', 'current');
 
+/** The first part of an address, if it is derived from the hash of a key or of a node. */
+const KEY_AGENT = /^g-[a-z2-7]{32}$/;
+const NODE_AGENT = /^n-[a-z2-7]{32}$/;
+const EPOCH = /^(?:0|[1-9][0-9]{0,8})$/;
+/** 52 characters hold 260 bits and an id has 256, so the last character carries only one bit. */
+const ID = /^[a-z2-7]{51}[aq]$/;
+
+/** To find the record type of an address, every type parses that address in turn. */
+const lastParsed = memoizeLast<ProtocolAddress | undefined>();
+
 /** @returns undefined if the address is not one of the well-known addresses. */
-export function parseProtocolAddress(address: Address): ProtocolAddress | undefined {
+export const parseProtocolAddress = (address: Address): ProtocolAddress | undefined =>
+  lastParsed([address], () => parseParts(address));
+
+function parseParts(address: Address): ProtocolAddress | undefined {
   const { agent, role, project: cluster, task, path } = address;
-  const id = decodeId(task);
-  switch (`${agentClass(agent)}:${role}`) {
-    case 'g-:group':
-      if (task !== 'key' || path !== 'public') return undefined;
+  switch (role) {
+    case 'group':
+      if (!KEY_AGENT.test(agent) || task !== 'key' || path !== 'public') return undefined;
       return { record: 'certificate', cluster, keyAgent: agent };
-    case 'n-:node':
-      if (task !== 'registry' || path !== 'self') return undefined;
+    case 'node':
+      if (!NODE_AGENT.test(agent) || task !== 'registry' || path !== 'self') return undefined;
       return { record: 'registry', cluster, agent };
-    case 'roster:chain':
-      if (task !== 'membership' || !/^(?:0|[1-9][0-9]{0,8})$/.test(path)) return undefined;
+    case 'chain':
+      if (agent !== 'roster' || task !== 'membership' || !EPOCH.test(path)) return undefined;
       return { record: 'membership', cluster, epoch: Number(path) as Epoch };
-    case 'leader:slurp':
-      if (task !== 'election' || path !== 'current') return undefined;
+    case 'slurp':
+      if (agent !== 'leader' || task !== 'election' || path !== 'current') return undefined;
       return { record: 'leader', cluster };
-    case 'mpc:sign':
-      if (id === undefined || path !== 'result') return undefined;
-      return { record: 'result', cluster, requestId: id };
-    case 'mpc:session':
-      return id === undefined ? undefined : sessionRecord(cluster, id, path);
+    case 'sign':
+      if (agent !== 'mpc' || !ID.test(task) || path !== 'result') return undefined;
+      return { record: 'result', cluster, requestId: decodeId(task) };
+    case 'session':
+      if (agent !== 'mpc' || !ID.test(task)) return undefined;
+      return sessionRecord(cluster, decodeId(task), path);
     default:
       return undefined;
   }
@@ -112,12 +125,6 @@ function sessionRecord(
   return { record: 'events', cluster, sessionId, author: author.data };
 }
 
-/**
- * The agent is the first part of an address. Returns its prefix if it is derived from a hash (`g-`
- * for a key, `n-` for a node), and any other agent unchanged.
- */
-const agentClass = (agent: string): string => /^([gn]-)[a-z2-7]{32}$/.exec(agent)?.[1] ?? agent;
-
 const addressOf = (
   agent: string,
   role: string,
@@ -133,8 +140,5 @@ function encodeId(id: string): string {
   return toBase32(bytes);
 }
 
-/** The inverse of {@link encodeId}. Returns undefined for any text that it cannot have produced. */
-function decodeId(name: string): string | undefined {
-  // 52 characters hold 260 bits and an id has 256, so the last character carries only one bit.
-  return /^[a-z2-7]{51}[aq]$/.test(name) ? toHex(base32.baseDecode(name)) : undefined;
-}
+/** The inverse of {@link encodeId}. */
+const decodeId = (name: string): string => toHex(fromBase32(name));

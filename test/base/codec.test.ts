@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { equalBytes, fromHex, taggedHash, toHex, utf8Bytes } from '../../src/base/bytes.ts';
-import { contentCid, decode, encode, field, wireObject } from '../../src/base/codec.ts';
+import { contentCid, contentPin, decode, encode, field, wireObject } from '../../src/base/codec.ts';
 
 const schema = z.strictObject({ v: z.literal(1), n: field.uint, b: field.bytes(4) });
 const good = { v: 1 as const, n: 7, b: Uint8Array.of(1, 2, 3, 4) };
@@ -59,11 +59,19 @@ describe('the DAG-CBOR codec', () => {
     expect(value.b).toEqual(good.b);
   });
 
+  it('also copies them out of a Buffer that needs the slow path', () => {
+    const frame = Buffer.from(encode({ b: new Uint8Array(100).fill(1), text: 'é' }));
+    const { b } = decode('x', wireObject({ b: field.bytes(100) }), frame, 200);
+    frame.fill(0);
+    expect(b).toStrictEqual(new Uint8Array(100).fill(1));
+  });
+
   it('computes the same CID for content as IPFS', () => {
     // Published CID of the bytes "hello world" as a raw block.
     expect(contentCid(utf8Bytes('hello world')).toString()).toBe(
       'bafkreifzjut3te2nhyekklss27nh3k72ysco7y32koao5eei66wof36n5e',
     );
+    expect(contentPin(utf8Bytes('hello world'))).toBe(String(contentCid(utf8Bytes('hello world'))));
   });
 });
 

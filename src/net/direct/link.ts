@@ -10,7 +10,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Timer } from '../../base/task.ts';
 import type { NetEnv } from '../common/env.ts';
-import { encodeFrame, FrameDecoder } from '../wire/frames.ts';
+import { encodeFrames, FrameDecoder } from '../wire/frames.ts';
 import { decodeDirectFrame, encodeDirectFrame, type Frame, type Hello, type Note } from './wire.ts';
 
 export interface LinkOptions {
@@ -135,10 +135,7 @@ export class DirectLink {
 
   #send(...frames: readonly Frame[]): void {
     try {
-      const parts = frames.map((frame) => encodeFrame(encodeDirectFrame(frame)));
-      const [only] = parts;
-      const one = parts.length === 1 && only !== undefined ? only : Buffer.concat(parts);
-      this.#full = !this.#stream.send(one);
+      this.#full = !this.#stream.send(encodeFrames(frames.map(encodeDirectFrame)));
       if (this.#full) this.#setWriteTimeout();
     } catch {
       // The stream is closed. Its close event is still to come, or fired before `start`.

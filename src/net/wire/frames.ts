@@ -12,13 +12,20 @@ const HEADER_BYTES = 4;
 /** The stream is reset if more than this many frames are waiting to be read. */
 const WAITING_FRAMES = 64;
 
-/** Prefixes a payload with its length. */
-export function encodeFrame(payload: Uint8Array): Uint8Array {
-  const frame = new Uint8Array(HEADER_BYTES + payload.length);
-  new DataView(frame.buffer).setUint32(0, payload.length);
-  frame.set(payload, HEADER_BYTES);
-  return frame;
+/** Prefixes each payload with its length, and joins the frames. */
+export function encodeFrames(payloads: readonly Uint8Array[]): Uint8Array {
+  const size = payloads.reduce((sum, { length }) => sum + HEADER_BYTES + length, 0);
+  const frames = new Uint8Array(size);
+  let at = 0;
+  for (const payload of payloads) {
+    for (let shift = 24; shift >= 0; shift -= 8) frames[at++] = payload.length >>> shift;
+    frames.set(payload, at);
+    at += payload.length;
+  }
+  return frames;
 }
+
+export const encodeFrame = (payload: Uint8Array): Uint8Array => encodeFrames([payload]);
 
 /** Initial buffer size for a frame that arrives in chunks. The buffer doubles as needed. */
 const FIRST_BYTES = 1_024;
@@ -26,7 +33,6 @@ const FIRST_BYTES = 1_024;
 /** An incremental decoder. It copies its input, because chunks are views into a shared buffer. */
 export class FrameDecoder {
   readonly #maxBytes: number;
-  readonly #header = new Uint8Array(HEADER_BYTES);
   #headerFilled = 0;
   #body = new Uint8Array(0);
   #bodyFilled = 0;
@@ -51,9 +57,8 @@ export class FrameDecoder {
     let at = 0;
     while (at < chunk.length) {
       if (this.#headerFilled < HEADER_BYTES) {
-        this.#header[this.#headerFilled++] = chunk[at++] ?? 0;
-        if (this.#headerFilled < HEADER_BYTES) continue;
-        this.#length = new DataView(this.#header.buffer).getUint32(0);
+        this.#length = this.#length * 256 + (chunk[at++] ?? 0);
+        if (++this.#headerFilled < HEADER_BYTES) continue;
         if (this.#length > this.#maxBytes) {
           throw new BzzzError('TOO_LARGE', 'received a frame that is too large', {
             why: `the frame is ${this.#length} bytes, and the limit is ${this.#maxBytes}`,
@@ -76,7 +81,7 @@ export class FrameDecoder {
     if (bytes <= this.#body.length) return;
     const doubled = Math.max(bytes, FIRST_BYTES, 2 * this.#body.length);
     const body = new Uint8Array(Math.min(this.#length, doubled));
-    body.set(this.#body.subarray(0, this.#bodyFilled));
+    body.set(this.#body);
     this.#body = body;
   }
 
@@ -85,6 +90,7 @@ export class FrameDecoder {
     this.#body = new Uint8Array(0);
     this.#bodyFilled = 0;
     this.#headerFilled = 0;
+    this.#length = 0;
     return frame;
   }
 }
