@@ -109,7 +109,7 @@ export function reopenAfterFailure(
       ? original.batch()
       : write(() => original.batch(...args))) as unknown as Database['batch'];
   db.get = (async (...args: unknown[]) => {
-    await settled();
+    if (reopening !== undefined) await settled();
     // Only the asynchronous `get` can wait for the database to open.
     const [key, options] = args as Parameters<Database['getSync']>;
     return db.status === 'open' ? db.getSync(key, options) : original.get(...args);

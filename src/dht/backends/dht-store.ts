@@ -14,6 +14,7 @@
  * @module
  */
 
+import { setMaxListeners } from 'node:events';
 import type { KadDHT } from '@libp2p/kad-dht';
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
@@ -21,6 +22,7 @@ import { deadline } from '../../base/deadline.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { Listeners } from '../../base/listeners.ts';
+import { memoizeLast } from '../../base/memoize.ts';
 import type { Cancel, Direct, Env, Service } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { AntiEntropy } from '../anti-entropy/anti-entropy.ts';
@@ -158,6 +160,7 @@ export class DhtStore implements RecordStore, Service {
   readonly #network: Listeners<NetworkEvent>;
   readonly repairer: Repairer;
   #stop = new AbortController();
+  readonly #combined = memoizeLast<AbortSignal>();
   #closed = false;
   #known: ReadonlySet<PeerId> = new Set();
   #health: HealthStatus;
@@ -423,7 +426,13 @@ export class DhtStore implements RecordStore, Service {
 
   #signalOf({ breakerOpen }: BreakerCallOptions): AbortSignal {
     const { signal } = this.#stop;
-    return breakerOpen === undefined ? signal : AbortSignal.any([signal, breakerOpen]);
+    if (breakerOpen === undefined) return signal;
+    return this.#combined([signal, breakerOpen], () => {
+      const either = AbortSignal.any([signal, breakerOpen]);
+      // Each running call adds a listener, and Node would warn about more than ten.
+      setMaxListeners(0, either);
+      return either;
+    });
   }
 
   async #probeNetwork(): Promise<string | undefined> {

@@ -29,14 +29,14 @@ export interface RecordsPort {
   /** Like `publish` with the role `author`, for a record that most replicas already store. */
   complete(address: string, bytes: Uint8Array): Promise<void>;
   /**
-   * Stores a local replica of a record, unless this host already has a record at that address.
+   * Stores a local replica of a signing result, unless this host already has a record at that address.
    * @returns the records that were already there.
    */
   keep(address: string, bytes: Uint8Array): Promise<readonly Uint8Array[]>;
   /**
    * Returns the records at an address. An address can hold one record per author.
-   * @param where `local` reads only this host's store and is fast. `anywhere` also queries the
-   * network.
+   * @param where `local` reads only this host's store and is fast, but finds only signing results.
+   * `anywhere` also queries the network.
    * @returns an empty list if there is no record or no peer responded.
    */
   candidates(address: string, where: 'local' | 'anywhere'): Promise<readonly Uint8Array[]>;

@@ -38,11 +38,11 @@ import { protocolNames } from '../../net/wire/protocols.ts';
 import { entryRecord, verifyEntryRecord } from '../../roster/entry-record.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { Store } from '../../storage/store.ts';
-import { contentLocation, prepareRecord, recordLocation } from '../../ucxl/locations.ts';
+import { contentLocation, prepareRecord } from '../../ucxl/locations.ts';
 import { NAMESPACES, recordNamespaces } from '../../ucxl/namespaces.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { membershipAddress } from '../../ucxl/protocol-addresses.ts';
-import { decodeCandidates, type RecordRules, requireKind } from '../../ucxl/records.ts';
+import type { RecordRules } from '../../ucxl/records.ts';
 import { Resolver } from '../../ucxl/resolver.ts';
 import { rosterKind } from '../../ucxl/roster-kind.ts';
 import type { Exchange } from '../../ucxl/versions/exchange.ts';
@@ -51,6 +51,7 @@ import { Announcements, announcementKind } from './announcements.ts';
 import { Content, type ContentDeps } from './content.ts';
 import { DecisionLinks } from './decision-links.ts';
 import type { DiskRollbacks } from './disk-rollbacks.ts';
+import { LocalResults } from './local-results.ts';
 import type { MemberBackends } from './member-backends.ts';
 import { RecordBackends } from './record-backends.ts';
 import { ResolverBackends } from './resolver-backends.ts';
@@ -123,11 +124,7 @@ export interface Records {
   readonly reads: ResolverBackends;
   /** How full this host's record store is. */
   readonly space: ValidatingDatastore['space'];
-  /**
-   * Stores a local replica of a record, unless this host already has a record at that address.
-   * Returns the records that were already there.
-   */
-  readonly keep: RecordsPort['keep'];
+  readonly localResults: LocalResults;
 }
 
 /** Creates the record rules and the validating datastore. Nothing is opened or started yet. */
@@ -271,23 +268,13 @@ export function planRecords(deps: RecordsDeps): RecordsPlan {
         emit: deps.emit,
         backend: config.resolverBackend,
       });
-      const keep: Records['keep'] = async (address, record) => {
-        const target = parseConcrete(address);
-        const location = recordLocation(recordRules, requireKind(recordRules, target), target);
-        const key = rules.key(location.namespace, location.suffix);
-        const stored = await datastore.stored(key);
-        if (stored !== undefined)
-          return decodeCandidates(stored).candidates.map(({ body }) => body);
-        await datastore.store(key, prepareRecord(recordRules, target, record).value);
-        return [];
-      };
       const switched = [reads.backends, sync];
       return {
         backends,
         resolver,
         counters,
         content,
-        keep,
+        localResults: new LocalResults({ ...shared, journal: ownWrites, recordRules }),
         versions,
         sync,
         reads,
@@ -334,7 +321,7 @@ function rulesOf({ roster, acceptedCertificate }: RecordsDeps, counters: Counter
 }
 
 /** Adapts the data layer to the interface that the threshold-signing service uses. */
-export function recordsPort({ resolver, keep }: Records): RecordsPort {
+export function recordsPort({ resolver, localResults }: Records): RecordsPort {
   return {
     async publish(address, bytes, as) {
       await resolver.publish(address, bytes, { background: as === 'witness' });
@@ -342,10 +329,10 @@ export function recordsPort({ resolver, keep }: Records): RecordsPort {
     async complete(address, bytes) {
       await resolver.publish(address, bytes, { shared: true });
     },
-    keep,
+    keep: (address, bytes) => localResults.keep(address, bytes),
     async candidates(address, where) {
-      const options = where === 'local' ? { localOnly: true } : {};
-      const replicas = await resolver.candidates(address, options);
+      if (where === 'local') return localResults.read(address);
+      const replicas = await resolver.candidates(address);
       return replicas.map(({ bytes }) => bytes);
     },
   };

@@ -14,7 +14,7 @@ import { z } from 'zod';
 import { BoundedMap } from '../../../../base/bounded-map.ts';
 import type { ClusterId, KeyId, PeerId, RequestId, SessionId } from '../../../../base/brands.ts';
 import { compareBytes, equalBytes, fromHex, toBase32, toHex } from '../../../../base/bytes.ts';
-import { contentCid, decode, encode, field, wireObject } from '../../../../base/codec.ts';
+import { contentCidBytes, decode, encode, field, wireObject } from '../../../../base/codec.ts';
 import { type OpenedEnvelope, openEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
@@ -126,11 +126,11 @@ export function openResult(
   if (envelope.length > LIMITS.candidateBytes) {
     throw new BzzzError('BAD_MESSAGE', `signature record is too large: ${envelope.length} bytes`);
   }
-  const bytes = new Uint8Array(envelope);
-  const cid = contentCid(bytes).bytes;
-  const name = `${clusterId} ${toHex(cid)}`;
+  const cid = contentCidBytes(envelope);
+  const name = toHex(cid);
   const cached = open === openEnvelope ? openedCache.get(name) : undefined;
-  if (cached !== undefined) return cached;
+  if (cached?.record.clusterId === clusterId) return cached;
+  const bytes = new Uint8Array(envelope);
   const { signer, payload } = open(resultDomain(clusterId), bytes);
   const record = decode('signature record', schema, payload, LIMITS.candidateBytes);
   if (record.clusterId !== clusterId || requestIdOf(record) !== record.requestId) {
@@ -144,7 +144,7 @@ export function openResult(
   return opened;
 }
 
-/** Cache by cluster and CID. The session, the DHT and readers all decode the same result. */
+/** Cache by CID. The session, the DHT and readers all decode the same result. */
 const openedCache = new BoundedMap<string, OpenedResult>(512);
 
 /** The inputs needed to verify a result. */
@@ -240,8 +240,8 @@ export const compareResults = (
 
 /** True if a result sorts before all the results that are already stored at its address. */
 export const replacesAll = (envelope: Uint8Array, stored: readonly Uint8Array[]): boolean => {
-  const own = { cid: contentCid(envelope).bytes };
-  return stored.every((other) => compareResults(own, { cid: contentCid(other).bytes }) < 0);
+  const own = { cid: contentCidBytes(envelope) };
+  return stored.every((other) => compareResults(own, { cid: contentCidBytes(other) }) < 0);
 };
 
 /**
