@@ -5,8 +5,9 @@
  */
 import { z } from 'zod';
 import { count, peerId, time, type ViewOf } from '../base/api-schemas.ts';
-import { sha256, toHex, utf8Bytes } from '../base/bytes.ts';
+import { sha256, toHex } from '../base/bytes.ts';
 import { decode, encode } from '../base/codec.ts';
+import { isoTime } from '../base/iso-time.ts';
 import { LIMITS } from '../base/limits.ts';
 import { redactText } from '../system/log/redact.ts';
 
@@ -79,7 +80,7 @@ export function encodeRow(
   const row: AuditRow = {
     seq: before.seq + 1,
     prev: before.hash,
-    time: new Date(wallMs).toISOString(),
+    time: isoTime(wallMs),
     actor: truncate(event.actor),
     action: truncate(event.action),
     ...(key === undefined ? {} : { key: truncate(key) }),
@@ -97,7 +98,7 @@ function bounded(details: Readonly<Record<string, Detail>>): Record<string, Deta
   let remaining = ROW_BYTES / 2;
   for (const [name, value] of Object.entries(details)) {
     const truncated = truncateDetail(value);
-    remaining -= utf8Bytes(name).length + utf8Bytes(String(truncated)).length + 4 * MAX_ITEMS;
+    remaining -= Buffer.byteLength(name) + Buffer.byteLength(String(truncated)) + 4 * MAX_ITEMS;
     if (remaining < 0) return out;
     out[name] = truncated;
   }

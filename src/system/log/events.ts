@@ -5,6 +5,7 @@
  * subscribers.
  * @module
  */
+import { isoTime } from '../../base/iso-time.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { BoundedQueue } from '../../base/queue.ts';
@@ -42,7 +43,7 @@ export class EventLog {
 
   emit(kind: string, data: Readonly<Record<string, unknown>> = {}): void {
     this.#before(kind, data);
-    const time = new Date(this.#clock.wallMs()).toISOString();
+    const time = isoTime(this.#clock.wallMs());
     const event = { id: this.#nextId++, time, kind, data };
     this.#history.push(event);
     if (this.#history.length > LIMITS.eventHistory) this.#history.shift();
