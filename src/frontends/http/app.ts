@@ -4,6 +4,7 @@
  * @module
  */
 import { randomBytes, randomUUID } from 'node:crypto';
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Hono } from 'hono';
 import { z } from 'zod';
 import type { Api } from '../../api/api.ts';
@@ -94,7 +95,7 @@ async function handle(
   serve: () => Promise<Response>,
 ): Promise<Response> {
   c.set('grant', 'anyone');
-  if (operation.isSecret) c.header('cache-control', 'no-store');
+  if (operation.isSecret) c.env.outgoing.setHeader('cache-control', 'no-store');
   try {
     await admit(deps, c);
   } catch (thrown) {
@@ -136,7 +137,7 @@ async function admit({ callers }: AppDeps, c: HttpContext): Promise<void> {
   if (typeof grant !== 'string') grant.ended.throwIfAborted();
 }
 
-function serveJson({ api, clock }: AppDeps, route: Route, c: HttpContext): Promise<Response> {
+async function serveJson({ api, clock }: AppDeps, route: Route, c: HttpContext): Promise<Response> {
   const { name, operation, download, status } = route;
   const request = { ...apiRequest(c, name, operation, clock), checkSyntax: () => checkUrl(c) };
   // A client must name the binary type explicitly. One that accepts any type gets JSON.
@@ -144,9 +145,22 @@ function serveJson({ api, clock }: AppDeps, route: Route, c: HttpContext): Promi
     return api.invoke(download, request, (stream) => sendBytes(c, stream, request.signal));
   }
   const meta = route.envelope === 'ucxi' ? responseMeta(c, clock) : undefined;
-  return api.invoke(operation, request, (result) =>
-    c.json((meta ? ucxiEnvelope(result, status, meta) : result) as object, status),
+  const json = await api.invoke(operation, request, (result) =>
+    JSON.stringify(meta ? ucxiEnvelope(result, status, meta) : result),
   );
+  return sendJson(c, status, json);
+}
+
+/** Writes to Node's response directly. A `Response` would pass the text through a web stream. */
+function sendJson(
+  { env: { incoming, outgoing } }: HttpContext,
+  status: number,
+  json: string,
+): Response {
+  closeIfUnread(incoming, outgoing);
+  const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(json) };
+  outgoing.writeHead(status, headers).end(json);
+  return RESPONSE_ALREADY_SENT;
 }
 
 const isTransit = (c: HttpContext): boolean => c.req.path.startsWith(TRANSIT_PATH);
