@@ -110,8 +110,12 @@ export function decodeScalar<P extends FROSTPoint<P>>(
   const { Fn } = group.Point;
   if (bytes.length !== Fn.BYTES) return undefined;
   let scalar = 0n;
-  for (let i = 0; i < bytes.length; i++) {
-    scalar = (scalar << 8n) | BigInt(bytes[Fn.isLE ? bytes.length - 1 - i : i] ?? 0);
+  // Each step of bigint arithmetic allocates, so take four bytes at a time. All scalars have 32.
+  for (let i = 0; i < bytes.length; i += 4) {
+    let word = 0;
+    for (let k = i; k < i + 4; k++)
+      word = word * 256 + (bytes[Fn.isLE ? bytes.length - 1 - k : k] ?? 0);
+    scalar = (scalar << 32n) | BigInt(word);
   }
   return scalar < Fn.ORDER ? scalar : undefined;
 }

@@ -9,7 +9,8 @@
 import { mulAddUnsafe } from '@noble/curves/abstract/curve.js';
 import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
 import { BoundedMap } from '../../base/bounded-map.ts';
-import { utf8Bytes } from '../../base/bytes.ts';
+import { toHex } from '../../base/bytes.ts';
+import { memoize } from '../../base/memoize.ts';
 import { checkElement, decodePoint, type Group } from './group.ts';
 import type { Message, NonceCommitment, SigningKey } from './types.ts';
 
@@ -42,6 +43,15 @@ interface CacheEntry extends Pick<PackageValues, 'groupCommitment' | 'bindingFac
   challenge?: bigint;
 }
 
+/** The number of group keys that are kept in validated form. */
+const CACHED_KEYS = 64;
+
+/** A valid group key, normalized as it is hashed. */
+interface HashedKey<P> {
+  readonly point: P;
+  readonly bytes: Uint8Array;
+}
+
 type WithGroupKey = Pick<SigningKey, 'groupKey'>;
 
 /** Functions that share one cache of package values. */
@@ -70,6 +80,17 @@ export function packageValues<P extends FROSTPoint<P>>(
   challenge: (groupCommitment: Uint8Array, groupKey: P, message: Message) => bigint,
 ): PackageFunctions {
   const cache = new BoundedMap<string, CacheEntry>(CACHED_PACKAGES);
+  const groupKeys = new BoundedMap<string, HashedKey<P>>(CACHED_KEYS);
+  const hashedKeyOf = ({ groupKey }: WithGroupKey): HashedKey<P> => {
+    const name = toHex(groupKey);
+    const known = groupKeys.get(name);
+    if (known !== undefined) return known;
+    const point = group.normalise(decodePoint(group, 'public key', groupKey));
+    const hashedKey = { point, bytes: point.toBytes() };
+    groupKeys.set(name, hashedKey);
+    return hashedKey;
+  };
+  const identifier = memoize((index: number) => group.Point.Fn.toBytes(BigInt(index)));
   const entryOf = (
     key: WithGroupKey,
     commitments: readonly NonceCommitment[],
@@ -77,12 +98,14 @@ export function packageValues<P extends FROSTPoint<P>>(
     own?: OwnNonces,
   ): CacheEntry => {
     const sorted = commitments.toSorted((a, b) => a.index - b.index);
-    const prefix = rhoPrefix(group, key.groupKey, sorted, h4);
+    // The input that all binding factors share (RFC 9591 §4.4).
+    const list = Buffer.concat(sorted.flatMap((c) => [identifier(c.index), c.hiding, c.binding]));
+    const prefix = Buffer.concat([hashedKeyOf(key).bytes, h4, tagged(group, 'com', list)]);
     const name = prefix.toString('latin1');
     const cached = cache.get(name);
     if (cached !== undefined) return cached;
     const bindingFactors = new Map(
-      sorted.map(({ index }) => [index, bindingFactor(group, prefix, index)]),
+      sorted.map(({ index }) => [index, bindingFactor(group, prefix, identifier(index))]),
     );
     const groupCommitment = computeGroupCommitment(group, sorted, bindingFactors, own);
     const values: CacheEntry = { groupCommitment, bindingFactors };
@@ -93,10 +116,7 @@ export function packageValues<P extends FROSTPoint<P>>(
     valuesOf(key, commitments, message, own) {
       const h4 = message instanceof Uint8Array ? h4Of(group, message) : message.h4;
       const values = entryOf(key, commitments, h4, own);
-      if (values.challenge === undefined) {
-        const groupKey = group.normalise(decodePoint(group, 'public key', key.groupKey));
-        values.challenge = challenge(values.groupCommitment, groupKey, message);
-      }
+      values.challenge ??= challenge(values.groupCommitment, hashedKeyOf(key).point, message);
       return { ...values, challenge: values.challenge };
     },
     groupCommitmentOf: (key, commitments, h4) => entryOf(key, commitments, h4).groupCommitment,
@@ -107,7 +127,7 @@ const tagged = <P extends FROSTPoint<P>>(
   group: Group<P>,
   tag: string,
   bytes: Uint8Array,
-): Uint8Array => group.hash(Buffer.concat([utf8Bytes(group.context + tag), bytes]));
+): Uint8Array => group.hash(Buffer.concat([Buffer.from(group.context + tag), bytes]));
 
 const h4Of = <P extends FROSTPoint<P>>(group: Group<P>, message: Uint8Array): Uint8Array =>
   tagged(group, H4_TAG, message);
@@ -154,37 +174,11 @@ function computeGroupCommitment<P extends FROSTPoint<P>>(
     .toBytes();
 }
 
-/**
- * Builds the input that all binding factors share: group key, message and commitments (RFC 9591
- * §4.4).
- */
-function rhoPrefix<P extends FROSTPoint<P>>(
-  group: Group<P>,
-  groupKey: Uint8Array,
-  sorted: readonly NonceCommitment[],
-  h4: Uint8Array,
-): Buffer {
-  const { Fn } = group.Point;
-  const list = sorted.flatMap(({ index, hiding, binding }) => [
-    Fn.toBytes(BigInt(index)),
-    hiding,
-    binding,
-  ]);
-  return Buffer.concat([
-    group.normalise(decodePoint(group, 'public key', groupKey)).toBytes(),
-    h4,
-    tagged(group, 'com', Buffer.concat(list)),
-  ]);
-}
-
-function bindingFactor<P extends FROSTPoint<P>>(
+const bindingFactor = <P extends FROSTPoint<P>>(
   group: Group<P>,
   prefix: Uint8Array,
-  index: number,
-): bigint {
-  const id = group.Point.Fn.toBytes(BigInt(index));
-  return group.hashToScalar(`${group.context}rho`, Buffer.concat([prefix, id]));
-}
+  identifier: Uint8Array,
+): bigint => group.hashToScalar(`${group.context}rho`, Buffer.concat([prefix, identifier]));
 
 /**
  * The challenge H2(R, group key, message) of RFC 9591 §4.6.
