@@ -18,7 +18,10 @@ import { signing } from './signing.ts';
 import type { FrostSuite, Sharing } from './types.ts';
 
 export function createSuite<P extends FROSTPoint<P>>(given: Ciphersuite<P>): FrostSuite {
-  const parts = { ...given, verify: memoiseVerify(given.verify) };
+  const verify = memoiseVerify(given.verify);
+  const parts = { ...given, verify };
+  const quick: typeof verify = (groupKey, message, signature) =>
+    verify(groupKey, message, signature, given.acceptsQuickly);
   const { name, group, publicKeyBytes } = parts;
   return {
     use: 'frost',
@@ -30,6 +33,7 @@ export function createSuite<P extends FROSTPoint<P>>(given: Ciphersuite<P>): Fro
     ...repairing(parts),
     ...interpolating(parts),
     verify: verifyAny(parts, group.pointBytes),
+    verifyQuickly: verifyAny({ ...parts, verify: quick }, group.pointBytes),
     publicKeyBytes,
   };
 }
