@@ -11,6 +11,7 @@ import type { LargeDeps, LargeMessages } from './large-messages.ts';
 import type { NonceExchange } from './nonce-exchange.ts';
 import type { OtSetups } from './ot-setups.ts';
 import type { Outbox } from './outbox.ts';
+import type { ResultBatches } from './result-batches.ts';
 import type { ResultCache } from './result-cache.ts';
 
 export interface SignDeps {
@@ -25,6 +26,8 @@ export interface SignDeps {
 export interface SignContext extends ProtocolContext {
   /** Finds, caches and publishes finished signatures. */
   readonly results: ResultCache;
+  /** Sends results to the holders that took no part in their sessions. */
+  readonly resultBatches: ResultBatches;
   /** Exchanges nonce commitments in advance, so that a signature takes one round trip. */
   readonly nonces: NonceExchange;
   /** The pairwise state that ECDSA signers need. */

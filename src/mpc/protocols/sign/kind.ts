@@ -53,6 +53,7 @@ import type { CheckedRequest } from './plan-signature.ts';
 import { checkSignRequest, withNewEpoch } from './plan-signature.ts';
 import type { SignResult } from './requests.ts';
 import { SignRequests } from './requests.ts';
+import { ResultBatches } from './result-batches.ts';
 import { ResultCache } from './result-cache.ts';
 import { refusalOf } from './send-proposal.ts';
 import { SigningSessions } from './sessions.ts';
@@ -78,6 +79,7 @@ export class SignKind implements SessionKind<SignProposal> {
       ...context,
       large,
       results: new ResultCache({ ...deps, outbox, answers, large }, clusterId, isBusy),
+      resultBatches: new ResultBatches(deps.clock, isBusy),
       nonces: new NonceExchange({
         ...deps,
         clusterId,
@@ -272,20 +274,23 @@ export class SignKind implements SessionKind<SignProposal> {
   }
 
   flush(): Promise<void> {
+    this.context.resultBatches.flush();
     return this.context.results.flush();
   }
 
   close(): void {
-    const { nonces, otSetups, results, large } = this.context;
+    const { nonces, otSetups, results, resultBatches, large } = this.context;
     this.#sessions.close();
     this.#unsubscribe?.();
     nonces.close();
     otSetups.close();
     results.close();
+    resultBatches.close();
     large.close();
   }
 
   get timers(): number {
-    return this.#sessions.timers + this.context.results.timers + this.context.large.timers;
+    const { results, resultBatches, large } = this.context;
+    return this.#sessions.timers + results.timers + resultBatches.timers + large.timers;
   }
 }

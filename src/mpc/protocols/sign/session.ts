@@ -543,10 +543,11 @@ export class SigningSession extends Session<SigningTypes> {
       if (this.#existed || (this.ended && isPrivate(this.#start))) return;
       if (!mayInvite(peer, this, this.#context)) return;
       this.#informed.add(peer);
-      this.#context.background(
-        'send a proposal',
-        sendProposal(this, peer, envelope, this.#context),
-      );
+      const { background, resultBatches } = this.#context;
+      const send = (): void =>
+        background('send a proposal', sendProposal(this, peer, envelope, this.#context));
+      if (this.ended) resultBatches.add(send);
+      else send();
     } else if (envelope !== null) {
       this.#context.registry.send(this.sid, [peer], envelope);
     }

@@ -172,9 +172,8 @@ export class SigningSessions {
 
   /** Cancels this host's part in every running session of a key. */
   cancelAll(keyId: KeyId, reason: string): void {
-    for (const session of this.list()) {
-      if (session.signed.proposal.keyId === keyId && !session.ended)
-        session.cancel(this.#context.self, reason);
+    for (const session of this.running()) {
+      if (session.signed.proposal.keyId === keyId) session.cancel(this.#context.self, reason);
     }
   }
 
