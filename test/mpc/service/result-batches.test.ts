@@ -73,3 +73,27 @@ describe('a holder whose result is waiting for a batch', () => {
     await until('it has the result', hasResult);
   });
 });
+
+describe('a key with two disjoint sets of signers', () => {
+  it('S6: has no result that waits for a batch', async () => {
+    const cluster = await TestCluster.start(4);
+    onTestFinished(() => cluster.stop());
+    const { party } = cluster.node(0);
+    await party.createKey({ name: 'k', suite: 'ed25519', threshold: 2, parties: 4 }, forever());
+    await keyEverywhere(cluster);
+    const contexts = cluster.nodes.map((node) => node.party.kinds.sign.context);
+    const adds = contexts.map(({ resultBatches }) =>
+      vi.spyOn(resultBatches, 'add').mockImplementation(() => {}),
+    );
+    const { context } = party.kinds.sign;
+    const key = context.deps.keyring.get('k').key;
+    context.nonces.fill(key);
+    await until('the pool is filled', () => context.nonces.ready(key) > 0);
+    const request = { key: 'k', message: utf8Bytes('text'), fresh: false };
+    const { requestId } = await party.sign(request, forever());
+    expect(adds.flatMap(({ mock }) => mock.calls)).toEqual([]);
+    await until('every holder has the result', () =>
+      contexts.every(({ results }) => results.ofRequest(requestId as never) !== undefined),
+    );
+  });
+});

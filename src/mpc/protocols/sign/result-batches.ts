@@ -3,8 +3,8 @@
  * other sessions running, those results wait briefly and then leave together, so that they share
  * one write to the socket and one disk commit on the receiver.
  *
- * No guarantee depends on these messages. Any threshold of the holders includes one that took part
- * in the session, and that holder gets the result at once (invariant S6 in
+ * Results wait only if the key's threshold is a majority of its holders. Any threshold of the
+ * holders then includes a signer, which gets the result at once (invariant S6 in
  * docs/reference/invariants.md).
  * @module
  */

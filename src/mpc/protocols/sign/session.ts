@@ -546,11 +546,22 @@ export class SigningSession extends Session<SigningTypes> {
       const { background, resultBatches } = this.#context;
       const send = (): void =>
         background('send a proposal', sendProposal(this, peer, envelope, this.#context));
-      if (this.ended) resultBatches.add(send);
+      if (this.#mayDelayResult(peer)) resultBatches.add(send);
       else send();
     } else if (envelope !== null) {
       this.#context.registry.send(this.sid, [peer], envelope);
     }
+  }
+
+  /**
+   * Whether the session has a result that may reach `peer` late. Every set of `threshold` holders
+   * must include a signer, which gets the result at once. Otherwise such a set could sign an equal
+   * request again (invariant S6).
+   */
+  #mayDelayResult(peer: PeerId): boolean {
+    const { parties, threshold } = this.#start.key;
+    const signers = this.state.result?.record.signers;
+    return signers !== undefined && !signers.includes(peer) && 2 * threshold > parties.length;
   }
 
   /** Gossips only the events that help an operator to understand the session later. */
