@@ -13,7 +13,8 @@
  * triples the cost. The other holds the hashes of envelopes that have already been verified.
  *
  * All hosts must agree on which envelopes are valid, and OpenSSL defines that. libsodium is faster
- * and accepts a subset. It therefore runs first, and OpenSSL decides on whatever it rejects.
+ * and accepts a subset: it checks the same equation, and is stricter about points of small order
+ * and non-canonical keys. It therefore runs first, and OpenSSL decides on whatever it rejects.
  * @module
  */
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
@@ -23,7 +24,7 @@ import { BoundedMap } from './bounded-map.ts';
 import type { PeerId } from './brands.ts';
 import { taggedHashHex, toHex, utf8Bytes, varintBytes } from './bytes.ts';
 import { BzzzError } from './errors.ts';
-import { nativeSodium, sodiumAccepts, sodiumFor } from './native-sodium.ts';
+import { type NativeSodium, nativeSodium } from './native-sodium.ts';
 import type { Signer } from './ports.ts';
 
 /** All envelopes have this payload type. Only the domain distinguishes them. */
@@ -50,6 +51,12 @@ export function createSigner(key: Ed25519PrivateKey): Signer {
     },
   };
 }
+
+/** OpenSSL hashes faster than libsodium, which outweighs its slower arithmetic above this size. */
+const SODIUM_BYTES = 16_384;
+
+const sodiumFor = (data: Uint8Array): NativeSodium | undefined =>
+  data.length <= SODIUM_BYTES ? nativeSodium().addon : undefined;
 
 /** Ed25519 is deterministic, so both libraries create the same signature. */
 function signerOf(key: Ed25519PrivateKey): (data: Uint8Array) => Uint8Array {
@@ -211,7 +218,9 @@ function verifySigner(domain: string, bytes: Uint8Array, parts: Parts): PeerId {
   const { publicKey, payload, signature } = parts;
   const { key, peerId } = importKey(publicKey);
   const data = signedBytes(domain, payload);
-  const isValid = sodiumAccepts(publicKey, data, signature) || verify(null, data, key, signature);
+  const isValid =
+    sodiumFor(data)?.crypto_sign_verify_detached(signature, data, publicKey) === true ||
+    verify(null, data, key, signature);
   if (!isValid) {
     throw new BzzzError('BAD_MESSAGE', 'invalid message signature', {
       why: 'the message was modified, or was signed for a different purpose or cluster',

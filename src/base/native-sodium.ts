@@ -49,24 +49,3 @@ export function nativeSodium(): Loaded {
   }
   return loaded;
 }
-
-/** OpenSSL hashes faster than libsodium, which outweighs its slower arithmetic above this size. */
-const SIGNED_BYTES = 16_384;
-
-/** Returns the addon if it is the fastest way to sign or verify `message` with Ed25519. */
-export const sodiumFor = (message: Uint8Array): NativeSodium | undefined =>
-  message.length <= SIGNED_BYTES ? nativeSodium().addon : undefined;
-
-/**
- * A fast first check of an Ed25519 signature. libsodium accepts a subset of what OpenSSL accepts: it
- * checks the same equation, and is stricter about points of small order and non-canonical keys. If
- * this returns false, the caller must let OpenSSL decide.
- */
-export const sodiumAccepts = (
-  key: Uint8Array,
-  message: Uint8Array,
-  signature: Uint8Array,
-): boolean =>
-  key.length === 32 &&
-  signature.length === 64 &&
-  sodiumFor(message)?.crypto_sign_verify_detached(signature, message, key) === true;

@@ -15,19 +15,14 @@ const torsion = ED25519_TORSION_SUBGROUP.map((hex) => Point.fromHex(hex));
 /** Reloads the modules, so that their caches are empty. */
 async function load(hasAddon: boolean) {
   vi.resetModules();
-  const missing = () => {
-    throw new Error('no addon');
-  };
-  if (!hasAddon) vi.doMock('node:module', () => ({ createRequire: () => missing }));
-  const loaded = {
+  const path = '../../src/base/native-sodium.ts';
+  if (hasAddon) vi.doUnmock(path);
+  else vi.doMock(path, () => ({ nativeSodium: () => ({ error: new Error('no addon') }) }));
+  return {
     ...(await import('../../src/base/native-sodium.ts')).nativeSodium(),
     ...(await import('../../src/base/envelope.ts')),
     ...(await import('../../src/mpc/suites/encoded-sodium.ts')),
-    ...(await import('../../src/mpc/suites/ed25519.ts')),
   };
-  vi.doUnmock('node:module');
-  vi.resetModules();
-  return loaded;
 }
 
 const native = await load(true);
@@ -63,34 +58,6 @@ describe('the libsodium addon', () => {
   it('loads, unless it needs a newer glibc', () => {
     expect(portable.addon).toBeUndefined();
     if (native.addon === undefined) expect(String((native.error as Error).cause)).toMatch(/GLIBC/);
-  });
-
-  it('never changes the verdict on a threshold signature', () => {
-    const message = Uint8Array.of(1);
-    const { verify, verifyQuickly } = native.ed25519Suite;
-    const verdicts = new Set<boolean>();
-    for (const [a, r] of [
-      [5n, 7n],
-      [0n, 7n],
-      [5n, 0n],
-    ] as const) {
-      for (const [inKey, inNonce] of torsion.flatMap((one) => torsion.map((two) => [one, two]))) {
-        const publicKey = BASE.multiplyUnsafe(a).add(inKey!).toBytes();
-        const nonce = BASE.multiplyUnsafe(r).add(inNonce!).toBytes();
-        const digest = createHash('sha512')
-          .update(nonce)
-          .update(publicKey)
-          .update(message)
-          .digest();
-        const response = Fn.add(r, Fn.mul(Fn.create(bytesToNumberLE(digest)), a));
-        const signature = Uint8Array.of(...nonce, ...Fn.toBytes(response));
-        const isValid = verifyQuickly(publicKey, message, signature);
-        expect(isValid).toBe(verify(publicKey, message, signature));
-        verdicts.add(isValid);
-      }
-    }
-    expect(verdicts.size).toBe(2);
-    expect(verifyQuickly(BASE.toBytes(), message, new Uint8Array(63))).toBe(false);
   });
 
   it('creates the same envelopes as OpenSSL', () => {

@@ -136,7 +136,6 @@ export function toyDkg(): FrostSuite {
     verifyShare: never,
     aggregate: never,
     verify: never,
-    verifyQuickly: never,
     publicKeyBytes: (groupKey) => groupKey,
     deal(share, dealers, threshold, parties, random) {
       const constant = mod(numberOf(share.signingShare) * lambda(share.index, dealers));

@@ -236,7 +236,6 @@ export function toySuite(): ToySuite {
       return { ok: false, culprits };
     },
     verify,
-    verifyQuickly: verify,
     publicKeyBytes: (groupKey) => groupKey,
     deal: unsupported,
     checkDeal: unsupported,

@@ -37,8 +37,6 @@ export interface Ciphersuite<P extends FROSTPoint<P>> {
   adjustOutcome(commitments: readonly P[]): readonly P[];
   encodeSignature(nonce: Uint8Array, response: Uint8Array): Uint8Array;
   verify(groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean;
-  /** A faster verifier. It must not accept a signature that `verify` rejects. */
-  acceptsQuickly?(groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean;
   publicKeyBytes(groupKey: Uint8Array): Uint8Array;
 }
 

@@ -18,10 +18,7 @@ import { signing } from './signing.ts';
 import type { FrostSuite, Sharing } from './types.ts';
 
 export function createSuite<P extends FROSTPoint<P>>(given: Ciphersuite<P>): FrostSuite {
-  const verify = memoiseVerify(given.verify);
-  const parts = { ...given, verify };
-  const quick: typeof verify = (groupKey, message, signature) =>
-    verify(groupKey, message, signature, given.acceptsQuickly);
+  const parts = { ...given, verify: memoiseVerify(given.verify) };
   const { name, group, publicKeyBytes } = parts;
   return {
     use: 'frost',
@@ -33,7 +30,6 @@ export function createSuite<P extends FROSTPoint<P>>(given: Ciphersuite<P>): Fro
     ...repairing(parts),
     ...interpolating(parts),
     verify: verifyAny(parts, group.pointBytes),
-    verifyQuickly: verifyAny({ ...parts, verify: quick }, group.pointBytes),
     publicKeyBytes,
   };
 }

@@ -8,7 +8,6 @@ import { createFROST } from '@noble/curves/abstract/frost.js';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { sha512, toHex } from '../../base/bytes.ts';
-import { sodiumAccepts } from '../../base/native-sodium.ts';
 import { createSuite } from './create-suite.ts';
 import { encodedEd25519 } from './encoded-sodium.ts';
 import { decodePoint, type Group } from './group.ts';
@@ -89,6 +88,5 @@ export const ed25519Suite: FrostSuite = createSuite<EdwardsPoint>({
     const key = keyObject(groupKey);
     return key !== undefined && verify(null, message, key, signature);
   },
-  acceptsQuickly: sodiumAccepts,
   publicKeyBytes: (groupKey) => new Uint8Array(groupKey),
 });

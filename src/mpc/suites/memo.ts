@@ -59,23 +59,17 @@ function withCachedResults<P extends MemoPoint>(point: P, torsionFree: boolean):
   });
 }
 
-type Verify = (groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array) => boolean;
-
 /**
  * Wraps `verify` with a cache of valid signatures. The aggregating host verifies each signature
  * twice: after aggregation, and again when it checks the record in which it stores the signature.
- *
- * The returned function takes an optional faster verifier, which it tries after the cache. The cache
- * holds only signatures that `verify` has accepted.
  */
 export function memoiseVerify(
-  verify: Verify,
-): (...args: [...Parameters<Verify>, acceptsQuickly?: Verify | undefined]) => boolean {
+  verify: (groupKey: Uint8Array, message: Uint8Array, signature: Uint8Array) => boolean,
+): typeof verify {
   const valid = new BoundedMap<string, true>(MEMO_SIGNATURES);
-  return (groupKey, message, signature, acceptsQuickly) => {
+  return (groupKey, message, signature) => {
     const name = taggedHashHex('bzzz/verified/1', groupKey, message, signature);
     if (valid.get(name) === true) return true;
-    if (acceptsQuickly?.(groupKey, message, signature) === true) return true;
     const isValid = verify(groupKey, message, signature);
     if (isValid) valid.set(name, true);
     return isValid;

@@ -337,11 +337,6 @@ export interface FrostSuite extends Sharing {
   ): Aggregate;
   /** Verifies a signature independently of the signing code. Returns false for malformed input. */
   verify(groupKey: Uint8Array, message: Message, signature: Uint8Array): boolean;
-  /**
-   * Gives the same result as `verify`, but may use the library that the signing code uses. It is for
-   * signatures that the aggregating host has already checked with `verify`.
-   */
-  verifyQuickly(groupKey: Uint8Array, message: Message, signature: Uint8Array): boolean;
 }
 
 /** A suite whose keys create ECDSA signatures (ecdsa.ts). */

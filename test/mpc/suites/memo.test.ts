@@ -23,12 +23,6 @@ describe('memoiseVerify', () => {
     expect(computed).toBe(3);
   });
 
-  it('does not cache what only the faster verifier has accepted', () => {
-    const verify = memoiseVerify(() => false);
-    expect(verify(key, message, bad, () => true)).toBe(true);
-    expect(verify(key, message, bad)).toBe(false);
-  });
-
   it('includes the key and the message in the cache key', () => {
     const verify = memoiseVerify((k, m, s) => k === key && m === message && s === good);
     expect(verify(key, message, good)).toBe(true);

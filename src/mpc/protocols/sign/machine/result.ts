@@ -154,7 +154,7 @@ export interface ResultContext
 }
 
 /**
- * Verifies a result.
+ * Verifies a result, using an implementation that is independent of the signing code.
  * @throws BAD_MESSAGE if the author, key, signers, message or signature is wrong.
  */
 export function verifyResult(opened: OpenedResult, context: ResultContext): VerifiedResult {
@@ -227,7 +227,7 @@ function verifySignature(opened: OpenedResult, context: ResultContext): Verified
 }
 
 function isValid(signature: Uint8Array, { key, message, ecdsa, suite }: ResultContext): boolean {
-  if (suite.use === 'frost') return suite.verifyQuickly(key.groupKey, message, signature);
+  if (suite.use === 'frost') return suite.verify(key.groupKey, message, signature);
   if (ecdsa === undefined || !(message instanceof Uint8Array)) return false;
   return verifyEcdsa(ecdsa.suite, ecdsa.publicKey, ecdsa.hash, message, signature);
 }
