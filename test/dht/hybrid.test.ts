@@ -274,6 +274,19 @@ describe('after the backlog overflows while the network works', () => {
     await at.stop();
   });
 
+  it('an outage that interrupted the previous pass does not extend the cooldown', async () => {
+    const at = await hybridFixture();
+    // The first pass starts during the outage, and waits for its end.
+    await openBreaker(at);
+    await at.advance(200_000, 5_000);
+    at.network.mode = 'up';
+    await at.advance(120_000, 1_000);
+    const texts = await burst(at, 'burst');
+    await at.advance(12_000);
+    expect(unreplicated(at, texts)).toBe(0);
+    await at.stop();
+  });
+
   it('one pass runs even if a failing member keeps the backlog full', async () => {
     const at = await hybridFixture();
     await at.advance(80_000, 1_000);

@@ -94,6 +94,8 @@ export class AntiEntropy implements Service {
   readonly #cooldown: Timer;
   /** Whether a pass has been requested or is running. */
   #isPassPending = false;
+  /** When the running pass started, or restarted after the state `waiting`. */
+  #passStartedAt = 0;
 
   constructor(options: AntiEntropyOptions, deps: AntiEntropyDeps) {
     const { clock, random, log, counters, requests } = deps;
@@ -158,6 +160,7 @@ export class AntiEntropy implements Service {
   useNetwork(isUsed: boolean): void {
     if (isUsed && this.#state === 'waiting') {
       this.#state = 'working';
+      this.#passStartedAt = this.#clock.now();
       this.#resume();
       this.replicator.start();
       if (this.replicator.isIncomplete) this.#requestPass();
@@ -179,8 +182,9 @@ export class AntiEntropy implements Service {
     this.republisher.passSoon();
   }
 
-  #startCooldown(passMs: number): void {
+  #startCooldown(): void {
     this.#isPassPending = false;
+    const passMs = this.#clock.now() - this.#passStartedAt;
     const ms = Math.max(PASS_COOLDOWN.minMs, PASS_COOLDOWN.factor * passMs);
     this.#cooldown.set(ms, () => this.#checkOverflow());
   }
@@ -191,11 +195,10 @@ export class AntiEntropy implements Service {
    */
   #batchRunner(replicaSync: ReplicaSync) {
     let dropped = 0;
-    let startedAt = 0;
     return async (from: string, signal: AbortSignal): Promise<string | undefined> => {
       if (from === '') {
         dropped = this.replicator.dropped;
-        startedAt = this.#clock.now();
+        this.#passStartedAt = this.#clock.now();
         this.#isPassPending = true;
       }
       let next: string | undefined;
@@ -205,8 +208,7 @@ export class AntiEntropy implements Service {
         return next;
       } finally {
         // A failure also ends the pass.
-        if (next === undefined && !signal.aborted)
-          this.#startCooldown(this.#clock.now() - startedAt);
+        if (next === undefined && !signal.aborted) this.#startCooldown();
       }
     };
   }
