@@ -1,7 +1,9 @@
 /** Edge cases of requests: duplicates, too few participants and invalid input. */
 import { rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { RESULT_BATCH_MS } from '../../src/mpc/protocols/sign/result-batches.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 
@@ -66,6 +68,8 @@ describe('S6: duplicate requests', () => {
         cluster.node(i).json<Signed>(['sign', 'edge', '--message', `same ${round}`]);
       const [a, b] = await Promise.all([ask(0), ask(1)]);
       expect(b.signature).toBe(a.signature);
+      // The third holder may get the result in a batch, because two sessions were running.
+      await sleep(RESULT_BATCH_MS);
       const third = await ask(2);
       expect(third).toMatchObject({ cached: true, signature: a.signature, address: a.address });
       await expectNoneSince(before, 2);
