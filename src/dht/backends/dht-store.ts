@@ -160,7 +160,8 @@ export class DhtStore implements RecordStore, Service {
   readonly #network: Listeners<NetworkEvent>;
   readonly repairer: Repairer;
   #stop = new AbortController();
-  readonly #combined = memoizeLast<AbortSignal>();
+  /** Caches the signal that aborts when the store stops or the breaker opens. */
+  readonly #stopOrBreaker = memoizeLast<AbortSignal>();
   #closed = false;
   #known: ReadonlySet<PeerId> = new Set();
   #health: HealthStatus;
@@ -427,7 +428,7 @@ export class DhtStore implements RecordStore, Service {
   #signalOf({ breakerOpen }: BreakerCallOptions): AbortSignal {
     const { signal } = this.#stop;
     if (breakerOpen === undefined) return signal;
-    return this.#combined([signal, breakerOpen], () => {
+    return this.#stopOrBreaker([signal, breakerOpen], () => {
       const either = AbortSignal.any([signal, breakerOpen]);
       // Each running call adds a listener, and Node would warn about more than ten.
       setMaxListeners(0, either);
