@@ -16,7 +16,7 @@ import {
   type Scope,
   type TokenGrant,
 } from '../auth/scope.ts';
-import { type BzzzError, toBzzzError } from '../base/errors.ts';
+import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
 import { runAs } from '../system/limits/sender.ts';
 import { type CallRecord, isKeyAction, readEvent, writeEvent } from './audit-events.ts';
@@ -168,7 +168,13 @@ export class Api {
     const target = token && scope !== 'read' ? operation.target?.(context, call) : undefined;
     if (target !== undefined) checkTarget(grant, target);
 
-    const run = async (): Promise<Result> => operation.run(context, { ...call, target });
+    const run = async (): Promise<Result> => {
+      try {
+        return await operation.run(context, { ...call, target });
+      } catch (thrown) {
+        throw daemon?.node?.isClosed === true ? afterShutdown(thrown) : thrown;
+      }
+    };
     return operation.isExpensive ? this.#shedder.run(signal, run) : run();
   }
 
@@ -186,6 +192,16 @@ export class Api {
       this.#deps.record(readEvent(auditRead, record));
     }
   }
+}
+
+/**
+ * The API keeps serving while the node shuts down, so a request can find the store closed. That is
+ * no disk failure, and the client should retry on another host.
+ */
+function afterShutdown(thrown: unknown): unknown {
+  const { code } = toBzzzError(thrown);
+  if (code !== 'DISK_FAILED' && code !== 'INTERNAL') return thrown;
+  return new BzzzError('DRAINING', 'this host is shutting down', { cause: thrown });
 }
 
 /** Returns the operation's `keyScope` if only that admits the token, and otherwise its `scope`. */

@@ -89,6 +89,7 @@ export class Node {
   readonly #announcement: Timer;
   readonly #listening = Promise.withResolvers<void>();
   #draining = false;
+  #isClosed = false;
 
   private constructor(parts: NodeComponents, deps: NodeDeps) {
     this.deps = deps;
@@ -136,6 +137,11 @@ export class Node {
 
   get draining(): boolean {
     return this.#draining;
+  }
+
+  /** True once a shutdown has begun to close the store. */
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /** The reasons why this node is not ready; empty if it is. */
@@ -256,6 +262,7 @@ export class Node {
     this.deps.recorder.attach(undefined);
     await this.audit.close();
     await this.tokens.stop();
+    this.#isClosed = true;
     await this.store.close();
   }
 
