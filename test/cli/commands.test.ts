@@ -717,7 +717,8 @@ describe('streams', () => {
         () => {
           h.node.events.emit('session.completed', { sid: 'aa' });
           h.node.events.emit('peer.lost', {});
-          return children.every(({ text }) => text().includes('session.completed'));
+          // Only the second `session.completed` proves that a `peer.lost` came before it.
+          return children.every(({ text }) => text().split('session.completed').length > 2);
         },
         { timeout: 15_000 },
       )
