@@ -196,7 +196,7 @@ function writeMap(map: Record<string, unknown>, depth: number): boolean {
   return true;
 }
 
-/** Insertion sort is several times as fast as `Array.sort` up to this many keys. */
+/** Up to this many keys are sorted by insertion, which avoids the setup cost of `Array.sort`. */
 const FEW_KEYS = 24;
 
 function sortedKeys(map: object): readonly string[] {
