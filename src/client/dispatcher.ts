@@ -17,7 +17,13 @@ import {
   UNKNOWN_LOAD,
 } from './load-balancer.ts';
 import type { ReachabilityEvent } from './reachability.ts';
-import { type CallKind, isHostError, isUnavailable, shouldFailOver } from './retry-policy.ts';
+import {
+  type CallKind,
+  isHostError,
+  isLagging,
+  isUnavailable,
+  shouldFailOver,
+} from './retry-policy.ts';
 import { onAbort } from './signals.ts';
 
 export interface Call<T> extends Pick<HostRequest, 'method' | 'path' | 'body' | 'isLong'> {
@@ -118,9 +124,8 @@ export class Dispatcher {
   async run<T>(call: Call<T>): Promise<T> {
     const { clock, report } = this.#deps;
     const end = clock.now() + call.timeoutMs;
-    let error: BzzzError | undefined;
-    for (let round = 0; round <= this.#options.retryAttempts; round++) {
-      if (round > 0 && !(await this.#backOff(round, end, call.signal))) break;
+    let error: BzzzError;
+    for (let round = 0; ; round++) {
       const attempt = await this.#round(call, end);
       if ('value' in attempt) {
         report('responded');
@@ -132,9 +137,15 @@ export class Dispatcher {
         throw error;
       }
       if (attempt.allRefused && !report('refused')) break;
+      // Keep asking a lagging host, but leave each host enough time to respond. Otherwise the last
+      // round would time out, and hide the cause.
+      const isWaiting = isLagging(error);
+      if (!isWaiting && round >= this.#options.retryAttempts) break;
+      const lastStart = isWaiting ? end - MIN_ATTEMPT_MS : end;
+      if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
     }
-    if (error === undefined || isUnavailable(error)) report('failed');
-    throw error ?? timeoutError('the hosts', call.timeoutMs);
+    if (isUnavailable(error)) report('failed');
+    throw error;
   }
 
   /**

@@ -430,4 +430,5 @@ const laggingHostError = ({ name }: Host, address: string): BzzzError =>
   new BzzzError('TIMEOUT', `no reachable host has the latest version of ${address}`, {
     why: `${name} is missing a version that this client has already seen`,
     hint: 'try again later',
+    details: { lagging: true },
   });

@@ -45,6 +45,12 @@ export const isHostError = ({ code }: BzzzError): boolean => UNHEALTHY.has(code)
 export const isUnavailable = (error: BzzzError): boolean =>
   error.details.silent === true || (isHostError(error) && error.code !== 'NO_TOKEN');
 
+/**
+ * Whether the host responded, but lacks a version that the client has seen. Replication usually
+ * delivers the version within seconds.
+ */
+export const isLagging = ({ details }: BzzzError): boolean => details.lagging === true;
+
 /** Whether the key's policy does not accept requests from the host that responded. */
 const isRequesterRejected = ({ code, details }: BzzzError): boolean =>
   code === 'REFUSED_BY_POLICY' && details.rule === 'requester';

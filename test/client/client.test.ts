@@ -73,6 +73,23 @@ describe('a reader', () => {
     });
     await bzzz.close();
   });
+
+  it('waits until its timeout for a lagging host to catch up', async () => {
+    const { bzzz, hosts, during, clock } = clientFixture(1, { backend: 'real' });
+    const [host = expect.unreachable()] = hosts;
+    await during(bzzz.put(PAGE, 'one'));
+    const lagFor = (ms: number): void => {
+      const end = clock.now() + ms;
+      host.injectError = () => (clock.now() < end ? new BzzzError('NOT_FOUND', 'no') : undefined);
+    };
+    lagFor(3_000);
+    expect((await during(bzzz.get(PAGE))).text()).toBe('one');
+    lagFor(60_000);
+    const start = clock.now();
+    await expect(during(bzzz.get(PAGE))).rejects.toThrow('no reachable host has the latest');
+    expect(clock.now() - start).toBeLessThanOrEqual(5_000);
+    await bzzz.close();
+  });
 });
 
 describe("a reader that has seen another program's deletion", () => {

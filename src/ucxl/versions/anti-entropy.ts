@@ -3,6 +3,8 @@
  * pulls from a peer:
  *
  * - soon after the peer connects, to get the writes that were missed;
+ * - soon after another peer disconnects, because that peer may have pushed its last writes to only
+ *   some hosts;
  * - in round-robin order, one peer a minute, to recover lost pushes;
  * - when the peer asks for it, or pushes a version whose parents are missing. Repeated triggers are
  *   coalesced.
@@ -26,6 +28,8 @@ const INTERVAL_MS = 60_000;
  * arrive.
  */
 const CONNECT_DELAY_MS = 250;
+/** Delay before syncing after a disconnect, so that an election that it causes runs first. */
+const DISCONNECT_DELAY_MS = 1_000;
 /** Delay before retrying a peer whose sync was incomplete. */
 const RETRY_MS = 1_000;
 /** Time limit for one sync, after which the next peer is served. */
@@ -75,11 +79,15 @@ export class AntiEntropy {
       this.#connectedAt.set(peer, clock.now());
       this.#schedule(peer, CONNECT_DELAY_MS);
     };
+    const onDisconnect = (peer: PeerId): void => {
+      if (this.#current?.peer === peer) this.#current.end.abort(disconnected(peer));
+      for (const other of this.#deps.syncPeers()) this.#schedule(other, DISCONNECT_DELAY_MS);
+    };
     this.#unsubscribe = direct.onPeer((peer, live) => {
       this.#inSync.delete(peer);
       this.#failed.delete(peer);
       if (live) onConnect(peer);
-      else if (this.#current?.peer === peer) this.#current.end.abort(disconnected(peer));
+      else onDisconnect(peer);
     });
     for (const peer of direct.connected()) onConnect(peer);
     this.#stopInterval = every(coarseClock(clock), INTERVAL_MS, () => this.#syncNext());

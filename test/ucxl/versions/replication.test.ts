@@ -1,6 +1,7 @@
 /** Tests pull replication of versions, and how a host decides that it has caught up. */
 import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
+import { pause } from '../../../src/base/pause.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
 import { signVersion } from '../../../src/ucxl/versions/version.ts';
@@ -99,6 +100,24 @@ describe('a corrupt version', () => {
     expect(await tell(a)).toEqual(['refused', 'refused', 'known']);
     expect(b.refused).toHaveLength(1);
   });
+});
+
+it('a version that reached only some hosts spreads soon after its author dies', async () => {
+  const lan = new TestLan();
+  const [author, lucky, missed] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
+  const passSeconds = async (seconds: number): Promise<void> => {
+    await lan.runUntilSettled(pause(lan.clock, seconds * 1_000));
+  };
+  missed.exchange.start();
+  await passSeconds(1);
+  lan.cut = (from, to) => from === author.signer.peerId && to === missed.signer.peerId;
+  await putText(author, 'text');
+  expect([lucky.store.end, missed.store.end]).toEqual([1, 0]);
+  lan.cut = (from, to) => [from, to].includes(author.signer.peerId);
+  lan.notifyPeer(missed, author.signer.peerId, false);
+  await passSeconds(2);
+  await missed.exchange.stop();
+  expect(missed.store.end).toBe(1);
 });
 
 it('versions replicate over a slow link', async () => {
