@@ -2,7 +2,9 @@
  * Publishes this node's signed announcement (addresses, readiness, capabilities) and collects those
  * of the other members. Changes are sent directly to the connected members, and most are gossiped.
  * Two members exchange all their fresh announcements when they connect, so a new node learns every
- * address from its first connection. Signatures are verified before anything is forwarded.
+ * address from its first connection. Each side then adds those that reached it during the exchange.
+ * Otherwise two members that connect to a third at the same time would not learn of each other.
+ * Signatures are verified before anything is forwarded.
  *
  * An announcement expires 30 s after it was last known to be current. Because changes are sent
  * directly, an open stream shows that a member's last announcement is still current. Every 10 s,
@@ -151,6 +153,12 @@ export const syncSchema = z
   .array(wireObject({ age: field.uint, sealed: z.instanceof(Uint8Array) }))
   .max(BATCH_SIZE);
 
+/** A signed announcement and its age in ms. */
+interface SyncItem {
+  readonly age: number;
+  readonly sealed: Uint8Array;
+}
+
 /** Acknowledges a gossip probe with the announcement's sequence number. */
 export const ackSchema = wireObject({ seq: field.uint });
 /**
@@ -183,6 +191,8 @@ export class Announcer {
   #publishedAt = Number.NEGATIVE_INFINITY;
   /** The members to which the latest announcement could not be sent. */
   readonly #undelivered = new Set<PeerId>();
+  /** For each new connection, the signed announcements sent on it, until the member's own arrive. */
+  readonly #exchanges = new Map<PeerId, ReadonlySet<Uint8Array>>();
   /** The members that were connected or had a fresh announcement one interval ago. */
   #online: ReadonlySet<PeerId> = new Set();
   /** Whether a member depended on this node's gossip at the last interval. */
@@ -214,6 +224,7 @@ export class Announcer {
       return undefined;
     });
     deps.direct.handle(SYNC, async (from, body) => {
+      this.#finishExchange(from);
       this.#sync(from, body);
       return undefined;
     });
@@ -228,7 +239,8 @@ export class Announcer {
     const { direct, settings } = this.#deps;
     this.#cleanups = [
       direct.onPeer((peer, live) => {
-        if (live) void this.#sendAll(peer);
+        if (live) this.#startExchange(peer);
+        else this.#exchanges.delete(peer);
       }),
       settings.onChange((config, previous) => {
         if (config.announceInterval !== previous.announceInterval) this.#restartTimers();
@@ -270,8 +282,8 @@ export class Announcer {
   async flush(change: Partial<SelfState> = {}): Promise<void> {
     this.#state = { ...this.#state, ...change };
     this.#publish();
-    const { direct } = this.#deps;
-    await Promise.allSettled(direct.connected().map((peer) => this.#sendAll(peer, 500)));
+    const peers = this.#deps.direct.connected();
+    await Promise.allSettled(peers.map((peer) => this.#send(peer, this.#allFor(peer), 500)));
   }
 
   /** The other members' announcements that have not expired. */
@@ -497,16 +509,36 @@ export class Announcer {
     return this.#own;
   }
 
-  /** Sends a member all fresh announcements, starting with this node's own. */
-  async #sendAll(peer: PeerId, ttlMs?: number): Promise<void> {
-    const { clock, direct, log } = this.#deps;
-    const now = clock.now();
-    const own = { age: 0, sealed: (this.#own ?? this.#sign()).signed };
-    const others = this.#table
+  #startExchange(peer: PeerId): void {
+    const all = this.#allFor(peer);
+    this.#exchanges.set(peer, new Set(all.map(({ sealed }) => sealed)));
+    void this.#send(peer, all);
+  }
+
+  /** Sends the other members' announcements that have arrived since `#startExchange`. */
+  #finishExchange(peer: PeerId): void {
+    const sent = this.#exchanges.get(peer);
+    if (sent === undefined) return;
+    this.#exchanges.delete(peer);
+    const missed = this.#othersFor(peer).filter(({ sealed }) => !sent.has(sealed));
+    void this.#send(peer, missed);
+  }
+
+  /** All fresh announcements except the member's, starting with this node's own. */
+  #allFor(peer: PeerId): readonly SyncItem[] {
+    return [{ age: 0, sealed: (this.#own ?? this.#sign()).signed }, ...this.#othersFor(peer)];
+  }
+
+  #othersFor(peer: PeerId): readonly SyncItem[] {
+    const now = this.#deps.clock.now();
+    return this.#table
       .fresh(now)
       .filter((entry) => entry.announcement.peerId !== peer)
       .map((entry) => ({ age: ageOf(entry, now), sealed: entry.signed }));
-    const all = [own, ...others];
+  }
+
+  async #send(peer: PeerId, all: readonly SyncItem[], ttlMs?: number): Promise<void> {
+    const { direct, log } = this.#deps;
     try {
       for (let at = 0; at < all.length; at += BATCH_SIZE) {
         await direct.send(peer, SYNC, encode(all.slice(at, at + BATCH_SIZE)), ttlMs);

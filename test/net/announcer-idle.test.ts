@@ -198,6 +198,30 @@ describe('a restarted host', () => {
   });
 });
 
+it('two hosts that connect to a third at the same time learn of each other', async () => {
+  const { a, b, c, create, link, advance } = await cluster();
+  link(a, b, false);
+  link(a, c, false);
+  link(b, c, false);
+  for (const { announcer } of [b, c]) await announcer.stop();
+  await advance(MINUTE);
+  const [first, second] = [create(ben, [TAG], 2), create(cyd, [TAG], 2)];
+  // The third host sends its announcements to both before it receives any.
+  for (const { id, announcer } of [first, second]) {
+    await announcer.start();
+    a.links.add(id);
+    a.linkListeners.emit(id, true);
+  }
+  for (const host of [first, second]) {
+    host.links.add(a.id);
+    host.linkListeners.emit(a.id, true);
+  }
+  await advance(1_000);
+  expect(second.announcer.latest(first.id)?.fresh).toBe(true);
+  await advance(30_000);
+  expect(first.announcer.latest(second.id)?.fresh).toBe(true);
+});
+
 describe('a host repeats its announcement every 10 s', () => {
   it('while a member runs an older release', async () => {
     const { a, advance, areAllFresh } = await cluster([]);
