@@ -53,7 +53,7 @@ export class AntiEntropy {
   readonly #queue = new SerialQueue();
   /** Syncs that are queued but have not started. */
   readonly #queued = new Map<PeerId, Promise<void>>();
-  readonly #scheduled = new Map<PeerId, Cancel>();
+  readonly #scheduled = new Map<PeerId, { readonly at: number; readonly cancel: Cancel }>();
   /** Connected peers whose last sync was complete. */
   readonly #inSync = new Set<PeerId>();
   /** Connected peers whose last sync failed without delivering anything. */
@@ -98,7 +98,7 @@ export class AntiEntropy {
     this.#isStopped = true;
     this.#unsubscribe?.();
     this.#stopInterval?.();
-    for (const cancel of this.#scheduled.values()) cancel();
+    for (const { cancel } of this.#scheduled.values()) cancel();
     this.#current?.end.abort(new BzzzError('DRAINING', 'the daemon is shutting down'));
     await this.#queue.idle();
   }
@@ -204,9 +204,13 @@ export class AntiEntropy {
     this.#schedule(peer, this.#inSync.has(peer) ? 0 : RETRY_MS);
   }
 
+  /** Schedules a sync, unless one is due sooner. */
   #schedule(peer: PeerId, ms: number): void {
-    if (this.#isStopped || this.#scheduled.has(peer)) return;
     const { clock, log } = this.#deps;
+    const at = clock.now() + ms;
+    const pending = this.#scheduled.get(peer);
+    if (this.#isStopped || (pending !== undefined && pending.at <= at)) return;
+    pending?.cancel();
     const begin = (): void => {
       this.#scheduled.delete(peer);
       // A later sync retries. Operations that need the missing versions report their own errors.
@@ -214,6 +218,6 @@ export class AntiEntropy {
         log.debug({ peer, error: errorText(thrown) }, 'failed to sync versions with host');
       });
     };
-    this.#scheduled.set(peer, clock.after(ms, begin));
+    this.#scheduled.set(peer, { at, cancel: clock.after(ms, begin) });
   }
 }

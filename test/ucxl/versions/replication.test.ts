@@ -120,6 +120,21 @@ it('a version that reached only some hosts spreads soon after its author dies', 
   expect(missed.store.end).toBe(1);
 });
 
+it('a sync that is pending after a disconnect does not delay a more urgent one', async () => {
+  const lan = new TestLan();
+  const [author, gone, missed] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
+  missed.exchange.start();
+  await lan.runUntilSettled(pause(lan.clock, 1_000));
+  lan.cut = (_from, to) => to === missed.signer.peerId;
+  await putText(author, 'text');
+  lan.cut = (from, to) => [from, to].includes(gone.signer.peerId);
+  lan.notifyPeer(missed, gone.signer.peerId, false);
+  missed.exchange.resume();
+  await lan.runUntilSettled(pause(lan.clock, 500));
+  await missed.exchange.stop();
+  expect(missed.store.end).toBe(1);
+});
+
 it('versions replicate over a slow link', async () => {
   const lan = new TestLan();
   const [a, b] = [await lan.add('a'), await lan.add('b')];
