@@ -35,7 +35,7 @@ import {
   type TakenPair,
 } from './nonces/types.ts';
 
-/** Batches are small, so that they add little latency to a concurrent signature. */
+/** The smallest batch. It adds little latency to a concurrent signature. */
 const BATCH_PAIRS = 8;
 /**
  * The back-off after a holder fails to respond. `INVALID_BACKOFF_MS` applies after it sends invalid
@@ -216,6 +216,11 @@ export class NonceExchange {
     return this.#wanted.get(keyId) ?? BATCH_PAIRS / 2;
   }
 
+  /** A busy key gets larger batches, because each batch costs a request and a signature. */
+  #batchSize(key: KeyInfo): number {
+    return Math.max(BATCH_PAIRS, this.#target(key) / 2);
+  }
+
   #raiseTarget(key: KeyInfo): void {
     this.#wanted.set(key.keyId, Math.min(NONCE_LIMITS.lowWater, 2 * this.#target(key)));
   }
@@ -242,7 +247,7 @@ export class NonceExchange {
 
   async #drawOwn(key: KeyInfo): Promise<void> {
     const { self, boot } = this.#deps;
-    const drawn = await this.#draw(key, BATCH_PAIRS, () => {});
+    const drawn = await this.#draw(key, this.#batchSize(key), () => {});
     const pairs = this.#issue(key, self, boot, drawn);
     this.#pool.add(keyEpochOf(key), self, pairs);
     if (this.#pool.left(keyEpochOf(key), self) < this.#target(key)) await this.#drawOwn(key);
@@ -251,7 +256,8 @@ export class NonceExchange {
   async #requestBatch(key: KeyInfo, holder: PeerId): Promise<void> {
     const { direct, self, boot, clusterId } = this.#deps;
     const { keyId, epoch } = key;
-    const request = encodeNonceRequest({ keyId, epoch, driverBoot: boot, count: BATCH_PAIRS });
+    const count = this.#batchSize(key);
+    const request = encodeNonceRequest({ keyId, epoch, driverBoot: boot, count });
     const envelope = await direct.request(holder, TOPICS.nonces, request);
     const batch = openBatch(envelope, { clusterId, holder, coordinator: self });
     const index = key.parties.find(({ peerId }) => peerId === holder)?.index;
