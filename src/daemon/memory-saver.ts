@@ -35,10 +35,17 @@ const PRESSURE_BYTES = 80 * 2 ** 20;
  *   such as the election's.
  * - A request calls thousands of functions a few times each. Compiling them all with the top-tier
  *   optimizer, which by default happens after 3,000 calls, costs more CPU time than it saves.
+ * - The young generation is small, so collecting it on several threads costs more CPU time.
+ * - Freeing buffers on another thread contends with the main thread for malloc's single arena.
  */
-const COMPILER_FLAGS = '--bytecode-old-age=60000 --invocation-count-for-turbofan=20000';
-export const IDLE_FLAGS = `--memory-saver-mode ${COMPILER_FLAGS}`;
-export const BUSY_FLAGS = `--no-memory-saver-mode ${COMPILER_FLAGS}`;
+const COMMON_FLAGS = [
+  '--bytecode-old-age=60000',
+  '--invocation-count-for-turbofan=20000',
+  '--no-parallel-scavenge',
+  '--no-concurrent-array-buffer-sweeping',
+].join(' ');
+export const IDLE_FLAGS = `--memory-saver-mode ${COMMON_FLAGS}`;
+export const BUSY_FLAGS = `--no-memory-saver-mode ${COMMON_FLAGS}`;
 
 export interface MemorySaverDeps {
   readonly clock: Clock;
