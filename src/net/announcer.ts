@@ -26,6 +26,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
+import { BoundedMap } from '../base/bounded-map.ts';
 import type { PeerId, Term } from '../base/brands.ts';
 import { equalBytes, toHex } from '../base/bytes.ts';
 import { coarseClock } from '../base/coarse-clock.ts';
@@ -191,6 +192,8 @@ export class Announcer {
   #publishedAt = Number.NEGATIVE_INFINITY;
   /** The members to which the latest announcement could not be sent. */
   readonly #undelivered = new Set<PeerId>();
+  /** Announcements of unknown hosts, kept in case this node's roster is merely behind. */
+  readonly #early = new BoundedMap<PeerId, AnnouncementEntry>(LIMITS.rosterMembers);
   /** For each new connection, the signed announcements sent on it, until the member's own arrive. */
   readonly #exchanges = new Map<PeerId, ReadonlySet<Uint8Array>>();
   /** The members that were connected or had a fresh announcement one interval ago. */
@@ -247,6 +250,7 @@ export class Announcer {
       }),
     ];
     this.#restartTimers();
+    for (const peer of direct.connected()) this.#startExchange(peer);
   }
 
   async stop(): Promise<void> {
@@ -372,6 +376,12 @@ export class Announcer {
     this.#table.retain((peer) => this.#isMember(peer));
     for (const peer of this.#duplicates.keys())
       if (!this.#isMember(peer)) this.#duplicates.delete(peer);
+    for (const entry of [...this.#early.values()]) {
+      const { peerId } = entry.announcement;
+      if (!this.#isMember(peerId)) continue;
+      this.#early.delete(peerId);
+      this.#receive(entry.signed, ageOf(entry, this.#deps.clock.now()));
+    }
     this.announceSoon();
   }
 
@@ -625,7 +635,11 @@ export class Announcer {
       this.#checkOwnIdentity(announcement);
       return announcement;
     }
-    if (!this.#isMember(peerId)) return announcement;
+    if (!this.#isMember(peerId)) {
+      const currentAt = this.#deps.clock.now() - ageMs;
+      this.#early.set(peerId, { announcement, signed: new Uint8Array(signed), currentAt });
+      return announcement;
+    }
     const received = { announcement, signed: new Uint8Array(signed), ageMs, own: from === peerId };
     const lastRun = this.#table.get(peerId)?.announcement.run ?? announcement.run;
     const { isNew, isDuplicate } = this.#table.add(received, this.#deps.clock.now());

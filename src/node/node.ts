@@ -218,6 +218,8 @@ export class Node {
           }),
       }),
     );
+    // These hosts connected before the listeners above were added.
+    for (const peer of network.direct.connected()) party.peerConnected(peer);
     this.abstention?.onDemoted(() => this.#announce());
     const stopped = new AbortController();
     this.#cleanups.push(() => stopped.abort());

@@ -222,6 +222,33 @@ it('two hosts that connect to a third at the same time learn of each other', asy
   expect(first.announcer.latest(second.id)?.fresh).toBe(true);
 });
 
+it('an announcement counts even if it arrives before the roster entry of its host', async () => {
+  const { a, create, link, roster, advance } = await cluster();
+  const newcomer = create(dov, [TAG]);
+  await newcomer.announcer.start();
+  link(a, newcomer, true);
+  await advance(1_000);
+  expect(a.announcer.latest(newcomer.id)).toBeUndefined();
+  roster.view = chainWith([admit(ben), admit(cyd), admit(dov)]).view;
+  a.announcer.membersChanged();
+  expect(a.announcer.latest(newcomer.id)?.fresh).toBe(true);
+});
+
+it('a host introduces the hosts that connected to it while it was starting', async () => {
+  const { a, b, c, create, faults, link, advance } = await cluster();
+  for (const { announcer } of [a, b, c]) await announcer.stop();
+  faults.gossip = true;
+  const restart = (signer: Signer): Host => create(signer, [TAG], 2);
+  const [starting, first, second] = [restart(ada), restart(ben), restart(cyd)];
+  for (const host of [first, second]) {
+    await host.announcer.start();
+    link(starting, host, true);
+  }
+  await starting.announcer.start();
+  await advance(1_000);
+  expect(second.announcer.latest(first.id)?.fresh).toBe(true);
+});
+
 describe('a host repeats its announcement every 10 s', () => {
   it('while a member runs an older release', async () => {
     const { a, advance, areAllFresh } = await cluster([]);
