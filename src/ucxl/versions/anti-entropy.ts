@@ -4,7 +4,8 @@
  *
  * - soon after the peer connects, to get the writes that were missed;
  * - soon after another peer disconnects, because that peer may have pushed its last writes to only
- *   some hosts;
+ *   some hosts. Only a few peers are asked, so that the cost does not grow with the cluster;
+ * - after a failed sync, with exponential backoff;
  * - in round-robin order, one peer a minute, to recover lost pushes;
  * - when the peer asks for it, or pushes a version whose parents are missing. Repeated triggers are
  *   coalesced.
@@ -13,6 +14,7 @@
  * @module
  */
 
+import { backoff } from '../../base/backoff.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
@@ -30,6 +32,8 @@ const INTERVAL_MS = 60_000;
 const CONNECT_DELAY_MS = 250;
 /** Delay before syncing after a disconnect, so that an election that it causes runs first. */
 const DISCONNECT_DELAY_MS = 1_000;
+/** The most peers to sync with after a disconnect. */
+const DISCONNECT_FANOUT = 4;
 /** Delay before retrying a peer whose sync was incomplete. */
 const RETRY_MS = 1_000;
 /** Time limit for one sync, after which the next peer is served. */
@@ -56,8 +60,8 @@ export class AntiEntropy {
   readonly #scheduled = new Map<PeerId, { readonly at: number; readonly cancel: Cancel }>();
   /** Connected peers whose last sync was complete. */
   readonly #inSync = new Set<PeerId>();
-  /** Connected peers whose last sync failed without delivering anything. */
-  readonly #failed = new Set<PeerId>();
+  /** For each connected peer, the consecutive syncs that failed without delivering anything. */
+  readonly #failed = new Map<PeerId, number>();
   /** Peers with at least one complete sync since this host started. */
   readonly #everSynced = new Set<PeerId>();
   /** The time at which each peer connected. */
@@ -81,7 +85,8 @@ export class AntiEntropy {
     };
     const onDisconnect = (peer: PeerId): void => {
       if (this.#current?.peer === peer) this.#current.end.abort(disconnected(peer));
-      for (const other of this.#deps.syncPeers()) this.#schedule(other, DISCONNECT_DELAY_MS);
+      const others = this.#deps.syncPeers().slice(0, DISCONNECT_FANOUT);
+      for (const other of others) this.#schedule(other, DISCONNECT_DELAY_MS);
     };
     this.#unsubscribe = direct.onPeer((peer, live) => {
       this.#inSync.delete(peer);
@@ -125,7 +130,8 @@ export class AntiEntropy {
    */
   isLegacy(peer: PeerId): boolean {
     const { direct, tags } = this.#deps;
-    const hasNone = !tags.supports(peer, 'versions/1') && !this.#isNew(peer);
+    const hasNone =
+      !tags.supports(peer, 'versions/1') && this.#connectedMs(peer) >= TAGS_TIMEOUT_MS;
     return hasNone && direct.connected().includes(peer);
   }
 
@@ -143,10 +149,9 @@ export class AntiEntropy {
     return direct.connected().filter((peer) => !isTried(peer)).length;
   }
 
-  /** Whether a peer connected so recently that its feature tags may not have arrived. */
-  #isNew(peer: PeerId): boolean {
+  #connectedMs(peer: PeerId): number {
     const since = this.#connectedAt.get(peer);
-    return since === undefined || this.#deps.clock.now() - since < TAGS_TIMEOUT_MS;
+    return since === undefined ? 0 : this.#deps.clock.now() - since;
   }
 
   /**
@@ -168,7 +173,9 @@ export class AntiEntropy {
     const { clock, direct, store, syncPeers } = this.#deps;
     if (this.#isStopped) return;
     if (!syncPeers().includes(peer)) {
-      if (direct.connected().includes(peer) && this.#isNew(peer)) this.#schedule(peer, RETRY_MS);
+      // An overloaded peer's feature tags can arrive long after it first counts as legacy.
+      const mayGetTags = direct.connected().includes(peer) && this.#connectedMs(peer) < INTERVAL_MS;
+      if (mayGetTags) this.#schedule(peer, RETRY_MS);
       return;
     }
     const run = new AbortController();
@@ -185,10 +192,18 @@ export class AntiEntropy {
       const isConnected = syncPeers().includes(peer);
       if (isComplete && isConnected) this.#inSync.add(peer);
       else this.#inSync.delete(peer);
-      if (isConnected && !isComplete && store.end === end) this.#failed.add(peer);
+      if (isConnected && !isComplete && store.end === end) this.#retryFailed(peer);
       else this.#failed.delete(peer);
       if (!isComplete && store.end > end) this.#schedule(peer, RETRY_MS);
     }
+  }
+
+  /** Leaves a peer that keeps failing to the round-robin sync. */
+  #retryFailed(peer: PeerId): void {
+    const failures = this.#failed.get(peer) ?? 0;
+    this.#failed.set(peer, failures + 1);
+    const delayMs = backoff(failures, RETRY_MS, INTERVAL_MS);
+    if (delayMs < INTERVAL_MS) this.#schedule(peer, delayMs);
   }
 
   #syncNext(): void {

@@ -135,6 +135,40 @@ it('a sync that is pending after a disconnect does not delay a more urgent one',
   expect(missed.store.end).toBe(1);
 });
 
+it('a disconnect causes a sync with at most four hosts', async () => {
+  const lan = new TestLan();
+  const host = await lan.add('host');
+  for (const name of 'abcdefg') await lan.add(name);
+  host.exchange.start();
+  await lan.runUntilSettled(pause(lan.clock, 2_000));
+  const asked = new Set<string>();
+  lan.latency = async (to) => void asked.add(to);
+  lan.notifyPeer(host, lan.hosts.at(-1)!.signer.peerId, false);
+  await lan.runUntilSettled(pause(lan.clock, 2_000));
+  await host.exchange.stop();
+  expect(asked.size).toBe(4);
+});
+
+it.each(['requests fail', 'feature tags are missing'])(
+  'a host catches up within seconds if %s at first',
+  async (fault) => {
+    const lan = new TestLan();
+    const author = await lan.add('a');
+    await putText(author, 'text');
+    const late = await lan.add('b');
+    if (fault === 'requests fail') lan.cut = (_from, _to, topic) => topic !== undefined;
+    else lan.legacy.add(author.signer.peerId);
+    late.exchange.start();
+    await lan.runUntilSettled(pause(lan.clock, 7_000));
+    expect(late.store.end).toBe(0);
+    lan.cut = () => false;
+    lan.legacy.clear();
+    await lan.runUntilSettled(pause(lan.clock, 10_000));
+    await late.exchange.stop();
+    expect(late.store.end).toBe(1);
+  },
+);
+
 it('versions replicate over a slow link', async () => {
   const lan = new TestLan();
   const [a, b] = [await lan.add('a'), await lan.add('b')];
