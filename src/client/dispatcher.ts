@@ -125,7 +125,7 @@ export class Dispatcher {
     const { clock, report } = this.#deps;
     const end = clock.now() + call.timeoutMs;
     let error: BzzzError;
-    for (let round = 0; ; round++) {
+    for (let round = 0, retries = 0; ; round++) {
       const attempt = await this.#round(call, end);
       if ('value' in attempt) {
         report('responded');
@@ -140,7 +140,7 @@ export class Dispatcher {
       // Keep asking a lagging host, but leave each host enough time to respond. Otherwise the last
       // round would time out, and hide the cause.
       const isWaiting = isLagging(error);
-      if (!isWaiting && round >= this.#options.retryAttempts) break;
+      if (!isWaiting && retries++ >= this.#options.retryAttempts) break;
       const lastStart = isWaiting ? end - MIN_ATTEMPT_MS : end;
       if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
     }

@@ -84,6 +84,11 @@ describe('a reader', () => {
     };
     lagFor(3_000);
     expect((await during(bzzz.get(PAGE))).text()).toBe('one');
+    // Waiting does not use up the retries.
+    const [busyAt, notFound] = [clock.now() + 1_000, new BzzzError('NOT_FOUND', 'no')];
+    const busy = [new BzzzError('BUSY', 'busy')];
+    host.injectError = () => (clock.now() < busyAt ? notFound : busy.pop());
+    expect((await during(bzzz.get(PAGE))).text()).toBe('one');
     lagFor(60_000);
     const start = clock.now();
     await expect(during(bzzz.get(PAGE))).rejects.toThrow('no reachable host has the latest');
