@@ -1,16 +1,20 @@
 /**
- * Generates a key and makes 1,000 signatures on three hosts, each limited to 256 MiB of memory and
- * half a CPU. Needs root and cgroups v1 or v2.
+ * Generates a key and makes `--signatures N` signatures on three hosts, each limited to 256 MiB of
+ * memory and half a CPU. Needs root and cgroups v1 or v2.
  */
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseArgs } from 'node:util';
 import { Cluster, type TestNode } from '../test/support/cluster.ts';
 import { createKey, signMany } from './signing.ts';
 import { quantiles, report, round, timed } from './stats.ts';
 
+const { values } = parseArgs({ options: { signatures: { type: 'string', default: '1000' } } });
+
 const ROOT = '/sys/fs/cgroup';
 const MEMORY = `${256 * 1_048_576}`;
 const HOSTS = 3;
+const BOUND_MS = 600_000;
 
 /** The cgroup files to write and their values. Their folders must be created first. */
 const LIMITS: readonly (readonly [folder: string, file: string, value: string])[] = existsSync(
@@ -54,10 +58,12 @@ try {
   const keyMs = await timed(async () => {
     key = await createKey(target, 'ed25519', 2, HOSTS);
   });
-  const { latencies, signed, ms } = await signMany(target, key, 1_000, 8);
+  const total = Number(values.signatures);
+  const { latencies, signed, errors, ms } = await signMany(target, key, total, 8, BOUND_MS);
   report('confined', {
     keyMs: Math.round(keyMs),
     signed,
+    errors,
     seconds: round(ms / 1_000, 1),
     latencyMs: quantiles(latencies),
     peakMb: Math.round(Math.max(...cluster.nodes.map(peakMb))),
