@@ -14,15 +14,21 @@ interface Timer {
   readonly fn: () => void;
 }
 
+/**
+ * The clock outlives a test file, and a later file may use fake timers. Their `performance.now()`
+ * starts at zero, which would make this clock negative.
+ */
+const realNow = performance.now.bind(performance);
+
 const timers = new Set<Timer>();
 let lived = 0;
-let looked = performance.now();
+let looked = realNow();
 
-const sinceTick = (): number => Math.min(performance.now() - looked, STEP_MS);
+const sinceTick = (): number => Math.min(realNow() - looked, STEP_MS);
 
 function tick(): void {
   lived += sinceTick();
-  looked = performance.now();
+  looked = realNow();
   const due = [...timers].filter(({ at }) => at <= lived).sort((a, b) => a.at - b.at);
   for (const timer of due) {
     // An earlier timer may have cancelled this one.

@@ -66,16 +66,7 @@ it.each(['joined', 'taken over'])(
       isLost ||= isFirst;
       return isFirst ? 'drop' : 'pass';
     };
-    const again = await requester.party.sign(request, forever()).catch((cause: unknown) => {
-      const steps = ownEvents().map(({ kind, data }) => data.event ?? kind);
-      const lines = [
-        `${cluster.records.lookups.length} lookups, takeover answered: ${hasAnsweredTakeover()}`,
-        `late holder: ${steps.join(', ')}`,
-        ...[requester, late].flatMap(({ name, log }) => log.map((line) => `${name}: ${line}`)),
-      ];
-      throw new Error(lines.join('\n'), { cause });
-    });
-    expect(again.signature).toBe(signature);
+    expect((await requester.party.sign(request, forever())).signature).toBe(signature);
     const ends = () =>
       ownEvents().filter(({ kind }) => /\.(?:completed|expired|failed)$/.test(kind));
     await until('its session is over', () => ends().length > 0 && late.party.runningSessions === 0);
