@@ -102,20 +102,19 @@ describe('a corrupt version', () => {
   });
 });
 
+const passTime = (lan: TestLan, ms: number) => lan.runUntilSettled(pause(lan.clock, ms));
+
 it('a version that reached only some hosts spreads soon after its author dies', async () => {
   const lan = new TestLan();
   const [author, lucky, missed] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
-  const passSeconds = async (seconds: number): Promise<void> => {
-    await lan.runUntilSettled(pause(lan.clock, seconds * 1_000));
-  };
   missed.exchange.start();
-  await passSeconds(1);
+  await passTime(lan, 1_000);
   lan.cut = (from, to) => from === author.signer.peerId && to === missed.signer.peerId;
   await putText(author, 'text');
   expect([lucky.store.end, missed.store.end]).toEqual([1, 0]);
   lan.cut = (from, to) => [from, to].includes(author.signer.peerId);
   lan.notifyPeer(missed, author.signer.peerId, false);
-  await passSeconds(2);
+  await passTime(lan, 2_000);
   await missed.exchange.stop();
   expect(missed.store.end).toBe(1);
 });
@@ -124,13 +123,13 @@ it('a sync that is pending after a disconnect does not delay a more urgent one',
   const lan = new TestLan();
   const [author, gone, missed] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
   missed.exchange.start();
-  await lan.runUntilSettled(pause(lan.clock, 1_000));
+  await passTime(lan, 1_000);
   lan.cut = (_from, to) => to === missed.signer.peerId;
   await putText(author, 'text');
   lan.cut = (from, to) => [from, to].includes(gone.signer.peerId);
   lan.notifyPeer(missed, gone.signer.peerId, false);
   missed.exchange.resume();
-  await lan.runUntilSettled(pause(lan.clock, 500));
+  await passTime(lan, 500);
   await missed.exchange.stop();
   expect(missed.store.end).toBe(1);
 });
@@ -140,11 +139,11 @@ it('a disconnect causes a sync with at most four hosts', async () => {
   const host = await lan.add('host');
   for (const name of 'abcdefg') await lan.add(name);
   host.exchange.start();
-  await lan.runUntilSettled(pause(lan.clock, 2_000));
+  await passTime(lan, 2_000);
   const asked = new Set<string>();
   lan.latency = async (to) => void asked.add(to);
   lan.notifyPeer(host, lan.hosts.at(-1)!.signer.peerId, false);
-  await lan.runUntilSettled(pause(lan.clock, 2_000));
+  await passTime(lan, 2_000);
   await host.exchange.stop();
   expect(asked.size).toBe(4);
 });
@@ -159,11 +158,11 @@ it.each(['requests fail', 'feature tags are missing'])(
     if (fault === 'requests fail') lan.cut = (_from, _to, topic) => topic !== undefined;
     else lan.legacy.add(author.signer.peerId);
     late.exchange.start();
-    await lan.runUntilSettled(pause(lan.clock, 7_000));
+    await passTime(lan, 7_000);
     expect(late.store.end).toBe(0);
     lan.cut = () => false;
     lan.legacy.clear();
-    await lan.runUntilSettled(pause(lan.clock, 10_000));
+    await passTime(lan, 10_000);
     await late.exchange.stop();
     expect(late.store.end).toBe(1);
   },
