@@ -2,9 +2,14 @@
  * Tests FROST preprocessing in a cluster: nonce commitments are fetched in the background, used,
  * and replaced after a restart.
  */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import type { PeerId } from '../../../src/base/brands.ts';
 import { openEnvelope } from '../../../src/base/envelope.ts';
 import { openAny, unpackResult } from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import {
+  decodeNonceRequest,
+  encodeNonceRequest,
+} from '../../../src/mpc/protocols/sign/nonces/batch.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { clusterId, forever, TestCluster, type TestNode, until } from './cluster.ts';
@@ -81,6 +86,21 @@ describe('preprocessed commitments', () => {
     expect(next).not.toContain('blame');
   });
 
+  it('come in larger batches for a busy key', async () => {
+    await setUp(2, 3);
+    const counts = () =>
+      cluster.net.frames
+        .filter(({ topic }) => topic === 'mpc/nonces')
+        .map(({ body }) => decodeNonceRequest(body).count);
+    await sign(cluster.node(0), 'first');
+    await until('a batch is requested', () => counts().length > 0);
+    expect(counts()[0]).toBe(8);
+    for (let i = 0; i < 10 && Math.max(...counts()) < 24; i++) {
+      await Promise.all(Array.from({ length: 32 }, (_, n) => sign(cluster.node(0), `${i} ${n}`)));
+    }
+    expect(Math.max(...counts())).toBe(24);
+  });
+
   it('are fetched again after a coordinator restarts', async () => {
     await setUp(2, 3);
     await warm(cluster.node(0));
@@ -96,7 +116,6 @@ describe('preprocessed commitments', () => {
   it('P3: are rate-limited with BUSY, and never issued to hosts without a share', async () => {
     const key = await setUp(2, 3);
     const { direct } = cluster.node(1).deps;
-    const { encodeNonceRequest } = await import('../../../src/mpc/protocols/sign/nonces/batch.ts');
     const ask = { keyId: key.keyId, epoch: key.epoch, driverBoot: 1, count: 32 };
     const holder = cluster.node(2).peerId;
     const tell = (more: Partial<typeof ask>) =>
@@ -108,5 +127,43 @@ describe('preprocessed commitments', () => {
     expect(await tell({ keyId: '00'.repeat(32) as typeof key.keyId })).toBe('NOT_FOUND');
     const both = await Promise.all([tell({}), tell({})]);
     expect(both.sort()).toEqual(['BUSY', 'given']);
+  });
+});
+
+describe('the choice of cosigner', () => {
+  /** Returns a function that tells which cosigner the first host would choose next. */
+  async function setUpChoice() {
+    const key = await setUp(2, 3);
+    const { party, peerId: self } = cluster.node(0);
+    const { nonces } = party.kinds.sign.context;
+    const holders = key.parties.map(({ peerId }) => peerId);
+    const others = holders.filter((peer) => peer !== self);
+    const draw = (usable: readonly PeerId[]) =>
+      nonces
+        .portFor(key)
+        .draw(usable)
+        ?.find(({ author }) => author !== self)?.author;
+    for (const peer of others) await until('it has sent commitments', () => draw([peer]) === peer);
+    const next = holders[(holders.indexOf(self) + 1) % 3]!;
+    return { nonces, next, others, choose: () => draw(others) };
+  }
+
+  it('stays with the next holder, although the other one has more commitments left', async () => {
+    const { next, choose } = await setUpChoice();
+    expect([choose(), choose(), choose()]).toEqual([next, next, next]);
+  });
+
+  it('moves to the other holder while the next one is avoided', async () => {
+    const { nonces, next, others, choose } = await setUpChoice();
+    nonces.avoid(next);
+    expect(choose()).toBe(others.find((peer) => peer !== next));
+  });
+
+  it('avoids a holder that has refused', async () => {
+    const { nonces, next } = await setUpChoice();
+    const avoid = vi.spyOn(nonces, 'avoid');
+    await cluster.nodes.find(({ peerId }) => peerId === next)!.party.stopKey('main');
+    await sign(cluster.node(0), 'refused once');
+    await until('it is avoided', () => avoid.mock.calls.flat().includes(next));
   });
 });

@@ -44,7 +44,7 @@ const BATCH_PAIRS = 8;
 const BACKOFF_MS = 1_000;
 const INVALID_BACKOFF_MS = 60_000;
 /** How long a holder that delayed a signature is ranked last. */
-const SLOW_MS = 5_000;
+const AVOID_MS = 5_000;
 
 type Ports =
   | 'direct'
@@ -80,7 +80,7 @@ export class NonceExchange {
   readonly #filling = new Set<string>();
   readonly #responding = new Set<string>();
   readonly #backoffUntil = new Map<string, Millis>();
-  readonly #slowUntil = new Map<PeerId, Millis>();
+  readonly #avoidUntil = new Map<PeerId, Millis>();
   readonly #wanted = new BoundedMap<KeyId, number>(NONCE_LIMITS.lists);
   readonly #issued = new Map<PeerId, { count: number; since: Millis }>();
   #closed = false;
@@ -138,11 +138,10 @@ export class NonceExchange {
   /** Returns a signing session's access to the nonces and commitments of one key. */
   portFor(key: KeyInfo): NoncePort {
     const keyEpoch = keyEpochOf(key);
-    const { self, direct } = this.#deps;
+    const { self } = this.#deps;
     return {
       draw: (usable) => {
-        const connected = new Set(direct.connected());
-        const others = usable.filter((peer) => connected.has(peer));
+        const others = this.#connectedHolders(key).filter((peer) => usable.includes(peer));
         const drawn = this.#pool.draw(keyEpoch, self, this.#distances(others, key), key.threshold);
         if (this.#ready(key, this.#cosigners(key)) < this.#target(key) / 2) this.#raiseTarget(key);
         this.fill(key);
@@ -153,10 +152,16 @@ export class NonceExchange {
         this.#pool.drop(keyEpoch, holder);
         this.fill(key);
       },
-      slow: (holder) => {
-        this.#slowUntil.set(holder, (this.#deps.clock.now() + SLOW_MS) as Millis);
-      },
+      slow: (holder) => this.avoid(holder),
     };
+  }
+
+  /**
+   * Prefers other cosigners for a few seconds. Call it when a holder has delayed a signature, by
+   * timing out, refusing or violating the protocol.
+   */
+  avoid(holder: PeerId): void {
+    this.#avoidUntil.set(holder, (this.#deps.clock.now() + AVOID_MS) as Millis);
   }
 
   /** Refills a key's pool with commitments from this host and from its usual cosigners. */
@@ -180,24 +185,27 @@ export class NonceExchange {
 
   /**
    * Returns the nearest `threshold` other holders, one more than a signature needs. For a key with
-   * many holders, collecting commitments from all of them would cost more than signing. Ties are
-   * broken in ring order starting after this host, which spreads the load.
+   * many holders, collecting commitments from all of them would cost more than signing.
    */
   #cosigners(key: KeyInfo): readonly PeerId[] {
-    const { parties, threshold } = key;
+    return [...this.#distances(this.#connectedHolders(key), key)]
+      .sort(([, a], [, b]) => a - b)
+      .slice(0, key.threshold)
+      .map(([peer]) => peer);
+  }
+
+  /**
+   * The other connected holders, in ring order starting after this host. This order breaks ties, so
+   * different coordinators prefer different cosigners, and each keeps using the same ones. That lets
+   * concurrent sessions share frames and disk writes.
+   */
+  #connectedHolders({ parties }: KeyInfo): readonly PeerId[] {
     const { self, direct } = this.#deps;
     const connected = new Set(direct.connected());
     const peers = parties.map(({ peerId }) => peerId);
     const own = peers.indexOf(self);
     const ring = [...peers.slice(own + 1), ...peers.slice(0, own)];
-    const distances = this.#distances(
-      ring.filter((peer) => connected.has(peer)),
-      key,
-    );
-    return [...distances]
-      .sort(([, a], [, b]) => a - b)
-      .slice(0, threshold)
-      .map(([peer]) => peer);
+    return ring.filter((peer) => connected.has(peer));
   }
 
   /**
@@ -206,7 +214,7 @@ export class NonceExchange {
    */
   #distances(peers: readonly PeerId[], { threshold }: KeyInfo): ReadonlyMap<PeerId, number> {
     const { reach } = this.#deps;
-    const prompt = peers.filter((peer) => !this.#isSlow(peer) && reach.isReady(peer));
+    const prompt = peers.filter((peer) => !this.#isAvoided(peer) && reach.isReady(peer));
     const near = distances(prompt, threshold - 1, reach.roundTrip);
     return new Map(peers.map((peer) => [peer, near.get(peer) ?? Number.MAX_VALUE]));
   }
@@ -225,8 +233,8 @@ export class NonceExchange {
     this.#wanted.set(key.keyId, Math.min(NONCE_LIMITS.lowWater, 2 * this.#target(key)));
   }
 
-  #isSlow(peer: PeerId): boolean {
-    return (this.#slowUntil.get(peer) ?? 0) > this.#deps.clock.now();
+  #isAvoided(peer: PeerId): boolean {
+    return (this.#avoidUntil.get(peer) ?? 0) > this.#deps.clock.now();
   }
 
   #backOff(name: string, peer: PeerId, thrown: unknown): void {

@@ -82,7 +82,7 @@ describe('N1: the nonce store', () => {
 });
 
 describe('the commitment pool', () => {
-  it('draws its own commitment and those of the best-supplied holders, each only once', () => {
+  it('draws its own commitment and those of the holders listed first, each only once', () => {
     const pool = new CommitmentPool(LIMITS);
     pool.add(
       keyEpoch(),

@@ -59,9 +59,8 @@ export class CommitmentPool {
   }
 
   /**
-   * Takes one commitment from `self` and one from each of the nearest `others`. Ties go to the
-   * holders with the most commitments left.
-   * @param others candidate holders and their distances.
+   * Takes one commitment from `self` and one from each of the nearest `others`.
+   * @param others candidate holders and their distances. Ties go to those listed first.
    * @returns `count` commitments in index order. If there are too few, takes nothing and returns
    * undefined.
    */
@@ -77,7 +76,7 @@ export class CommitmentPool {
       .filter((peer) => peer !== self)
       .flatMap((peer) => this.#lists.get(listKey(keyEpoch, peer)) ?? [])
       .filter(({ pairs }) => pairs.length > 0)
-      .sort((a, b) => distance(a) - distance(b) || b.pairs.length - a.pairs.length)
+      .sort((a, b) => distance(a) - distance(b))
       .slice(0, count - 1);
     if (own === undefined || own.pairs.length === 0 || nearest.length < count - 1) return undefined;
     return [own, ...nearest]
