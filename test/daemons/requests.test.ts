@@ -68,7 +68,7 @@ describe('S6: duplicate requests', () => {
         cluster.node(i).json<Signed>(['sign', 'edge', '--message', `same ${round}`]);
       const [a, b] = await Promise.all([ask(0), ask(1)]);
       expect(b.signature).toBe(a.signature);
-      // The third holder may get the result in a batch, because two sessions were running.
+      // The third holder may get the result in a batch.
       await sleep(RESULT_BATCH_MS);
       const third = await ask(2);
       expect(third).toMatchObject({ cached: true, signature: a.signature, address: a.address });

@@ -6,27 +6,28 @@ import { testClock } from '../../support/world.ts';
 import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
 
 describe('ResultBatches', () => {
-  function busyBatches() {
-    const [clock, state, sent] = [testClock(), { isBusy: true }, [] as number[]];
-    const batches = new ResultBatches(clock, () => state.isBusy);
+  function setUp() {
+    const [clock, sent] = [testClock(), [] as number[]];
+    const batches = new ResultBatches(clock);
     const add = (n: number) => batches.add(() => void sent.push(n));
-    return { clock, state, sent, batches, add };
+    return { clock, sent, batches, add };
   }
 
-  it('sends results together, and later ones do not extend the delay', () => {
-    const { clock, sent, batches, add } = busyBatches();
+  it('sends close results together, and later ones do not extend the delay', () => {
+    const { clock, sent, batches, add } = setUp();
     add(1);
-    clock.advance(RESULT_BATCH_MS - 1);
     add(2);
-    expect(sent).toEqual([]);
+    clock.advance(RESULT_BATCH_MS - 1);
+    add(3);
+    expect(sent).toEqual([1]);
     clock.advance(1);
-    expect([sent, batches.timers]).toEqual([[1, 2], 0]);
+    expect([sent, batches.timers]).toEqual([[1, 2, 3], 0]);
   });
 
-  it('sends everything at once when the last session has ended', () => {
-    const { state, sent, batches, add } = busyBatches();
+  it('sends a result at once after a pause', () => {
+    const { clock, sent, batches, add } = setUp();
     add(1);
-    state.isBusy = false;
+    clock.advance(RESULT_BATCH_MS);
     add(2);
     expect([sent, batches.timers]).toEqual([[1, 2], 0]);
   });

@@ -79,7 +79,7 @@ export class SignKind implements SessionKind<SignProposal> {
       ...context,
       large,
       results: new ResultCache({ ...deps, outbox, answers, large }, clusterId, isBusy),
-      resultBatches: new ResultBatches(deps.clock, isBusy),
+      resultBatches: new ResultBatches(deps.clock),
       nonces: new NonceExchange({
         ...deps,
         clusterId,
