@@ -1,5 +1,5 @@
 /** Tests the outbox, which keeps unpublished signature results across a restart (P2). */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { refused } from '../../../src/dht/rules.ts';
 import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
@@ -21,6 +21,15 @@ describe('the outbox', () => {
     const next = await Outbox.open(deps);
     expect(next.takeRecovered()).toEqual([row(1), row(3)]);
     expect(next.takeRecovered()).toEqual([]);
+  });
+
+  it('starts a write before `hold` returns, so that it overlaps with later work', async () => {
+    const kv = memoryKeyValue(new Map());
+    const put = vi.spyOn(kv, 'put');
+    const outbox = await Outbox.open({ kv, log: quietLogger });
+    outbox.hold(row(1));
+    expect(put).toHaveBeenCalledOnce();
+    await outbox.written(row(1).address);
   });
 
   it('finds a result by its address until it is dropped', async () => {

@@ -127,10 +127,9 @@ export class Outbox {
     await this.#writing.get(address);
   }
 
+  /** Runs `work` after the earlier writes for the address, or synchronously if there are none. */
   #write(address: string, work: () => Promise<void>): void {
-    const before = this.#writing.get(address) ?? Promise.resolve();
-    const done: Promise<void> = before
-      .then(work)
+    const done: Promise<void> = (this.#writing.get(address)?.then(work) ?? work())
       .catch((thrown: unknown) => {
         const { code, message } = toBzzzError(thrown, 'DISK_FAILED');
         this.#deps.log.error(
