@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { sessionMs } from '../../../src/mpc/protocols/sign/plan-signature.ts';
-import { nextStep } from '../../../src/mpc/protocols/sign/retry.ts';
+import { nextStep, retryDelayMs } from '../../../src/mpc/protocols/sign/retry.ts';
 import type { Party } from '../../../src/mpc/types.ts';
 
 const MINUTE = 60_000;
@@ -16,6 +16,17 @@ it.each([
   [0, 1],
 ])('with %i ms left, the next session gets %i ms', (leftMs, expected) => {
   expect(sessionMs(leftMs)).toBe(expected);
+});
+
+it.each([
+  ['now', MINUTE, 0],
+  ['later', MINUTE, 10_000],
+  ['end', MINUTE, undefined],
+  ['now', 9_000, 0],
+  ['later', 9_000, undefined],
+  ['now', 10, undefined],
+] as const)('a retry %s with %i ms left has the delay %s', (next, leftMs, expected) => {
+  expect(retryDelayMs(next, leftMs)).toBe(expected);
 });
 
 describe('after a session that ended with', () => {

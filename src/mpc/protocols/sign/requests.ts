@@ -25,7 +25,7 @@ import { toSignatureResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
 import { type CheckedRequest, planSignature, type RequestTag } from './plan-signature.ts';
 import { RequestQueue } from './request-queue.ts';
-import { nextStep, noSignature } from './retry.ts';
+import { nextStep, noSignature, retryDelayMs } from './retry.ts';
 import type { SigningSession } from './session.ts';
 import type { SigningSessions } from './sessions.ts';
 
@@ -35,12 +35,8 @@ import type { SigningSessions } from './sessions.ts';
  */
 const SEARCH_DELAY_MS = 300;
 
-/** Do not start another session if the client's deadline is closer than this. */
-const MIN_SESSION_MS = 50;
 /** If the session expires within this margin after the client's deadline, wait for its outcome. */
 const DEADLINE_MARGIN_MS = 1_000;
-/** The delay before retrying after a transient refusal. */
-const RETRY_DELAY_MS = 10_000;
 
 /** A signature. `cached` is true if it existed before the request. */
 export interface SignResult {
@@ -97,9 +93,9 @@ export class SignRequests {
           return await this.#attempt(request, shared, signal);
         } catch (thrown) {
           const next = nextStep(toBzzzError(thrown), request.key, isRetry);
-          if (next === 'end' || signal.aborted || until - clock.now() < MIN_SESSION_MS)
-            throw thrown;
-          if (next === 'later') await pause(clock, RETRY_DELAY_MS, signal);
+          const delayMs = retryDelayMs(next, until - clock.now());
+          if (delayMs === undefined || signal.aborted) throw thrown;
+          if (delayMs > 0) await pause(clock, delayMs, signal);
         }
       }
     } finally {

@@ -21,6 +21,13 @@ import type { SignContext } from './context.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 import type { SigningSession } from './session.ts';
 
+/** Do not start another session if the client's deadline is closer than this. */
+const MIN_SESSION_MS = 50;
+/** The delay before retrying after a transient refusal. */
+const RETRY_DELAY_MS = 10_000;
+
+type NextStep = 'now' | 'later' | 'end';
+
 /** The refusal of one holder of a key share, as it appears in an error's `details.refused`. */
 interface Refused {
   readonly code?: unknown;
@@ -40,7 +47,7 @@ export function nextStep(
   { code, details }: BzzzError,
   { parties, threshold }: Pick<KeyInfo, 'parties' | 'threshold'>,
   isRetry: boolean,
-): 'now' | 'later' | 'end' {
+): NextStep {
   if (code === 'SESSION_EXPIRED' || code === 'INTERRUPTED') return 'now';
   if (!isRetry) return 'end';
   if (code === 'BUSY' || details.rule === 'rate') return 'later';
@@ -48,6 +55,15 @@ export function nextStep(
   const final = refused.filter((one) => !isTransient(one));
   const isOpen = final.length < refused.length && parties.length - final.length >= threshold;
   return isOpen ? 'later' : 'end';
+}
+
+/**
+ * Returns the delay before the next session, or undefined if there must be none.
+ * @param remainingMs the time until the client's deadline.
+ */
+export function retryDelayMs(next: NextStep, remainingMs: number): number | undefined {
+  const delayMs = next === 'later' ? RETRY_DELAY_MS : 0;
+  return next === 'end' || remainingMs < delayMs + MIN_SESSION_MS ? undefined : delayMs;
 }
 
 const APPROVAL_HINT =
