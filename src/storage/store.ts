@@ -46,6 +46,13 @@ const CURRENT_FILE = 'CURRENT';
 const DATA_FILE = /\.(?:ldb|sst|log)$/;
 
 /**
+ * Twice LevelDB's default. Reads of missing keys make LevelDB merge each flushed buffer into the
+ * older files at once, and every signature causes several such reads. A larger buffer is flushed
+ * less often, and takes memory only as it fills.
+ */
+const WRITE_BUFFER_BYTES = 8 * 1_048_576;
+
+/**
  * Determines the state from the file names alone.
  * @throws DISK_FAILED.
  */
@@ -71,7 +78,8 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
     throw missing(path, state);
   }
   // libp2p's datastore class opens the database, because the DHT keeps its records in it too.
-  const { db } = new LevelDatastore(path, { createIfMissing: mode === 'create' });
+  const options = { createIfMissing: mode === 'create', writeBufferSize: WRITE_BUFFER_BYTES };
+  const { db } = new LevelDatastore(path, options);
   try {
     await db.open();
   } catch (thrown) {
