@@ -6,6 +6,9 @@
  * turns, and each turn of the daemons is compared with the noble turn that follows it. The daemons
  * are frozen during noble's turns, so that they neither slow it down nor catch up on deferred work.
  *
+ * For about a minute after hosts have joined, they check each other's replicas of all records. That
+ * work is no part of a signature, so signing starts after `--settle N` seconds.
+ *
  * A daemon defers the publication of results during a short burst, so there are two kinds of line:
  *
  * - `sign-sustained` is the rate with 8 in flight over `--sustain N` signatures, which follow
@@ -33,6 +36,7 @@ const { values } = parseArgs({
     suite: { type: 'string', default: 'ed25519' },
     shape: { type: 'string', default: '2/3' },
     'in-flight': { type: 'string', default: '1,8' },
+    settle: { type: 'string', default: '60' },
     total: { type: 'string', default: '1200' },
     warm: { type: 'string', default: '3000' },
     sustain: { type: 'string', default: '3000' },
@@ -140,6 +144,7 @@ try {
     return turns;
   };
 
+  await sleep(1_000 * Number(values.settle));
   // These runs only warm noble up.
   await timeNoble(20);
   const warm = await signMany(target, key, Number(values.warm), SUSTAINED_IN_FLIGHT, BOUND_MS);
