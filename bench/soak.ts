@@ -2,16 +2,19 @@
  * Soak test: five daemons serve a steady mix of requests while they are restarted, killed and
  * frozen and the leader changes. `npm run soak -- --minutes 60`
  *
+ * The daemons first serve a warm-up at full speed. It fills their bounded caches, which at the
+ * run's rate would grow for more than an hour and look like a leak.
+ *
  * Prints one line per minute to stderr. Ctrl-C ends the run and prints the report. Exits non-zero
- * if fewer than 99.9 % of requests succeed, a daemon does not come back, or the daemon that is
- * never killed leaks memory or files.
+ * if a request of the warm-up fails, fewer than 99.9 % of the others succeed, a daemon does not
+ * come back, or the daemon that is never killed leaks memory or files.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { createRng } from '../test/sim/random.ts';
+import { createRng, type Rng } from '../test/sim/random.ts';
 import { Cluster, type TestNode } from '../test/support/cluster.ts';
 import { GAUGED } from '../test/support/load/gauge.ts';
 import { Chaos } from './soak/chaos.ts';
@@ -27,6 +30,7 @@ import { round } from './stats.ts';
 const HELP = `npm run soak -- [options]
   --minutes M         Run for M minutes (default: 60)
   --rate N            Send N requests per second, at random times (default: 5)
+  --warm N            Send N requests at full speed before the run (default: 30000)
   --seed S            Seed the choice of requests and faults; timing still varies between runs
   --fault-interval S  Pause each fault loop for S seconds on average (default: 25)
   --max-down N        Run N fault loops, each taking down one daemon at a time (0 to 2; default: 2)
@@ -39,6 +43,7 @@ const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '60' },
     rate: { type: 'string', default: '5' },
+    warm: { type: 'string', default: '30000' },
     seed: { type: 'string', default: `${Date.now() % 1_000_000}` },
     'fault-interval': { type: 'string', default: '25' },
     'max-down': { type: 'string', default: '2' },
@@ -54,7 +59,7 @@ if (values.help) {
 }
 
 function numberOf(
-  name: 'minutes' | 'rate' | 'seed' | 'fault-interval' | 'max-down',
+  name: 'minutes' | 'rate' | 'warm' | 'seed' | 'fault-interval' | 'max-down',
   max: number,
 ): number {
   const value = Number(values[name]);
@@ -63,6 +68,7 @@ function numberOf(
 }
 const minutes = numberOf('minutes', 100_000);
 const rate = numberOf('rate', 1_000);
+const warm = numberOf('warm', 10_000_000);
 const seed = numberOf('seed', 2 ** 31);
 const faultSeconds = numberOf('fault-interval', 86_400);
 const maxDown = numberOf('max-down', 2);
@@ -70,6 +76,7 @@ const maxDown = numberOf('max-down', 2);
 const MIN_SUCCESS_RATIO = 0.999;
 /** The maximum number of requests in flight. A machine that cannot keep up gets a lower rate. */
 const MAX_IN_FLIGHT = 24;
+const WARM_IN_FLIGHT = 8;
 const MINUTE = 60_000;
 
 const print = (text: string): void => {
@@ -83,22 +90,25 @@ const pause = (ms: number): Promise<void> =>
     // Aborted because the run is ending.
   });
 
+/** Sends the next request to the hosts in random order, until one of them responds. */
+type Send = () => Promise<void>;
+
+/** Sends each request as soon as an earlier one has finished (closed loop). */
+async function warmUp(send: Send): Promise<void> {
+  let left = warm;
+  const work = async (): Promise<void> => {
+    while (left-- > 0 && !stopping.signal.aborted) await send();
+  };
+  await Promise.all(Array.from({ length: WARM_IN_FLIGHT }, work));
+}
+
 /** Sends requests at random times, without waiting for earlier responses (open loop). */
-async function generateLoad(
-  end: number,
-  cluster: Cluster,
-  key: SoakKey,
-  tally: Tally,
-): Promise<void> {
-  const rng = createRng(seed + 1);
-  const requests = new Requests(rng, key);
+async function generateLoad(end: number, rng: Rng, send: Send): Promise<void> {
   const pending = new Set<Promise<void>>();
   while (performance.now() < end && !stopping.signal.aborted) {
     await pause(rng.exponential(1_000 / rate));
     if (pending.size >= MAX_IN_FLIGHT) await Promise.race(pending);
-    const sent = sendWithFailover(requests.next(), rng.shuffled(cluster.nodes), tally).finally(() =>
-      pending.delete(sent),
-    );
+    const sent = send().finally(() => pending.delete(sent));
     pending.add(sent);
   }
   await Promise.all(pending);
@@ -109,8 +119,13 @@ async function soak(cluster: Cluster) {
   const stable = cluster.founder;
   const keyOptions = ['--suite', 'ed25519', '--threshold', '3', '--parties', '5'];
   const { publicKey } = await stable.json<SoakKey>(['key', 'create', 'main', ...keyOptions]);
-  const key = { name: 'main', publicKey };
-  const tally = new Tally();
+  const rng = createRng(seed + 1);
+  const requests = new Requests(rng, { name: 'main', publicKey });
+  const sendInto = (into: Tally) => () =>
+    sendWithFailover(requests.next(), rng.shuffled(cluster.nodes), into);
+  const [warmTally, tally] = [new Tally(), new Tally()];
+  print(`warming up with ${warm} requests`);
+  await warmUp(sendInto(warmTally));
   const gauges = new Gauges();
   const chaos = new Chaos({
     nodes: cluster.nodes,
@@ -125,17 +140,17 @@ async function soak(cluster: Cluster) {
   const start = performance.now();
   const end = start + minutes * MINUTE;
   print(`seed ${seed}: ${rate} requests per second for ${minutes} minutes in ${cluster.home}`);
-  const load = generateLoad(end, cluster, key, tally);
+  const load = generateLoad(end, rng, sendInto(tally));
   const heapEvery = Math.max(1, Math.round(minutes / 12));
   const sample = async (includeHeap: boolean): Promise<void> => {
     const isUp = (node: TestNode): boolean => node.running && !chaos.isDown(node);
     await gauges.sample(cluster.nodes, isUp, includeHeap);
     const minute = Math.round((performance.now() - start) / MINUTE);
-    const { requests, ratio, failures } = tally;
+    const { ratio, failures } = tally;
     const failed = failures.length === 0 ? '' : `, last failure: ${failures.at(-1)?.cause}`;
     const faults = Object.values(chaos.counts).reduce((sum, count) => sum + count, 0);
     print(
-      `minute ${minute}: ${requests} requests, ${round(100 * ratio, 3)} % succeeded, ` +
+      `minute ${minute}: ${tally.requests} requests, ${round(100 * ratio, 3)} % succeeded, ` +
         `${faults} faults, resident MiB: ${gauges.latest().join(', ')}, ` +
         `CPU pressure ${recentPressure() ?? '?'} %${failed}`,
     );
@@ -167,6 +182,7 @@ async function soak(cluster: Cluster) {
     stableHost: stable.name,
     processes: gauges.report(),
     failures: tally.failures,
+    warmUpFailures: warmTally.failures,
   };
 }
 
@@ -178,6 +194,7 @@ function problemsOf({
   recoveryErrors,
   processes,
   stableHost,
+  warmUpFailures,
 }: SoakReport): readonly string[] {
   const stable = processes.find(({ host }) => host === stableHost);
   const growing = (['heapMib', 'buffersMib', 'files'] as const).filter(
@@ -189,6 +206,7 @@ function problemsOf({
           `${round(100 * ratio, 3)} % of requests succeeded; the target is ${100 * MIN_SUCCESS_RATIO} %`,
         ]
       : []),
+    ...warmUpFailures.map(({ kind, cause }) => `${kind} failed during the warm-up: ${cause}`),
     ...recoveryErrors,
     ...growing.map((gauge) => `${gauge} keeps growing on ${stableHost}`),
   ];

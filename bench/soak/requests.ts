@@ -30,6 +30,19 @@ const LARGE = [40_000, 120_000] as const;
 const sha256 = (hex: string): string => createHash('sha256').update(hex).digest('hex');
 const hexOf = (bytes: number): string => randomBytes(bytes).toString('hex');
 
+/**
+ * Checks that an earlier attempt has created a key.
+ * @throws BUSY if that attempt may still be running, so that the client tries again.
+ */
+async function requireKey(node: TestNode, name: string, timeoutMs: number): Promise<void> {
+  try {
+    await node.control(timeoutMs).call('GET', `/v1/keys/${name}`);
+  } catch (thrown) {
+    if (!(thrown instanceof BzzzError) || thrown.code !== 'NOT_FOUND') throw thrown;
+    throw new BzzzError('BUSY', `key ${name} is still being generated`);
+  }
+}
+
 /** Generates requests in fixed proportions. */
 export class Requests {
   readonly #rng: Rng;
@@ -129,7 +142,7 @@ export class Requests {
         } catch (thrown) {
           const wasCreated = isRetry && thrown instanceof BzzzError && thrown.code === 'CONFLICT';
           if (!wasCreated) throw thrown;
-          await node.control(timeoutMs).call('GET', `/v1/keys/${name}`);
+          await requireKey(node, name, timeoutMs);
         }
       },
     };
