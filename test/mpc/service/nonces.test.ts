@@ -164,6 +164,6 @@ describe('the choice of cosigner', () => {
     const avoid = vi.spyOn(nonces, 'avoid');
     await cluster.nodes.find(({ peerId }) => peerId === next)!.party.stopKey('main');
     await sign(cluster.node(0), 'refused once');
-    await until('it is avoided', () => avoid.mock.calls.flat().includes(next));
+    expect(avoid).toHaveBeenCalledWith(next);
   });
 });

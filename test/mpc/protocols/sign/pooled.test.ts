@@ -124,7 +124,10 @@ describe('a pooled attempt', () => {
     expectClean(net, pools);
   });
 
-  it('replaces a signer as soon as its stream closes, without waiting for a timeout', () => {
+  it.each([
+    ['its stream closes', (peer: PeerId) => ({ type: 'gone', peer }) as const],
+    ['it refuses', (from: PeerId) => ({ type: 'refused', from, code: 'BUSY' }) as const],
+  ])('replaces a signer as soon as %s, without waiting for a timeout', (_when, inputFor) => {
     const { net, pools, sealed: signed, sid } = setUp();
     pools.issue(net, peer(1), 2);
     net.beginAll(signed, message, 0);
@@ -133,7 +136,7 @@ describe('a pooled attempt', () => {
       if (m.kind === 'pooled' && struck === undefined) {
         struck = to;
         net.at(0, () => net.kill(to));
-        net.at(5, () => net.input(peer(1), sid, { type: 'gone', peer: to }));
+        net.at(5, () => net.input(peer(1), sid, inputFor(to)));
       }
       return [{ envelope, delayMs: 1 }];
     };

@@ -314,20 +314,25 @@ export function onCommitment(
 }
 
 /**
- * Runs after every input. Starts a new attempt if the current one has a faulty signer, and sends
- * the signing package once there are enough commitments.
+ * Runs after every input. Starts a new attempt if the current one cannot finish, and sends the
+ * signing package once there are enough commitments.
  */
 export function advanceCoordination(context: StepContext): void {
   const { state } = context;
   if (state.phase !== 'running' || state.coordination === undefined) return;
   const attempt = state.attempts.get(state.coordination.attempt ?? '');
-  if (attempt !== undefined && hasFaultySigner(context, attempt)) startAttempt(context);
+  if (attempt !== undefined && cannotFinish(context, attempt)) startAttempt(context);
   if (state.coordination.attempt !== undefined) return;
   selectionOf(context).startIfReady(context, state.coordination, false);
 }
 
-const hasFaultySigner = ({ state }: StepContext, attempt: Attempt): boolean =>
-  attempt.failed || attempt.members.some(({ author }) => state.culprits.has(author));
+/** Whether the attempt has a faulty signer, or one that refused instead of sending its share. */
+const cannotFinish = ({ state }: StepContext, { failed, members, shares }: Attempt): boolean =>
+  failed ||
+  members.some(
+    ({ author, index }) =>
+      state.culprits.has(author) || (state.refused.has(author) && !shares.has(index)),
+  );
 
 /** Returns the usable commitments, with those of silent holders last. */
 function candidates(context: StepContext, coordination: Coordination): readonly SignedCommitment[] {
