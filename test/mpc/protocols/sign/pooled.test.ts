@@ -124,6 +124,22 @@ describe('a pooled attempt', () => {
     expectClean(net, pools);
   });
 
+  it('S3: completes although faulty signers keep issuing pairs and reporting them lost', () => {
+    const { net, pools, sealed: signed, sid } = setUp();
+    const faulty = [peer(2), peer(3)];
+    pools.issue(net, peer(1), 1);
+    net.wire = ({ message: m, envelope }) => {
+      if (m.kind === 'pooled') {
+        pools.issue(net, peer(1), 1);
+        for (const one of faulty) pools.of(net, one).store.clear();
+      }
+      return [{ envelope, delayMs: 1 }];
+    };
+    net.beginAll(signed, message, 0);
+    net.runUntil(() => net.outcomes(peer(1), sid).length > 0 || net.now > 200);
+    expect(net.completion(peer(1), sid).attempts).toBe(3);
+  });
+
   it.each([
     ['its stream closes', (peer: PeerId) => ({ type: 'gone', peer }) as const],
     ['it refuses', (from: PeerId) => ({ type: 'refused', from, code: 'BUSY' }) as const],

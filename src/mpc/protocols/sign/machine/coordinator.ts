@@ -151,9 +151,11 @@ function sendSigners(
  * Returns false if there are too few.
  */
 function startPooled(context: StepContext, slot: Slot): boolean {
-  const { deps } = context;
+  const { state, deps } = context;
   if (deps.nonces === undefined || !canSign(context)) return false;
-  const members = deps.nonces.draw(freeHolders(context));
+  const members = deps.nonces.draw(
+    freeHolders(context).filter((peer) => !state.lostNonces.has(peer)),
+  );
   if (members === undefined) return false;
   const pairs = members.map(({ author, holderBoot, seq, hiding, binding }) => ({
     holder: author,
@@ -187,6 +189,7 @@ export function onSpent(context: StepContext, received: Received<MessageOf<'spen
       `${received.author} declined a signing attempt that has already ended`,
     );
   }
+  state.lostNonces.add(received.author);
   deps.nonces?.lost(received.author);
   startAttempt(context);
 }

@@ -111,6 +111,7 @@ export function openSigning(start: SigningStart, deps: SigningDeps): SigningStat
     culprits: new Map(),
     silent: new Set(),
     skipped: new Set(),
+    lostNonces: new Set(),
     yields: 0,
     timeouts: 0,
     supersededBy: undefined,

@@ -44,6 +44,7 @@ export function beginStep(state: SigningState, deps: SigningDeps): StepContext {
     culprits: new Map(state.culprits),
     silent: new Set(state.silent),
     skipped: new Set(state.skipped),
+    lostNonces: new Set(state.lostNonces),
     leasesGranted: new Set(state.leasesGranted),
     progress: new Map(state.progress),
     readyRequests: new Map(state.readyRequests),

@@ -219,6 +219,11 @@ export interface SigningState {
   /** Parties that our attempts skip until the current wait ends. */
   readonly skipped: ReadonlySet<PeerId>;
   /**
+   * Holders that reported a preprocessed nonce pair as lost. This session uses no more of their
+   * preprocessed commitments, or faulty holders could force one attempt after another.
+   */
+  readonly lostNonces: ReadonlySet<PeerId>;
+  /**
    * Number of waits that were shortened because signers were busy with another coordinator or
    * session.
    */
