@@ -7,7 +7,7 @@
  * | holder                                    | distance                             |
  * | ----------------------------------------- | ------------------------------------ |
  * | among the nearest that a signature needs  | near                                 |
- * | RTT up to about twice that of the nearest | also near, which spreads the load    |
+ * | RTT up to about twice that of the nearest | also near; ring order breaks ties    |
  * | higher RTT                                | its RTT                              |
  * | has not answered a ping yet               | greater than that of all other peers |
  * @module
@@ -19,6 +19,15 @@ export type RoundTrip = (peer: PeerId) => number | null;
 
 /** Allowance for RTT variation while this host is busy. */
 const JITTER_MS = 10;
+
+/**
+ * Returns the other holders in ring order, starting after `self`. Different coordinators thus prefer
+ * different holders, which spreads the load.
+ */
+export function ringAfter(self: PeerId, holders: readonly PeerId[]): readonly PeerId[] {
+  const own = holders.indexOf(self);
+  return [...holders.slice(own + 1), ...holders.slice(0, Math.max(0, own))];
+}
 
 /** Returns the highest RTT among the `count` nearest peers in ms, or 0 if no RTT is known. */
 export function slowestOfNearestMs(

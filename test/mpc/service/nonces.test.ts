@@ -3,9 +3,10 @@
  * and replaced after a restart.
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { PeerId } from '../../../src/base/brands.ts';
+import { millis, type PeerId } from '../../../src/base/brands.ts';
 import { openEnvelope } from '../../../src/base/envelope.ts';
 import { openAny, unpackResult } from '../../../src/mpc/protocols/sign/machine/messages.ts';
+import { TURN_MS } from '../../../src/mpc/protocols/sign/nonce-exchange.ts';
 import {
   decodeNonceRequest,
   encodeNonceRequest,
@@ -130,40 +131,24 @@ describe('preprocessed commitments', () => {
   });
 });
 
-describe('the choice of cosigner', () => {
-  /** Returns a function that tells which cosigner the first host would choose next. */
-  async function setUpChoice() {
+describe('equally near cosigners', () => {
+  it('take turns, and are kept within a turn', async () => {
     const key = await setUp(2, 3);
-    const { party, peerId: self } = cluster.node(0);
-    const { nonces } = party.kinds.sign.context;
+    const { party, deps, peerId: self } = cluster.node(0);
     const holders = key.parties.map(({ peerId }) => peerId);
-    const others = holders.filter((peer) => peer !== self);
-    const draw = (usable: readonly PeerId[]) =>
-      nonces
-        .portFor(key)
-        .draw(usable)
-        ?.find(({ author }) => author !== self)?.author;
-    for (const peer of others) await until('it has sent commitments', () => draw([peer]) === peer);
-    const next = holders[(holders.indexOf(self) + 1) % 3]!;
-    return { nonces, next, others, choose: () => draw(others) };
-  }
-
-  it('stays with the next holder, although the other one has more commitments left', async () => {
-    const { next, choose } = await setUpChoice();
-    expect([choose(), choose(), choose()]).toEqual([next, next, next]);
-  });
-
-  it('moves to the other holder while the next one is avoided', async () => {
-    const { nonces, next, others, choose } = await setUpChoice();
-    nonces.avoid(next);
-    expect(choose()).toBe(others.find((peer) => peer !== next));
-  });
-
-  it('avoids a holder that has refused', async () => {
-    const { nonces, next } = await setUpChoice();
-    const avoid = vi.spyOn(nonces, 'avoid');
-    await cluster.nodes.find(({ peerId }) => peerId === next)!.party.stopKey('main');
-    await sign(cluster.node(0), 'refused once');
-    expect(avoid).toHaveBeenCalledWith(next);
+    const [next, last] = [1, 2].map((step) => holders[(holders.indexOf(self) + step) % 3]!);
+    const port = party.kinds.sign.context.nonces.portFor(key);
+    const draw = (...usable: PeerId[]) =>
+      port.draw(usable)?.find(({ author }) => author !== self)?.author;
+    for (const peer of [next!, last!])
+      await until('it has sent commitments', () => draw(peer) === peer);
+    const chosenAt = (ms: number) => {
+      const now = vi.spyOn(deps.clock, 'now').mockReturnValue(millis(ms));
+      const chosen = draw(next!, last!);
+      now.mockRestore();
+      return chosen;
+    };
+    const times = [0, TURN_MS - 1, TURN_MS, 2 * TURN_MS - 1, 2 * TURN_MS];
+    expect(times.map(chosenAt)).toEqual([next, next, last, last, next]);
   });
 });

@@ -11,7 +11,7 @@
 import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, KeyId, Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { distances } from '../../distance.ts';
+import { distances, ringAfter } from '../../distance.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS } from '../../runtime/wire.ts';
@@ -44,7 +44,9 @@ const BATCH_PAIRS = 8;
 const BACKOFF_MS = 1_000;
 const INVALID_BACKOFF_MS = 60_000;
 /** How long a holder that delayed a signature is ranked last. */
-const AVOID_MS = 5_000;
+const SLOW_MS = 5_000;
+/** How long the same cosigners are preferred. Changing them limits the effect of a slow one. */
+export const TURN_MS = 2_000;
 
 type Ports =
   | 'direct'
@@ -80,7 +82,7 @@ export class NonceExchange {
   readonly #filling = new Set<string>();
   readonly #responding = new Set<string>();
   readonly #backoffUntil = new Map<string, Millis>();
-  readonly #avoidUntil = new Map<PeerId, Millis>();
+  readonly #slowUntil = new Map<PeerId, Millis>();
   readonly #wanted = new BoundedMap<KeyId, number>(NONCE_LIMITS.lists);
   readonly #issued = new Map<PeerId, { count: number; since: Millis }>();
   #closed = false;
@@ -126,13 +128,9 @@ export class NonceExchange {
   ready(key: KeyInfo): number {
     const { self } = this.#deps;
     const others = key.parties.map(({ peerId }) => peerId).filter((peer) => peer !== self);
-    return this.#ready(key, others);
-  }
-
-  #ready(key: KeyInfo, others: readonly PeerId[]): number {
     const left = (peer: PeerId): number => this.#pool.left(keyEpochOf(key), peer);
     const most = others.map(left).sort((a, b) => b - a);
-    return Math.min(left(this.#deps.self), most[key.threshold - 2] ?? 0);
+    return Math.min(left(self), most[key.threshold - 2] ?? 0);
   }
 
   /** Returns a signing session's access to the nonces and commitments of one key. */
@@ -141,9 +139,11 @@ export class NonceExchange {
     const { self } = this.#deps;
     return {
       draw: (usable) => {
-        const others = this.#connectedHolders(key).filter((peer) => usable.includes(peer));
+        const others = this.#inTurn(key).filter((peer) => usable.includes(peer));
         const drawn = this.#pool.draw(keyEpoch, self, this.#distances(others, key), key.threshold);
-        if (this.#ready(key, this.#cosigners(key)) < this.#target(key) / 2) this.#raiseTarget(key);
+        const isLow = ({ author }: PooledCommitment): boolean =>
+          this.#pool.left(keyEpoch, author) < this.#target(key) / 2;
+        if (drawn === undefined || drawn.some(isLow)) this.#raiseTarget(key);
         this.fill(key);
         return drawn;
       },
@@ -152,16 +152,10 @@ export class NonceExchange {
         this.#pool.drop(keyEpoch, holder);
         this.fill(key);
       },
-      slow: (holder) => this.avoid(holder),
+      slow: (holder) => {
+        this.#slowUntil.set(holder, (this.#deps.clock.now() + SLOW_MS) as Millis);
+      },
     };
-  }
-
-  /**
-   * Prefers other cosigners for a few seconds. Call it when a holder has delayed a signature, by
-   * timing out, refusing or violating the protocol.
-   */
-  avoid(holder: PeerId): void {
-    this.#avoidUntil.set(holder, (this.#deps.clock.now() + AVOID_MS) as Millis);
   }
 
   /** Refills a key's pool with commitments from this host and from its usual cosigners. */
@@ -195,17 +189,21 @@ export class NonceExchange {
   }
 
   /**
-   * The other connected holders, in ring order starting after this host. This order breaks ties, so
-   * different coordinators prefer different cosigners, and each keeps using the same ones. That lets
-   * concurrent sessions share frames and disk writes.
+   * The other connected holders, in the order that breaks ties between them. The usual cosigners
+   * take turns to come first. Within a turn, sessions have the same signers, and so share frames and
+   * disk writes.
    */
+  #inTurn(key: KeyInfo): readonly PeerId[] {
+    const cosigners = this.#cosigners(key);
+    const first = Math.floor(this.#deps.clock.now() / TURN_MS) % Math.max(1, cosigners.length);
+    return [...new Set([...cosigners.slice(first), ...cosigners, ...this.#connectedHolders(key)])];
+  }
+
   #connectedHolders({ parties }: KeyInfo): readonly PeerId[] {
     const { self, direct } = this.#deps;
     const connected = new Set(direct.connected());
-    const peers = parties.map(({ peerId }) => peerId);
-    const own = peers.indexOf(self);
-    const ring = [...peers.slice(own + 1), ...peers.slice(0, own)];
-    return ring.filter((peer) => connected.has(peer));
+    const holders = parties.map(({ peerId }) => peerId);
+    return ringAfter(self, holders).filter((peer) => connected.has(peer));
   }
 
   /**
@@ -214,7 +212,7 @@ export class NonceExchange {
    */
   #distances(peers: readonly PeerId[], { threshold }: KeyInfo): ReadonlyMap<PeerId, number> {
     const { reach } = this.#deps;
-    const prompt = peers.filter((peer) => !this.#isAvoided(peer) && reach.isReady(peer));
+    const prompt = peers.filter((peer) => !this.#isSlow(peer) && reach.isReady(peer));
     const near = distances(prompt, threshold - 1, reach.roundTrip);
     return new Map(peers.map((peer) => [peer, near.get(peer) ?? Number.MAX_VALUE]));
   }
@@ -233,8 +231,8 @@ export class NonceExchange {
     this.#wanted.set(key.keyId, Math.min(NONCE_LIMITS.lowWater, 2 * this.#target(key)));
   }
 
-  #isAvoided(peer: PeerId): boolean {
-    return (this.#avoidUntil.get(peer) ?? 0) > this.#deps.clock.now();
+  #isSlow(peer: PeerId): boolean {
+    return (this.#slowUntil.get(peer) ?? 0) > this.#deps.clock.now();
   }
 
   #backOff(name: string, peer: PeerId, thrown: unknown): void {

@@ -36,7 +36,7 @@ import { Listeners } from '../../../base/listeners.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import { SerialQueue } from '../../../base/serial-queue.ts';
 import { type Rate, TokenBuckets } from '../../../base/token-buckets.ts';
-import { distances } from '../../distance.ts';
+import { distances, ringAfter } from '../../distance.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS } from '../../runtime/wire.ts';
@@ -455,21 +455,19 @@ export class OtSetups {
 
   /**
    * Orders the connected holders: this host, then the nearest. Holders that are not ready or were in
-   * a failed attempt come last. Ties are broken in ring order, which spreads the load.
+   * a failed attempt come last. Ties are broken in ring order.
    */
   #rank(holders: readonly PeerId[], threshold: number): readonly PeerId[] {
     const { self, direct, reach, clock } = this.#deps;
     const connected = new Set(direct.connected());
-    const own = holders.indexOf(self);
-    const ring = [...holders.slice(own + 1), ...holders.slice(0, Math.max(0, own))];
-    const others = ring.filter((peer) => connected.has(peer));
+    const others = ringAfter(self, holders).filter((peer) => connected.has(peer));
     const prompt = others.filter(
       (peer) => reach.isReady(peer) && (this.#peers.get(peer)?.slowUntil ?? 0) <= clock.now(),
     );
     const near = distances(prompt, threshold - 1, reach.roundTrip);
     const distanceOf = (peer: PeerId): number => near.get(peer) ?? Number.MAX_VALUE;
     others.sort((a, b) => distanceOf(a) - distanceOf(b));
-    return own < 0 ? others : [self, ...others];
+    return holders.includes(self) ? [self, ...others] : others;
   }
 }
 

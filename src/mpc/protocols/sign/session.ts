@@ -567,7 +567,6 @@ export class SigningSession extends Session<SigningTypes> {
   /** Gossips only the events that help an operator to understand the session later. */
   protected override recordEvent(kind: string, data: Readonly<Record<string, unknown>>): void {
     this.#latency(kind, data);
-    if (kind === 'refused' || kind === 'culprit') this.#context.nonces.avoid(data.peerId as PeerId);
     if (kind === 'refused') {
       this.#refusers.add(data.peerId);
       this.#context.refused(this);
