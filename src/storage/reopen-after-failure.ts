@@ -21,9 +21,16 @@ import { systemClock } from '../system/system.ts';
 
 const MIB = 1_048_576;
 /**
- * The free space needed to reopen, which writes a table from the old log, a new log and a manifest.
+ * Twice LevelDB's default. Reads of missing keys make LevelDB merge each flushed buffer into the
+ * older files at once, and every signature causes several such reads. A larger buffer is flushed
+ * less often, and takes memory only as it fills.
  */
-export const REOPEN_FREE_BYTES = 16 * MIB;
+export const WRITE_BUFFER_BYTES = 8 * MIB;
+/**
+ * The free space needed to reopen, with a margin. Reopening writes tables from up to two old logs
+ * of one write buffer each, a new log and a manifest.
+ */
+export const REOPEN_FREE_BYTES = 4 * WRITE_BUFFER_BYTES;
 /** The minimum interval between attempts to reopen. */
 const RETRY_MS = 1_000;
 /** Usage errors, which leave the write-ahead log intact. */

@@ -13,7 +13,12 @@ import type { KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
 import { formatFile, readFormat } from './format.ts';
 import { commitInGroups } from './group-commit.ts';
 import { iterateInPages } from './paged-iterator.ts';
-import { type Database, freeBytes, reopenAfterFailure } from './reopen-after-failure.ts';
+import {
+  type Database,
+  freeBytes,
+  reopenAfterFailure,
+  WRITE_BUFFER_BYTES,
+} from './reopen-after-failure.ts';
 import { sweeper } from './sweep.ts';
 
 export interface Store {
@@ -44,13 +49,6 @@ const CURRENT_FILE = 'CURRENT';
  * LevelDB writes `CURRENT` first, so an interrupted creation never leaves data files without it.
  */
 const DATA_FILE = /\.(?:ldb|sst|log)$/;
-
-/**
- * Twice LevelDB's default. Reads of missing keys make LevelDB merge each flushed buffer into the
- * older files at once, and every signature causes several such reads. A larger buffer is flushed
- * less often, and takes memory only as it fills.
- */
-const WRITE_BUFFER_BYTES = 8 * 1_048_576;
 
 /**
  * Determines the state from the file names alone.

@@ -6,7 +6,7 @@
  * | condition                                                | check   | other members      |
  * | -------------------------------------------------------- | ------- | ------------------ |
  * | the store rejects writes                                 | disk    | never select it    |
- * | less than 16 MiB are free                                | disk    | never select it    |
+ * | less than 32 MiB are free                                | disk    | never select it    |
  * | a write has been pending for 10 s                        | disk    | never select it    |
  * | the last two writes each took at least 3 s               | slow    | select it last     |
  * | no connection to any member for 45 s                     | network | never select it    |

@@ -47,7 +47,7 @@ describe('a host is not ready', () => {
       'disk',
       /cannot write to the data directory.*no space left/,
     ],
-    [{ disk: { freeBytes: 3_500_000 } }, 'disk', /full \(3 MiB free, 16 MiB required\)/],
+    [{ disk: { freeBytes: 3_500_000 } }, 'disk', /full \(3 MiB free, 32 MiB required\)/],
     [{ disk: { waitingMs: 12_000 } }, 'disk', /not responded for 12s/],
     [{ disk: { lastMs: [4_000, 5_000] } }, 'slow', /too slow: a write takes 4s/],
     [
