@@ -69,7 +69,7 @@ interface Turn extends SignedMany {
 
 interface Burst {
   readonly turns: readonly Turn[];
-  /** The CPU time of each daemon, from the start until the daemons have settled. */
+  /** The CPU time of each daemon, from the start until the daemons are idle. */
   readonly cpu: readonly number[];
 }
 
@@ -97,7 +97,7 @@ function summarize(turns: readonly Turn[]) {
 }
 
 /** Waits until the daemons are idle. @returns the time until their last work. */
-async function settle({ nodes }: Cluster): Promise<number> {
+async function waitUntilIdle({ nodes }: Cluster): Promise<number> {
   const started = performance.now();
   let busyAt = started;
   while (performance.now() - busyAt < QUIET_MS) {
@@ -153,7 +153,7 @@ try {
     in_flight: SUSTAINED_IN_FLIGHT,
     after: warm.signed,
     ...summarize(await takeTurns(Number(values.sustain), SUSTAINED_IN_FLIGHT)),
-    deferred_ms: round(await settle(cluster), 0),
+    deferred_ms: round(await waitUntilIdle(cluster), 0),
     load: round(loadavg()[0] ?? 0, 1),
   });
 
@@ -165,7 +165,7 @@ try {
     for (const [inFlight, all] of bursts) {
       const before = cluster.nodes.map(cpuMs);
       const turns = await takeTurns(Math.ceil(Number(values.total) / rounds), inFlight);
-      await settle(cluster);
+      await waitUntilIdle(cluster);
       const cpu = cluster.nodes.map((node, at) => cpuMs(node) - (before[at] ?? 0));
       all.push({ turns, cpu });
     }

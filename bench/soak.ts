@@ -190,6 +190,7 @@ export type SoakReport = Awaited<ReturnType<typeof soak>>;
 
 /** Returns the problems that the run found. Empty if it passed. */
 function problemsOf({
+  requests,
   ratio,
   recoveryErrors,
   processes,
@@ -206,6 +207,7 @@ function problemsOf({
           `${round(100 * ratio, 3)} % of requests succeeded; the target is ${100 * MIN_SUCCESS_RATIO} %`,
         ]
       : []),
+    ...(requests === 0 ? ['the run ended before its first request'] : []),
     ...warmUpFailures.map(({ kind, cause }) => `${kind} failed during the warm-up: ${cause}`),
     ...recoveryErrors,
     ...growing.map((gauge) => `${gauge} keeps growing on ${stableHost}`),
