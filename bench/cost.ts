@@ -26,7 +26,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Cluster } from '../test/support/cluster.ts';
 import { openOldRelease } from '../test/support/old-release.ts';
-import { cpuMs } from './cpu.ts';
+import { cpuMs, residentMb } from './cpu.ts';
 import { nobleSigner } from './noble.ts';
 import { createKey, type SignedMany, signMany } from './signing.ts';
 import { quantiles, report, round, timed } from './stats.ts';
@@ -153,6 +153,7 @@ try {
     in_flight: SUSTAINED_IN_FLIGHT,
     after: warm.signed,
     ...summarize(await takeTurns(Number(values.sustain), SUSTAINED_IN_FLIGHT)),
+    resident_mb_by_node: cluster.nodes.map((node) => round(residentMb(node), 0)),
     deferred_ms: round(await waitUntilIdle(cluster), 0),
     load: round(loadavg()[0] ?? 0, 1),
   });

@@ -103,7 +103,8 @@ export class Chaos {
 
   async #changeLeader(): Promise<void> {
     const { stable, log } = this.#options;
-    const { term, peerId } = await leaderOf(stable);
+    // Another fault may have just caused an election.
+    const { term, peerId } = await until('a leader', () => leaderOf(stable), RECOVERY_TIMEOUT_MS);
     log(`transfer leadership from ${peerId.slice(-6)} in term ${term}`);
     try {
       await stable.post('/v1/leader/transfer', {}, 20_000);

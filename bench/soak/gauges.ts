@@ -1,8 +1,9 @@
 /** Tracks the memory, open files and disk usage of each daemon process over its lifetime. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import type { TestNode } from '../../test/support/cluster.ts';
 import { cpuSeconds } from '../../test/support/idle.ts';
 import { diskOf, memoryOf } from '../../test/support/load/gauge.ts';
+import { residentMb } from '../cpu.ts';
 import { round } from '../stats.ts';
 import { type Sample, type Trend, trendOf } from './trend.ts';
 
@@ -29,9 +30,6 @@ export interface ProcessReport extends Readonly<Partial<Record<Gauge, Trend>>> {
   readonly minutes: number;
   readonly cpuSeconds: number;
 }
-
-const residentMib = (pid: number): number =>
-  Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024;
 
 export class Gauges {
   readonly #processes = new Map<number, ProcessSamples>();
@@ -65,7 +63,7 @@ export class Gauges {
     this.#processes.set(pid, tracked);
     const add = (gauge: Gauge, value: number): void =>
       void tracked.samples[gauge].push({ minute, value });
-    add('residentMib', residentMib(pid));
+    add('residentMib', residentMb({ pid }));
     add('files', readdirSync(`/proc/${pid}/fd`).length);
     add('diskMib', diskOf(node));
     tracked.cpuSeconds = round(cpuSeconds(pid));

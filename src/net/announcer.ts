@@ -155,10 +155,7 @@ export const syncSchema = z
   .max(BATCH_SIZE);
 
 /** A signed announcement and its age in ms. */
-interface SyncItem {
-  readonly age: number;
-  readonly sealed: Uint8Array;
-}
+type SyncItem = Readonly<z.infer<typeof syncSchema>[number]>;
 
 /** Acknowledges a gossip probe with the announcement's sequence number. */
 export const ackSchema = wireObject({ seq: field.uint });
