@@ -196,6 +196,26 @@ describe('a signer that always claims to be superseded', () => {
     expect(net.blamed()).toEqual([]);
     expect(net.now).toBeLessThan(2 * ADAPTED_TIMING.leaseMs);
   });
+
+  it('S3: is picked last after a few timeouts, although it always commits first', () => {
+    const net = new Net({ threshold: 2, n: 3 });
+    const signed = net.proposal(peer(1), message);
+    const by = 'f'.repeat(64) as SessionId;
+    const lie = net.seal(peer(2), signed.sid, { kind: 'superseded', by });
+    net.wire = ({ from, to, envelope, message: { kind } }) => {
+      if (to === peer(2) && kind === 'package') {
+        net.at(1, () => net.inject(to, from, signed.sid, lie));
+        return [];
+      }
+      if (from === peer(2)) return kind === 'commitment' ? [{ envelope, delayMs: 1 }] : [];
+      // The third holder cannot take over.
+      if (from === peer(3) && kind === 'commitRequest') return [];
+      return [{ envelope, delayMs: 5 }];
+    };
+    net.beginAll(signed, message, 0);
+    net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
+    expect(net.completion(peer(1), signed.sid).attempts).toBeLessThanOrEqual(10);
+  });
 });
 
 describe('a holder that takes over', () => {

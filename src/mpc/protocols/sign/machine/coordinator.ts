@@ -44,7 +44,7 @@ import type { SigningTiming } from './timing.ts';
 import type { Attempt, Commitment, Coordination, SignedCommitment, SigningState } from './types.ts';
 
 /**
- * How many times the coordinator shortens its wait because signers yielded. After that, a signer
+ * How many waits may end without a share because signers yielded. After that, a signer
  * that still yields counts as silent, because an honest signer's lease would have expired.
  */
 const MAX_EXCUSED_YIELDS = 3;
@@ -432,7 +432,7 @@ export function onCoordinatorTimer(context: StepContext): void {
 /**
  * Marks the signers that did not respond in time as silent, so that they are picked last. A signer
  * is excused if it yielded or the wait was shortened. Nobody is excused after `MAX_EXCUSED_YIELDS`
- * shortened waits.
+ * such waits.
  */
 function markSilent(
   context: StepContext,
@@ -441,7 +441,7 @@ function markSilent(
 ): void {
   const { state, deps } = context;
   const shortened = waitMs < deps.timing.sharesMs;
-  if (shortened) state.yields++;
+  if (shortened || missing.some((peer) => state.skipped.has(peer))) state.yields++;
   const credible = state.yields <= MAX_EXCUSED_YIELDS;
   const silent = missing.filter((peer) => {
     const excused = credible && (shortened || state.skipped.has(peer));

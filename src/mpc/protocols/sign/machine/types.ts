@@ -224,8 +224,8 @@ export interface SigningState {
    */
   readonly lostNonces: ReadonlySet<PeerId>;
   /**
-   * Number of waits that were shortened because signers were busy with another coordinator or
-   * session.
+   * Number of waits that ended without a share because signers were busy with another coordinator
+   * or session.
    */
   readonly yields: number;
   /** Number of times that waiting for shares timed out. */
