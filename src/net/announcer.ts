@@ -155,7 +155,10 @@ export const syncSchema = z
   .max(BATCH_SIZE);
 
 /** A signed announcement and its age in ms. */
-type SyncItem = Readonly<z.infer<typeof syncSchema>[number]>;
+interface SyncItem {
+  readonly age: number;
+  readonly sealed: Uint8Array;
+}
 
 /** Acknowledges a gossip probe with the announcement's sequence number. */
 export const ackSchema = wireObject({ seq: field.uint });
