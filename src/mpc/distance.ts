@@ -21,12 +21,18 @@ export type RoundTrip = (peer: PeerId) => number | null;
 const JITTER_MS = 10;
 
 /**
- * Returns the other holders in ring order, starting after `self`. Different coordinators thus prefer
- * different holders, which spreads the load.
+ * Returns the other connected holders in ring order, starting after `self`. Different coordinators
+ * thus prefer different holders, which spreads the load.
  */
-export function ringAfter(self: PeerId, holders: readonly PeerId[]): readonly PeerId[] {
+export function ringAfter(
+  self: PeerId,
+  holders: readonly PeerId[],
+  connected: readonly PeerId[],
+): readonly PeerId[] {
   const own = holders.indexOf(self);
-  return [...holders.slice(own + 1), ...holders.slice(0, Math.max(0, own))];
+  const ring = [...holders.slice(own + 1), ...holders.slice(0, Math.max(0, own))];
+  const online = new Set(connected);
+  return ring.filter((peer) => online.has(peer));
 }
 
 /** Returns the highest RTT among the `count` nearest peers in ms, or 0 if no RTT is known. */

@@ -181,8 +181,8 @@ export class NonceExchange {
    * Returns the nearest `threshold` other holders, one more than a signature needs. For a key with
    * many holders, collecting commitments from all of them would cost more than signing.
    */
-  #cosigners(key: KeyInfo): readonly PeerId[] {
-    return [...this.#distances(this.#connectedHolders(key), key)]
+  #cosigners(key: KeyInfo, holders = this.#connectedHolders(key)): readonly PeerId[] {
+    return [...this.#distances(holders, key)]
       .sort(([, a], [, b]) => a - b)
       .slice(0, key.threshold)
       .map(([peer]) => peer);
@@ -194,16 +194,16 @@ export class NonceExchange {
    * disk writes.
    */
   #inTurn(key: KeyInfo): readonly PeerId[] {
-    const cosigners = this.#cosigners(key);
+    const holders = this.#connectedHolders(key);
+    const cosigners = this.#cosigners(key, holders);
     const first = Math.floor(this.#deps.clock.now() / TURN_MS) % Math.max(1, cosigners.length);
-    return [...new Set([...cosigners.slice(first), ...cosigners, ...this.#connectedHolders(key)])];
+    return [...new Set([...cosigners.slice(first), ...cosigners, ...holders])];
   }
 
   #connectedHolders({ parties }: KeyInfo): readonly PeerId[] {
     const { self, direct } = this.#deps;
-    const connected = new Set(direct.connected());
     const holders = parties.map(({ peerId }) => peerId);
-    return ringAfter(self, holders).filter((peer) => connected.has(peer));
+    return ringAfter(self, holders, direct.connected());
   }
 
   /**

@@ -459,8 +459,7 @@ export class OtSetups {
    */
   #rank(holders: readonly PeerId[], threshold: number): readonly PeerId[] {
     const { self, direct, reach, clock } = this.#deps;
-    const connected = new Set(direct.connected());
-    const others = ringAfter(self, holders).filter((peer) => connected.has(peer));
+    const others = [...ringAfter(self, holders, direct.connected())];
     const prompt = others.filter(
       (peer) => reach.isReady(peer) && (this.#peers.get(peer)?.slowUntil ?? 0) <= clock.now(),
     );
