@@ -106,14 +106,15 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
       const note = 'ucxl://shared:test@lab:cleared/note';
       const page = await openTab(context, url);
       const bzzz = await connectIn(page, {});
-      await bzzz.put(note, 'text 0', { optimistic: true });
-      await bzzz.settled();
       const devtools = await context.newCDPSession(page);
       const { origin } = new URL(url);
-      await devtools.send('Storage.clearDataForOrigin', { origin, storageTypes: 'indexeddb' });
-      await bzzz.put(note, 'text 1', { optimistic: true });
-      expect(await bzzz.settled()).toBe(true);
-      expect(await written(bzzz, note, 2)).toEqual(texts(2));
+      // Each write races with the browser closing the database.
+      for (const text of texts(50)) {
+        await bzzz.put(note, text, { optimistic: true });
+        expect(await bzzz.settled()).toBe(true);
+        await devtools.send('Storage.clearDataForOrigin', { origin, storageTypes: 'indexeddb' });
+      }
+      expect(await written(bzzz, note, 50)).toEqual(texts(50));
     });
   });
 });

@@ -23,20 +23,22 @@ function storeOf(rows: Map<string, unknown>): DatabaseStore {
   };
 }
 
-export function fakeBrowser(): Globals {
+/** @param aborts the errors with which the next transactions abort. */
+export function fakeBrowser(aborts: Error[] = []): Globals {
   const stores = new Map<string, Map<string, unknown>>();
   const locks = new Set<string>();
   const database = {
-    onclose: null,
+    close: () => undefined,
     createObjectStore: (name: string) => stores.set(name, new Map()),
     transaction: () => {
+      const error = aborts.shift();
       const transaction = {
-        error: null,
-        onabort: null,
+        error,
+        onabort: null as (() => void) | null,
         oncomplete: null as (() => void) | null,
-        objectStore: (name: string) => storeOf(stores.get(name) ?? new Map()),
+        objectStore: (name: string) => storeOf((error ? undefined : stores.get(name)) ?? new Map()),
       };
-      setImmediate(() => transaction.oncomplete?.());
+      setImmediate(() => (error ? transaction.onabort : transaction.oncomplete)?.());
       return transaction;
     },
   };

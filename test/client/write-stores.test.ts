@@ -65,6 +65,24 @@ describe.each(Object.entries(STORES))('queued writes in %s', (_, open) => {
   });
 });
 
+describe('the database of a browser', () => {
+  it('retries a transaction that the browser aborted', async () => {
+    const store = new WriteDatabase(fakeBrowser([new Error('Connection is closing.')]));
+    await store.add(write(1), bytes('one'));
+    expect(await store.list()).toEqual([write(1)]);
+  });
+
+  it('reports the cause if the retry fails too', async () => {
+    const full = new Error('Quota exceeded.');
+    const store = new WriteDatabase(fakeBrowser([full, full]));
+    await expect(store.add(write(1), bytes('one'))).rejects.toMatchObject({
+      code: 'DISK_FAILED',
+      why: 'Quota exceeded.',
+    });
+    expect(await store.list()).toEqual([]);
+  });
+});
+
 describe('files', () => {
   it('are private to the user, and are delivered by one program at a time', async () => {
     const dir = join(home, 'lock');

@@ -26,8 +26,7 @@ interface Transaction {
 }
 
 export interface Database {
-  /** Called when the browser closes the database because the site's data was cleared. */
-  onclose: (() => void) | null;
+  close(): void;
   createObjectStore(name: string): unknown;
   transaction(
     names: readonly string[],

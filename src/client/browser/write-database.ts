@@ -13,11 +13,13 @@ const NAME = 'bzzz-outbox';
 /** Two object stores with the same keys, so that listing the writes does not read their content. */
 const WRITES = 'writes';
 const CONTENTS = 'contents';
+const STORES = [WRITES, CONTENTS];
+
+type Work = (writes: DatabaseStore, contents: DatabaseStore) => { readonly result: unknown };
 
 /** @param browser the browser's globals, which tests replace. */
 export class WriteDatabase implements WriteStore {
   readonly #browser: Pick<BrowserGlobals, 'indexedDB' | 'navigator'>;
-  #database: Promise<Database> | undefined;
 
   constructor(browser: Pick<BrowserGlobals, 'indexedDB' | 'navigator'>) {
     this.#browser = browser;
@@ -61,38 +63,35 @@ export class WriteDatabase implements WriteStore {
     });
   }
 
-  #open(): Promise<Database> {
-    this.#database ??= new Promise((done, fail) => {
-      const request = this.#browser.indexedDB.open(NAME, 1);
-      request.onupgradeneeded = () => {
-        for (const store of [WRITES, CONTENTS]) request.result.createObjectStore(store);
-      };
-      const forget = (): void => {
-        this.#database = undefined;
-      };
-      request.onsuccess = () => {
-        request.result.onclose = forget;
-        done(request.result);
-      };
-      request.onerror = () => {
-        forget();
-        fail(failed(request.error));
-      };
-    });
-    return this.#database;
+  /**
+   * Runs a transaction, and resolves when it is durable. Clearing the site's data closes all
+   * connections and aborts their transactions, so each transaction has its own connection and is
+   * retried once.
+   * @param work must be idempotent.
+   */
+  #transact<T>(mode: 'readonly' | 'readwrite', work: Work): Promise<T> {
+    const attempt = async (): Promise<T> => {
+      const database = await this.#open();
+      return new Promise<T>((done, fail) => {
+        const transaction = database.transaction(STORES, mode, { durability: 'strict' });
+        const request = work(transaction.objectStore(WRITES), transaction.objectStore(CONTENTS));
+        transaction.oncomplete = () => done(request.result as T);
+        transaction.onabort = () => fail(transaction.error);
+      }).finally(() => database.close());
+    };
+    return attempt()
+      .catch(attempt)
+      .catch((cause: unknown) => Promise.reject(failed(cause)));
   }
 
-  /** Runs a transaction, and resolves when it is durable. */
-  async #transact<T>(
-    mode: 'readonly' | 'readwrite',
-    work: (writes: DatabaseStore, contents: DatabaseStore) => { readonly result: unknown },
-  ): Promise<T> {
-    const database = await this.#open();
+  #open(): Promise<Database> {
     return new Promise((done, fail) => {
-      const transaction = database.transaction([WRITES, CONTENTS], mode, { durability: 'strict' });
-      const request = work(transaction.objectStore(WRITES), transaction.objectStore(CONTENTS));
-      transaction.oncomplete = () => done(request.result as T);
-      transaction.onabort = () => fail(failed(transaction.error));
+      const request = this.#browser.indexedDB.open(NAME, 1);
+      request.onupgradeneeded = () => {
+        for (const store of STORES) request.result.createObjectStore(store);
+      };
+      request.onsuccess = () => done(request.result);
+      request.onerror = () => fail(request.error);
     });
   }
 }
