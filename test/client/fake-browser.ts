@@ -10,7 +10,11 @@ const idbRequest = <T>(result: T) => ({ result, error: null, onsuccess: null, on
 
 function storeOf(rows: Map<string, unknown>): DatabaseStore {
   return {
-    get: (key) => idbRequest(rows.get(key)),
+    get: (key) => {
+      const request = { ...idbRequest(rows.get(key)), onsuccess: null as (() => void) | null };
+      queueMicrotask(() => request.onsuccess?.());
+      return request;
+    },
     getAll: () => idbRequest([...rows].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, row]) => row)),
     put: (value, key) => {
       rows.set(key, structuredClone(value));

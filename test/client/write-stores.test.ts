@@ -72,6 +72,21 @@ describe('the database of a browser', () => {
     expect(await store.list()).toEqual([write(1)]);
   });
 
+  it('does not restore a write that another tab removes while it is being marked', async () => {
+    const browser = fakeBrowser();
+    const [mine, theirs] = [new WriteDatabase(browser), new WriteDatabase(browser)];
+    await mine.add(write(1), bytes('one'));
+    await Promise.all([mine.mark(write(1).id, REFUSED), theirs.remove(write(1).id)]);
+    expect(await mine.list()).toEqual([]);
+  });
+
+  it('keeps no content of a write that it cannot store', async () => {
+    const store = new WriteDatabase(fakeBrowser());
+    const invalid = { ...write(1), request: Symbol() } as unknown as QueuedWrite;
+    await expect(store.add(invalid, bytes('one'))).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    expect(await store.content(invalid.id)).toBeUndefined();
+  });
+
   it('reports the cause if the retry fails too', async () => {
     const full = new Error('Quota exceeded.');
     const store = new WriteDatabase(fakeBrowser([full, full]));

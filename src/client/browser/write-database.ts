@@ -35,18 +35,20 @@ export class WriteDatabase implements WriteStore {
 
   async add(write: QueuedWrite, content: Uint8Array): Promise<void> {
     await this.#transact('readwrite', (writes, contents) => {
-      contents.put(content, write.id);
-      return writes.put(write, write.id);
+      // This goes first because it can throw, and the transaction would still commit.
+      writes.put(write, write.id);
+      return contents.put(content, write.id);
     });
   }
 
   async mark(id: string, refused: ErrorShape | null): Promise<void> {
-    const write = await this.#transact<QueuedWrite | undefined>('readonly', (writes) =>
-      writes.get(id),
-    );
-    if (write !== undefined) {
-      await this.#transact('readwrite', (writes) => writes.put({ ...write, refused }, id));
-    }
+    await this.#transact('readwrite', (writes) => {
+      const request = writes.get(id);
+      request.onsuccess = () => {
+        if (request.result) writes.put({ ...request.result, refused }, id);
+      };
+      return request;
+    });
   }
 
   async remove(id: string): Promise<void> {
