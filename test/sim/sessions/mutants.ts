@@ -128,7 +128,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     edits: [
       {
         file: 'src/mpc/protocols/sign/machine/coordinator.ts',
-        snippet: '    state.silent.add(peer);\n',
+        snippet: '    recordMiss(context, peer);\n',
         replacement: "    state.culprits.set(peer, 'badShare');\n",
       },
     ],

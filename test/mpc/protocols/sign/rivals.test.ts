@@ -196,25 +196,48 @@ describe('a signer that always claims to be superseded', () => {
     expect(net.blamed()).toEqual([]);
     expect(net.now).toBeLessThan(2 * ADAPTED_TIMING.leaseMs);
   });
+});
 
-  it('S3: is picked last after a few timeouts, although it always commits first', () => {
+describe('S3: a faulty signer that always commits first', () => {
+  /**
+   * Runs a request in which the second holder never sends a share, and the third cannot take over.
+   * @param busyWith the session that the second holder claims to be busy with, if any.
+   * @param lostPackages how many packages to the third holder are lost.
+   * @returns the number of packages that the second holder received.
+   */
+  function run(busyWith: (sid: SessionId) => string | undefined, lostPackages = 0): number {
     const net = new Net({ threshold: 2, n: 3 });
     const signed = net.proposal(peer(1), message);
-    const by = 'f'.repeat(64) as SessionId;
-    const lie = net.seal(peer(2), signed.sid, { kind: 'superseded', by });
+    const by = busyWith(signed.sid) as SessionId | undefined;
+    let [wasted, lost] = [0, 0];
     net.wire = ({ from, to, envelope, message: { kind } }) => {
       if (to === peer(2) && kind === 'package') {
-        net.at(1, () => net.inject(to, from, signed.sid, lie));
+        wasted++;
+        const lie = by && net.seal(peer(2), signed.sid, { kind: 'superseded', by });
+        if (lie) net.at(1, () => net.inject(to, from, signed.sid, lie));
         return [];
       }
       if (from === peer(2)) return kind === 'commitment' ? [{ envelope, delayMs: 1 }] : [];
-      // The third holder cannot take over.
       if (from === peer(3) && kind === 'commitRequest') return [];
+      if (to === peer(3) && kind === 'package' && lost++ < lostPackages) return [];
       return [{ envelope, delayMs: 5 }];
     };
     net.beginAll(signed, message, 0);
     net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
-    expect(net.completion(peer(1), signed.sid).attempts).toBeLessThanOrEqual(10);
+    net.completion(peer(1), signed.sid);
+    return wasted;
+  }
+
+  it('is picked last after claiming a few times to be busy with another session', () => {
+    expect(run(() => 'f'.repeat(64))).toBeLessThanOrEqual(9);
+  });
+
+  it('is picked last after claiming a few times to be busy with another coordinator', () => {
+    expect(run((sid) => sid)).toBeLessThanOrEqual(9);
+  });
+
+  it('does not keep out an honest signer that has also missed a timeout', () => {
+    expect(run(() => undefined, 1)).toBeLessThanOrEqual(2);
   });
 });
 

@@ -252,7 +252,7 @@ function abandonAttempt(context: StepContext, coordination: Coordination, refuse
   const others = signers.filter((peer) => peer !== refuser);
   send(context, others, { kind: 'superseded', by: ABANDONED });
   const waitMs = deps.timing.sharesMs * (0.1 + (0.8 * rank) / members.length);
-  state.coordination = { ...coordination, waitMs };
+  state.coordination = { ...coordination, waitMs, declinedBy: refuser };
   setTimer(context, 'coordinator', waitMs);
 }
 
@@ -276,8 +276,14 @@ function awaitsShare({ attempts, coordination }: StepContext['state'], peer: Pee
 export function onSignerGone(context: StepContext, peer: PeerId): void {
   const { state } = context;
   if (!awaitsShare(state, peer)) return;
-  state.silent.add(peer);
+  recordMiss(context, peer);
   startAttempt(context);
+}
+
+/** Marks a signer as silent, because an attempt has ended without its share. */
+function recordMiss({ state }: StepContext, peer: PeerId): void {
+  state.silent.add(peer);
+  state.misses.set(peer, (state.misses.get(peer) ?? 0) + 1);
 }
 
 /**
@@ -337,15 +343,17 @@ const cannotFinish = ({ state }: StepContext, { failed, members, shares }: Attem
       state.culprits.has(author) || (state.refused.has(author) && !shares.has(index)),
   );
 
-/** Returns the usable commitments, with those of silent holders last. */
+/**
+ * Returns the usable commitments, with those of silent holders last. Among those, the holders with
+ * the fewest misses come first, so that a faulty holder gains nothing by responding quickly.
+ */
 function candidates(context: StepContext, coordination: Coordination): readonly SignedCommitment[] {
   const usable = new Set(usableHolders(context));
   const all = [...coordination.commitments.values()].filter(({ author }) => usable.has(author));
-  const { silent } = context.state;
-  return [
-    ...all.filter(({ author }) => !silent.has(author)),
-    ...all.filter(({ author }) => silent.has(author)),
-  ];
+  const { silent, misses } = context.state;
+  const rank = ({ author }: SignedCommitment): number =>
+    silent.has(author) ? (misses.get(author) ?? 0) : 0;
+  return all.sort((a, b) => rank(a) - rank(b));
 }
 
 /**
@@ -423,7 +431,8 @@ export function onCoordinatorTimer(context: StepContext): void {
   const missing = signersOf({
     members: attempt?.members.filter(({ index }) => !attempt.shares.has(index)) ?? [],
   });
-  markSilent(context, coordination, missing);
+  const { declinedBy } = coordination;
+  markSilent(context, coordination, declinedBy === undefined ? missing : [declinedBy]);
   // All shares have arrived but nobody aggregated them. Aggregating reveals any bad share.
   if (attempt !== undefined && missing.length === 0) aggregate(context, attempt);
   if (state.phase === 'running') startAttempt(context);
@@ -448,7 +457,7 @@ function markSilent(
     return peer !== deps.self && !excused;
   });
   for (const peer of silent) {
-    state.silent.add(peer);
+    recordMiss(context, peer);
     deps.nonces?.slow(peer);
   }
   if (silent.length > 0) state.timeouts++;

@@ -243,5 +243,6 @@ function cleanUp(context: StepContext): void {
   state.earlyShares.clear();
   state.progress.clear();
   state.silent.clear();
+  state.misses.clear();
   state.skipped.clear();
 }

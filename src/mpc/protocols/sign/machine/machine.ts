@@ -110,6 +110,7 @@ export function openSigning(start: SigningStart, deps: SigningDeps): SigningStat
     refused: new Map(),
     culprits: new Map(),
     silent: new Set(),
+    misses: new Map(),
     skipped: new Set(),
     lostNonces: new Set(),
     yields: 0,

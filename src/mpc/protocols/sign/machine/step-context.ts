@@ -43,6 +43,7 @@ export function beginStep(state: SigningState, deps: SigningDeps): StepContext {
     refused: new Map(state.refused),
     culprits: new Map(state.culprits),
     silent: new Set(state.silent),
+    misses: new Map(state.misses),
     skipped: new Set(state.skipped),
     lostNonces: new Set(state.lostNonces),
     leasesGranted: new Set(state.leasesGranted),

@@ -161,6 +161,8 @@ export interface Coordination {
   readonly hasTimedOut: boolean;
   /** ECDSA: the signers, set once their list has been sent. */
   readonly signers?: readonly PeerId[];
+  /** The signer that declined the attempt, if the attempt was abandoned for that reason. */
+  readonly declinedBy?: PeerId;
   /** The current timeout. */
   readonly waitMs: number;
   /** The attempt id, set once the package has been sent. */
@@ -216,6 +218,8 @@ export interface SigningState {
   readonly culprits: ReadonlyMap<PeerId, Fault>;
   /** Parties that failed to respond in time. They are still asked, but picked last. */
   readonly silent: ReadonlySet<PeerId>;
+  /** For each signer, how many times it has been marked silent. */
+  readonly misses: ReadonlyMap<PeerId, number>;
   /** Parties that our attempts skip until the current wait ends. */
   readonly skipped: ReadonlySet<PeerId>;
   /**
