@@ -5,6 +5,10 @@
  * process allocates too little to trigger a full collection, so this file starts one if resident
  * memory has grown since the last collection.
  *
+ * Under load, V8 lets garbage grow to several times the live heap, and the process keeps that
+ * memory. So this file also starts a collection whenever a busy daemon has done a fixed amount of
+ * work.
+ *
  * This file also sets the daemon's other V8 flags that cannot go on the command line.
  * @module
  */
@@ -22,7 +26,9 @@ const BUSY_SHARE = 0.15;
 const SETTLE_MS = 10_000;
 /** The growth that is worth a collection. It is more than an idle daemon gains after one. */
 const GROWTH_BYTES = 5 * 2 ** 20;
-/** The minimum time between collections, which limits their cost under a light, steady load. */
+/** The CPU time after which a busy daemon collects. */
+const WORK_MS = 10_000;
+/** The minimum time between collections, which limits their cost under a steady load. */
 const GAP_MS = 30_000;
 /** V8 starts a collection when the memory outside its heap has grown by 64 MiB. */
 const PRESSURE_BYTES = 80 * 2 ** 20;
@@ -91,6 +97,7 @@ export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
   let isSaving: boolean | undefined;
   let settledAt = last.at + SETTLE_MS;
   let notBefore = 0;
+  let collectedAtCpuMs = last.cpuMs;
   /** The smallest size since the last collection. Zero makes the first one unconditional. */
   let smallest = 0;
   return every(coarseClock(clock), CHECK_MS, () => {
@@ -108,9 +115,14 @@ export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
     const size = residentBytes();
     if (size === undefined) return;
     smallest = Math.min(smallest, size);
-    if (!isSaving || now.at < notBefore || size < smallest + GROWTH_BYTES) return;
+    const isDue = isSaving
+      ? size >= smallest + GROWTH_BYTES
+      : now.cpuMs >= collectedAtCpuMs + WORK_MS;
+    if (!isDue || now.at < notBefore) return;
     notBefore = now.at + GAP_MS;
-    smallest = size;
+    collectedAtCpuMs = now.cpuMs;
+    // Only a collection in memory saver mode shrinks the heap, so one is still due after the load.
+    smallest = isSaving ? size : 0;
     collect();
   });
 }

@@ -36,7 +36,8 @@ it('saves memory only while the process is idle', () => {
   expect(flags).toEqual([OFF, ON, OFF]);
 });
 
-it('collects only when the process is idle and has grown', () => {
+/** Returns a function that runs a process at a share of one core, and counts all its collections. */
+function watchedProcess() {
   const clock = testClock();
   let [cpuMs, mb, collections] = [0, 140, 0];
   saveMemoryWhileIdle({
@@ -51,7 +52,7 @@ it('collects only when the process is idle and has grown', () => {
       mb = 120;
     },
   });
-  const collectionsAfter = (seconds: number, share: number, growthMb = 0): number => {
+  return (seconds: number, share: number, growthMb = 0): number => {
     mb += growthMb;
     for (let second = 0; second < seconds; second++) {
       cpuMs += share * 1_000;
@@ -59,14 +60,26 @@ it('collects only when the process is idle and has grown', () => {
     }
     return collections;
   };
-  expect(collectionsAfter(60, 0.9)).toBe(0);
+}
+
+it('collects in an idle process only when it has grown', () => {
+  const collectionsAfter = watchedProcess();
+  expect(collectionsAfter(8, 0.9)).toBe(0);
   expect(collectionsAfter(6, 0.01)).toBe(0);
   expect(collectionsAfter(600, 0.01)).toBe(1);
-  expect(collectionsAfter(600, 0.01, 3)).toBe(1);
-  expect(collectionsAfter(60, 0.9, 10)).toBe(1);
-  expect(collectionsAfter(16, 0.01)).toBe(2);
+  expect(collectionsAfter(6_000, 0.01, 3)).toBe(1);
+  expect(collectionsAfter(16, 0.01, 10)).toBe(2);
   expect(collectionsAfter(10, 0.1, 10)).toBe(2);
   expect(collectionsAfter(600, 0.01)).toBe(3);
+});
+
+it('collects in a busy process after a fixed amount of work, and once more when it is idle', () => {
+  const collectionsAfter = watchedProcess();
+  expect(collectionsAfter(48, 0.2)).toBe(0);
+  expect(collectionsAfter(4, 0.2)).toBe(1);
+  // At full load, the minimum time between collections applies.
+  expect(collectionsAfter(300, 1)).toBe(11);
+  expect(collectionsAfter(600, 0.01)).toBe(12);
 });
 
 it('starts an incremental collection that reduces memory in this runtime', async () => {
