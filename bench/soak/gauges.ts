@@ -69,7 +69,8 @@ export class Gauges {
     tracked.cpuSeconds = round(cpuSeconds(pid));
     if (!includeHeap) return;
     const memory = await memoryOf(node);
-    add('heapMib', memory.heap);
+    // V8 keeps optimizing functions for hours. The size of the program limits that growth.
+    add('heapMib', round(memory.heap - memory.code));
     add('codeMib', memory.code);
     add('buffersMib', memory.buffers);
   }
@@ -86,7 +87,7 @@ export class Gauges {
   /** Describes the latest heap measurement of a process. */
   latestHeap(pid: number): string {
     const last = (gauge: Gauge) => this.#processes.get(pid)?.samples[gauge].at(-1)?.value;
-    return `heap ${last('heapMib')} MiB (code ${last('codeMib')}), buffers ${last('buffersMib')} MiB`;
+    return `heap ${last('heapMib')} MiB, code ${last('codeMib')} MiB, buffers ${last('buffersMib')} MiB`;
   }
 
   /** Reports each process with at least two samples, longest-lived first. */

@@ -49,6 +49,8 @@ export class Requests {
   readonly #key: SoakKey;
   readonly #stored: { readonly address: string; readonly hash: string }[] = [];
   #serial = 0;
+  /** Whether the requests include key generations. */
+  createsKeys = true;
 
   constructor(rng: Rng, key: SoakKey) {
     this.#rng = rng;
@@ -61,7 +63,7 @@ export class Requests {
       [() => this.#get(), 30],
       [() => this.#put(), 15],
       [() => this.#status(), 14.7],
-      [() => this.#create(), 0.3],
+      [() => this.#create(), this.createsKeys ? 0.3 : 0],
     ]);
     return make();
   }

@@ -21,7 +21,7 @@ export interface Trend {
 }
 
 /** The fraction of the run that is ignored while caches fill. */
-const WARM_UP = 0.25;
+export const WARM_UP = 0.25;
 
 /** @returns undefined if there are no samples. */
 export function trendOf(samples: readonly Sample[]): Trend | undefined {
