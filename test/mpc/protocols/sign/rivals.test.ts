@@ -202,10 +202,11 @@ describe('S3: a faulty signer that always commits first', () => {
   /**
    * Runs a request in which the second holder never sends a share, and the third cannot take over.
    * @param busyWith the session that the second holder claims to be busy with, if any.
-   * @param lostPackages how many packages to the third holder are lost.
+   * @param honest how many packages to the third holder are lost, and how slowly it commits.
    * @returns the number of packages that the second holder received.
    */
-  function run(busyWith: (sid: SessionId) => string | undefined, lostPackages = 0): number {
+  function run(busyWith: (sid: SessionId) => string | undefined, honest = {}): number {
+    const { lostPackages, commitMs } = { lostPackages: 0, commitMs: 5, ...honest };
     const net = new Net({ threshold: 2, n: 3 });
     const signed = net.proposal(peer(1), message);
     const by = busyWith(signed.sid) as SessionId | undefined;
@@ -220,7 +221,7 @@ describe('S3: a faulty signer that always commits first', () => {
       if (from === peer(2)) return kind === 'commitment' ? [{ envelope, delayMs: 1 }] : [];
       if (from === peer(3) && kind === 'commitRequest') return [];
       if (to === peer(3) && kind === 'package' && lost++ < lostPackages) return [];
-      return [{ envelope, delayMs: 5 }];
+      return [{ envelope, delayMs: kind === 'commitment' ? commitMs : 5 }];
     };
     net.beginAll(signed, message, 0);
     net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
@@ -237,7 +238,36 @@ describe('S3: a faulty signer that always commits first', () => {
   });
 
   it('does not keep out an honest signer that has also missed a timeout', () => {
-    expect(run(() => undefined, 1)).toBeLessThanOrEqual(2);
+    expect(run(() => undefined, { lostPackages: 1 })).toBeLessThanOrEqual(2);
+  });
+
+  it('does not keep out an honest signer that commits slowly', () => {
+    expect(run(() => undefined, { commitMs: 600 })).toBeLessThanOrEqual(6);
+  });
+
+  it('is not picked again because it sent a share for an attempt that cannot finish', () => {
+    const net = new Net({ threshold: 3, n: 5 });
+    const signed = net.proposal(peer(1), message);
+    let packages = 0;
+    let share: Uint8Array | undefined;
+    net.wire = ({ from, to, envelope, message: { kind } }) => {
+      if (from !== peer(1) && kind === 'commitRequest') return [];
+      if (to === peer(3) && kind === 'package') return [];
+      if (to === peer(2) && kind === 'package') packages++;
+      if (from === peer(2) && kind === 'share') {
+        if (to === peer(1)) share ??= envelope;
+        return [];
+      }
+      const isQuick = kind === 'commitment' && (from === peer(2) || from === peer(3));
+      // The withheld share arrives just before the next commitment.
+      const late = isQuick && from === peer(2) && share ? [{ envelope: share, delayMs: 0 }] : [];
+      return [...late, { envelope, delayMs: isQuick ? 1 : 5 }];
+    };
+    net.beginAll(signed, message, 0);
+    net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
+    net.completion(peer(1), signed.sid);
+    expect(share).toBeDefined();
+    expect(packages).toBe(1);
   });
 });
 

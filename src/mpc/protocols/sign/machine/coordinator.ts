@@ -2,7 +2,8 @@
  * The coordinator role of RFC 9591 in the signing state machine. In each attempt the coordinator
  * collects nonce commitments from the holders of key shares, picks the signers, sends them a
  * signing package and waits for their signature shares. If a signer is slow, faulty or busy, the
- * coordinator retries with others. A holder that misses a timeout is marked silent.
+ * coordinator retries with others. It counts each holder's missed timeouts, and prefers the holders
+ * with the fewest.
  *
  * Any host in the session can become a coordinator, and several may coordinate at once. Each uses
  * only commitments that were made for it. A signer that sends a signature share grants that
@@ -60,6 +61,8 @@ interface Selection {
    * @param isTimeout true if the wait for more responses has just timed out.
    */
   startIfReady(context: StepContext, coordination: Coordination, isTimeout: boolean): boolean;
+  /** How many times the wait for those responses has been lengthened. */
+  backoff(state: SigningState): number;
 }
 
 const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
@@ -67,14 +70,16 @@ const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
     startAtOnce: startPooled,
     commit: (context, slot) => (canSign(context) ? makeCommitment(context, slot) : undefined),
     startIfReady(context, coordination, isTimeout) {
-      const { silent, session } = context.state;
+      const { misses, session } = context.state;
       const usable = candidates(context, coordination).filter(
-        ({ author }) => isTimeout || !silent.has(author),
+        ({ author }) => isTimeout || !misses.has(author),
       );
       const isEnough = usable.length >= session.start.key.threshold;
       if (isEnough) sendPackage(context, coordination, usable);
       return isEnough;
     },
+    // A quick, faulty holder must not keep out a slow, honest one.
+    backoff: ({ timeouts }) => timeouts,
   },
   ecdsa: {
     startAtOnce(context, slot) {
@@ -90,6 +95,8 @@ const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
       if (signers !== undefined) sendSigners(context, coordination, signers);
       return signers !== undefined;
     },
+    // In each pass, every set of signers has failed.
+    backoff: ({ history }) => history.passes,
   },
 };
 
@@ -109,9 +116,8 @@ export function startAttempt(context: StepContext): void {
   const request = send(context, usableHolders(context), { kind: 'commitRequest', boot, counter });
   const own = selection.commit(context, slot);
   const commitments = new Map(own === undefined ? [] : [[own.author, own]]);
-  // Back off while every set of ECDSA signers keeps failing.
   const { commitRetryMs, retryMaxMs } = deps.timing;
-  const waitMs = Math.min(retryMaxMs, commitRetryMs * 1.5 ** state.history.passes);
+  const waitMs = Math.min(retryMaxMs, commitRetryMs * 1.5 ** selection.backoff(state));
   state.coordination = { ...newCoordination(slot), request, commitments, waitMs };
   setTimer(context, 'coordinator', waitMs);
 }
@@ -196,8 +202,8 @@ export function onSpent(context: StepContext, received: Received<MessageOf<'spen
 
 /** Returns the holders that are expected to respond promptly. */
 const freeHolders = (context: StepContext): readonly PeerId[] => {
-  const { silent, skipped } = context.state;
-  return usableHolders(context).filter((peer) => !silent.has(peer) && !skipped.has(peer));
+  const { misses, skipped } = context.state;
+  return usableHolders(context).filter((peer) => !misses.has(peer) && !skipped.has(peer));
 };
 
 /**
@@ -344,16 +350,14 @@ const cannotFinish = ({ state }: StepContext, { failed, members, shares }: Attem
   );
 
 /**
- * Returns the usable commitments, with those of silent holders last. Among those, the holders with
- * the fewest misses come first, so that a faulty holder gains nothing by responding quickly.
+ * Returns the usable commitments, ordered by their holders' misses and then by arrival, so that a
+ * faulty holder gains nothing by responding quickly.
  */
 function candidates(context: StepContext, coordination: Coordination): readonly SignedCommitment[] {
   const usable = new Set(usableHolders(context));
   const all = [...coordination.commitments.values()].filter(({ author }) => usable.has(author));
-  const { silent, misses } = context.state;
-  const rank = ({ author }: SignedCommitment): number =>
-    silent.has(author) ? (misses.get(author) ?? 0) : 0;
-  return all.sort((a, b) => rank(a) - rank(b));
+  const { misses } = context.state;
+  return all.sort((a, b) => (misses.get(a.author) ?? 0) - (misses.get(b.author) ?? 0));
 }
 
 /**
@@ -409,8 +413,8 @@ function awaitShares(context: StepContext, coordination: Coordination, attempt: 
 }
 
 /**
- * Handles the coordinator's timeout. In round one, it now also counts the commitments of silent
- * holders. It sends the package if there are enough, and otherwise repeats its request. In round
+ * Handles the coordinator's timeout. In round one, it now also counts the commitments of holders
+ * with misses. It sends the package if there are enough, and otherwise repeats its request. In round
  * two, it starts a new attempt.
  */
 export function onCoordinatorTimer(context: StepContext): void {

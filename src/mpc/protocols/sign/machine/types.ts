@@ -216,9 +216,12 @@ export interface SigningState {
   readonly earlyShares: ReadonlyMap<PeerId, readonly EarlyShare[]>;
   readonly refused: ReadonlyMap<PeerId, Refusal>;
   readonly culprits: ReadonlyMap<PeerId, Fault>;
-  /** Parties that failed to respond in time. They are still asked, but picked last. */
+  /** Parties that missed a timeout and have not responded since. Errors name them. */
   readonly silent: ReadonlySet<PeerId>;
-  /** For each signer, how many times it has been marked silent. */
+  /**
+   * For each signer, how many times it has been marked silent. Such signers are still asked, but
+   * picked last. A late share does not reset the count, because it may never be verified.
+   */
   readonly misses: ReadonlyMap<PeerId, number>;
   /** Parties that our attempts skip until the current wait ends. */
   readonly skipped: ReadonlySet<PeerId>;
