@@ -36,11 +36,15 @@ export function fakeBrowser(aborts: Error[] = []): Globals {
     createObjectStore: (name: string) => stores.set(name, new Map()),
     transaction: () => {
       const error = aborts.shift();
+      const before = structuredClone(stores);
       const transaction = {
         error,
         onabort: null as (() => void) | null,
         oncomplete: null as (() => void) | null,
         objectStore: (name: string) => storeOf((error ? undefined : stores.get(name)) ?? new Map()),
+        abort: () => {
+          for (const [name, rows] of before) stores.set(name, rows);
+        },
       };
       setImmediate(() => (error ? transaction.onabort : transaction.oncomplete)?.());
       return transaction;

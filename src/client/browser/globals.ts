@@ -23,6 +23,7 @@ interface Transaction {
   oncomplete: (() => void) | null;
   onabort: (() => void) | null;
   objectStore(name: string): DatabaseStore;
+  abort(): void;
 }
 
 export interface Database {

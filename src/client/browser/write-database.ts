@@ -35,9 +35,8 @@ export class WriteDatabase implements WriteStore {
 
   async add(write: QueuedWrite, content: Uint8Array): Promise<void> {
     await this.#transact('readwrite', (writes, contents) => {
-      // This goes first because it can throw, and the transaction would still commit.
-      writes.put(write, write.id);
-      return contents.put(content, write.id);
+      contents.put(content, write.id);
+      return writes.put(write, write.id);
     });
   }
 
@@ -76,14 +75,17 @@ export class WriteDatabase implements WriteStore {
       const database = await this.#open();
       return new Promise<T>((done, fail) => {
         const transaction = database.transaction(STORES, mode, { durability: 'strict' });
-        const request = work(transaction.objectStore(WRITES), transaction.objectStore(CONTENTS));
-        transaction.oncomplete = () => done(request.result as T);
         transaction.onabort = () => fail(transaction.error);
+        try {
+          const request = work(transaction.objectStore(WRITES), transaction.objectStore(CONTENTS));
+          transaction.oncomplete = () => done(request.result as T);
+        } catch (thrown) {
+          fail(thrown);
+          transaction.abort();
+        }
       }).finally(() => database.close());
     };
-    return attempt()
-      .catch(attempt)
-      .catch((cause: unknown) => Promise.reject(failed(cause)));
+    return attempt().catch(attempt).catch(throwDiskFailed);
   }
 
   #open(): Promise<Database> {
@@ -98,8 +100,9 @@ export class WriteDatabase implements WriteStore {
   }
 }
 
-const failed = (cause: unknown): BzzzError =>
-  new BzzzError('DISK_FAILED', 'the browser failed to store the queued write', {
+function throwDiskFailed(cause: unknown): never {
+  throw new BzzzError('DISK_FAILED', 'the browser failed to store the queued write', {
     why: cause instanceof Error ? cause.message : 'unknown error',
     hint: 'free up disk space, or allow this site to store data',
   });
+}
