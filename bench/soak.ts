@@ -4,7 +4,8 @@
  *
  * The daemons first serve a warm-up at full speed. It fills their bounded caches, which at the
  * run's rate would grow for more than an hour and look like a leak. Keys stay in memory, so new ones
- * are generated only in the first quarter of the run, which the leak check ignores.
+ * are generated only in the first quarter of the run, which the leak check ignores. The check is
+ * reliable only for a run that is not interrupted and lasts about an hour.
  *
  * Prints one line per minute to stderr. Ctrl-C ends the run and prints the report. Exits non-zero
  * if a request of the warm-up fails, fewer than 99.9 % of the others succeed, a daemon does not
@@ -26,7 +27,7 @@ import { copyProgram } from './soak/program.ts';
 import { Requests, type SoakKey } from './soak/requests.ts';
 import { Tally } from './soak/tally.ts';
 import { soakText } from './soak/text.ts';
-import { WARM_UP } from './soak/trend.ts';
+import { IGNORED_FRACTION } from './soak/trend.ts';
 import { round } from './stats.ts';
 
 const HELP = `npm run soak -- [options]
@@ -159,7 +160,7 @@ async function soak(cluster: Cluster) {
     if (includeHeap) print(`${cluster.founder.name}: ${gauges.latestHeap(cluster.founder.pid)}`);
   };
   for (let minute = 0; !stopping.signal.aborted; minute++) {
-    requests.createsKeys = minute < WARM_UP * minutes;
+    requests.createsKeys = minute < IGNORED_FRACTION * minutes;
     await sample(minute % heapEvery === 0);
     const next = start + (minute + 1) * MINUTE;
     if (next > end) break;

@@ -20,14 +20,14 @@ export interface Trend {
   readonly flat?: boolean;
 }
 
-/** The fraction of the run that is ignored while caches fill. */
-export const WARM_UP = 0.25;
+/** The first part of the run, which is ignored while caches fill. */
+export const IGNORED_FRACTION = 0.25;
 
 /** @returns undefined if there are no samples. */
 export function trendOf(samples: readonly Sample[]): Trend | undefined {
   const [first, last] = [samples[0], samples.at(-1)];
   if (first === undefined || last === undefined) return undefined;
-  const from = first.minute + WARM_UP * (last.minute - first.minute);
+  const from = first.minute + IGNORED_FRACTION * (last.minute - first.minute);
   const warm = samples.filter(({ minute }) => minute >= from);
   const mean = (select: (sample: Sample) => number): number =>
     warm.reduce((sum, sample) => sum + select(sample), 0) / warm.length;

@@ -90,7 +90,7 @@ export function startCollection(): void {
   }
 }
 
-export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
+export function startMemorySaver(deps: MemorySaverDeps): Cancel {
   const { clock, cpuMs = processCpuMs, residentBytes = processResidentBytes } = deps;
   const { setFlag = setFlagsFromString, collect = startCollection } = deps;
   let last = { at: clock.now(), cpuMs: cpuMs() };

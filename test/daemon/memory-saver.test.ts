@@ -1,6 +1,6 @@
 /** Tests when the daemon saves memory, and that this runtime reacts as the daemon expects. */
 import { expect, it } from 'vitest';
-import { BUSY_FLAGS, IDLE_FLAGS, saveMemoryWhileIdle } from '../../src/daemon/memory-saver.ts';
+import { BUSY_FLAGS, IDLE_FLAGS, startMemorySaver } from '../../src/daemon/memory-saver.ts';
 import { run } from '../support/cluster.ts';
 import { testClock } from '../support/world.ts';
 
@@ -10,7 +10,7 @@ it('saves memory only while the process is idle', () => {
   const clock = testClock();
   const flags: string[] = [];
   let cpuMs = 0;
-  const stop = saveMemoryWhileIdle({
+  const stop = startMemorySaver({
     clock,
     cpuMs: () => cpuMs,
     setFlag: (f) => flags.push(f),
@@ -40,7 +40,7 @@ it('saves memory only while the process is idle', () => {
 function watchedProcess() {
   const clock = testClock();
   let [cpuMs, mb, collections] = [0, 140, 0];
-  saveMemoryWhileIdle({
+  startMemorySaver({
     clock,
     cpuMs: () => cpuMs,
     residentBytes: () => mb * 2 ** 20,
