@@ -38,7 +38,6 @@ import type { Refusal } from './machine/messages.ts';
 import type { VerifiedResult } from './machine/result.ts';
 import {
   SIGNING_TIMING,
-  type SigningTiming,
   withEcdsaRounds,
   withHashTime,
 } from './machine/timing.ts';
@@ -102,7 +101,6 @@ export class SigningSession extends Session<SigningTypes> {
   declare readonly body: ProposeBody;
   readonly #context: SigningSessionContext;
   readonly #start: SigningStart;
-  readonly #timing: SigningTiming;
   /**
    * The peers that have the proposal. Any other peer gets the proposal together with our first
    * message.
@@ -150,7 +148,6 @@ export class SigningSession extends Session<SigningTypes> {
       step: (state, input) => stepSigning(state, input, deps),
     });
     this.#context = context;
-    this.#timing = deps.timing;
     this.#start = start;
     this.#share = start.share;
     this.#informed = new Set([context.self, signed.proposal.proposer, ...informed]);
@@ -374,8 +371,7 @@ export class SigningSession extends Session<SigningTypes> {
     const present = new Set([this.#context.self, ...this.#context.deps.direct.connected()]);
     // Only a coordinator sends requests and can see who is unresponsive. At other times, keep the
     // last known set.
-    if (this.state.coordination !== undefined)
-      this.#unresponsive = unresponsiveHolders(this.state, this.#timing);
+    if (this.state.coordination !== undefined) this.#unresponsive = unresponsiveHolders(this.state);
     const lacks = (peer: PeerId): boolean =>
       this.#refusers.has(peer) || (this.#unresponsive.has(peer) && !this.#isResponsive(peer));
     const left = parties.filter(({ peerId }) => present.has(peerId) && !lacks(peerId));

@@ -202,11 +202,14 @@ describe('S3: a faulty signer that always commits first', () => {
   /**
    * Runs a request in which the second holder never sends a share, and the third cannot take over.
    * @param busyWith the session that the second holder claims to be busy with, if any.
-   * @param honest how many packages to the third holder are lost, and how slowly it commits.
+   * @param faults how many packages to the third holder are lost, how slowly it commits, and
+   * whether the second holder disconnects on each package.
    * @returns the number of packages that the second holder received.
    */
-  function run(busyWith: (sid: SessionId) => string | undefined, honest = {}): number {
-    const { lostPackages, commitMs } = { lostPackages: 0, commitMs: 5, ...honest };
+  function run(
+    busyWith: (sid: SessionId) => string | undefined,
+    { lostPackages = 0, commitMs = 5, disconnects = false } = {},
+  ): number {
     const net = new Net({ threshold: 2, n: 3 });
     const signed = net.proposal(peer(1), message);
     const by = busyWith(signed.sid) as SessionId | undefined;
@@ -214,6 +217,7 @@ describe('S3: a faulty signer that always commits first', () => {
     net.wire = ({ from, to, envelope, message: { kind } }) => {
       if (to === peer(2) && kind === 'package') {
         wasted++;
+        if (disconnects) net.at(1, () => net.input(from, signed.sid, { type: 'gone', peer: to }));
         const lie = by && net.seal(peer(2), signed.sid, { kind: 'superseded', by });
         if (lie) net.at(1, () => net.inject(to, from, signed.sid, lie));
         return [];
@@ -241,9 +245,12 @@ describe('S3: a faulty signer that always commits first', () => {
     expect(run(() => undefined, { lostPackages: 1 })).toBeLessThanOrEqual(2);
   });
 
-  it('does not keep out an honest signer that commits slowly', () => {
-    expect(run(() => undefined, { commitMs: 600 })).toBeLessThanOrEqual(6);
-  });
+  it.each([false, true])(
+    'does not keep out a slow, honest signer (disconnects: %s)',
+    (disconnects) => {
+      expect(run(() => undefined, { commitMs: 600, disconnects })).toBeLessThanOrEqual(6);
+    },
+  );
 
   it('is not picked again because it sent a share for an attempt that cannot finish', () => {
     const net = new Net({ threshold: 3, n: 5 });

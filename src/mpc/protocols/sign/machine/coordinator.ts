@@ -41,7 +41,6 @@ import {
   signersOf,
   usableHolders,
 } from './step-context.ts';
-import type { SigningTiming } from './timing.ts';
 import type { Attempt, Commitment, Coordination, SignedCommitment, SigningState } from './types.ts';
 
 /**
@@ -71,15 +70,15 @@ const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
     commit: (context, slot) => (canSign(context) ? makeCommitment(context, slot) : undefined),
     startIfReady(context, coordination, isTimeout) {
       const { misses, session } = context.state;
-      const usable = candidates(context, coordination).filter(
-        ({ author }) => isTimeout || !misses.has(author),
-      );
+      const all = candidates(context, coordination);
+      const isWaitOver = isTimeout || all.length === usableHolders(context).length;
+      const usable = all.filter(({ author }) => isWaitOver || !misses.has(author));
       const isEnough = usable.length >= session.start.key.threshold;
       if (isEnough) sendPackage(context, coordination, usable);
       return isEnough;
     },
     // A quick, faulty holder must not keep out a slow, honest one.
-    backoff: ({ timeouts }) => timeouts,
+    backoff: ({ misses }) => Math.max(0, ...misses.values()),
   },
   ecdsa: {
     startAtOnce(context, slot) {
@@ -472,15 +471,12 @@ function markSilent(
  * Returns the holders that have missed at least one full timeout. This host does not send itself a
  * response, so it counts as responsive whenever it has its share.
  */
-export function unresponsiveHolders(
-  { session, coordination, silent }: SigningState,
-  { commitRetryMs }: SigningTiming,
-): ReadonlySet<PeerId> {
-  const hasRetried =
-    coordination !== undefined &&
-    coordination.attempt === undefined &&
-    coordination.waitMs > commitRetryMs;
-  if (!hasRetried) return silent;
+export function unresponsiveHolders({
+  session,
+  coordination,
+  silent,
+}: SigningState): ReadonlySet<PeerId> {
+  if (coordination?.hasTimedOut !== true || coordination.attempt !== undefined) return silent;
   const missing = [...session.holders].flatMap(([peer, index]) =>
     index === session.start.share?.index || hasResponded(session, coordination, peer) ? [] : [peer],
   );
