@@ -36,7 +36,7 @@ import { openLog } from '../system/log/log.ts';
 import { systemClock, systemRandom } from '../system/system.ts';
 import { programVersion } from '../system/version.ts';
 import { keyUnwrapper } from '../ucxl/encrypted/keys.ts';
-import { startMemorySaver } from './memory-saver.ts';
+import { saveMemoryWhileIdle } from './memory-saver.ts';
 import { joinFromFile } from './setup/invitation-file.ts';
 import { hasNewInvitation } from './setup/new-invitation.ts';
 import { WaitingHost, waitingHost } from './setup/waiting-host.ts';
@@ -144,7 +144,7 @@ async function run(
     log,
     signal: end.signal,
   });
-  const stopSaving = startMemorySaver({ clock });
+  const stopSaving = saveMemoryWhileIdle({ clock });
   const stopWatching = watchOverload(clock, (isOverloaded) => {
     if (isOverloaded) log.info({}, 'this host is short of CPU time; extending its timeouts');
     else log.info({}, 'this host has enough CPU time again');

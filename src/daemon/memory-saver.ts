@@ -5,15 +5,11 @@
  * process allocates too little to trigger a full collection, so this file starts one if resident
  * memory has grown since the last collection.
  *
- * Under load, V8 lets garbage grow to several times the live heap, and the process keeps that
- * memory. So this file also starts a collection whenever a busy daemon has done a fixed amount of
- * work.
- *
  * This file also sets the daemon's other V8 flags that cannot go on the command line.
  * @module
  */
 
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { coarseClock } from '../base/coarse-clock.ts';
 import { graceMs } from '../base/overload.ts';
 import type { Cancel, Clock } from '../base/ports.ts';
@@ -26,9 +22,7 @@ const BUSY_SHARE = 0.15;
 const SETTLE_MS = 10_000;
 /** The growth that is worth a collection. It is more than an idle daemon gains after one. */
 const GROWTH_BYTES = 5 * 2 ** 20;
-/** The CPU time after which a busy daemon collects. */
-const WORK_MS = 10_000;
-/** The minimum time between collections, which limits their cost under a steady load. */
+/** The minimum time between collections, which limits their cost under a light, steady load. */
 const GAP_MS = 30_000;
 /** V8 starts a collection when the memory outside its heap has grown by 64 MiB. */
 const PRESSURE_BYTES = 80 * 2 ** 20;
@@ -50,8 +44,16 @@ const COMMON_FLAGS = [
   '--no-parallel-scavenge',
   '--no-concurrent-array-buffer-sweeping',
 ].join(' ');
-export const IDLE_FLAGS = `--memory-saver-mode ${COMMON_FLAGS}`;
-export const BUSY_FLAGS = `--no-memory-saver-mode ${COMMON_FLAGS}`;
+
+/**
+ * How far the heap of a busy daemon may grow between full collections, in percent of the live heap.
+ * With 0, V8 decides. It allows up to 300 if the heap's limit is 2 GiB or more, and otherwise, as in
+ * a small container, at most 100. With 30, a signature takes a tenth more CPU time.
+ */
+const BUSY_GROWTH_PERCENT = getHeapStatistics().heap_size_limit >= 2 ** 31 ? 100 : 0;
+
+export const IDLE_FLAGS = `--memory-saver-mode --heap-growing-percent=0 ${COMMON_FLAGS}`;
+export const BUSY_FLAGS = `--no-memory-saver-mode --heap-growing-percent=${BUSY_GROWTH_PERCENT} ${COMMON_FLAGS}`;
 
 export interface MemorySaverDeps {
   readonly clock: Clock;
@@ -90,14 +92,13 @@ export function startCollection(): void {
   }
 }
 
-export function startMemorySaver(deps: MemorySaverDeps): Cancel {
+export function saveMemoryWhileIdle(deps: MemorySaverDeps): Cancel {
   const { clock, cpuMs = processCpuMs, residentBytes = processResidentBytes } = deps;
   const { setFlag = setFlagsFromString, collect = startCollection } = deps;
   let last = { at: clock.now(), cpuMs: cpuMs() };
   let isSaving: boolean | undefined;
   let settledAt = last.at + SETTLE_MS;
   let notBefore = 0;
-  let collectedAtCpuMs = last.cpuMs;
   /** The smallest size since the last collection. Zero makes the first one unconditional. */
   let smallest = 0;
   return every(coarseClock(clock), CHECK_MS, () => {
@@ -115,14 +116,9 @@ export function startMemorySaver(deps: MemorySaverDeps): Cancel {
     const size = residentBytes();
     if (size === undefined) return;
     smallest = Math.min(smallest, size);
-    const isDue = isSaving
-      ? size >= smallest + GROWTH_BYTES
-      : now.cpuMs >= collectedAtCpuMs + WORK_MS;
-    if (!isDue || now.at < notBefore) return;
+    if (!isSaving || now.at < notBefore || size < smallest + GROWTH_BYTES) return;
     notBefore = now.at + GAP_MS;
-    collectedAtCpuMs = now.cpuMs;
-    // Only a collection in memory saver mode shrinks the heap, so one is still due after the load.
-    smallest = isSaving ? size : 0;
+    smallest = size;
     collect();
   });
 }

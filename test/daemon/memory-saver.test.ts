@@ -1,6 +1,6 @@
 /** Tests when the daemon saves memory, and that this runtime reacts as the daemon expects. */
 import { expect, it } from 'vitest';
-import { BUSY_FLAGS, IDLE_FLAGS, startMemorySaver } from '../../src/daemon/memory-saver.ts';
+import { BUSY_FLAGS, IDLE_FLAGS, saveMemoryWhileIdle } from '../../src/daemon/memory-saver.ts';
 import { run } from '../support/cluster.ts';
 import { testClock } from '../support/world.ts';
 
@@ -10,7 +10,7 @@ it('saves memory only while the process is idle', () => {
   const clock = testClock();
   const flags: string[] = [];
   let cpuMs = 0;
-  const stop = startMemorySaver({
+  const stop = saveMemoryWhileIdle({
     clock,
     cpuMs: () => cpuMs,
     setFlag: (f) => flags.push(f),
@@ -36,11 +36,10 @@ it('saves memory only while the process is idle', () => {
   expect(flags).toEqual([OFF, ON, OFF]);
 });
 
-/** Returns a function that runs a process at a share of one core, and counts all its collections. */
-function watchedProcess() {
+it('collects only when the process is idle and has grown', () => {
   const clock = testClock();
   let [cpuMs, mb, collections] = [0, 140, 0];
-  startMemorySaver({
+  saveMemoryWhileIdle({
     clock,
     cpuMs: () => cpuMs,
     residentBytes: () => mb * 2 ** 20,
@@ -52,7 +51,7 @@ function watchedProcess() {
       mb = 120;
     },
   });
-  return (seconds: number, share: number, growthMb = 0): number => {
+  const collectionsAfter = (seconds: number, share: number, growthMb = 0): number => {
     mb += growthMb;
     for (let second = 0; second < seconds; second++) {
       cpuMs += share * 1_000;
@@ -60,26 +59,14 @@ function watchedProcess() {
     }
     return collections;
   };
-}
-
-it('collects in an idle process only when it has grown', () => {
-  const collectionsAfter = watchedProcess();
-  expect(collectionsAfter(8, 0.9)).toBe(0);
+  expect(collectionsAfter(60, 0.9)).toBe(0);
   expect(collectionsAfter(6, 0.01)).toBe(0);
   expect(collectionsAfter(600, 0.01)).toBe(1);
-  expect(collectionsAfter(6_000, 0.01, 3)).toBe(1);
-  expect(collectionsAfter(16, 0.01, 10)).toBe(2);
+  expect(collectionsAfter(600, 0.01, 3)).toBe(1);
+  expect(collectionsAfter(60, 0.9, 10)).toBe(1);
+  expect(collectionsAfter(16, 0.01)).toBe(2);
   expect(collectionsAfter(10, 0.1, 10)).toBe(2);
   expect(collectionsAfter(600, 0.01)).toBe(3);
-});
-
-it('collects in a busy process after a fixed amount of work, and once more when it is idle', () => {
-  const collectionsAfter = watchedProcess();
-  expect(collectionsAfter(48, 0.2)).toBe(0);
-  expect(collectionsAfter(4, 0.2)).toBe(1);
-  // At full load, the minimum time between collections applies.
-  expect(collectionsAfter(300, 1)).toBe(11);
-  expect(collectionsAfter(600, 0.01)).toBe(12);
 });
 
 it('starts an incremental collection that reduces memory in this runtime', async () => {
@@ -103,6 +90,25 @@ it('starts an incremental collection that reduces memory in this runtime', async
   expect(stdout).toContain('Start (external memory pressure)');
   expect(stdout).toMatch(/Mark-Compact \(reduce\).*finalize incremental marking/);
 }, 30_000);
+
+it.each([
+  [4_096, 2],
+  [192, 1.3],
+])(
+  'lets a busy heap with a limit of %i MiB grow by a factor of at most %d',
+  async (mib, max) => {
+    const module = new URL('../../src/daemon/memory-saver.ts', import.meta.url);
+    const script = `
+    v8.setFlagsFromString((await import('${module}')).BUSY_FLAGS);
+    const live = [];
+    for (let i = 0; i < 60_000; i++) live[i % 4_000] = new Array(1_000).fill(i);`;
+    const flags = [`--max-old-space-size=${mib}`, '--max-semi-space-size=4', '--trace-gc-verbose'];
+    const { stdout } = await run(process.execPath, [...flags, '-e', script]);
+    const [, factor] = [...stdout.matchAll(/HeapController\] factor ([\d.]+)/g)].at(-1) ?? [];
+    expect(Number(factor)).toBeLessThanOrEqual(max);
+  },
+  60_000,
+);
 
 it('uses flags that this runtime knows', async () => {
   const errorsOf = async (flags: string) =>
