@@ -36,11 +36,7 @@ import { silentParties } from './machine/finish.ts';
 import { openSigning, stepSigning } from './machine/machine.ts';
 import type { Refusal } from './machine/messages.ts';
 import type { VerifiedResult } from './machine/result.ts';
-import {
-  SIGNING_TIMING,
-  withEcdsaRounds,
-  withHashTime,
-} from './machine/timing.ts';
+import { SIGNING_TIMING, withEcdsaRounds, withHashTime } from './machine/timing.ts';
 import type {
   SigningDeps,
   SigningEffect,
