@@ -59,3 +59,18 @@ export function distances(
     Math.max(near, roundTrip(peer) ?? Number.MAX_SAFE_INTEGER);
   return new Map(peers.map((peer) => [peer, distanceOf(peer)]));
 }
+
+/** Like {@link distances}, but peers that are not `isPrompt` are farther than all others. */
+export function distancesOfPrompt(
+  peers: readonly PeerId[],
+  count: number,
+  roundTrip: RoundTrip,
+  isPrompt: (peer: PeerId) => boolean,
+): ReadonlyMap<PeerId, number> {
+  const prompt = distances(peers.filter(isPrompt), count, roundTrip);
+  return new Map(peers.map((peer) => [peer, prompt.get(peer) ?? Number.MAX_VALUE]));
+}
+
+/** Sorts peers by distance. Peers that tie keep their order. */
+export const nearestFirst = (distance: ReadonlyMap<PeerId, number>): readonly PeerId[] =>
+  [...distance].sort(([, a], [, b]) => a - b).map(([peer]) => peer);

@@ -2,7 +2,12 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
-import { distances, slowestOfNearestMs } from '../../src/mpc/distance.ts';
+import {
+  distances,
+  distancesOfPrompt,
+  nearestFirst,
+  slowestOfNearestMs,
+} from '../../src/mpc/distance.ts';
 import { withLatency } from '../../src/mpc/protocols/sign/machine/latency.ts';
 import { SIGNING_TIMING, withRoundTrip } from '../../src/mpc/protocols/sign/machine/timing.ts';
 import { Net, peer } from './protocols/sign/net.ts';
@@ -32,6 +37,11 @@ describe('distances', () => {
     expect(alike([])).toEqual([1, 2, 3, 4]);
     expect(alike([3, null, 2, 4])).toEqual([1, 3, 4]);
     expect(slowestOfNearestMs(PEERS, 2, at())).toBe(0);
+  });
+
+  it('ranks a near but slow holder after the far and the unmeasured ones', () => {
+    const found = distancesOfPrompt(PEERS, 1, at(1, null, 120, 3), (one) => one !== peer(1));
+    expect(nearestFirst(found)).toEqual([4, 3, 2, 1].map(peer));
   });
 });
 

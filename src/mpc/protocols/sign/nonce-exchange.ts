@@ -11,7 +11,7 @@
 import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, KeyId, Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { distances, ringAfter } from '../../distance.ts';
+import { distancesOfPrompt, nearestFirst, ringAfter } from '../../distance.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS } from '../../runtime/wire.ts';
@@ -182,10 +182,7 @@ export class NonceExchange {
    * many holders, collecting commitments from all of them would cost more than signing.
    */
   #cosigners(key: KeyInfo, holders = this.#connectedHolders(key)): readonly PeerId[] {
-    return [...this.#distances(holders, key)]
-      .sort(([, a], [, b]) => a - b)
-      .slice(0, key.threshold)
-      .map(([peer]) => peer);
+    return nearestFirst(this.#distances(holders, key)).slice(0, key.threshold);
   }
 
   /**
@@ -212,9 +209,8 @@ export class NonceExchange {
    */
   #distances(peers: readonly PeerId[], { threshold }: KeyInfo): ReadonlyMap<PeerId, number> {
     const { reach } = this.#deps;
-    const prompt = peers.filter((peer) => !this.#isSlow(peer) && reach.isReady(peer));
-    const near = distances(prompt, threshold - 1, reach.roundTrip);
-    return new Map(peers.map((peer) => [peer, near.get(peer) ?? Number.MAX_VALUE]));
+    const isPrompt = (peer: PeerId): boolean => !this.#isSlow(peer) && reach.isReady(peer);
+    return distancesOfPrompt(peers, threshold - 1, reach.roundTrip, isPrompt);
   }
 
   /** The pool size per holder. It starts small and doubles when the pool runs low. */

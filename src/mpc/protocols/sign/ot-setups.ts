@@ -36,7 +36,7 @@ import { Listeners } from '../../../base/listeners.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import { SerialQueue } from '../../../base/serial-queue.ts';
 import { type Rate, TokenBuckets } from '../../../base/token-buckets.ts';
-import { distances, ringAfter } from '../../distance.ts';
+import { distancesOfPrompt, nearestFirst, ringAfter } from '../../distance.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS } from '../../runtime/wire.ts';
@@ -459,13 +459,10 @@ export class OtSetups {
    */
   #rank(holders: readonly PeerId[], threshold: number): readonly PeerId[] {
     const { self, direct, reach, clock } = this.#deps;
-    const others = [...ringAfter(self, holders, direct.connected())];
-    const prompt = others.filter(
-      (peer) => reach.isReady(peer) && (this.#peers.get(peer)?.slowUntil ?? 0) <= clock.now(),
-    );
-    const near = distances(prompt, threshold - 1, reach.roundTrip);
-    const distanceOf = (peer: PeerId): number => near.get(peer) ?? Number.MAX_VALUE;
-    others.sort((a, b) => distanceOf(a) - distanceOf(b));
+    const ring = ringAfter(self, holders, direct.connected());
+    const isPrompt = (peer: PeerId): boolean =>
+      reach.isReady(peer) && (this.#peers.get(peer)?.slowUntil ?? 0) <= clock.now();
+    const others = nearestFirst(distancesOfPrompt(ring, threshold - 1, reach.roundTrip, isPrompt));
     return holders.includes(self) ? [self, ...others] : others;
   }
 }
