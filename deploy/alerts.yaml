@@ -139,8 +139,16 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has less than 256 MiB of free disk space and will stop being ready below 16 MiB"
+          summary: "{{ $labels.instance }} has less than 256 MiB of free disk space and will stop being ready below 32 MiB"
           runbook: Free up space on the disk that holds the data directory
+      # Overload comes and goes, so this counts the samples instead of requiring an unbroken period.
+      - alert: BzzzOverloaded
+        expr: avg_over_time((bzzz_overload_grace_seconds > bool 0)[15m:1m]) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The daemon on {{ $labels.instance }} is short of CPU time"
+          runbook: Give the daemon more CPU time or reduce the load
       - alert: BzzzMemoryGrows
         expr: bzzz_process_resident_memory_bytes > 6e8
         for: 1h
