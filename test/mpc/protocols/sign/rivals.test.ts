@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { quantiles } from '../../../../bench/stats.ts';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
+import { unresponsiveHolders } from '../../../../src/mpc/protocols/sign/machine/coordinator.ts';
 import { withLatency } from '../../../../src/mpc/protocols/sign/machine/latency.ts';
 import { SIGNING_TIMING } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
 import type { SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
@@ -252,6 +253,30 @@ describe('S3: a faulty signer that always commits first', () => {
     },
   );
 
+  it.each([false, true])(
+    'cannot delay a slow, honest signer longer by taking turns with others (disconnects: %s)',
+    (disconnects) => {
+      const net = new Net({ threshold: 5, n: 9 });
+      const signed = net.proposal(peer(1), message);
+      const [slow, faulty] = [peer(5), [6, 7, 8, 9].map(peer)];
+      let wasted = 0;
+      net.wire = ({ from, to, envelope, message: { kind } }) => {
+        if (from !== peer(1) && kind === 'commitRequest') return [];
+        if (faulty.includes(to) && kind === 'package') {
+          wasted++;
+          if (disconnects) net.at(1, () => net.input(from, signed.sid, { type: 'gone', peer: to }));
+          return [];
+        }
+        if (kind !== 'commitment') return [{ envelope, delayMs: 1 }];
+        return [{ envelope, delayMs: from === slow ? 1_800 : faulty.includes(from) ? 5 : 1 }];
+      };
+      net.beginAll(signed, message, 0);
+      net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
+      net.completion(peer(1), signed.sid);
+      expect(wasted).toBeLessThanOrEqual(8);
+    },
+  );
+
   it('is not picked again because it sent a share for an attempt that cannot finish', () => {
     const net = new Net({ threshold: 3, n: 5 });
     const signed = net.proposal(peer(1), message);
@@ -275,6 +300,39 @@ describe('S3: a faulty signer that always commits first', () => {
     net.completion(peer(1), signed.sid);
     expect(share).toBeDefined();
     expect(packages).toBe(1);
+  });
+});
+
+describe('a coordinator that needs a signer that has missed a timeout', () => {
+  it('stops waiting for commitments when all holders have sent one', () => {
+    const net = new Net({ threshold: 2, n: 2 });
+    const signed = net.proposal(peer(1), message);
+    const { wire } = net;
+    net.wire = (sent) => (sent.message.kind === 'package' ? [] : wire(sent));
+    net.beginAll(signed, message, 0);
+    const state = () => net.machine(peer(1), signed.sid).state;
+    net.runUntil(() => net.now > 0 && state().counter === 2);
+    net.wire = wire;
+    const retriedAt = net.now;
+    net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
+    net.completion(peer(1), signed.sid);
+    expect(net.now - retriedAt).toBeLessThan(SIGNING_TIMING.commitRetryMs);
+  });
+});
+
+describe('unresponsiveHolders', () => {
+  it('includes a holder only after the lengthened wait for its commitment has timed out', () => {
+    const net = new Net({ threshold: 2, n: 3 });
+    const signed = net.proposal(peer(1), message);
+    net.wire = ({ from, to, envelope, message: { kind } }) =>
+      kind === 'package' || [from, to].includes(peer(3)) ? [] : [{ envelope, delayMs: 1 }];
+    net.beginAll(signed, message, 0);
+    const state = () => net.machine(peer(1), signed.sid).state;
+    net.runUntil(() => net.now > 0 && state().counter === 2);
+    expect([...unresponsiveHolders(state())]).toEqual([peer(2)]);
+    net.kill(peer(2));
+    net.runUntil(() => state().coordination?.hasTimedOut === true);
+    expect([...unresponsiveHolders(state())]).toEqual([peer(2), peer(3)]);
   });
 });
 

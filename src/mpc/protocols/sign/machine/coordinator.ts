@@ -77,8 +77,9 @@ const SELECTIONS: Readonly<Record<Attempt['use'], Selection>> = {
       if (isEnough) sendPackage(context, coordination, usable);
       return isEnough;
     },
-    // A quick, faulty holder must not keep out a slow, honest one.
-    backoff: ({ misses }) => Math.max(0, ...misses.values()),
+    // Quick, faulty holders must not exclude a slow, honest one. Every earlier attempt counts, so
+    // they gain nothing by taking turns or by disconnecting before the timeout.
+    backoff: ({ counter }) => counter - 1,
   },
   ecdsa: {
     startAtOnce(context, slot) {
