@@ -143,7 +143,7 @@ groups:
           runbook: Free up space on the disk that holds the data directory
       # Overload comes and goes, so this counts the samples instead of requiring an unbroken period.
       - alert: BzzzOverloaded
-        expr: avg_over_time((bzzz_overload_grace_seconds > bool 0)[15m:1m]) > 0.5
+        expr: sum_over_time((bzzz_overload_grace_seconds > bool 0)[15m:1m]) > 7
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -91,12 +91,12 @@ const SCENARIOS: readonly Scenario[] = [
     firing: { 99: [] },
   },
   {
-    name: 'a host is overloaded once, and later for two of every three minutes',
+    name: 'a new host is overloaded briefly, and later for two of every three minutes',
     series: {
       ...RUNNING,
-      [`bzzz_overload_grace_seconds${A}`]: `0x19 2x2 0x26 ${'2 2 0 '.repeat(16)}0x30`,
+      [`bzzz_overload_grace_seconds${A}`]: `2x4 0x44 ${'2 2 0 '.repeat(16)}0x30`,
     },
-    firing: { 22: [], 28: [], 80: ['BzzzOverloaded a'], 120: [] },
+    firing: { 6: [], 12: [], 80: ['BzzzOverloaded a'], 120: [] },
   },
   {
     name: 'gauges are bad for a long time',
