@@ -47,8 +47,9 @@ const COMMON_FLAGS = [
 
 /**
  * How far the heap of a busy daemon may grow between full collections, in percent of the live heap.
- * With 0, V8 decides. It allows up to 300 if the heap's limit is 2 GiB or more, and otherwise, as in
- * a small container, at most 100. With 30, a signature takes a tenth more CPU time.
+ * The value 0 lets V8 decide. If the heap's limit is 2 GiB or more, V8 lets the heap quadruple. With
+ * a lower limit, as in a small container, it allows at most 100 percent, so its choice is kept.
+ * Smaller values cost CPU time: at 30 percent, a signature takes a tenth more.
  */
 const BUSY_GROWTH_PERCENT = getHeapStatistics().heap_size_limit >= 2 ** 31 ? 100 : 0;
 

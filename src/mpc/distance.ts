@@ -9,7 +9,8 @@
  * | among the nearest that a signature needs  | near                                 |
  * | RTT up to about twice that of the nearest | also near; ring order breaks ties    |
  * | higher RTT                                | its RTT                              |
- * | has not answered a ping yet               | greater than that of all other peers |
+ * | has not answered a ping yet               | greater than any RTT                 |
+ * | recently slow, or not ready               | greater than that of all other peers |
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -60,8 +61,8 @@ export function distances(
   return new Map(peers.map((peer) => [peer, distanceOf(peer)]));
 }
 
-/** Like {@link distances}, but peers that are not `isPrompt` are farther than all others. */
-export function distancesOfPrompt(
+/** Like {@link distances}, but a peer for which `isPrompt` is false is farther than all others. */
+export function penalizedDistances(
   peers: readonly PeerId[],
   count: number,
   roundTrip: RoundTrip,

@@ -4,8 +4,8 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import {
   distances,
-  distancesOfPrompt,
   nearestFirst,
+  penalizedDistances,
   slowestOfNearestMs,
 } from '../../src/mpc/distance.ts';
 import { withLatency } from '../../src/mpc/protocols/sign/machine/latency.ts';
@@ -40,7 +40,7 @@ describe('distances', () => {
   });
 
   it('ranks a near but slow holder after the far and the unmeasured ones', () => {
-    const found = distancesOfPrompt(PEERS, 1, at(1, null, 120, 3), (one) => one !== peer(1));
+    const found = penalizedDistances(PEERS, 1, at(1, null, 120, 3), (one) => one !== peer(1));
     expect(nearestFirst(found)).toEqual([4, 3, 2, 1].map(peer));
   });
 });

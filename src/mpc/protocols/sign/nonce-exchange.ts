@@ -11,7 +11,7 @@
 import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { ClusterId, KeyId, Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { distancesOfPrompt, nearestFirst, ringAfter } from '../../distance.ts';
+import { nearestFirst, penalizedDistances, ringAfter } from '../../distance.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS } from '../../runtime/wire.ts';
@@ -210,7 +210,7 @@ export class NonceExchange {
   #distances(peers: readonly PeerId[], { threshold }: KeyInfo): ReadonlyMap<PeerId, number> {
     const { reach } = this.#deps;
     const isPrompt = (peer: PeerId): boolean => !this.#isSlow(peer) && reach.isReady(peer);
-    return distancesOfPrompt(peers, threshold - 1, reach.roundTrip, isPrompt);
+    return penalizedDistances(peers, threshold - 1, reach.roundTrip, isPrompt);
   }
 
   /** The pool size per holder. It starts small and doubles when the pool runs low. */

@@ -36,7 +36,7 @@ import { Listeners } from '../../../base/listeners.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import { SerialQueue } from '../../../base/serial-queue.ts';
 import { type Rate, TokenBuckets } from '../../../base/token-buckets.ts';
-import { distancesOfPrompt, nearestFirst, ringAfter } from '../../distance.ts';
+import { nearestFirst, penalizedDistances, ringAfter } from '../../distance.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS } from '../../runtime/wire.ts';
@@ -462,7 +462,7 @@ export class OtSetups {
     const ring = ringAfter(self, holders, direct.connected());
     const isPrompt = (peer: PeerId): boolean =>
       reach.isReady(peer) && (this.#peers.get(peer)?.slowUntil ?? 0) <= clock.now();
-    const others = nearestFirst(distancesOfPrompt(ring, threshold - 1, reach.roundTrip, isPrompt));
+    const others = nearestFirst(penalizedDistances(ring, threshold - 1, reach.roundTrip, isPrompt));
     return holders.includes(self) ? [self, ...others] : others;
   }
 }
