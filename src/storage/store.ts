@@ -49,6 +49,12 @@ const CURRENT_FILE = 'CURRENT';
  * LevelDB writes `CURRENT` first, so an interrupted creation never leaves data files without it.
  */
 const DATA_FILE = /\.(?:ldb|sst|log)$/;
+/**
+ * The lowest value that LevelDB accepts: 64 tables, usually of 2 MiB each, and 10 other files. It
+ * maps every open table into memory, so with the default of 1,000, resident memory would grow with
+ * the database up to 2 GiB. Reading from a closed table costs about 25 µs more.
+ */
+const MAX_OPEN_FILES = 74;
 
 /**
  * Determines the state from the file names alone.
@@ -76,7 +82,11 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
     throw missing(path, state);
   }
   // libp2p's datastore class opens the database, because the DHT keeps its records in it too.
-  const options = { createIfMissing: mode === 'create', writeBufferSize: WRITE_BUFFER_BYTES };
+  const options = {
+    createIfMissing: mode === 'create',
+    writeBufferSize: WRITE_BUFFER_BYTES,
+    maxOpenFiles: MAX_OPEN_FILES,
+  };
   const { db } = new LevelDatastore(path, options);
   try {
     await db.open();
