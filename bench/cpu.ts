@@ -25,9 +25,16 @@ export function wakeUps({ pid }: { readonly pid: number }): number {
   return threads.reduce((sum, count) => sum + count, 0);
 }
 
+function statusMb(pid: number, field: 'VmRSS' | 'RssAnon'): number {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+  return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1]) / 1_024;
+}
+
 /** Returns a process's resident memory in MB. */
-export const residentMb = ({ pid }: { readonly pid: number }): number =>
-  Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024;
+export const residentMb = ({ pid }: { readonly pid: number }): number => statusMb(pid, 'VmRSS');
+
+/** Like `residentMb`, but without mapped files, whose pages the kernel can reclaim at any time. */
+export const anonymousMb = ({ pid }: { readonly pid: number }): number => statusMb(pid, 'RssAnon');
 
 /** The means of a group of processes. */
 export interface Usage {

@@ -157,7 +157,7 @@ async function soak(cluster: Cluster) {
         `${faults} faults, resident MiB: ${gauges.latest().join(', ')}, ` +
         `CPU pressure ${recentPressure() ?? '?'} %${failed}`,
     );
-    if (includeHeap) print(`${cluster.founder.name}: ${gauges.latestHeap(cluster.founder.pid)}`);
+    if (includeHeap) print(`${stable.name}: ${gauges.latestMemory(stable.pid)}`);
   };
   for (let minute = 0; !stopping.signal.aborted; minute++) {
     requests.createsKeys = minute < IGNORED_FRACTION * minutes;
@@ -202,7 +202,8 @@ function problemsOf({
   warmUpFailures,
 }: SoakReport): readonly string[] {
   const stable = processes.find(({ host }) => host === stableHost);
-  const growing = (['residentMib', 'heapMib', 'buffersMib', 'files'] as const).filter(
+  // Resident memory also counts the mapped files of the database, which grows throughout the run.
+  const growing = (['anonymousMib', 'heapMib', 'buffersMib', 'files'] as const).filter(
     (gauge) => stable?.[gauge]?.flat === false,
   );
   return [

@@ -3,12 +3,13 @@ import { readdirSync } from 'node:fs';
 import type { TestNode } from '../../test/support/cluster.ts';
 import { cpuSeconds } from '../../test/support/idle.ts';
 import { diskOf, memoryOf } from '../../test/support/load/gauge.ts';
-import { residentMb } from '../cpu.ts';
+import { anonymousMb, residentMb } from '../cpu.ts';
 import { round } from '../stats.ts';
 import { type Sample, type Trend, trendOf } from './trend.ts';
 
 export const GAUGES = [
   'residentMib',
+  'anonymousMib',
   'heapMib',
   'codeMib',
   'buffersMib',
@@ -64,6 +65,7 @@ export class Gauges {
     const add = (gauge: Gauge, value: number): void =>
       void tracked.samples[gauge].push({ minute, value });
     add('residentMib', residentMb({ pid }));
+    add('anonymousMib', anonymousMb({ pid }));
     add('files', readdirSync(`/proc/${pid}/fd`).length);
     add('diskMib', diskOf(node));
     tracked.cpuSeconds = round(cpuSeconds(pid));
@@ -84,10 +86,12 @@ export class Gauges {
     return [...latest].map(([host, mib]) => `${host} ${mib}`);
   }
 
-  /** Describes the latest heap measurement of a process. */
-  latestHeap(pid: number): string {
-    const last = (gauge: Gauge) => this.#processes.get(pid)?.samples[gauge].at(-1)?.value;
-    return `heap ${last('heapMib')} MiB, code ${last('codeMib')} MiB, buffers ${last('buffersMib')} MiB`;
+  /** Describes the latest memory measurements of a process. */
+  latestMemory(pid: number): string {
+    const samples = this.#processes.get(pid)?.samples;
+    return (['anonymous', 'heap', 'code', 'buffers'] as const)
+      .map((name) => `${name} ${round(samples?.[`${name}Mib`].at(-1)?.value ?? Number.NaN)} MiB`)
+      .join(', ');
   }
 
   /** Reports each process with at least two samples, longest-lived first. */
@@ -112,5 +116,13 @@ const newProcessSamples = (host: string, pid: number): ProcessSamples => ({
   host,
   pid,
   cpuSeconds: 0,
-  samples: { residentMib: [], heapMib: [], codeMib: [], buffersMib: [], files: [], diskMib: [] },
+  samples: {
+    residentMib: [],
+    anonymousMib: [],
+    heapMib: [],
+    codeMib: [],
+    buffersMib: [],
+    files: [],
+    diskMib: [],
+  },
 });

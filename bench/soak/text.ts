@@ -47,6 +47,7 @@ export function soakText(report: Document): string {
         'MINUTES',
         'CPU S',
         'RESIDENT MIB',
+        'ANONYMOUS MIB',
         'HEAP MIB',
         'CODE MIB',
         'BUFFERS MIB',
