@@ -5,14 +5,19 @@
  * a failure. They also hold a snapshot, which keeps compaction from removing deleted rows, so a
  * long scan would keep a wiped share in the files. The cost of paging is that a scan may see rows
  * written while it runs.
+ *
+ * A closed iterator of classic-level keeps native memory until the next full garbage collection:
+ * the entries of its last read, and 64 bytes for each entry that was requested. V8 does not count
+ * that memory, so thousands of iterators can accumulate, and each must leave little behind.
  * @module
  */
 import { systemCode } from '../base/errors.ts';
 import type { Database } from './reopen-after-failure.ts';
 
-/** The size of a page. Its last entry may exceed the limit. */
+/** The size of a page. Its last two entries may exceed the limit. */
 const PAGE_BYTES = 262_144;
-const PAGE_ENTRIES = 4_096;
+/** The entries per page. Most scans are short, so the first page is small and later ones double. */
+const PAGE_ENTRIES = { first: 32, max: 1_024 } as const;
 
 /** The options that bound a scan. All other options are passed through to each page's iterator. */
 interface Range {
@@ -25,6 +30,11 @@ interface Range {
 type Entry = readonly [key: unknown, value: unknown];
 
 interface Page {
+  readonly entries: readonly Entry[];
+  readonly isLast: boolean;
+}
+
+interface LevelIterator {
   nextv(size: number): Promise<Entry[]>;
   close(): Promise<void>;
 }
@@ -34,18 +44,22 @@ interface Page {
  * @param settled resolves when the database is not being reopened.
  */
 export function iterateInPages(db: Database, settled: () => Promise<void>): void {
-  const originalIterator = db.iterator.bind(db) as (options: object) => Page;
+  const originalIterator = db.iterator.bind(db) as (options: object) => LevelIterator;
 
   /** Reads a page, and retries if the database was reopened in the meantime. */
-  const read = async (options: object, entries: number): Promise<Entry[]> => {
+  const read = async (options: object, size: number): Promise<Page> => {
     for (;;) {
       await settled();
       try {
-        const page = originalIterator({ ...options, highWaterMarkBytes: PAGE_BYTES });
+        const iterator = originalIterator({ ...options, highWaterMarkBytes: PAGE_BYTES });
         try {
-          return await page.nextv(entries);
+          const entries = await iterator.nextv(size);
+          // Reading one more entry detects the end, and frees the native copy of the others.
+          const [next] = await iterator.nextv(1);
+          if (next !== undefined) entries.push(next);
+          return { entries, isLast: next === undefined };
         } finally {
-          await page.close();
+          await iterator.close();
         }
       } catch (thrown) {
         if (!isClosed(thrown)) throw thrown;
@@ -57,13 +71,14 @@ export function iterateInPages(db: Database, settled: () => Promise<void>): void
   async function* scan({ gt, gte, limit, ...rest }: Range): AsyncGenerator<Entry> {
     let left = limit === undefined || limit < 0 ? Number.POSITIVE_INFINITY : limit;
     let begin: Range = gt === undefined ? (gte === undefined ? {} : { gte }) : { gt };
+    let size: number = PAGE_ENTRIES.first;
     while (left > 0) {
-      const entries = await read({ ...rest, ...begin }, Math.min(left, PAGE_ENTRIES));
-      yield* entries;
-      const last = entries.at(-1);
-      if (last === undefined) return;
-      begin = { gt: last[0] };
+      const { entries, isLast } = await read({ ...rest, ...begin }, Math.min(left, size));
+      yield* entries.slice(0, left);
+      if (isLast) return;
+      begin = { gt: entries.at(-1)?.[0] };
       left -= entries.length;
+      size = Math.min(2 * entries.length, PAGE_ENTRIES.max);
     }
   }
   db.iterator = ((options: Range = {}) => {

@@ -1,4 +1,5 @@
 /** Tests the paged iterators, which survive a reopening of the database. */
+import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -49,6 +50,20 @@ describe('a scan of the store', () => {
     expect([keys[0], keys.at(-1)]).toEqual([`many!${name(4)}`, `many!${name(5_003)}`]);
   });
 
+  it.each([1, 32, 33, 34, 99, 100])('stops after a limit of %i rows', async (limit) => {
+    const keys: string[] = [];
+    for await (const [key] of store.db.iterator({ gt: 'many!', limit })) keys.push(key);
+    expect(keys).toEqual(Array.from({ length: limit }, (_, i) => `many!${name(i)}`));
+  });
+
+  it('yields rows that are larger than a page', async () => {
+    const large = store.root.sub('large');
+    for (const i of [0, 1, 2, 3, 4]) await large.put(name(i), new Uint8Array(300_000).fill(i));
+    const values: unknown[] = [];
+    for await (const [, value] of large.entries()) values.push(value.at(-1));
+    expect(values).toEqual([0, 1, 2, 3, 4]);
+  });
+
   it('can yield only keys or only values, in either direction', async () => {
     const range = { gte: `many!${name(0)}`, lte: 'next!a' };
     for (const reverse of [false, true]) {
@@ -58,5 +73,35 @@ describe('a scan of the store', () => {
       expect([keys.length, values.length]).toEqual([ROWS + 1, ROWS + 1]);
       expect([keys.at(reverse ? 0 : -1), values.at(reverse ? 0 : -1)]).toEqual(['next!a', 2]);
     }
+  });
+});
+
+describe('closed iterators', () => {
+  const allocatedMib = (): number =>
+    Number(/VmData:\s*(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]) / 1_024;
+
+  /** The most memory that the process gained while it scanned a namespace repeatedly. */
+  async function peakMib(namespace: string, scans: number): Promise<number> {
+    const before = allocatedMib();
+    let peak = 0;
+    for (let i = 0; i < scans; i++) {
+      expect((await Array.fromAsync(store.root.sub(namespace).entries())).length).toBeGreaterThan(
+        0,
+      );
+      peak = Math.max(peak, allocatedMib() - before);
+    }
+    return peak;
+  }
+
+  // Each test takes about 1,000 MiB if the memory is kept. The margin is for V8's young generation.
+  it('do not keep space for a full page after a short scan', async () => {
+    expect(await peakMib('next', 2_000)).toBeLessThan(300);
+  });
+
+  it('do not keep the rows that they have read', async () => {
+    // Long keys become strings. Buffers would make V8 collect the iterators.
+    const long = store.root.sub('long');
+    for (let i = 0; i < 500; i++) await long.put(name(i).repeat(700), Uint8Array.of(1));
+    expect(await peakMib('long', 400)).toBeLessThan(300);
   });
 });

@@ -43,8 +43,6 @@ const PROVIDERS = `${KAD_PREFIX}/provider/`;
  * costs only a redundant check.
  */
 const MAX_ARRIVALS = 4_096;
-/** Read size for full scans: about 250 records, which take a few ms. */
-const SCAN_BYTES = 262_144;
 const DAY_MS = 24 * 3_600_000;
 /** The quota account for restored replicas of records that name no writer. */
 const UNSIGNED_REPLICAS = 'unsigned replicas' as PeerId;
@@ -500,7 +498,7 @@ export class ValidatingDatastore extends LevelDatastore {
   }
 
   async *#evictableRecords(): AsyncGenerator<readonly [string, EvictableRecord | undefined]> {
-    const range = { gt: RECORDS, lt: `${RECORDS}\xff`, highWaterMarkBytes: SCAN_BYTES };
+    const range = { gt: RECORDS, lt: `${RECORDS}\xff` };
     for await (const [path, raw] of this.db.iterator(range))
       yield [path, this.#space.evictableOf(raw)];
   }
@@ -538,11 +536,7 @@ export class ValidatingDatastore extends LevelDatastore {
   /** The startup scan: counts the stored records and deletes old health checks. */
   async #scan(): Promise<void> {
     for (const entry of await this.#ledger.load()) this.#space.restore(entry);
-    const range = {
-      gt: `${KAD_PREFIX}/`,
-      lt: `${KAD_PREFIX}/\xff`,
-      highWaterMarkBytes: SCAN_BYTES,
-    };
+    const range = { gt: `${KAD_PREFIX}/`, lt: `${KAD_PREFIX}/\xff` };
     for await (const [path, raw] of this.db.iterator(range)) {
       if (path.startsWith(PROVIDERS)) this.#providers.found(path);
       if (!path.startsWith(RECORDS)) continue;
