@@ -4,7 +4,7 @@
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { getHeapCodeStatistics, setFlagsFromString, writeHeapSnapshot } from 'node:v8';
+import { getHeapSpaceStatistics, setFlagsFromString, writeHeapSnapshot } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 setFlagsFromString('--expose-gc');
@@ -17,8 +17,10 @@ process.on('SIGUSR2', async () => {
   await sleep(50);
   gc();
   const { rss, heapUsed, external, arrayBuffers } = process.memoryUsage();
-  const compiled = getHeapCodeStatistics();
-  const code = compiled.code_and_metadata_size + compiled.bytecode_and_metadata_size;
+  // The trusted spaces hold bytecode and the compiler's tables, such as deoptimization data.
+  const code = getHeapSpaceStatistics()
+    .filter(({ space_name }) => /code|trusted/.test(space_name))
+    .reduce((sum, { space_used_size }) => sum + space_used_size, 0);
   if (process.env.HEAP_SNAPSHOT !== undefined) {
     writeHeapSnapshot(`${process.env.HEAP_SNAPSHOT}/${process.pid}-${Date.now()}.heapsnapshot`);
   }

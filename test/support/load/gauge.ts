@@ -8,7 +8,7 @@ import { projectRoot, type TestNode, until } from '../cluster.ts';
 export interface Memory {
   readonly rss: number;
   readonly heap: number;
-  /** The part of `heap` that is bytecode and machine code. */
+  /** The part of `heap` that is bytecode, machine code and the compiler's metadata. */
   readonly code: number;
   readonly buffers: number;
 }
