@@ -197,6 +197,32 @@ describe('a signer that always claims to be superseded', () => {
     expect(net.blamed()).toEqual([]);
     expect(net.now).toBeLessThan(2 * ADAPTED_TIMING.leaseMs);
   });
+
+  describe.each(['a lower session', 'another coordinator'])('by %s', (rival) => {
+    it.each([250, 600, 1_500])('cannot exclude honest signers that take %i ms', (honestMs) => {
+      const net = new Net({ threshold: 5, n: 9 });
+      const signed = net.proposal(peer(1), message);
+      const faulty = [6, 7, 8, 9].map(peer);
+      const by = rival === 'a lower session' ? ('1'.padStart(64, '0') as SessionId) : signed.sid;
+      const declined = new Set<string>();
+      net.wire = ({ from, to, envelope, message: { kind } }) => {
+        if (faulty.includes(from) && kind === 'commitRequest') return [];
+        // Only one faulty signer declines each attempt. The others avoid a miss by signing.
+        if (faulty.includes(to) && kind === 'package' && !declined.has(toHex(envelope))) {
+          declined.add(toHex(envelope));
+          const lie = net.seal(to, signed.sid, { kind: 'superseded', by });
+          net.at(2, () => net.inject(to, from, signed.sid, lie));
+          return [];
+        }
+        const isHonest = !faulty.includes(from) && !faulty.includes(to);
+        return [{ envelope, delayMs: isHonest ? honestMs / 2 : 1 }];
+      };
+      net.beginAll(signed, message, 0);
+      net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
+      net.completion(peer(1), signed.sid);
+      expect(net.blamed()).toEqual([]);
+    });
+  });
 });
 
 describe('S3: a faulty signer that always commits first', () => {

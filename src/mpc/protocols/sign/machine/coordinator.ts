@@ -262,8 +262,12 @@ function abandonAttempt(context: StepContext, coordination: Coordination, refuse
   setTimer(context, 'coordinator', waitMs);
 }
 
-/** Shortens the current wait, because signers that yielded will be free before it ends. */
+/**
+ * Shortens the current wait, because signers that yielded will be free before it ends. This stops
+ * after `MAX_EXCUSED_YIELDS` waits, or a faulty signer could make slow, honest ones miss them all.
+ */
 function shortenWait(context: StepContext, coordination: Coordination): void {
+  if (context.state.yields >= MAX_EXCUSED_YIELDS) return;
   const waitMs = context.deps.timing.sharesMs / 2;
   context.state.coordination = { ...coordination, waitMs };
   setTimer(context, 'coordinator', waitMs);
