@@ -30,6 +30,8 @@ export function soakText(report: Document): string {
   const causes = Object.entries(kinds).flatMap(([kind, { failed }]) =>
     Object.entries(failed).map(([cause, count]) => `${count} x ${kind}: ${cause}\n`),
   );
+  const stable = processes.find(({ host }) => host === report.stableHost);
+  const isTooShort = stable?.heapMib?.flat === undefined;
   return [
     `${report.succeeded} of ${report.requests} requests succeeded in ${report.minutes} minutes: `,
     `${(100 * report.ratio).toFixed(3)} %; seed ${report.seed}, CPU pressure ${report.cpuPressure ?? '?'} %\n`,
@@ -58,6 +60,7 @@ export function soakText(report: Document): string {
     ),
     ...(causes.length === 0 ? [] : ['\nfailures\n', ...causes]),
     ...failures.slice(0, 5).map(({ at, kind, tried }) => `${at} ${kind}: ${tried.join(' | ')}\n`),
+    ...(isTooShort ? ['\nleak check skipped: the run has too few samples\n'] : []),
     problems.length === 0
       ? '\npassed\n'
       : `\nfailed:\n${problems.map((problem) => `- ${problem}\n`).join('')}`,

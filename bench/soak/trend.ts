@@ -16,12 +16,15 @@ export interface Trend {
   readonly perHour: number;
   /** Twice the standard deviation of the residuals. */
   readonly noise: number;
-  /** Whether the rise is within the noise. Undefined with fewer than four samples. */
+  /** Whether the rise is within the noise and `MAX_RISE`. Undefined with fewer than four samples. */
   readonly flat?: boolean;
 }
 
 /** The first part of the run, which is ignored while caches fill. */
 export const IGNORED_FRACTION = 0.25;
+
+/** The largest rise that counts as noise, as a fraction of the mean. */
+const MAX_RISE = 0.1;
 
 /** @returns undefined if there are no samples. */
 export function trendOf(samples: readonly Sample[]): Trend | undefined {
@@ -41,6 +44,6 @@ export function trendOf(samples: readonly Sample[]): Trend | undefined {
     last: round(last.value),
     perHour: round(60 * slope),
     noise: round(noise),
-    ...(warm.length < 4 ? {} : { flat: rise <= noise }),
+    ...(warm.length < 4 ? {} : { flat: rise <= Math.min(noise, MAX_RISE * y) }),
   };
 }

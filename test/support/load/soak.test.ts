@@ -53,6 +53,13 @@ describe('trend detection', () => {
     expect(trend?.perHour).toBeGreaterThan(20);
   });
 
+  it('reports large growth even if the noise is larger', () => {
+    const sawtooth = (minute: number) => 100 + minute / 2 + 20 * (minute % 5);
+    const trend = trendOf(samples(sawtooth));
+    expect(trend?.noise).toBeGreaterThan(trend?.perHour ?? 0);
+    expect(trend?.flat).toBe(false);
+  });
+
   it('draws no conclusion from too few samples', () => {
     expect(trendOf([])).toBeUndefined();
     expect(trendOf([{ minute: 0, value: 5 }])).toMatchObject({ first: 5, perHour: 0 });
