@@ -8,13 +8,13 @@
  *
  * A closed iterator of classic-level keeps native memory until the next full garbage collection:
  * the entries of its last read, and 64 bytes for each entry that was requested. V8 does not count
- * that memory, so thousands of iterators can accumulate, and each must leave little behind.
+ * that memory, so thousands of iterators can accumulate. This file minimizes what each retains.
  * @module
  */
 import { systemCode } from '../base/errors.ts';
 import type { Database } from './reopen-after-failure.ts';
 
-/** The size of a page. Its last two entries may exceed the limit. */
+/** A page ends with the entry that exceeds this size, plus one lookahead entry. */
 const PAGE_BYTES = 262_144;
 /** The entries per page. Most scans are short, so the first page is small and later ones double. */
 const PAGE_ENTRIES = { first: 32, max: 1_024 } as const;
@@ -54,7 +54,8 @@ export function iterateInPages(db: Database, settled: () => Promise<void>): void
         const iterator = originalIterator({ ...options, highWaterMarkBytes: PAGE_BYTES });
         try {
           const entries = await iterator.nextv(size);
-          // Reading one more entry detects the end, and frees the native copy of the others.
+          // The lookahead detects the end. Except on the last page, it also frees the native copy
+          // of the other entries.
           const [next] = await iterator.nextv(1);
           if (next !== undefined) entries.push(next);
           return { entries, isLast: next === undefined };

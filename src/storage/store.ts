@@ -50,9 +50,9 @@ const CURRENT_FILE = 'CURRENT';
  */
 const DATA_FILE = /\.(?:ldb|sst|log)$/;
 /**
- * The lowest value that LevelDB accepts: 64 tables, usually of 2 MiB each, and 10 other files. It
- * maps every open table into memory, so with the default of 1,000, resident memory would grow with
- * the database up to 2 GiB. Reading from a closed table costs about 25 µs more.
+ * The lowest value that LevelDB accepts: 64 tables, usually of 2 MiB each, and 10 other files.
+ * LevelDB maps every table in its table cache into memory, so with the default of 1,000, resident
+ * memory would grow with the database up to 2 GiB. A cache miss costs about 25 µs.
  */
 const MAX_OPEN_FILES = 74;
 

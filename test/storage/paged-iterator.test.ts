@@ -93,9 +93,9 @@ describe('closed iterators', () => {
     return peak;
   }
 
-  // Each test takes about 1,000 MiB if the memory is kept. The margin is for V8's young generation.
+  // Each test takes over 500 MiB if the memory is kept. The margin is for V8's young generation.
   it('do not keep space for a full page after a short scan', async () => {
-    expect(await peakMib('next', 2_000)).toBeLessThan(300);
+    expect(await peakMib('next', 10_000)).toBeLessThan(300);
   });
 
   it('do not keep the rows that they have read', async () => {
