@@ -85,9 +85,9 @@ describe('closed iterators', () => {
     const before = allocatedMib();
     let peak = 0;
     for (let i = 0; i < scans; i++) {
-      expect((await Array.fromAsync(store.root.sub(namespace).entries())).length).toBeGreaterThan(
-        0,
-      );
+      let rows = 0;
+      for await (const _row of store.root.sub(namespace).entries()) rows++;
+      expect(rows).toBeGreaterThan(0);
       peak = Math.max(peak, allocatedMib() - before);
     }
     return peak;
