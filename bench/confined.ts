@@ -2,10 +2,11 @@
  * Generates a key and makes `--signatures N` signatures on three hosts, each limited to 256 MiB of
  * memory and half a CPU. Needs root and cgroups v1 or v2.
  */
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Cluster, type TestNode } from '../test/support/cluster.ts';
+import { statusMb } from './cpu.ts';
 import { createKey, signMany } from './signing.ts';
 import { quantiles, report, round, timed } from './stats.ts';
 
@@ -44,8 +45,7 @@ function confine(i: number): readonly string[] {
 }
 
 /** Returns a process's peak resident memory in MB. */
-const peakMb = ({ pid }: TestNode): number =>
-  Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024;
+const peakMb = ({ pid }: TestNode): number => statusMb(pid, 'VmHWM');
 
 let cluster: Cluster | undefined;
 try {

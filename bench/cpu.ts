@@ -25,7 +25,8 @@ export function wakeUps({ pid }: { readonly pid: number }): number {
   return threads.reduce((sum, count) => sum + count, 0);
 }
 
-function statusMb(pid: number, field: 'VmRSS' | 'RssAnon'): number {
+/** Returns a memory size from a process's status file, in MB. */
+export function statusMb(pid: number, field: 'VmRSS' | 'VmHWM' | 'VmData' | 'RssAnon'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1]) / 1_024;
 }

@@ -1,9 +1,9 @@
 /** Tests the paged iterators, which survive a reopening of the database. */
-import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { statusMb } from '../../bench/cpu.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 
 const ROWS = 10_000;
@@ -77,8 +77,7 @@ describe('a scan of the store', () => {
 });
 
 describe('closed iterators', () => {
-  const allocatedMib = (): number =>
-    Number(/VmData:\s*(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]) / 1_024;
+  const allocatedMib = (): number => statusMb(process.pid, 'VmData');
 
   /** The most memory that the process gained while it scanned a namespace repeatedly. */
   async function peakMib(namespace: string, scans: number): Promise<number> {
