@@ -12,6 +12,8 @@
  *    other holders can supply the newer certificate.
  * 3. Pending shares are read before active ones, so that a share that is activated in between is
  *    not missed.
+ *
+ * The roster is read under its write lock. A rollback during the scan would mix two forks.
  * @module
  */
 import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
@@ -31,7 +33,7 @@ export interface CollectDeps {
     Keystore,
     'activeKeys' | 'pendingSessions' | 'share' | 'pending' | 'disabledKeys' | 'disabledShare'
   >;
-  readonly roster: Pick<RosterService, 'self' | 'view'>;
+  readonly roster: Pick<RosterService, 'self' | 'view' | 'exclusive'>;
   readonly files: Pick<NodeFiles, 'key' | 'genesis'>;
   readonly boot: number;
   readonly clock: Clock;
@@ -79,10 +81,12 @@ export function collect(deps: CollectDeps): Backup {
   };
 }
 
-async function* itemsOf({ store, keystore }: CollectDeps): AsyncGenerator<BackupItem> {
+async function* itemsOf({ store, keystore, roster }: CollectDeps): AsyncGenerator<BackupItem> {
   const sessions = store.sub('sessions');
   for (const [table, prefix] of ROWS) {
-    for await (const [key, value] of store.sub(table).entries(prefix)) {
+    const scan = store.sub(table).entries(prefix);
+    const rows = table === 'roster' ? await roster.exclusive(() => readAll(scan)) : scan;
+    for await (const [key, value] of rows) {
       yield { table, row: [key, new Uint8Array(value)] };
       // Add the session record that the promise refers to, without which the promise is useless.
       if (table === 'sessions' && prefix === 'k/') yield* sessionOf(sessions, key.slice(2));
@@ -98,6 +102,12 @@ async function* itemsOf({ store, keystore }: CollectDeps): AsyncGenerator<Backup
   for (const id of await keystore.disabledKeys()) {
     yield* shareOf('active', id, await keystore.disabledShare(id));
   }
+}
+
+async function readAll<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for await (const item of items) all.push(item);
+  return all;
 }
 
 async function* sessionOf(sessions: KeyValue, sid: string): AsyncGenerator<BackupItem> {

@@ -17,6 +17,8 @@ export const sid = '02'.repeat(32) as SessionId;
 /** The value of every share, so that tests can search for it. */
 export const canary = new Uint8Array(32).fill(0x5a);
 export const identity = await testKey('ann');
+/** The write lock of a roster that never changes. */
+export const exclusive = <T>(work: (chain: never) => Promise<T>) => work(undefined as never);
 export const passphrase = utf8Bytes('five random words are better');
 
 export const share = (state: BackupShare['state'], id: string, epoch: number): BackupItem => ({

@@ -1,9 +1,11 @@
 /** Tests what a backup of a running node contains, and how the last backup is tracked. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
+import { SerialQueue } from '../../../src/base/serial-queue.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
@@ -24,6 +26,7 @@ import {
   all,
   canary,
   clusterId,
+  exclusive,
   head,
   identity,
   keyId,
@@ -63,7 +66,7 @@ beforeEach(async () => {
     random,
     boot: 7,
     clock: testClock(),
-    roster: { self, view },
+    roster: { self, view, exclusive },
     files: { key: identity, genesis: { bytes: head().genesis } as MakerDeps['files']['genesis'] },
     onCreated: (summary) => made.push(summary),
     log: quietLogger,
@@ -115,6 +118,35 @@ describe('a backup', () => {
       if (item.share.state === 'pending') await keystore.activate(sid, 'ee'.repeat(32) as KeyId);
     }
     expect(seen).toEqual(['pending 4', 'active 3', 'active 4']);
+  });
+
+  it('contains one fork of the roster if the roster rolls back meanwhile', async () => {
+    const queue = new SerialQueue();
+    const roster = store.sub('roster');
+    const keys = ['entry/1', 'entry/2', 'entry/3'];
+    const write = (fork: string) =>
+      roster.batch(keys.map((key) => ({ type: 'put', key, value: utf8Bytes(fork) })));
+    await write('old');
+    // Like the real store, this scan reads each page separately.
+    async function* entries() {
+      for (const key of keys) {
+        yield [key, (await roster.get(key)) as Uint8Array] as const;
+        void queue.run(() => write('new'));
+        await nextTurn();
+      }
+    }
+    const { items } = collect({
+      ...deps,
+      store: {
+        ...store,
+        sub: (name) => (name === 'roster' ? { ...roster, entries } : store.sub(name)),
+      },
+      roster: { ...deps.roster, exclusive: (work) => queue.run(() => exclusive(work)) },
+    });
+    const forks = (await all(items)).flatMap((item) =>
+      'row' in item && item.table === 'roster' ? [Buffer.from(item.row[1]).toString()] : [],
+    );
+    expect(forks).toEqual(['old', 'old', 'old']);
   });
 
   it('fails if a share is corrupt', async () => {

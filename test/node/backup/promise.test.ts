@@ -13,7 +13,7 @@ import {
   until,
 } from '../../mpc/service/cluster.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
-import { head, identity } from './contents.ts';
+import { exclusive, head, identity } from './contents.ts';
 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
@@ -26,7 +26,7 @@ async function restored({ disk, deps, peerId }: TestNode): Promise<Map<string, U
     keystore: deps.keystore,
     boot: 1,
     clock: testClock(),
-    roster: { self: peerId, view: deps.roster() },
+    roster: { self: peerId, view: deps.roster(), exclusive },
     files: { key: identity, genesis: { bytes: head().genesis } as never },
   });
   const store = memoryKeyValue(next);

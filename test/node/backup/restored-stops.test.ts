@@ -22,7 +22,17 @@ import { peerIdOf } from '../../../src/storage/identity.ts';
 import { openStore } from '../../../src/storage/store.ts';
 import { systemRandom as random } from '../../../src/system/system.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
-import { all, canary, clusterId, head, identity, keyId, passphrase, sourceOf } from './contents.ts';
+import {
+  all,
+  canary,
+  clusterId,
+  exclusive,
+  head,
+  identity,
+  keyId,
+  passphrase,
+  sourceOf,
+} from './contents.ts';
 
 const self = peerIdOf(identity);
 const wiped = '05'.repeat(32) as KeyId;
@@ -81,7 +91,7 @@ it('stopped keys stay stopped after a restore from backup', async () => {
     keystore,
     boot: 7,
     clock: testClock(),
-    roster: { self, view: { clusterId, clusterName: 'lab' } as RosterView },
+    roster: { self, view: { clusterId, clusterName: 'lab' } as RosterView, exclusive },
     files: { key: identity, genesis: { bytes: head().genesis } as never },
   });
   const encrypted = await encryptBackup(backup, passphrase, random);

@@ -5,7 +5,7 @@ import { collect } from '../../../src/node/backup/collect.ts';
 import { encryptBackup } from '../../../src/node/backup/file.ts';
 import { forever, keyEverywhere, TestCluster } from '../../mpc/service/cluster.ts';
 import { memoryKeyValue, testClock, testRandom } from '../../support/world.ts';
-import { head, identity } from './contents.ts';
+import { exclusive, head, identity } from './contents.ts';
 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
@@ -22,7 +22,7 @@ it("a backup includes a stopped key's share and state, in a format that older re
       keystore: a.deps.keystore,
       boot: 1,
       clock: testClock(),
-      roster: { self: a.peerId, view: a.deps.roster() },
+      roster: { self: a.peerId, view: a.deps.roster(), exclusive },
       files: { key: identity, genesis: { bytes: head().genesis } as never },
     });
   const random = testRandom('backup');
