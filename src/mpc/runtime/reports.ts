@@ -66,7 +66,7 @@ export class SessionReports {
    * client.
    */
   add(sid: SessionId, kind: EventKind, data: EventData = {}, content: SignedContent = {}): void {
-    const { sessions, gossip, emit, background, nextTurn } = this.#deps;
+    const { sessions, gossip, emit, background } = this.#deps;
     const event = sessions.append(sid, kind, data);
     // Gossip in the order of the calls, even if the disk writes finish in a different order.
     const work = this.#order.run(sid, async () => {
@@ -74,8 +74,6 @@ export class SessionReports {
       if (opened === undefined) return;
       gossip.event(opened);
       if (kind === 'note') return;
-      // The result shares this event's disk write. Let the response to the client go out first.
-      if (kind === 'completed') await nextTurn();
       emit(`session.${kind}`, { sessionId: sid, ...data, ...contentSummary(content) });
     });
     background('report a session event', Promise.all([event, work]));
@@ -115,15 +113,16 @@ export class SessionReports {
 
   end(session: ActiveSession, end: Ended<object>): void {
     const { sid, signed } = session;
-    const { self, keyring, log, emit, gossip } = this.#deps;
+    const { self, keyring, log, emit, gossip, background } = this.#deps;
     this.meter.end(sid, signed.proposal.kind, end);
     const [own, wasDelayed] = [signed.proposal.proposer === self, this.#cancelDelayed(sid)];
     if (wasDelayed && own) gossip.proposal(signed);
     if (end.state === 'completed') {
       const keyId = keyring.bySession(sid)?.key.keyId;
-      if (wasDelayed && !own)
-        emit('session.completed', { sessionId: sid, ...contentSummary(session) });
-      else this.add(sid, 'completed', keyId && { keyId }, session);
+      const add = (): void => this.add(sid, 'completed', keyId && { keyId }, session);
+      if (!wasDelayed) add();
+      else if (own) background('report a session event', this.#afterResponse().then(add));
+      else emit('session.completed', { sessionId: sid, ...contentSummary(session) });
       return;
     }
     const { culprits, silent } = end;
@@ -142,6 +141,15 @@ export class SessionReports {
   close(): void {
     for (const cancel of this.#delayed.values()) cancel();
     this.#delayed.clear();
+  }
+
+  /**
+   * Lets the response to the client go out before an event is signed. The response waits for the
+   * result's disk write, which usually completes in the next turn of the event loop.
+   */
+  async #afterResponse(): Promise<void> {
+    await this.#deps.nextTurn();
+    await this.#deps.nextTurn();
   }
 
   /** @returns true if the session's start had not been reported yet. */
