@@ -2,6 +2,7 @@
  * Join tokens. A session (one run of a threshold protocol) starts with a signed proposal. The join
  * token accompanies the proposal. It lists the session's participants, each with its peer id and
  * index, and is signed by the proposer. A participant joins a session only with a valid token.
+ * The exception is signing, where the proposal itself can serve as the token (`invitationOf`).
  *
  * One token covers all participants. The proposer therefore signs only one token regardless of
  * their number, and any participant can relay the proposal and the token after the proposer has
@@ -19,7 +20,7 @@ import { openEnvelope } from '../base/envelope.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Random, Signer } from '../base/ports.ts';
-import type { Party } from './types.ts';
+import type { Party, SignedProposal } from './types.ts';
 
 /** Maximum size of a token. Each participant takes about 70 bytes. */
 export const TOKEN_BYTES = 512 + 2 * LIMITS.parties * 96;
@@ -117,6 +118,28 @@ export function openJoinToken(envelope: Uint8Array, expected: TokenExpectation):
   return token;
 }
 
+/** The part of a token that makes it expire and limits it to one use. */
+type Invitation = Pick<JoinToken, 'sid' | 'ttlMs' | 'jti'>;
+
+/**
+ * Returns the invitation of `party`, which must be a participant according to the proposal.
+ *
+ * A signing proposal needs no separate token, which saves a signature and a verification per
+ * request. It is signed by the proposer and has a lifetime and a random nonce. It also names a key
+ * and an epoch, whose holders are the participants.
+ * @throws BAD_MESSAGE if a required token is missing; the errors of `openJoinToken`.
+ */
+export function invitationOf(
+  { sid, proposal }: SignedProposal,
+  token: Uint8Array | null,
+  party: Participant,
+): Invitation {
+  const { kind, clusterId, proposer, ttlMs, nonce } = proposal;
+  if (token !== null) return openJoinToken(token, { clusterId, sid, proposer, party });
+  if (kind === 'sign') return { sid, ttlMs, jti: new Uint8Array(nonce) };
+  throw new BzzzError('BAD_MESSAGE', 'participant list is missing');
+}
+
 /** Capacity of each of the ledger's maps. The oldest entries are evicted first. */
 const LEDGER_ENTRIES = 4 * LIMITS.activeSessions;
 
@@ -130,7 +153,7 @@ export class TokenLedger {
   readonly #used = new BoundedMap<SessionId, true>(LEDGER_ENTRIES);
 
   /** Records the first arrival of a token, which starts its lifetime. */
-  receive(token: JoinToken, now: Millis): void {
+  receive(token: Invitation, now: Millis): void {
     const id = toHex(token.jti);
     if (this.#receivedAt.get(id) === undefined) this.#receivedAt.set(id, now);
   }
@@ -139,7 +162,7 @@ export class TokenLedger {
    * Marks the token as used.
    * @throws SESSION_EXPIRED if it has expired; CONFLICT if it was already used.
    */
-  redeem(token: JoinToken, now: Millis): void {
+  redeem(token: Invitation, now: Millis): void {
     this.receive(token, now);
     const since = this.#receivedAt.get(toHex(token.jti)) ?? now;
     if (now - since >= token.ttlMs) {

@@ -8,7 +8,7 @@
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
-import { openJoinToken } from '../join-token.ts';
+import { invitationOf } from '../join-token.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import type { KeyInfo, KeyShare, Party, SignedProposal } from '../types.ts';
 import type { Services } from './services.ts';
@@ -93,20 +93,17 @@ export function ownParticipant(self: PeerId, parties: readonly Party[]): Party {
 }
 
 /**
- * Verifies that the join token invites this host, and marks it as used.
- * @throws the errors of `openJoinToken` and `TokenLedger.redeem`.
+ * Verifies that the proposer invites this host, and marks the invitation as used.
+ * @param party this host's entry in the participants that the proposal determines.
+ * @throws the errors of `invitationOf` and `TokenLedger.redeem`.
  */
 export function redeemJoinToken(
-  { sid, proposal }: SignedProposal,
+  signed: SignedProposal,
   { token }: ProposeBody,
   party: Party,
-  { clusterId, self, registry, deps }: SessionContext,
+  { self, registry, deps }: SessionContext,
 ): void {
   // The proposer does not issue a token to itself.
-  if (proposal.proposer === self) return;
-  const { proposer } = proposal;
-  registry.ledger.redeem(
-    openJoinToken(token, { clusterId, sid, proposer, party }),
-    deps.clock.now(),
-  );
+  if (signed.proposal.proposer === self) return;
+  registry.ledger.redeem(invitationOf(signed, token, party), deps.clock.now());
 }

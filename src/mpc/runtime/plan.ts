@@ -66,7 +66,8 @@ export const keyFields = ({ keyId, epoch, suite }: KeyInfo) => ({ keyId, keyEpoc
 
 /**
  * Signs a proposal and its join token. One token invites all participants, so that any of them can
- * relay the proposal if the proposer fails.
+ * relay the proposal if the proposer fails. A signing proposal gets a token only if a participant
+ * runs an older release (see `invitationOf`).
  */
 export function signPlan<P extends Proposal>(
   proposal: P,
@@ -78,7 +79,10 @@ export function signPlan<P extends Proposal>(
   const { clusterId, ttlMs, proposer } = proposal;
   // The proposer does not need an invitation.
   const participants = parties.filter(({ peerId }) => peerId !== proposer);
-  const token = signJoinToken(clusterId, signed.sid, participants, ttlMs, deps);
+  const needsToken =
+    proposal.kind !== 'sign' ||
+    !participants.every(({ peerId }) => deps.tags.supports(peerId, 'sign/2'));
+  const token = needsToken ? signJoinToken(clusterId, signed.sid, participants, ttlMs, deps) : null;
   return { signed, body: { v: 1, proposal: signed.envelope, token, message } };
 }
 

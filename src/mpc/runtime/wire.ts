@@ -73,8 +73,11 @@ const envelope = field.bytesUpTo(LIMITS.sessionMessageBytes);
 export interface ProposeBody {
   readonly v: 1;
   readonly proposal: Uint8Array;
-  /** The join token, which is the proposer's signed invitation to the participants. */
-  readonly token: Uint8Array;
+  /**
+   * The join token, which is the proposer's signed invitation to the participants. Null is valid
+   * only for signing, and requires the feature tag `sign/2`.
+   */
+  readonly token: Uint8Array | null;
   /** The message to sign. Null for other kinds of session, and if `pieces` is set. */
   readonly message: Uint8Array | null;
   /**
@@ -112,7 +115,7 @@ const list = field.bytesUpTo(LIMITS.contentBytes);
 const proposeSchema: z.ZodType<ProposeFrame> = wireObject({
   v: z.literal(1),
   proposal: envelope,
-  token: field.bytesUpTo(TOKEN_BYTES),
+  token: field.bytesUpTo(TOKEN_BYTES).nullable(),
   message: field.bytesUpTo(LIMITS.signMessageBytes).nullable(),
   shown: field.bytesUpTo(LIMITS.signMessageBytes).exactOptional(),
   pieces: wireObject({

@@ -81,6 +81,13 @@ describe('a relayed proposal', () => {
       'REFUSED_BY_POLICY',
     ],
     ['a sender that is not a party', () => outsider, {}, 'UNAUTHORISED'],
+    ['no token, from a non-party', () => outsider, { token: null }, 'UNAUTHORISED'],
+    [
+      'no token and another message',
+      () => relay,
+      { token: null, message: utf8Bytes('another') },
+      'violation',
+    ],
   ] as const;
 
   it.each(forgeries)(

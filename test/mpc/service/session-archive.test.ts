@@ -68,7 +68,8 @@ it('the archive holds no shares or tokens, and nothing about signing sessions', 
   const [a, b, c] = nodes;
   const tokens = new Set<string>();
   cluster.net.tamper = ({ topic, body }) => {
-    if (topic === TOPICS.propose) tokens.add(toHex(wire.readPropose(body).token));
+    const token = topic === TOPICS.propose ? wire.readPropose(body).token : null;
+    if (token !== null) tokens.add(toHex(token));
     return 'pass';
   };
   const key = await makeKey(nodes);
