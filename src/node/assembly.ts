@@ -16,6 +16,7 @@ import type { Clock, Logger, Random } from '../base/ports.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
 import { LiveSettings } from '../config/live-settings.ts';
 import { checkAgainstRoster } from '../config/rules.ts';
+import { KAD_PREFIX } from '../dht/storage/validating-datastore.ts';
 import { Keyring } from '../mpc/keys/keyring.ts';
 import { StoppedKeys } from '../mpc/keys/stopped-keys.ts';
 import { policyGate } from '../mpc/policy/policy-program.ts';
@@ -116,6 +117,8 @@ export async function assemble<N extends Assembled>(
   });
   const emit: EventLog['emit'] = (kind, data) => events.emit(kind, data);
   const settings = new LiveSettings(config);
+  // Every signing request looks for an existing result in these three places, usually in vain.
+  store.filterKeys({ prefixes: ['answers!', 'records!', KAD_PREFIX], log: logOf('node') });
   const outbox = await Outbox.open({ kv: store.root.sub('results'), log: logOf('mpc') });
   const plan = planRecords({
     settings,

@@ -21,9 +21,8 @@ import { systemClock } from '../system/system.ts';
 
 const MIB = 1_048_576;
 /**
- * Twice LevelDB's default. Reads of missing keys make LevelDB merge each flushed buffer into the
- * older files at once, and every signature causes several such reads. A larger buffer is flushed
- * less often, and takes memory only as it fills.
+ * Twice LevelDB's default. A larger buffer is flushed and compacted less often, and takes memory
+ * only as it fills.
  */
 export const WRITE_BUFFER_BYTES = 8 * MIB;
 /**
@@ -49,8 +48,8 @@ export interface Reopening {
 /**
  * Patches `db.put`, `db.del`, `db.batch` and `db.get`.
  *
- * The patched `get` reads synchronously. Most reads are misses that LevelDB's in-memory Bloom
- * filter answers, and handing them to a worker thread takes ten times as long.
+ * The patched `get` reads synchronously. LevelDB answers most reads from memory, and handing them
+ * to a worker thread takes ten times as long.
  * @param path the database directory.
  */
 export function reopenAfterFailure(

@@ -12,6 +12,7 @@ import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import type { KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
 import { formatFile, readFormat } from './format.ts';
 import { commitInGroups } from './group-commit.ts';
+import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
 import { iterateInPages } from './paged-iterator.ts';
 import {
   type Database,
@@ -35,6 +36,8 @@ export interface Store {
    * accepted.
    */
   writeError(): string | undefined;
+  /** Speeds up reads of missing keys that have the given prefixes. May be called once. */
+  filterKeys(options: KeyFilterOptions): void;
   /** The free space on the store's file system. */
   freeBytes(): Promise<number>;
   close(): Promise<void>;
@@ -94,6 +97,7 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
     throw openingError(thrown, path);
   }
   const { settled, writeError } = reopenAfterFailure(db, path);
+  const filter = new KeyFilter(db);
   const written = commitInGroups(db);
   iterateInPages(db, settled);
   const sweeps = sweeper(db, settled);
@@ -102,8 +106,10 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
     root: keyValueOf(db, ''),
     sweep: (namespace) => sweeps.run(namespace),
     writeError,
+    filterKeys: (options) => filter.enable(options),
     freeBytes: () => freeBytes(path),
     async close() {
+      await filter.close();
       await sweeps.idle();
       await written();
       await settled();
