@@ -8,20 +8,24 @@
  * synchronous calls, so this file implements the format itself. A test checks interoperability in
  * both directions.
  *
- * Signing and verifying envelopes dominates the time of a failover or a threshold signature, so a
- * cache holds the hashes of envelopes that have already been verified.
+ * Signing and verifying envelopes dominates the time of a failover or a threshold signature. Two
+ * caches reduce it. One holds imported keys, because importing a key for each use doubles or
+ * triples the cost. The other holds the hashes of envelopes that have already been verified.
+ *
+ * All hosts must agree on which envelopes are valid, and OpenSSL defines that. libsodium is faster
+ * and accepts a subset: it checks the same equation, and is stricter about points of small order
+ * and non-canonical keys. It therefore runs first, and OpenSSL decides on whatever it rejects.
  * @module
  */
-import { createPrivateKey, type KeyObject, sign } from 'node:crypto';
+import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import { publicKeyFromRaw } from '@libp2p/crypto/keys';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { BoundedMap } from './bounded-map.ts';
 import type { PeerId } from './brands.ts';
 import { taggedHashHex, toHex, utf8Bytes, varintBytes } from './bytes.ts';
 import { BzzzError } from './errors.ts';
-import { nativeSodium } from './native-sodium.ts';
+import { type NativeSodium, nativeSodium } from './native-sodium.ts';
 import type { Signer } from './ports.ts';
-import { sodiumFor, verifyEd25519, verifyEd25519OnThread } from './verify-ed25519.ts';
 
 /** All envelopes have this payload type. Only the domain distinguishes them. */
 const PAYLOAD_TYPE = utf8Bytes('/bzzz/dag-cbor');
@@ -47,6 +51,12 @@ export function createSigner(key: Ed25519PrivateKey): Signer {
     },
   };
 }
+
+/** OpenSSL hashes faster than libsodium, which outweighs its slower arithmetic above this size. */
+const SODIUM_BYTES = 16_384;
+
+const sodiumFor = (data: Uint8Array): NativeSodium | undefined =>
+  data.length <= SODIUM_BYTES ? nativeSodium().addon : undefined;
 
 /** Ed25519 is deterministic, so both libraries create the same signature. */
 function signerOf(key: Ed25519PrivateKey): (data: Uint8Array) => Uint8Array {
@@ -76,8 +86,7 @@ export function openEnvelope(domain: string, bytes: Uint8Array): OpenedEnvelope 
 
 /**
  * Verifies envelopes on the thread pool and caches the results, so that later calls to
- * {@link openEnvelope} are fast. Invalid envelopes and errors are ignored here, because
- * `openEnvelope` verifies such an envelope again and reports them.
+ * {@link openEnvelope} are fast. Invalid envelopes are ignored here.
  */
 export async function preverifyEnvelopes(
   domain: string,
@@ -88,12 +97,22 @@ export async function preverifyEnvelopes(
       const name = hashOf(domain, bytes);
       const parts = signers.get(name) === undefined ? unmarshal(bytes) : undefined;
       if (parts === undefined) return;
-      const { publicKey, payload, signature } = parts;
-      if (await verifyEd25519OnThread(publicKey, signedBytes(domain, payload), signature))
-        signers.set(name, peerIdOf(publicKey));
+      const { key, peerId } = importKey(parts.publicKey);
+      const signed = signedBytes(domain, parts.payload);
+      if (await verifyOnThread(signed, key, parts.signature)) signers.set(name, peerId);
     }),
   );
 }
+
+const verifyOnThread = (
+  data: Uint8Array,
+  key: KeyObject,
+  signature: Uint8Array,
+): Promise<boolean> =>
+  new Promise((done) => {
+    // Ignore an error here. `openEnvelope` verifies the envelope again and reports it.
+    verify(null, data, key, signature, (error, isValid) => done(error === null && isValid));
+  });
 
 /**
  * Parses an envelope without verifying its signature. Use it only if the envelope is authenticated
@@ -102,7 +121,7 @@ export async function preverifyEnvelopes(
  */
 export function readStoredEnvelope(_domain: string, bytes: Uint8Array): OpenedEnvelope {
   const { publicKey, payload } = parseEnvelope(bytes);
-  return { signer: peerIdOf(publicKey), payload: new Uint8Array(payload) };
+  return { signer: importKey(publicKey).peerId, payload: new Uint8Array(payload) };
 }
 
 /**
@@ -197,12 +216,16 @@ function verifySigner(domain: string, bytes: Uint8Array, parts: Parts): PeerId {
   const known = signers.get(name);
   if (known !== undefined) return known;
   const { publicKey, payload, signature } = parts;
-  if (!verifyEd25519(publicKey, signedBytes(domain, payload), signature)) {
+  const { key, peerId } = importKey(publicKey);
+  const data = signedBytes(domain, payload);
+  const isValid =
+    sodiumFor(data)?.crypto_sign_verify_detached(signature, data, publicKey) === true ||
+    verify(null, data, key, signature);
+  if (!isValid) {
     throw new BzzzError('BAD_MESSAGE', 'invalid message signature', {
       why: 'the message was modified, or was signed for a different purpose or cluster',
     });
   }
-  const peerId = peerIdOf(publicKey);
   signers.set(name, peerId);
   return peerId;
 }
@@ -214,15 +237,21 @@ const hashOf = (domain: string, envelope: Uint8Array): string => taggedHashHex(d
  * envelope.
  */
 const signers = new BoundedMap<string, PeerId>(4_096);
-const peerIds = new BoundedMap<string, PeerId>(1_024);
+const keys = new BoundedMap<string, Imported>(1_024);
 
-function peerIdOf(publicKey: Uint8Array): PeerId {
-  const name = toHex(publicKey);
-  const known = peerIds.get(name);
+interface Imported {
+  readonly key: KeyObject;
+  readonly peerId: PeerId;
+}
+
+function importKey(raw: Uint8Array): Imported {
+  const name = toHex(raw);
+  const known = keys.get(name);
   if (known !== undefined) return known;
-  const peerId = publicKeyFromRaw(new Uint8Array(publicKey)).toString() as PeerId;
-  peerIds.set(name, peerId);
-  return peerId;
+  const key = createPublicKey({ format: 'jwk', key: { ...JWK, x: base64url(raw) } });
+  const imported = { key, peerId: publicKeyFromRaw(new Uint8Array(raw)).toString() as PeerId };
+  keys.set(name, imported);
+  return imported;
 }
 
 /**

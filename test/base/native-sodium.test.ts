@@ -21,7 +21,6 @@ async function load(hasAddon: boolean) {
   return {
     ...(await import('../../src/base/native-sodium.ts')).nativeSodium(),
     ...(await import('../../src/base/envelope.ts')),
-    ...(await import('../../src/base/verify-ed25519.ts')),
     ...(await import('../../src/mpc/suites/encoded-sodium.ts')),
   };
 }
@@ -89,18 +88,6 @@ describe('the libsodium addon', () => {
     expect(accepts(native, craft(5n, ZERO, 8n, ZERO))).toBe(true);
     expect(verify).toHaveBeenCalledOnce();
     verify.mockRestore();
-  });
-
-  it('does not accept a key or signature of another length', () => {
-    const [secret, message] = [new Uint8Array(32).fill(3), Uint8Array.of(1)];
-    const [publicKey, signature] = [ed25519.getPublicKey(secret), ed25519.sign(message, secret)];
-    for (const { verifyEd25519 } of [native, portable]) {
-      expect(verifyEd25519(publicKey, message, signature)).toBe(true);
-      expect(verifyEd25519(publicKey, message, Uint8Array.of(...signature, 0))).toBe(false);
-      expect(verifyEd25519(publicKey, message, signature.subarray(1))).toBe(false);
-      expect(verifyEd25519(Uint8Array.of(...publicKey, 0), message, signature)).toBe(false);
-      expect(verifyEd25519(new Uint8Array(32).fill(0xff), message, signature)).toBe(false);
-    }
   });
 
   it('does not accept a response that exceeds the group order', () => {

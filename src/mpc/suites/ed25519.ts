@@ -3,11 +3,11 @@
  * signatures (RFC 8032) that OpenSSL, OpenSSH and `node:crypto` can verify.
  * @module
  */
-import { createHash } from 'node:crypto';
+import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { createFROST } from '@noble/curves/abstract/frost.js';
 import { ed25519 } from '@noble/curves/ed25519.js';
-import { sha512 } from '../../base/bytes.ts';
-import { verifyEd25519 } from '../../base/verify-ed25519.ts';
+import { BoundedMap } from '../../base/bounded-map.ts';
+import { sha512, toHex } from '../../base/bytes.ts';
 import { createSuite } from './create-suite.ts';
 import { encodedEd25519 } from './encoded-sodium.ts';
 import { decodePoint, type Group } from './group.ts';
@@ -51,6 +51,24 @@ const group: Group<EdwardsPoint> = {
   isNormal: () => true,
 };
 
+/** The DER of an Ed25519 SubjectPublicKeyInfo that precedes the 32 key bytes (RFC 8410 §4). */
+const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
+
+const spki = (groupKey: Uint8Array): Buffer => Buffer.concat([SPKI_PREFIX, groupKey]);
+
+/** Cache of imported public keys by hex. Importing a key costs half as much as a verification. */
+const imported = new BoundedMap<string, KeyObject>(64);
+
+function keyObject(groupKey: Uint8Array): KeyObject | undefined {
+  if (groupKey.length !== 32) return undefined;
+  const name = toHex(groupKey);
+  const known = imported.get(name);
+  if (known !== undefined) return known;
+  const key = createPublicKey({ key: spki(groupKey), format: 'der', type: 'spki' });
+  imported.set(name, key);
+  return key;
+}
+
 export const ed25519Suite: FrostSuite = createSuite<EdwardsPoint>({
   name: 'ed25519',
   group,
@@ -66,6 +84,11 @@ export const ed25519Suite: FrostSuite = createSuite<EdwardsPoint>({
   },
   adjustOutcome: (commitments) => commitments,
   encodeSignature: (nonce, response) => new Uint8Array(Buffer.concat([nonce, response])),
-  verify: verifyEd25519,
+  // libsodium would be faster, but the signers use it, and SECURITY.md promises a second
+  // implementation.
+  verify(groupKey, message, signature) {
+    const key = keyObject(groupKey);
+    return key !== undefined && verify(null, message, key, signature);
+  },
   publicKeyBytes: (groupKey) => new Uint8Array(groupKey),
 });

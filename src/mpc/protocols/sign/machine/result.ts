@@ -154,7 +154,7 @@ export interface ResultContext
 }
 
 /**
- * Verifies a result, using a standard verifier that is independent of this project's signing code.
+ * Verifies a result, using an implementation that is independent of the signing code.
  * @throws BAD_MESSAGE if the author, key, signers, message or signature is wrong.
  */
 export function verifyResult(opened: OpenedResult, context: ResultContext): VerifiedResult {
