@@ -223,6 +223,40 @@ describe('a signer that always claims to be superseded', () => {
       expect(net.blamed()).toEqual([]);
     });
   });
+
+  it('cannot restart attempt after attempt by naming a higher session just before the timeout', () => {
+    const net = new Net({ threshold: 7, n: 13 });
+    const signed = net.proposal(peer(1), message);
+    const faulty = [8, 9, 10, 11, 12, 13].map(peer);
+    const by = 'f'.repeat(64) as SessionId;
+    const declined = new Set<string>();
+    net.wire = ({ from, to, envelope, message: { kind } }) => {
+      if (faulty.includes(from) && kind === 'commitRequest') return [];
+      if (faulty.includes(to) && kind === 'package' && !declined.has(toHex(envelope))) {
+        const { coordination, skipped } = net.machine(from, signed.sid).state;
+        if (!skipped.has(to)) {
+          declined.add(toHex(envelope));
+          const lie = net.seal(to, signed.sid, { kind: 'superseded', by });
+          net.at((coordination?.waitMs ?? 0) - 5, () => net.inject(to, from, signed.sid, lie));
+          return [];
+        }
+        const others = [
+          ...(net.machine(from, signed.sid).state.attempts.get(coordination?.attempt ?? '')
+            ?.members ?? []),
+        ];
+        if (others.every(({ author }) => !faulty.includes(author) || skipped.has(author))) {
+          declined.add(toHex(envelope));
+          return [];
+        }
+      }
+      const isHonest = !faulty.includes(from) && !faulty.includes(to);
+      return [{ envelope, delayMs: isHonest ? 750 : 1 }];
+    };
+    net.beginAll(signed, message, 0);
+    net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
+    net.completion(peer(1), signed.sid);
+    expect(net.blamed()).toEqual([]);
+  });
 });
 
 describe('S3: a faulty signer that always commits first', () => {

@@ -213,7 +213,7 @@ const freeHolders = (context: StepContext): readonly PeerId[] => {
  * Among sessions of one request, the lowest id has priority. If our session has the lower id and
  * enough other holders are free, we retry without that signer. Otherwise we retry after a shortened
  * wait, because leases are short. If the other session has the lower id, this host will soon yield
- * to it too.
+ * to it too. Both kinds of retry count toward `MAX_EXCUSED_YIELDS`, because the claim may be false.
  * @throws BAD_MESSAGE if we are not waiting for a share from the sender.
  */
 export function onSignerYielded(
@@ -233,8 +233,10 @@ export function onSignerYielded(
   state.skipped.add(author);
   const hasPriority = compareText(sid, message.by) < 0;
   const enough = freeHolders(context).length >= start.key.threshold;
-  if (hasPriority && enough) startAttempt(context);
-  else if (state.coordination !== undefined) {
+  if (hasPriority && enough && state.yields < MAX_EXCUSED_YIELDS) {
+    state.yields++;
+    startAttempt(context);
+  } else if (state.coordination !== undefined) {
     shortenWait(context, state.coordination);
     if (message.by === sid) abandonAttempt(context, state.coordination, author);
   }
