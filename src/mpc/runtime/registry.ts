@@ -181,6 +181,7 @@ export class SessionRegistry {
 
   /** Stores unpublished records locally, before a shutdown. */
   async flush(): Promise<void> {
+    await this.reports.flush();
     await Promise.all([...this.#kinds.map((kind) => kind.flush?.()), this.archive.flush()]);
   }
 

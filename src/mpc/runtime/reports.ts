@@ -66,7 +66,7 @@ export class SessionReports {
    * client.
    */
   add(sid: SessionId, kind: EventKind, data: EventData = {}, content: SignedContent = {}): void {
-    const { sessions, gossip, emit, background } = this.#deps;
+    const { sessions, gossip, emit, background, nextTurn } = this.#deps;
     const event = sessions.append(sid, kind, data);
     // Gossip in the order of the calls, even if the disk writes finish in a different order.
     const work = this.#order.run(sid, async () => {
@@ -74,6 +74,8 @@ export class SessionReports {
       if (opened === undefined) return;
       gossip.event(opened);
       if (kind === 'note') return;
+      // The result may share this event's disk write. Let the response to the client go out first.
+      if (kind === 'completed') await nextTurn();
       emit(`session.${kind}`, { sessionId: sid, ...data, ...contentSummary(content) });
     });
     background('report a session event', Promise.all([event, work]));
@@ -136,6 +138,11 @@ export class SessionReports {
   forget(sid: SessionId): void {
     this.meter.forget(sid);
     this.#cancelDelayed(sid);
+  }
+
+  /** Resolves when the events of all sessions that have ended have been added. */
+  flush(): Promise<void> {
+    return this.#afterResponse();
   }
 
   close(): void {
