@@ -34,7 +34,7 @@ import { dropInvitation, type NodeFiles } from '../storage/cluster.ts';
 import { beginRun, formatFile } from '../storage/format.ts';
 import { keySource, openShares } from '../storage/shares.ts';
 import { spoolFiles } from '../storage/spool-file.ts';
-import type { Store } from '../storage/store.ts';
+import { prefixOf, type Store } from '../storage/store.ts';
 import type { EventLog } from '../system/log/events.ts';
 import { policyProgram } from '../system/policy-program.ts';
 import { nextTurn } from '../system/system.ts';
@@ -48,6 +48,10 @@ import { announcementView, type OwnStatus, reachPort } from './party-view.ts';
 import { Backends } from './records/backends.ts';
 import { planRecords, type Records, recordsPort } from './records/records.ts';
 import { openVersionStorage } from './records/versions.ts';
+
+/** The store's namespaces for the record journal and for recent signatures. */
+const JOURNAL = 'records';
+const SIGNATURES = 'answers';
 
 export interface NodeDeps {
   readonly effective: EffectiveConfig;
@@ -118,7 +122,8 @@ export async function assemble<N extends Assembled>(
   const emit: EventLog['emit'] = (kind, data) => events.emit(kind, data);
   const settings = new LiveSettings(config);
   // Every signing request looks for an existing result in these three places, usually in vain.
-  store.filterKeys({ prefixes: ['answers!', 'records!', KAD_PREFIX], log: logOf('node') });
+  const prefixes = [prefixOf(SIGNATURES), prefixOf(JOURNAL), KAD_PREFIX];
+  store.filterKeys({ prefixes, log: logOf('node') });
   const outbox = await Outbox.open({ kv: store.root.sub('results'), log: logOf('mpc') });
   const plan = planRecords({
     settings,
@@ -129,7 +134,7 @@ export async function assemble<N extends Assembled>(
     random,
     log: logOf('dht'),
     emit,
-    journal: store.root.sub('records'),
+    journal: store.root.sub(JOURNAL),
     versions: await openVersionStorage(store.root.sub('versions'), roster, random),
 
     acceptedCertificate: (found) => keyring.accepted(found),
@@ -251,7 +256,7 @@ export async function assemble<N extends Assembled>(
       outbox,
       suites: SUITE_TABLE,
       nextTurn,
-      answers: store.root.sub('answers'),
+      answers: store.root.sub(SIGNATURES),
       spool: records.content.spool,
       roster: () => roster.view,
       log: logOf('mpc'),

@@ -22,6 +22,9 @@ import {
 } from './reopen-after-failure.ts';
 import { sweeper } from './sweep.ts';
 
+/** The prefix of all database keys of a top-level namespace. */
+export const prefixOf = (namespace: string): string => `${namespace}!`;
+
 export interface Store {
   readonly db: Database;
   readonly root: KeyValue;
@@ -178,6 +181,6 @@ function keyValueOf(db: Database, prefix: string): KeyValue {
         yield [key.slice(prefix.length), value] as const;
       }
     },
-    sub: (name) => keyValueOf(db, `${prefix}${name}!`),
+    sub: (name) => keyValueOf(db, prefix + prefixOf(name)),
   };
 }

@@ -138,7 +138,16 @@ describe('with a fake database', () => {
     expect(await isFiltering()).toBe(false);
     const ops = Array(1_000).fill(put('a!busy'));
     for (let i = 0; i < WRITES_BEFORE_REBUILD; i += ops.length) await db.batch(ops);
+    let resume = () => {};
+    const blocked = new Promise<void>((resolve) => {
+      resume = resolve;
+    });
+    fake.beforeKey = () => blocked;
     await missOften(db);
+    expect(await db.get('a!kept')).toEqual(value);
+    resume();
+    expect(await isFiltering()).toBe(true);
+    await db.batch([put('a!busy')]);
     expect(await isFiltering()).toBe(true);
     expect([await db.get('a!kept'), await db.get('a!busy')]).toEqual([value, value]);
     expect(fake.scans).toBe(2);

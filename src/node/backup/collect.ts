@@ -62,7 +62,8 @@ const ROWS: readonly (readonly [table: string, prefix: string])[] = [
 
 /**
  * Returns the backup's header and a lazy stream of its items.
- * @throws SHARE_CORRUPT during iteration, because an incomplete backup would be worse than none.
+ * @throws SHARE_CORRUPT during iteration, because an incomplete backup would be worse than none;
+ * the errors of `RosterService.exclusive`.
  */
 export function collect(deps: CollectDeps): Backup {
   const { roster, files, boot, clock } = deps;
@@ -85,7 +86,7 @@ async function* itemsOf({ store, keystore, roster }: CollectDeps): AsyncGenerato
   const sessions = store.sub('sessions');
   for (const [table, prefix] of ROWS) {
     const scan = store.sub(table).entries(prefix);
-    const rows = table === 'roster' ? await roster.exclusive(() => readAll(scan)) : scan;
+    const rows = table === 'roster' ? await roster.exclusive(() => toArray(scan)) : scan;
     for await (const [key, value] of rows) {
       yield { table, row: [key, new Uint8Array(value)] };
       // Add the session record that the promise refers to, without which the promise is useless.
@@ -104,7 +105,7 @@ async function* itemsOf({ store, keystore, roster }: CollectDeps): AsyncGenerato
   }
 }
 
-async function readAll<T>(items: AsyncIterable<T>): Promise<T[]> {
+async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {
   const all: T[] = [];
   for await (const item of items) all.push(item);
   return all;
