@@ -2,7 +2,7 @@
  * Join tokens. A session (one run of a threshold protocol) starts with a signed proposal. The join
  * token accompanies the proposal. It lists the session's participants, each with its peer id and
  * index, and is signed by the proposer. A participant joins a session only with a valid token.
- * The exception is signing, where the proposal itself can serve as the token (`invitationOf`).
+ * The exception is signing, where the proposal itself can serve as the token (`grantOf`).
  *
  * One token covers all participants. The proposer therefore signs only one token regardless of
  * their number, and any participant can relay the proposal and the token after the proposer has
@@ -119,21 +119,21 @@ export function openJoinToken(envelope: Uint8Array, expected: TokenExpectation):
 }
 
 /** The part of a token that makes it expire and limits it to one use. */
-type Invitation = Pick<JoinToken, 'sid' | 'ttlMs' | 'jti'>;
+type Grant = Pick<JoinToken, 'sid' | 'ttlMs' | 'jti'>;
 
 /**
- * Returns the invitation of `party`, which must be a participant according to the proposal.
+ * Returns the grant for `party`, which must be a participant according to the proposal.
  *
  * A signing proposal needs no separate token, which saves a signature and a verification per
- * request. It is signed by the proposer and has a lifetime and a random nonce. It also names a key
+ * request. It is signed by the proposer and has a lifetime and a unique nonce. It also names a key
  * and an epoch, whose holders are the participants.
  * @throws BAD_MESSAGE if a required token is missing; the errors of `openJoinToken`.
  */
-export function invitationOf(
+export function grantOf(
   { sid, proposal }: SignedProposal,
   token: Uint8Array | null,
   party: Participant,
-): Invitation {
+): Grant {
   const { kind, clusterId, proposer, ttlMs, nonce } = proposal;
   if (token !== null) return openJoinToken(token, { clusterId, sid, proposer, party });
   if (kind === 'sign') return { sid, ttlMs, jti: new Uint8Array(nonce) };
@@ -153,7 +153,7 @@ export class TokenLedger {
   readonly #used = new BoundedMap<SessionId, true>(LEDGER_ENTRIES);
 
   /** Records the first arrival of a token, which starts its lifetime. */
-  receive(token: Invitation, now: Millis): void {
+  receive(token: Grant, now: Millis): void {
     const id = toHex(token.jti);
     if (this.#receivedAt.get(id) === undefined) this.#receivedAt.set(id, now);
   }
@@ -162,7 +162,7 @@ export class TokenLedger {
    * Marks the token as used.
    * @throws SESSION_EXPIRED if it has expired; CONFLICT if it was already used.
    */
-  redeem(token: Invitation, now: Millis): void {
+  redeem(token: Grant, now: Millis): void {
     this.receive(token, now);
     const since = this.#receivedAt.get(toHex(token.jti)) ?? now;
     if (now - since >= token.ttlMs) {

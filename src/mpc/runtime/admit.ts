@@ -2,13 +2,13 @@
  * Admission checks that all threshold protocols share. A protocol's `admit` calls them to verify
  * the sender of a proposal (the signed request that starts a session), to redeem this host's join
  * token, and to look up the key and this host's share. The join token is the proposer's signed,
- * single-use invitation to a session.
+ * single-use invitation to a session. A signing proposal can serve as its own token.
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
-import { invitationOf } from '../join-token.ts';
+import { grantOf } from '../join-token.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import type { KeyInfo, KeyShare, Party, SignedProposal } from '../types.ts';
 import type { Services } from './services.ts';
@@ -95,7 +95,7 @@ export function ownParticipant(self: PeerId, parties: readonly Party[]): Party {
 /**
  * Verifies that the proposer invites this host, and marks the invitation as used.
  * @param party this host's entry in the participants that the proposal determines.
- * @throws the errors of `invitationOf` and `TokenLedger.redeem`.
+ * @throws the errors of `grantOf` and `TokenLedger.redeem`.
  */
 export function redeemJoinToken(
   signed: SignedProposal,
@@ -105,5 +105,5 @@ export function redeemJoinToken(
 ): void {
   // The proposer does not issue a token to itself.
   if (signed.proposal.proposer === self) return;
-  registry.ledger.redeem(invitationOf(signed, token, party), deps.clock.now());
+  registry.ledger.redeem(grantOf(signed, token, party), deps.clock.now());
 }

@@ -1,8 +1,8 @@
 /**
  * Helpers for the host that proposes a session. A protocol validates a client's request and uses
  * these helpers to build a plan. A plan consists of the proposal (the signed request that starts
- * the session) and the join token (the signed invitation to the participants). Planning sends and
- * stores nothing.
+ * the session) and, if one is needed, the join token (the signed invitation to the participants).
+ * Planning sends and stores nothing.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -67,7 +67,7 @@ export const keyFields = ({ keyId, epoch, suite }: KeyInfo) => ({ keyId, keyEpoc
 /**
  * Signs a proposal and its join token. One token invites all participants, so that any of them can
  * relay the proposal if the proposer fails. A signing proposal gets a token only if a participant
- * runs an older release (see `invitationOf`).
+ * runs an older release (see `grantOf`).
  */
 export function signPlan<P extends Proposal>(
   proposal: P,
@@ -81,7 +81,7 @@ export function signPlan<P extends Proposal>(
   const participants = parties.filter(({ peerId }) => peerId !== proposer);
   const needsToken =
     proposal.kind !== 'sign' ||
-    !participants.every(({ peerId }) => deps.tags.supports(peerId, 'sign/2'));
+    !participants.every(({ peerId }) => deps.tags.supports(peerId, 'tokenless/1'));
   const token = needsToken ? signJoinToken(clusterId, signed.sid, participants, ttlMs, deps) : null;
   return { signed, body: { v: 1, proposal: signed.envelope, token, message } };
 }

@@ -2,24 +2,25 @@
 import { afterEach, expect, it } from 'vitest';
 import type { Millis } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { invitationOf, TokenLedger } from '../../../src/mpc/join-token.ts';
-import { openProposal } from '../../../src/mpc/proposal.ts';
+import { grantOf, TokenLedger } from '../../../src/mpc/join-token.ts';
+import { openProposal, signProposal } from '../../../src/mpc/proposal.ts';
 import { type ProposeFrame, TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { clusterId, forever, keyEverywhere, TestCluster } from './cluster.ts';
+import type { Proposal } from '../../../src/mpc/types.ts';
+import { clusterId, forever, keyEverywhere, TestCluster, type TestNode } from './cluster.ts';
 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
 /**
- * Generates a key on the first three of four hosts, and signs with it.
+ * Generates a key on the first `holders` of four hosts, and signs with it.
  * @param old the host that lacks the tag.
  * @returns the first proposal of each session.
  */
-async function run(old?: number): Promise<Record<'keygen' | 'sign', ProposeFrame>> {
+async function run(old?: number, holders = 3): Promise<Record<'keygen' | 'sign', ProposeFrame>> {
   cluster = await TestCluster.start(4, {
     tags: () => ({
       supports: (peer, tag) =>
-        tag !== 'sign/2' || old === undefined || peer !== cluster.node(old).peerId,
+        tag !== 'tokenless/1' || old === undefined || peer !== cluster.node(old).peerId,
       allSupport: () => true,
     }),
   });
@@ -31,7 +32,7 @@ async function run(old?: number): Promise<Record<'keygen' | 'sign', ProposeFrame
     return 'pass';
   };
   const { party } = cluster.node(0);
-  const participants = cluster.nodes.slice(0, 3).map(({ peerId }) => peerId);
+  const participants = cluster.nodes.slice(0, holders).map(({ peerId }) => peerId);
   await party.createKey({ name: 'pay', suite: 'ed25519', threshold: 2, participants }, forever());
   await keyEverywhere(cluster);
   await party.sign({ key: 'pay', message: utf8Bytes('hello'), fresh: false }, forever());
@@ -50,17 +51,33 @@ it.each([
   expect(keygen.token).not.toBeNull();
 });
 
-it('only a signing proposal is its own invitation, and only once', async () => {
-  const frames = await run();
+it('only a signing proposal serves as its own token, and only once', async () => {
+  const { sign } = await run();
+  const signed = openProposal(sign.proposal, clusterId);
+  const { sid, proposal } = signed;
   const party = { peerId: cluster.node(1).peerId, index: 2 };
-  const invite = ({ proposal }: ProposeFrame) =>
-    invitationOf(openProposal(proposal, clusterId), null, party);
-  expect(() => invite(frames.keygen)).toThrow('participant list is missing');
-
+  for (const kind of ['keygen', 'reshare', 'repair']) {
+    const other = { ...signed, proposal: { ...proposal, kind } as Proposal };
+    expect(() => grantOf(other, null, party)).toThrow('participant list is missing');
+  }
+  const grant = grantOf(signed, null, party);
+  expect(grant).toEqual({ sid, ttlMs: proposal.ttlMs, jti: new Uint8Array(proposal.nonce) });
   const ledger = new TokenLedger();
-  const invitation = invite(frames.sign);
-  ledger.redeem(invitation, 0 as Millis);
-  expect(() => ledger.redeem(invitation, 1 as Millis)).toThrow('already been invited');
-  ledger.release(invitation.sid);
-  expect(() => ledger.redeem(invitation, invitation.ttlMs as Millis)).toThrow('has expired');
+  ledger.redeem(grant, 0 as Millis);
+  expect(() => ledger.redeem(grant, 1 as Millis)).toThrow('already been invited');
+});
+
+it.each([
+  ['accepts it if no holder needs a token', undefined, undefined],
+  ['refuses it if a holder needs the token', 3, 'NOT_SUPPORTED'],
+])('a holder that gets a relayed proposal without a token %s', async (_, old, code) => {
+  const { sign } = await run(old, 4);
+  const [proposer, relay, holder] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+  const { proposal } = openProposal(sign.proposal, clusterId);
+  const { envelope } = signProposal({ ...proposal, nonce: new Uint8Array(16) }, proposer.signer);
+  const frame = wire.propose({ proposal: envelope, token: null, message: sign.message });
+  const send = async ({ deps }: TestNode) =>
+    wire.readProposeResponse(await deps.direct.request(holder.peerId, TOPICS.propose, frame))?.code;
+  expect(await send(relay)).toBe(code);
+  expect(await send(proposer)).toBeUndefined();
 });
