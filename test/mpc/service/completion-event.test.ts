@@ -1,5 +1,6 @@
 /** Tests the completion event of a short signing session, which is signed after the response. */
 import { expect, it, onTestFinished } from 'vitest';
+import type { SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { forever, keyEverywhere, TestCluster } from './cluster.ts';
 
@@ -17,5 +18,7 @@ it('is signed even if the host shuts down right after the response', async () =>
     forever(),
   );
   await party.drain(0);
-  expect(deps.sessions.ownEvents(sessionId).map(({ event }) => event.kind)).toContain('completed');
+  expect(deps.sessions.ownEvents(sessionId as SessionId).map(({ event }) => event.kind)).toContain(
+    'completed',
+  );
 });
