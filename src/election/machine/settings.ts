@@ -11,7 +11,7 @@ export const TIMING_SETTINGS = {
     'BZZZ_HEARTBEAT_INTERVAL',
     is.duration(10, M),
     100,
-    'Interval between leader heartbeats (if set, election timing no longer adapts to load)',
+    'Interval between leader heartbeats (if set, idle hosts use more CPU time, and the timing no longer adapts to load)',
     { defaultText: '100ms', shared: true },
   ),
   electionTimeout: defineSetting(
@@ -19,7 +19,7 @@ export const TIMING_SETTINGS = {
     'BZZZ_ELECTION_TIMEOUT',
     is.duration(50, 10 * M),
     S,
-    'Time without a leader heartbeat before an election starts (if set, election timing no longer adapts to load)',
+    'Time without a leader heartbeat before an election starts (if set, idle hosts use more CPU time, and the timing no longer adapts to load)',
     { defaultText: '1s', shared: true },
   ),
   minTerm: defineSetting(
