@@ -107,7 +107,7 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
   return {
     db,
     root: keyValueOf(db, ''),
-    sweep: (namespace) => sweeps.run(namespace),
+    sweep: (namespace) => sweeps.run(prefixOf(namespace)),
     writeError,
     filterKeys: (options) => filter.enable(options),
     freeBytes: () => freeBytes(path),

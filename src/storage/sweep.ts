@@ -26,16 +26,19 @@ interface Compactable {
 
 /** Runs one sweep at a time. */
 export interface Sweeper {
-  /** @throws DISK_FAILED. */
-  run(namespace: string): Promise<void>;
+  /**
+   * @param prefix the prefix of the namespace's keys.
+   * @throws DISK_FAILED.
+   */
+  run(prefix: string): Promise<void>;
   /** Resolves when no sweep is running, whether or not the last one failed. */
   idle(): Promise<void>;
 }
 
 /** @param settled resolves when the database is not being reopened. */
 export function sweeper(db: Database, settled: () => Promise<void>): Sweeper {
-  const sweep = async (namespace: string): Promise<void> => {
-    const [first, last] = [`${namespace}!`, `${namespace}!\uffff`] as const;
+  const sweep = async (prefix: string): Promise<void> => {
+    const [first, last] = [prefix, `${prefix}\uffff`] as const;
     const compact = async (): Promise<void> => {
       await settled();
       await (db as Database & Compactable).compactRange(first, last);
@@ -52,9 +55,9 @@ export function sweeper(db: Database, settled: () => Promise<void>): Sweeper {
   };
   const queue = new SerialQueue();
   return {
-    run: (namespace) =>
+    run: (prefix) =>
       queue
-        .run(() => sweep(namespace))
+        .run(() => sweep(prefix))
         .catch((thrown: unknown) => {
           throw toBzzzError(thrown, 'DISK_FAILED');
         }),
