@@ -233,18 +233,15 @@ describe('a signer that always claims to be superseded', () => {
     net.wire = ({ from, to, envelope, message: { kind } }) => {
       if (faulty.includes(from) && kind === 'commitRequest') return [];
       if (faulty.includes(to) && kind === 'package' && !declined.has(toHex(envelope))) {
-        const { coordination, skipped } = net.machine(from, signed.sid).state;
+        const { attempts, coordination, skipped } = net.machine(from, signed.sid).state;
         if (!skipped.has(to)) {
           declined.add(toHex(envelope));
           const lie = net.seal(to, signed.sid, { kind: 'superseded', by });
           net.at((coordination?.waitMs ?? 0) - 5, () => net.inject(to, from, signed.sid, lie));
           return [];
         }
-        const others = [
-          ...(net.machine(from, signed.sid).state.attempts.get(coordination?.attempt ?? '')
-            ?.members ?? []),
-        ];
-        if (others.every(({ author }) => !faulty.includes(author) || skipped.has(author))) {
+        const signers = attempts.get(coordination?.attempt ?? '')?.members ?? [];
+        if (signers.every(({ author }) => !faulty.includes(author) || skipped.has(author))) {
           declined.add(toHex(envelope));
           return [];
         }
