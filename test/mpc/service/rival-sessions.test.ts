@@ -4,9 +4,11 @@
  */
 import { afterEach, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
+import { openProposal } from '../../../src/mpc/proposal.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import {
   type ClusterOptions,
+  clusterId,
   forever,
   keyEverywhere,
   TestCluster,
@@ -36,9 +38,9 @@ const sessionsOf = ({ party }: TestNode) => party.sessions.list().map(({ session
 const refusalsOf = ({ events }: TestNode) =>
   events.filter(({ data }) => data.event === 'refused').length;
 
-/** Returns the session that opens on `node` as a result of `begin`. */
-async function opened(node: TestNode, begin: () => void): Promise<string> {
-  const before = new Set(sessionsOf(node));
+/** Returns the session that opens on `node` as a result of `begin`, and is not `other`. */
+async function opened(node: TestNode, begin: () => void, other = ''): Promise<string> {
+  const before = new Set([...sessionsOf(node), other]);
   const fresh = () => sessionsOf(node).find((sid) => !before.has(sid));
   begin();
   await until('the session', () => fresh() !== undefined);
@@ -47,17 +49,31 @@ async function opened(node: TestNode, begin: () => void): Promise<string> {
 
 /**
  * Retries a request until its session id is higher than `lower`, so that the arbiter prefers
- * `lower`.
+ * `lower`. The other proposals are dropped. One of them could otherwise complete before it is
+ * cancelled, and the next request would get its signature without a session.
  */
 async function askAbove(lower: string, asking: TestNode, holder: TestNode) {
+  const { tamper } = cluster.net;
+  cluster.net.tamper = (frame) =>
+    frame.topic === TOPICS.propose &&
+    openProposal(wire.readPropose(frame.body).proposal, clusterId).sid < lower
+      ? 'drop'
+      : tamper(frame);
   for (;;) {
     const client = new AbortController();
     let signing: Promise<unknown> = Promise.resolve();
-    const sid = await opened(holder, () => {
-      signing = asking.party.sign(request, client.signal);
-      signing.catch(() => {});
-    });
-    if (sid > lower) return { signing };
+    const sid = await opened(
+      asking,
+      () => {
+        signing = asking.party.sign(request, client.signal);
+        signing.catch(() => {});
+      },
+      lower,
+    );
+    if (sid > lower) {
+      await until('the holder has the session', () => sessionsOf(holder).includes(sid));
+      return { signing };
+    }
     client.abort();
     await signing.catch(() => {});
   }
