@@ -14,6 +14,11 @@ export class KeyQueue {
     await Promise.allSettled([this.#tails.get(key)]);
   }
 
+  /** Like {@link settled}, for all keys. */
+  async allSettled(): Promise<void> {
+    await Promise.allSettled(this.#tails.values());
+  }
+
   /** Runs `work` after all earlier tasks of the same key. @throws what `work` throws. */
   async run<T>(key: string, work: () => Promise<T>): Promise<T> {
     const before = this.#tails.get(key) ?? Promise.resolve();

@@ -110,11 +110,15 @@ export class SessionGossip {
     const rest = BUSY_BATCH_MS - (clock.now() - this.#flushedAt);
     this.#timer.set(Math.max(BATCH_MS, rest), () => {
       this.#flushedAt = clock.now();
-      this.#flush();
+      void this.flush();
     });
   }
 
-  #flush(): void {
+  /** Publishes all waiting items now. Failures are logged. */
+  async flush(): Promise<void> {
+    const { gossip, log } = this.#deps;
+    this.#timer.clear();
+    const published: Promise<void>[] = [];
     while (this.#items.length > 0) {
       let size = 0;
       let count = 0;
@@ -127,10 +131,13 @@ export class SessionGossip {
       const of = (kind: Item['kind']): Uint8Array[] =>
         batch.filter((item) => item.kind === kind).map(({ bytes }) => bytes);
       const body = wire.gossip({ proposals: of('proposal'), events: of('event') });
-      this.#deps.gossip.publish(TOPICS.session, body).catch((error: unknown) => {
-        this.#deps.log.debug({ error: errorText(error) }, 'failed to send session gossip');
-      });
+      published.push(
+        gossip.publish(TOPICS.session, body).catch((error: unknown) => {
+          log.debug({ error: errorText(error) }, 'failed to send session gossip');
+        }),
+      );
     }
+    await Promise.all(published);
   }
 
   async #receive(from: PeerId, body: Uint8Array): Promise<void> {

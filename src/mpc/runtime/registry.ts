@@ -179,7 +179,7 @@ export class SessionRegistry {
     for (const kind of this.#kinds) kind.drain?.();
   }
 
-  /** Stores unpublished records locally, before a shutdown. */
+  /** Gossips pending events and stores unpublished records locally, before a shutdown. */
   async flush(): Promise<void> {
     await this.reports.flush();
     await Promise.all([...this.#kinds.map((kind) => kind.flush?.()), this.archive.flush()]);

@@ -117,12 +117,12 @@ export class SessionReports {
     const { sid, signed } = session;
     const { self, keyring, log, emit, gossip, background } = this.#deps;
     this.meter.end(sid, signed.proposal.kind, end);
-    const [own, wasDelayed] = [signed.proposal.proposer === self, this.#cancelDelayed(sid)];
-    if (wasDelayed && own) gossip.proposal(signed);
+    const [own, isUnreported] = [signed.proposal.proposer === self, this.#cancelDelayed(sid)];
+    if (isUnreported && own) gossip.proposal(signed);
     if (end.state === 'completed') {
       const keyId = keyring.bySession(sid)?.key.keyId;
       const add = (): void => this.add(sid, 'completed', keyId && { keyId }, session);
-      if (!wasDelayed) add();
+      if (!isUnreported) add();
       else if (own) background('report a session event', this.#afterResponse().then(add));
       else emit('session.completed', { sessionId: sid, ...contentSummary(session) });
       return;
@@ -140,9 +140,11 @@ export class SessionReports {
     this.#cancelDelayed(sid);
   }
 
-  /** Resolves when the events of all sessions that have ended have been added. */
-  flush(): Promise<void> {
-    return this.#afterResponse();
+  /** Stores and gossips the events of all sessions that have ended. */
+  async flush(): Promise<void> {
+    await this.#afterResponse();
+    await this.#order.allSettled();
+    await this.#deps.gossip.flush();
   }
 
   close(): void {
