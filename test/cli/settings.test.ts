@@ -135,6 +135,18 @@ describe('config unset', () => {
     expect([readFileSync(file, 'utf8'), levels]).toEqual(['log.level: warn\n', ['info']]);
   });
 
+  it('tells an interactive user about the side effects of election timing', async () => {
+    await daemon();
+    const env = { BZZZ_CONTROL_SOCKET: h.path };
+    const advice = async (line: string): Promise<string> =>
+      (await inProcess(line.split(' '), { home: h.dir, env, terminal: true })).stderr;
+    expect(await advice('config set BZZZ_ELECTION_TIMEOUT 1s --after-restart')).toMatch(
+      /^note: while election.timeout is set, idle hosts use more CPU time/,
+    );
+    expect(await advice('config unset election.timeout --after-restart')).toBe('');
+    expect(await advice('config set log.level debug')).toBe('');
+  });
+
   it('defers to a restart only with --after-restart', async () => {
     await daemon('dht.replication: 3\n');
     expect(await run('config unset dht.replication')).toMatchObject({ code: 8, stdout: '' });

@@ -5,6 +5,8 @@
 
 import { HIDDEN } from '../../base/setting-values.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import { SETTINGS } from '../../config/config.ts';
+import { ELECTION_TIMING } from '../../config/shared.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import type { SettingChangeResponse } from '../../node/schemas/setting-schemas.ts';
 import type { Act } from '../terminal/command.ts';
@@ -35,7 +37,12 @@ async function set(
     const isWritten = done.file !== null && (value !== undefined || done.wasInFile);
     return isWritten ? `${text}\n${undoText(done, afterRestart)}\n` : `${text}\n`;
   });
+  if (value !== undefined && ELECTION_TIMING.some((name) => SETTINGS[name].yaml === changed.key))
+    context.inform(`note: while ${changed.key} is set, ${TIMING_EFFECTS}`);
 }
+
+const TIMING_EFFECTS =
+  'idle hosts use more CPU time, and this host does not extend its election timeout under overload';
 
 const UNTIL = 'until the next restart or reload';
 
