@@ -22,7 +22,7 @@ import {
 } from './reopen-after-failure.ts';
 import { sweeper } from './sweep.ts';
 
-/** The prefix of all database keys of a top-level namespace. */
+/** The prefix of all database keys of a namespace. */
 export const prefixOf = (namespace: string): string => `${namespace}!`;
 
 export interface Store {

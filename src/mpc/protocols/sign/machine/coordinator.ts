@@ -44,8 +44,10 @@ import {
 import type { Attempt, Commitment, Coordination, SignedCommitment, SigningState } from './types.ts';
 
 /**
- * How many waits may end without a share because signers yielded. After that, a signer
- * that still yields counts as silent, because an honest signer's lease would have expired.
+ * How many times a coordinator retries because signers yielded without holding it against them,
+ * whether at once or after a shortened wait. After that, a signer that still yields counts as
+ * silent. This can affect an honest signer, which is then only picked last. Both kinds of retry
+ * share the limit, because a faulty signer can make either take a whole timeout.
  */
 const MAX_EXCUSED_YIELDS = 3;
 
@@ -266,7 +268,7 @@ function abandonAttempt(context: StepContext, coordination: Coordination, refuse
 
 /**
  * Shortens the current wait, because signers that yielded will be free before it ends. This stops
- * after `MAX_EXCUSED_YIELDS` waits, or a faulty signer could make slow, honest ones miss them all.
+ * after `MAX_EXCUSED_YIELDS` retries, or a faulty signer could make slow, honest ones miss them all.
  */
 function shortenWait(context: StepContext, coordination: Coordination): void {
   if (context.state.yields >= MAX_EXCUSED_YIELDS) return;
@@ -451,7 +453,7 @@ export function onCoordinatorTimer(context: StepContext): void {
 /**
  * Marks the signers that did not respond in time as silent, so that they are picked last. A signer
  * is excused if it yielded or the wait was shortened. Nobody is excused after `MAX_EXCUSED_YIELDS`
- * such waits.
+ * retries.
  */
 function markSilent(
   context: StepContext,

@@ -230,10 +230,7 @@ export interface SigningState {
    * preprocessed commitments, or faulty holders could force one attempt after another.
    */
   readonly lostNonces: ReadonlySet<PeerId>;
-  /**
-   * Number of waits that ended without a share because signers were busy with another coordinator
-   * or session.
-   */
+  /** Number of retries because signers were busy with another coordinator or session. */
   readonly yields: number;
   /** Number of times that waiting for shares timed out. */
   readonly timeouts: number;
