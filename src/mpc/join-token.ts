@@ -14,13 +14,13 @@
 import { z } from 'zod';
 import { BoundedMap } from '../base/bounded-map.ts';
 import type { ClusterId, Millis, PeerId, SessionId } from '../base/brands.ts';
-import { toHex } from '../base/bytes.ts';
+import { equalBytes, toHex, utf8Bytes } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { openEnvelope } from '../base/envelope.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Random, Signer } from '../base/ports.ts';
-import type { Party, SignedProposal } from './types.ts';
+import type { Party, Proposal, SignedProposal } from './types.ts';
 
 /** Maximum size of a token. Each participant takes about 70 bytes. */
 export const TOKEN_BYTES = 512 + 2 * LIMITS.parties * 96;
@@ -118,6 +118,24 @@ export function openJoinToken(envelope: Uint8Array, expected: TokenExpectation):
   return token;
 }
 
+/**
+ * The last bytes of the nonce of a signing proposal that has no token. The proposer's signature
+ * covers them, so a faulty relay cannot remove a token that a holder with an older release needs
+ * (invariant S3 in docs/reference/invariants.md). They are not a field of their own, because older
+ * releases reject proposals with unknown fields. A random nonce ends in them once in 2^32 times.
+ */
+const NO_TOKEN = utf8Bytes('none');
+
+/** Returns a copy of `proposal` that declares that it has no token. */
+export function withoutToken<P extends Proposal>(proposal: P): P {
+  const nonce = new Uint8Array(proposal.nonce);
+  nonce.set(NO_TOKEN, nonce.length - NO_TOKEN.length);
+  return { ...proposal, nonce };
+}
+
+const isWithoutToken = ({ kind, nonce }: Proposal): boolean =>
+  kind === 'sign' && equalBytes(nonce.subarray(-NO_TOKEN.length), NO_TOKEN);
+
 /** The part of a token that makes it expire and limits it to one use. */
 type Grant = Pick<JoinToken, 'sid' | 'ttlMs' | 'jti'>;
 
@@ -134,9 +152,9 @@ export function grantOf(
   token: Uint8Array | null,
   party: Participant,
 ): Grant {
-  const { kind, clusterId, proposer, ttlMs, nonce } = proposal;
+  const { clusterId, proposer, ttlMs, nonce } = proposal;
   if (token !== null) return openJoinToken(token, { clusterId, sid, proposer, party });
-  if (kind === 'sign') return { sid, ttlMs, jti: new Uint8Array(nonce) };
+  if (isWithoutToken(proposal)) return { sid, ttlMs, jti: new Uint8Array(nonce) };
   throw new BzzzError('BAD_MESSAGE', 'participant list is missing');
 }
 
@@ -152,33 +170,28 @@ export class TokenLedger {
   readonly #receivedAt = new BoundedMap<string, Millis>(LEDGER_ENTRIES);
   readonly #used = new BoundedMap<SessionId, true>(LEDGER_ENTRIES);
 
-  /** Records the first arrival of a token, which starts its lifetime. */
-  receive(token: Grant, now: Millis): void {
-    const id = toHex(token.jti);
-    if (this.#receivedAt.get(id) === undefined) this.#receivedAt.set(id, now);
-  }
-
   /**
-   * Marks the token as used.
+   * Marks the grant as used. Its lifetime starts with the first call.
    * @throws SESSION_EXPIRED if it has expired; CONFLICT if it was already used.
    */
-  redeem(token: Grant, now: Millis): void {
-    this.receive(token, now);
-    const since = this.#receivedAt.get(toHex(token.jti)) ?? now;
-    if (now - since >= token.ttlMs) {
+  redeem({ sid, ttlMs, jti }: Grant, now: Millis): void {
+    const id = toHex(jti);
+    const since = this.#receivedAt.get(id) ?? now;
+    this.#receivedAt.set(id, since);
+    if (now - since >= ttlMs) {
       throw new BzzzError('SESSION_EXPIRED', 'the request has expired', {
         why: 'this host did not process the request before its deadline',
         hint: 'try again',
         details: { reason: 'expired' },
       });
     }
-    if (this.#used.get(token.sid)) {
+    if (this.#used.get(sid)) {
       throw new BzzzError('CONFLICT', 'this host has already been invited to this session', {
         hint: 'no action is needed unless the session failed; in that case, try again',
         details: { reason: 'reused' },
       });
     }
-    this.#used.set(token.sid, true);
+    this.#used.set(sid, true);
   }
 
   /** Makes a token usable again. Call it only if the session did not start and sent no message. */

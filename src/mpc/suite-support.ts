@@ -35,15 +35,9 @@ export function knowsSuite(
   return tag === undefined || tags.supports(peer, tag);
 }
 
-/** Whether the peer has announced itself without the tag. */
-export const lacksTag = (peer: PeerId, tag: Tag, { tags, pool }: SupportDeps): boolean =>
-  !tags.supports(peer, tag) && pool.list().some(({ peerId }) => peerId === peer);
-
 /** Whether the peer has announced itself without the suite's tag. */
-export function lacksSuite(peer: PeerId, suite: SuiteName, deps: SupportDeps): boolean {
-  const tag = suiteTag(suite);
-  return tag !== undefined && lacksTag(peer, tag, deps);
-}
+export const lacksSuite = (peer: PeerId, suite: SuiteName, deps: SupportDeps): boolean =>
+  !knowsSuite(peer, suite, deps) && deps.pool.list().some(({ peerId }) => peerId === peer);
 
 /** @throws NOT_SUPPORTED, listing the peers that must be upgraded. */
 export function requireSuite(peers: Iterable<PeerId>, suite: SuiteName, deps: SupportDeps): void {

@@ -116,7 +116,10 @@ interface ProposalBase {
    * not work, because two hosts' clocks may differ by ten minutes.
    */
   readonly ttlMs: number;
-  /** 16 random bytes that give otherwise identical proposals different session ids. */
+  /**
+   * 16 bytes that give otherwise identical proposals different session ids. They are random, except
+   * as described at `REQUEST_TAG_BYTES` and `withoutToken`.
+   */
   readonly nonce: Uint8Array;
 }
 

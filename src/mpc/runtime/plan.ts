@@ -9,7 +9,7 @@ import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
-import { signJoinToken } from '../join-token.ts';
+import { signJoinToken, withoutToken } from '../join-token.ts';
 import { PROPOSAL_NONCE_BYTES, signProposal } from '../proposal.ts';
 import type { KeyInfo, Party, Proposal, SignedProposal } from '../types.ts';
 import type { PartyDeps, PartyOptions } from './ports.ts';
@@ -75,13 +75,13 @@ export function signPlan<P extends Proposal>(
   message: Uint8Array | null,
   deps: PartyDeps,
 ): Plan<P> {
-  const signed = signProposal(proposal, deps.signer);
   const { clusterId, ttlMs, proposer } = proposal;
   // The proposer does not need an invitation.
   const participants = parties.filter(({ peerId }) => peerId !== proposer);
   const needsToken =
     proposal.kind !== 'sign' ||
     !participants.every(({ peerId }) => deps.tags.supports(peerId, 'tokenless/1'));
+  const signed = signProposal(needsToken ? proposal : withoutToken(proposal), deps.signer);
   const token = needsToken ? signJoinToken(clusterId, signed.sid, participants, ttlMs, deps) : null;
   return { signed, body: { v: 1, proposal: signed.envelope, token, message } };
 }

@@ -340,8 +340,10 @@ describe('join token', () => {
     const one = keygen.parties[0]!;
     const ledger = new TokenLedger();
     const token = openJoinToken(make(one), expected(one));
-    ledger.receive(token, at(5_000));
-    ledger.receive(token, at(5_900));
+    for (const ms of [5_000, 5_900]) {
+      ledger.redeem(token, at(ms));
+      ledger.release(token.sid);
+    }
     expect(() => ledger.redeem(token, at(6_000))).toThrow(reason('expired'));
     expect(() => ledger.redeem(token, at(5_999))).not.toThrow();
   });

@@ -6,9 +6,11 @@ import { grantOf, TokenLedger } from '../../../src/mpc/join-token.ts';
 import { openProposal, signProposal } from '../../../src/mpc/proposal.ts';
 import { type ProposeFrame, TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { Proposal } from '../../../src/mpc/types.ts';
-import { clusterId, forever, keyEverywhere, TestCluster, type TestNode } from './cluster.ts';
+import { clusterId, forever, keyEverywhere, TestCluster } from './cluster.ts';
 
 let cluster: TestCluster;
+/** The host that lacks the tag. */
+let oldHost: number | undefined;
 afterEach(() => cluster.stop());
 
 /**
@@ -17,10 +19,11 @@ afterEach(() => cluster.stop());
  * @returns the first proposal of each session.
  */
 async function run(old?: number, holders = 3): Promise<Record<'keygen' | 'sign', ProposeFrame>> {
+  oldHost = old;
   cluster = await TestCluster.start(4, {
     tags: () => ({
       supports: (peer, tag) =>
-        tag !== 'tokenless/1' || old === undefined || peer !== cluster.node(old).peerId,
+        tag !== 'tokenless/1' || oldHost === undefined || peer !== cluster.node(oldHost).peerId,
       allSupport: () => true,
     }),
   });
@@ -67,17 +70,24 @@ it('only a signing proposal serves as its own token, and only once', async () =>
   expect(() => ledger.redeem(grant, 1 as Millis)).toThrow('already been invited');
 });
 
-it.each([
-  ['accepts it if no holder needs a token', undefined, undefined],
-  ['refuses it if a holder needs the token', 3, 'NOT_SUPPORTED'],
-])('a holder that gets a relayed proposal without a token %s', async (_, old, code) => {
-  const { sign } = await run(old, 4);
+/** Signs a copy of a recorded proposal for a new session, and relays it without a token. */
+async function relayWithoutToken(sign: ProposeFrame): Promise<string | undefined> {
   const [proposer, relay, holder] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   const { proposal } = openProposal(sign.proposal, clusterId);
-  const { envelope } = signProposal({ ...proposal, nonce: new Uint8Array(16) }, proposer.signer);
+  const { envelope } = signProposal({ ...proposal, ttlMs: proposal.ttlMs - 1 }, proposer.signer);
   const frame = wire.propose({ proposal: envelope, token: null, message: sign.message });
-  const send = async ({ deps }: TestNode) =>
-    wire.readProposeResponse(await deps.direct.request(holder.peerId, TOPICS.propose, frame))?.code;
-  expect(await send(relay)).toBe(code);
-  expect(await send(proposer)).toBeUndefined();
+  const response = await relay.deps.direct.request(holder.peerId, TOPICS.propose, frame);
+  return wire.readProposeResponse(response)?.code;
+}
+
+it('a relay cannot remove a token, even if the receiver knows of no old holder', async () => {
+  const { sign } = await run(3, 4);
+  oldHost = undefined;
+  await expect(relayWithoutToken(sign)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+});
+
+it('a holder cannot block the relay of a proposal by withdrawing its tag', async () => {
+  const { sign } = await run(undefined, 4);
+  oldHost = 3;
+  expect(await relayWithoutToken(sign)).toBeUndefined();
 });

@@ -35,7 +35,6 @@ import type { ProposeBody } from '../../runtime/wire.ts';
 import { isSamePerson } from '../../sessions/approver.ts';
 import { openMeta } from '../../sessions/meta.ts';
 import { openOrigin } from '../../sessions/origin.ts';
-import { lacksTag } from '../../suite-support.ts';
 import { signingSuiteOf } from '../../suites/index.ts';
 import type { HashedMessage } from '../../suites/types.ts';
 import type { KeyInfo, KeyShare, SignedProposal, SignProposal } from '../../types.ts';
@@ -95,8 +94,7 @@ function isApproved(
  * (its single-use invitation).
  * @throws the errors of `checkSigning` and `redeemJoinToken`; NOT_FOUND for an unknown key or a
  * missing share; REFUSED_BY_POLICY by the rate limit or the policy program; UNAUTHORISED if the
- * sender is not involved in the session; NOT_SUPPORTED if a relay omits a needed token;
- * SHARE_CORRUPT.
+ * sender is not involved in the session; SHARE_CORRUPT.
  */
 export async function admitSigning(
   from: PeerId,
@@ -111,7 +109,6 @@ export async function admitSigning(
   checkMaySign(entry, context);
   checkEpoch(key, proposal.keyEpoch, body.link);
   checkSender(from, proposal.proposer, key.parties);
-  if (body.token === null && from !== proposal.proposer) checkNoTokenNeeded(proposal, key, context);
   const { shown } = body;
   const message = body.message ?? (await largeMessage(from, signed, body, key, context));
   const request = {
@@ -136,30 +133,6 @@ export async function admitSigning(
     wantsApproval(key, proposal.proposer, self) && !isApproved(proposal, request, key, deps);
   if (needsApproval) return request;
   return { ...request, share: await openOwnShare(key, context) };
-}
-
-/**
- * A faulty relay could remove the join token. If this host then took over as coordinator, it could
- * not invite the holders that run an older release (invariant S3 in docs/reference/invariants.md).
- * @throws NOT_SUPPORTED, and not BAD_MESSAGE, because a holder may just have been downgraded.
- */
-function checkNoTokenNeeded(
-  { proposer }: SignProposal,
-  { parties }: KeyInfo,
-  { deps }: SignContext,
-): void {
-  const old = parties.find(
-    ({ peerId }) => peerId !== proposer && lacksTag(peerId, 'tokenless/1', deps),
-  );
-  if (old === undefined) return;
-  throw new BzzzError(
-    'NOT_SUPPORTED',
-    `participant list is missing, but ${old.peerId} requires it`,
-    {
-      why: 'that host runs an older version of bzzz',
-      hint: 'try again',
-    },
-  );
 }
 
 /**
