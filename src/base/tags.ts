@@ -42,7 +42,7 @@
  * - `replicas/1`: stores batches of DHT records and returns what it reads back (`records/store`).
  * - `on-change/1`: sends each change of its announcement directly to the connected members, and
  *   treats the last announcement of a connected member that has this tag as current.
- * - `tokenless/1`: accepts a signing proposal without a join token.
+ * - `tokenless/1`: accepts a signing proposal that declares that it has no join token.
  * @module
  */
 import type { PeerId } from './brands.ts';

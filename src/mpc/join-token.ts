@@ -83,7 +83,8 @@ export interface TokenExpectation {
 }
 
 /**
- * Verifies a token and checks that it lists the expected peer with the expected index.
+ * Verifies a token and checks that it lists the expected peer with the expected index. The
+ * proposer need not be listed.
  * @throws BAD_MESSAGE if it is malformed, for another session or not signed by the proposer;
  * UNAUTHORISED if it has no such entry. `details.reason` distinguishes the cases.
  */
@@ -108,7 +109,8 @@ export function openJoinToken(envelope: Uint8Array, expected: TokenExpectation):
     });
   }
   const { peerId, index } = expected.party;
-  if (!token.seats.some((entry) => entry.peerId === peerId && entry.index === index)) {
+  const isListed = token.seats.some((entry) => entry.peerId === peerId && entry.index === index);
+  if (!isListed && peerId !== signer) {
     throw new BzzzError('UNAUTHORISED', `${peerId} is not participant ${index} of this session`, {
       why: 'the proposal lists a different host at that index',
       hint: 'no action is needed; only the hosts listed in the proposal can participate',
@@ -144,7 +146,7 @@ type Grant = Pick<JoinToken, 'sid' | 'ttlMs' | 'jti'>;
  *
  * A signing proposal needs no separate token, which saves a signature and a verification per
  * request. It is signed by the proposer and has a lifetime and a unique nonce. It also names a key
- * and an epoch, whose holders are the participants.
+ * and an epoch, whose holders are the participants. It must declare this (`withoutToken`).
  * @throws BAD_MESSAGE if a required token is missing; the errors of `openJoinToken`.
  */
 export function grantOf(

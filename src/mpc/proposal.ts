@@ -47,11 +47,11 @@ import { isFrostSuite, POLICIES, SUITES } from './types.ts';
 /** A lower-case letter or digit, followed by up to 62 letters, digits, `_`, `.` or `-`. */
 export const KEY_NAME = /^[a-z0-9][a-z0-9_.-]{0,62}$/;
 
-/** Length of the random nonce that gives otherwise identical proposals different session ids. */
+/** Length of the nonce that gives otherwise identical proposals different session ids. */
 export const PROPOSAL_NONCE_BYTES = 16;
 
 /**
- * Length of the request tag, a prefix of the proposal's random nonce. A client's signing request
+ * Length of the request tag, a random prefix of the proposal's nonce. A client's signing request
  * may need several sessions, and all sessions started for that request have the same tag. Older
  * releases use a new random prefix for every session.
  */

@@ -93,8 +93,10 @@ export function ownParticipant(self: PeerId, parties: readonly Party[]): Party {
 }
 
 /**
- * Verifies that the proposer invites this host, and marks the invitation as used.
+ * Verifies that the proposer invites this host, and marks the invitation as used. The proposer and
+ * a host that rejoins need no invitation, but verify the token too, because they pass it on.
  * @param party this host's entry in the participants that the proposal determines.
+ * @param rejoining true if this host joined before a restart.
  * @throws the errors of `grantOf` and `TokenLedger.redeem`.
  */
 export function redeemJoinToken(
@@ -102,8 +104,9 @@ export function redeemJoinToken(
   { token }: ProposeBody,
   party: Party,
   { self, registry, deps }: SessionContext,
+  rejoining = false,
 ): void {
-  // The proposer does not issue a token to itself.
-  if (signed.proposal.proposer === self) return;
-  registry.ledger.redeem(grantOf(signed, token, party), deps.clock.now());
+  const grant = grantOf(signed, token, party);
+  if (rejoining || signed.proposal.proposer === self) return;
+  registry.ledger.redeem(grant, deps.clock.now());
 }

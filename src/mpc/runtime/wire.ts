@@ -75,7 +75,7 @@ export interface ProposeBody {
   readonly proposal: Uint8Array;
   /**
    * The join token, which is the proposer's signed invitation to the participants. Null is valid
-   * only for signing, and requires the feature tag `tokenless/1`.
+   * only if the proposal says so (`withoutToken`).
    */
   readonly token: Uint8Array | null;
   /** The message to sign. Null for other kinds of session, and if `pieces` is set. */

@@ -6,7 +6,7 @@ import { grantOf, TokenLedger } from '../../../src/mpc/join-token.ts';
 import { openProposal, signProposal } from '../../../src/mpc/proposal.ts';
 import { type ProposeFrame, TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { Proposal } from '../../../src/mpc/types.ts';
-import { clusterId, forever, keyEverywhere, TestCluster } from './cluster.ts';
+import { clusterId, forever, keyEverywhere, TestCluster, until } from './cluster.ts';
 
 let cluster: TestCluster;
 /** The host that lacks the tag. */
@@ -91,3 +91,56 @@ it('a holder cannot block the relay of a proposal by withdrawing its tag', async
   oldHost = 3;
   expect(await relayWithoutToken(sign)).toBeUndefined();
 });
+
+it.each([
+  ['the proposer', 'a missing', 0, 3, null],
+  ['the proposer', 'a forged', 0, undefined, new Uint8Array(3)],
+  ['another holder', 'a missing', 2, 3, null],
+  ['another holder', 'a forged', 2, undefined, new Uint8Array(3)],
+])(
+  'after a restart, %s rejects %s token and accepts the genuine proposal',
+  async (_, __, host, old, token) => {
+    await run(old, 4);
+    const [proposer, relay, restarted] = [cluster.node(0), cluster.node(1), cluster.node(host)];
+    // A key that needs every holder keeps the session open while some of them are not invited.
+    const participants = cluster.nodes.map(({ peerId }) => peerId);
+    await proposer.party.createKey(
+      { name: 'all', suite: 'ed25519', threshold: 4, participants },
+      forever(),
+    );
+    await until('every holder has the key', () =>
+      cluster.nodes.every(
+        ({ party }) => party.keys().filter(({ status }) => status !== 'pending').length === 2,
+      ),
+    );
+    let sent: ProposeFrame | undefined;
+    cluster.net.tamper = ({ to, topic, body }) => {
+      if (topic !== TOPICS.propose) return 'pass';
+      const frame = wire.readPropose(body);
+      if (frame.message !== null) sent ??= frame;
+      return to === restarted.peerId ? 'pass' : 'drop';
+    };
+    const request = { key: 'all', message: utf8Bytes('again'), fresh: false };
+    void Promise.allSettled([proposer.party.sign(request, forever())]);
+    await until('the proposal is sent', () => sent !== undefined);
+    const { proposal, message, token: genuine } = sent!;
+    const { sid } = openProposal(proposal, clusterId);
+    await until(
+      'the host has joined',
+      () => restarted.deps.sessions.get(sid)?.participating === true,
+    );
+    if (restarted !== proposer) await cluster.kill(proposer);
+    await cluster.kill(restarted);
+    await cluster.boot(restarted);
+    expect(restarted.deps.sessions.get(sid)?.participating).toBe(true);
+
+    const send = async (token: Uint8Array | null) => {
+      const frame = wire.propose({ proposal, token, message });
+      return wire.readProposeResponse(
+        await relay.deps.direct.request(restarted.peerId, TOPICS.propose, frame),
+      );
+    };
+    await expect(send(token)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+    expect((await send(genuine))?.code).toBeUndefined();
+  },
+);

@@ -117,7 +117,7 @@ export async function admitSigning(
     origin: openOrigin(body.origin, signed, context.deps.log),
   };
   const participant = ownParticipant(context.self, key.parties);
-  if (!rejoining) redeemJoinToken(signed, body, participant, context);
+  redeemJoinToken(signed, body, participant, context, rejoining);
   const { deps, self, rates } = context;
   if (key.policy === 'approve' && proposal.proposer === self && !rejoining) {
     // A peer replayed this host's own proposal. This host's own requests count as approved only if
