@@ -7,7 +7,7 @@
  * are generated only in the first quarter of the run, which the leak check ignores. The check is
  * reliable only for a run that is not interrupted and lasts about an hour.
  *
- * Prints one line per minute to stderr. Ctrl-C ends the run and prints the report. Exits non-zero
+ * Prints progress to stderr each minute. Ctrl-C ends the run and prints the report. Exits non-zero
  * if a request of the warm-up fails, fewer than 99.9 % of the others succeed, a daemon does not
  * come back, or the daemon that is never killed leaks memory or files.
  */
@@ -144,10 +144,9 @@ async function soak(cluster: Cluster) {
   const end = start + minutes * MINUTE;
   print(`seed ${seed}: ${rate} requests per second for ${minutes} minutes in ${cluster.home}`);
   const load = generateLoad(end, rng, sendInto(tally));
-  const heapEvery = Math.max(1, Math.round(minutes / 12));
-  const sample = async (includeHeap: boolean): Promise<void> => {
+  const sample = async (): Promise<void> => {
     const isUp = (node: TestNode): boolean => node.running && !chaos.isDown(node);
-    await gauges.sample(cluster.nodes, isUp, includeHeap);
+    await gauges.sample(cluster.nodes, isUp);
     const minute = Math.round((performance.now() - start) / MINUTE);
     const { ratio, failures } = tally;
     const failed = failures.length === 0 ? '' : `, last failure: ${failures.at(-1)?.cause}`;
@@ -157,11 +156,11 @@ async function soak(cluster: Cluster) {
         `${faults} faults, resident MiB: ${gauges.latest().join(', ')}, ` +
         `CPU pressure ${recentPressure() ?? '?'} %${failed}`,
     );
-    if (includeHeap) print(`${stable.name}: ${gauges.latestMemory(stable.pid)}`);
+    print(`${stable.name}: ${gauges.latestMemory(stable.pid)}`);
   };
   for (let minute = 0; !stopping.signal.aborted; minute++) {
     requests.createsKeys = minute < IGNORED_FRACTION * minutes;
-    await sample(minute % heapEvery === 0);
+    await sample();
     const next = start + (minute + 1) * MINUTE;
     if (next > end) break;
     await pause(next - performance.now());
@@ -169,7 +168,7 @@ async function soak(cluster: Cluster) {
   await load;
   await chaos.stop();
   const ended = performance.now();
-  await sample(true);
+  await sample();
   return {
     seed,
     rate,

@@ -37,19 +37,15 @@ export class Gauges {
   readonly #start = performance.now();
 
   /**
+   * Measures each daemon. The heap is measured last, after a garbage collection.
    * @param isUp returns false for a host that is being killed, frozen or started.
-   * @param includeHeap also collect garbage and measure the live heap.
    */
-  async sample(
-    nodes: readonly TestNode[],
-    isUp: (node: TestNode) => boolean,
-    includeHeap: boolean,
-  ): Promise<void> {
+  async sample(nodes: readonly TestNode[], isUp: (node: TestNode) => boolean): Promise<void> {
     for (const node of nodes) {
       if (!isUp(node)) continue;
       const { pid } = node;
       try {
-        await this.#sampleProcess(node, includeHeap);
+        await this.#sampleProcess(node);
       } catch (thrown) {
         // The process exited or was frozen during sampling.
         if (isUp(node) && node.pid === pid) throw thrown;
@@ -57,7 +53,7 @@ export class Gauges {
     }
   }
 
-  async #sampleProcess(node: TestNode, includeHeap: boolean): Promise<void> {
+  async #sampleProcess(node: TestNode): Promise<void> {
     const minute = (performance.now() - this.#start) / 60_000;
     const { pid, name } = node;
     const tracked = this.#processes.get(pid) ?? newProcessSamples(name, pid);
@@ -69,7 +65,6 @@ export class Gauges {
     add('files', readdirSync(`/proc/${pid}/fd`).length);
     add('diskMib', diskOf(node));
     tracked.cpuSeconds = round(cpuSeconds(pid));
-    if (!includeHeap) return;
     const memory = await memoryOf(node);
     // V8 keeps optimizing functions for hours. The size of the program limits that growth.
     add('heapMib', round(memory.heap - memory.code));

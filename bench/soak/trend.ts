@@ -1,5 +1,6 @@
 /**
  * Detects growth in a series of samples by linear regression, comparing the rise with the noise.
+ * It needs a few dozen samples: with ten, about one flat series in 15 appears to grow.
  */
 import { round } from '../stats.ts';
 
