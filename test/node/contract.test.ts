@@ -15,6 +15,7 @@ import { allMetrics } from '../support/metrics/page.ts';
 const CONTRACTS = [
   { release: 'd395cbd', lines: 2_036 },
   { release: '7c34aee0', lines: 4_285 },
+  { release: '1c1a3c75', lines: 5_654 },
 ];
 
 const contractOf = (release: string): readonly string[] =>
