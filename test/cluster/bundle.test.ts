@@ -4,6 +4,7 @@ import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
+import { reveal } from '../../src/mpc/secret.ts';
 import { Cluster } from '../support/cluster.ts';
 import { storedShare } from '../support/stored-share.ts';
 
@@ -52,7 +53,7 @@ it('the bundle has all sections and no share, key, invitation, passphrase or mes
   const secrets = [
     ...[message, 'canary of a purpose', 'canary of a passphrase', invitation],
     // An identity key is the seed followed by the public key. Only the seed is secret.
-    ...[signingShare, identity.subarray(4, 36), shareKey].flatMap(encodingsOf),
+    ...[reveal(signingShare), identity.subarray(4, 36), shareKey].flatMap(encodingsOf),
   ];
   for (const secret of secrets) expect(text.includes(secret)).toBe(false);
 });

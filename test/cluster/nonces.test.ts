@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
+import { reveal } from '../../src/mpc/secret.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { collectShares, tapped } from '../support/frames/frames.ts';
 import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
@@ -95,7 +96,9 @@ it('N3: no file, log, message or response contains a nonce', async () => {
   // Derive candidates as in RFC 9591 §4.1 and §6.1. Keep those whose commitment was sent.
   const tag = Buffer.from('FROST-ED25519-SHA512-v1nonce');
   const nonces = linesOf('.draws')
-    .flatMap((draw) => shares.map(({ signingShare }) => Buffer.concat([tag, draw, signingShare])))
+    .flatMap((draw) =>
+      shares.map(({ signingShare }) => Buffer.concat([tag, draw, reveal(signingShare)])),
+    )
     .map((seed) =>
       Fn.create(
         BigInt(`0x${createHash('sha512').update(seed).digest().reverse().toString('hex')}`),

@@ -9,6 +9,7 @@ import { ed25519 } from '@noble/curves/ed25519.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
 import { passphraseFile } from '../../src/mpc/keys/keyfile.ts';
+import { reveal } from '../../src/mpc/secret.ts';
 import type { KeyShare } from '../../src/mpc/types.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
@@ -67,7 +68,7 @@ function interpolated(shares: readonly KeyShare[]): bigint {
       (product, other) => Fn.mul(product, Fn.div(BigInt(other), Fn.create(BigInt(other - index)))),
       Fn.ONE,
     );
-    return Fn.add(sum, Fn.mul(weight, Fn.fromBytes(signingShare)));
+    return Fn.add(sum, Fn.mul(weight, Fn.fromBytes(reveal(signingShare))));
   }, Fn.ZERO);
 }
 
@@ -102,7 +103,7 @@ describe('shares at rest', () => {
     const all = cluster.nodes.flatMap((node) => files(node.home));
     expect(all.length).toBeGreaterThan(20);
     for (const { signingShare } of shares) {
-      const forms = encodingsOf(signingShare);
+      const forms = encodingsOf(reveal(signingShare));
       for (const file of all) {
         const content = readFileSync(file);
         for (const form of forms) expect(content.includes(form), file).toBe(false);

@@ -7,6 +7,7 @@ import { resolve } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { fromHex, sha256, toHex } from '../../src/base/bytes.ts';
 import type { Random } from '../../src/base/ports.ts';
+import { reveal, Secret } from '../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../src/mpc/suites/index.ts';
 import type {
   DkgRound1,
@@ -38,7 +39,7 @@ function replay(...chunks: readonly Uint8Array[]): Random {
 }
 
 const pointOf = (name: FrostSuiteName, scalar: Uint8Array): Uint8Array =>
-  frostSuiteOf(name).verifyingShareOf({ index: 1, signingShare: scalar });
+  frostSuiteOf(name).verifyingShareOf({ index: 1, signingShare: new Secret(scalar) });
 
 interface SigningVector {
   readonly config: { readonly MAX_PARTICIPANTS: string; readonly MIN_PARTICIPANTS: string };
@@ -119,14 +120,14 @@ describe.skipIf(missing)('signing vectors (RFC 9591 appendix E, Zcash Foundation
     const { config, inputs, ...vector }: SigningVector = JSON.parse(read(file));
     const shares = inputs.participant_shares.map((row) => ({
       index: row.identifier,
-      signingShare: hex(row.participant_share),
+      signingShare: new Secret(hex(row.participant_share)),
     }));
     const key = keyOf(Number(config.MIN_PARTICIPANTS), Number(config.MAX_PARTICIPANTS), {
       groupKey: pointOf(name, hex(inputs.group_secret_key)),
       commitments: [inputs.group_secret_key, ...inputs.share_polynomial_coefficients].map((c) =>
         pointOf(name, hex(c)),
       ),
-      verifyingShares: shares.map(({ signingShare }) => pointOf(name, signingShare)),
+      verifyingShares: shares.map(({ signingShare }) => pointOf(name, reveal(signingShare))),
     });
     const rows = vector.round_one_outputs.outputs;
     const commits = rows.map((row) => {
@@ -203,7 +204,7 @@ describe.skipIf(missing)('key generation vectors (Zcash Foundation)', () => {
         received.set(j, subshare);
       }
       const key = suite.dkgFinish(own.secret, others, received);
-      expect(toHex(key.share.signingShare)).toBe(party.signing_share);
+      expect(toHex(reveal(key.share.signingShare))).toBe(party.signing_share);
       expect(toHex(key.public.verifyingShares[at]!)).toBe(party.verifying_share);
       expect(toHex(key.public.groupKey)).toBe(inputs.verifying_key);
     }

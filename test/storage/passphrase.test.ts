@@ -12,6 +12,7 @@ import type { KeyValue } from '../../src/base/ports.ts';
 import type { KeySource } from '../../src/mpc/keys/keyfile.ts';
 import type { Keystore } from '../../src/mpc/keys/keystore.ts';
 import { rotateKek } from '../../src/mpc/keys/rotate-kek.ts';
+import { reveal, Secret } from '../../src/mpc/secret.ts';
 import { loadGenesis } from '../../src/storage/cluster.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../../src/storage/datadir.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
@@ -26,7 +27,7 @@ const keyId = '22'.repeat(32) as KeyId;
 const sid = '11'.repeat(32) as SessionId;
 const secret = new Uint8Array(32).fill(9);
 const share = () => ({
-  share: { index: 1, signingShare: secret.slice() },
+  share: { index: 1, signingShare: new Secret(secret.slice()) },
   epoch: 3,
   attached: new Uint8Array(0),
 });
@@ -79,8 +80,7 @@ async function passphrase(name: string, text = name): Promise<string> {
 async function expectShares(file: string | undefined, dir = paths): Promise<void> {
   await using node = await start(file, dir);
   const held = [await node.keystore.share(keyId), await node.keystore.pending(sid)];
-  for (const one of held)
-    expect(toHex(one?.share.signingShare ?? secret.subarray(1))).toBe(toHex(secret));
+  for (const one of held) expect(toHex(reveal(one!.share.signingShare))).toBe(toHex(secret));
   await node.keystore.erasure.swept();
 }
 

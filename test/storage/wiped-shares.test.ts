@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, KeyId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { keyFile } from '../../src/mpc/keys/keyfile.ts';
 import type { Keystore } from '../../src/mpc/keys/keystore.ts';
+import { Secret } from '../../src/mpc/secret.ts';
 import { prepareDataDir } from '../../src/storage/datadir.ts';
 import { beginRun, formatFile } from '../../src/storage/format.ts';
 import { openShares } from '../../src/storage/shares.ts';
@@ -64,7 +65,7 @@ const note = async (row: string): Promise<void> => {
 
 /** Stores the share for an epoch, as a session does. */
 async function storeShare(epoch: number): Promise<void> {
-  const share = { index: 1, signingShare: systemRandom.bytes(32) };
+  const share = { index: 1, signingShare: new Secret(systemRandom.bytes(32)) };
   await keystore.putPending(
     session(epoch),
     { share, epoch, attached: new Uint8Array(40) },
@@ -118,7 +119,10 @@ describe('a wiped share', () => {
 
   it('that was written in an earlier run is erased, and other shares remain', async () => {
     await storeShare(0);
-    const other = { share: { index: 1, signingShare: new Uint8Array(32).fill(7) }, epoch: 0 };
+    const other = {
+      share: { index: 1, signingShare: new Secret(new Uint8Array(32).fill(7)) },
+      epoch: 0,
+    };
     const stays = { ...other, attached: new Uint8Array(0) };
     await keystore.putPending(session(99), stays, () => true);
     for (let run = 0; run < 3; run++) {

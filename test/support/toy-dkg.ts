@@ -6,6 +6,7 @@
 import { equalBytes, taggedHash, toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/ports.ts';
+import { reveal, Secret } from '../../src/mpc/secret.ts';
 import type { DkgRound1, DkgSecret, FrostSuite } from '../../src/mpc/suites/types.ts';
 import { scalarBytes } from './toy-suite.ts';
 
@@ -111,7 +112,7 @@ export function toyDkg(): FrostSuite {
         evaluate(c, index),
       );
       return {
-        share: { index, signingShare: scalarBytes(share) },
+        share: { index, signingShare: new Secret(scalarBytes(share)) },
         public: dkgPublic(
           c.length,
           rounds.map(([, round]) => round),
@@ -128,7 +129,7 @@ export function toyDkg(): FrostSuite {
         if (!equalBytes(share, scalarBytes(evaluate(points, i + 1)))) throw bad('toy share');
       });
     },
-    verifyingShareOf: ({ signingShare }) => signingShare.slice(),
+    verifyingShareOf: ({ signingShare }) => reveal(signingShare).slice(),
     commit: never,
     checkCommitment: never,
     wipeNonces: never,
@@ -138,7 +139,7 @@ export function toyDkg(): FrostSuite {
     verify: never,
     publicKeyBytes: (groupKey) => groupKey,
     deal(share, dealers, threshold, parties, random) {
-      const constant = mod(numberOf(share.signingShare) * lambda(share.index, dealers));
+      const constant = mod(numberOf(reveal(share.signingShare)) * lambda(share.index, dealers));
       const c = [constant, ...Array.from({ length: threshold - 1 }, () => randomScalar(random))];
       const indices = Array.from({ length: parties }, (_, i) => i + 1);
       const subshares = new Map(indices.map((i) => [i, scalarBytes(evaluate(c, i))]));
@@ -152,7 +153,7 @@ export function toyDkg(): FrostSuite {
     },
     reshareFinish(index, subshares) {
       const sum = [...subshares.values()].reduce((total, bytes) => total + numberOf(bytes), 0n);
-      return { index, signingShare: scalarBytes(sum) };
+      return { index, signingShare: new Secret(scalarBytes(sum)) };
     },
     resharePublic(key, threshold, parties, deals) {
       const sums = Array.from({ length: threshold }, (_, k) =>
@@ -165,7 +166,7 @@ export function toyDkg(): FrostSuite {
       return { groupKey: key.groupKey, commitments: sums.map(scalarBytes), verifyingShares };
     },
     repairDeltas(share, helpers, lost, random) {
-      const whole = mod(numberOf(share.signingShare) * weight(share.index, helpers, lost));
+      const whole = mod(numberOf(reveal(share.signingShare)) * weight(share.index, helpers, lost));
       const parts = helpers.slice(1).map(() => randomScalar(random));
       const rest = parts.reduce((left, part) => mod(left - part), whole);
       return new Map(helpers.map((i, at) => [i, scalarBytes(at === 0 ? rest : parts[at - 1]!)]));
@@ -176,7 +177,7 @@ export function toyDkg(): FrostSuite {
       const sum = [...sigmas.values()].reduce((total, part) => mod(total + numberOf(part)), 0n);
       const signingShare = scalarBytes(sum);
       if (!equalBytes(signingShare, key.verifyingShares[lost - 1]!)) throw bad('toy repair');
-      return { index: lost, signingShare };
+      return { index: lost, signingShare: new Secret(signingShare) };
     },
     publicOfShares: never,
   };

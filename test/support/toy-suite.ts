@@ -10,6 +10,7 @@ import { sha256, taggedHash, toHex } from '../../src/base/bytes.ts';
 import { encode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/ports.ts';
+import { reveal, Secret } from '../../src/mpc/secret.ts';
 import type {
   FrostSuite,
   IncrementalHash,
@@ -115,12 +116,12 @@ export function dealToyKey(threshold: number, parties: number, random: Random) {
     coefficients.reduceRight((sum, c) => mod(sum * BigInt(x) + c), 0n);
   const shares: KeyShare[] = Array.from({ length: parties }, (_, i) => ({
     index: i + 1,
-    signingShare: scalarBytes(at(i + 1)),
+    signingShare: new Secret(scalarBytes(at(i + 1))),
   }));
   return {
     groupKey: scalarBytes(at(0)),
     commitments: coefficients.map(scalarBytes),
-    verifyingShares: shares.map(({ signingShare }) => signingShare),
+    verifyingShares: shares.map(({ signingShare }) => reveal(signingShare).slice()),
     shares,
   };
 }
@@ -183,7 +184,7 @@ export function toySuite(): ToySuite {
     dkgPublic: unsupported,
     wipeDkg: unsupported,
     checkPublic: unsupported,
-    verifyingShareOf: ({ signingShare }) => signingShare,
+    verifyingShareOf: ({ signingShare }) => reveal(signingShare).slice(),
     commit(share, random) {
       const nonces: SigningNonces = { secret: 'nonces' };
       const pair = { hiding: randomScalar(random), binding: randomScalar(random) };
@@ -209,7 +210,7 @@ export function toySuite(): ToySuite {
         share.index,
         commitments.map((c) => c.index),
       );
-      const secret = challenge * l * scalarOf(share.signingShare);
+      const secret = challenge * l * scalarOf(reveal(share.signingShare));
       const bytes = scalarBytes(pair.hiding + rho(share.index) * pair.binding + secret);
       const name = `${share.index}/${pair.hiding}/${pair.binding}`;
       const before = used.get(name);

@@ -32,7 +32,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
 import type { Role } from '../../roster/types.ts';
 import type { KeyShare } from '../types.ts';
-import { copyShare, wipe } from './sharefile.ts';
+import { copyShare } from './sharefile.ts';
 
 interface ActiveShare {
   readonly share: KeyShare;
@@ -76,7 +76,7 @@ export class MemoryShares {
 
   dropPending(sid: SessionId): void {
     const share = this.#pending.get(sid)?.share;
-    if (share !== undefined) wipe(share.signingShare);
+    share?.signingShare.wipe();
     this.#pending.delete(sid);
   }
 
@@ -166,7 +166,7 @@ export class MemoryShares {
     const held = this.#active.get(keyId);
     if (held === undefined) return;
     held.cancelExpiry();
-    wipe(held.share.signingShare);
+    held.share.signingShare.wipe();
     this.#active.delete(keyId);
   }
 }

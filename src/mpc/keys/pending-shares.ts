@@ -23,7 +23,6 @@ import { suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
 import type { KeyInfo } from '../types.ts';
 import type { Keystore, StoredShare } from './keystore.ts';
-import { wipe } from './sharefile.ts';
 
 /**
  * The keystore stores public data with each pending share. These are the fields that identify the
@@ -121,14 +120,14 @@ export class PendingShares {
       const attached = encode({ keyId });
       await keystore.displace(keyId, displacedId(keyId, point), { ...stored, attached });
     } finally {
-      wipe(stored.share.signingShare);
+      stored.share.signingShare.wipe();
     }
   }
 
   async #identify(id: SessionId): Promise<PendingShare | undefined> {
     const stored = await unlessCorrupt(this.#keystore.pending(id));
     if (stored === undefined) return undefined;
-    wipe(stored.share.signingShare);
+    stored.share.signingShare.wipe();
     const { keyId, groupKey, transcript } = decode(
       'pending share',
       attachedSchema,

@@ -38,7 +38,7 @@ import type { KeyEntry, Keyring } from './keyring.ts';
 import type { Keystore } from './keystore.ts';
 import { isInMemoryOnly, MemoryShares } from './memory-shares.ts';
 import { displacedId, PendingShares } from './pending-shares.ts';
-import { copyShare, wipe } from './sharefile.ts';
+import { copyShare } from './sharefile.ts';
 import type { StoppedKeys, StopReason } from './stopped-keys.ts';
 
 /** The status of this host's share of a key. See the table above. */
@@ -225,7 +225,7 @@ export class ShareStore {
       this.#addToCache(keyId, { epoch, share: stored.share });
       return copyShare(stored.share);
     }
-    wipe(stored.share.signingShare);
+    stored.share.signingShare.wipe();
     return undefined;
   }
 
@@ -247,7 +247,7 @@ export class ShareStore {
 
   #evict(keyId: KeyId): void {
     const opened = this.#cache.get(keyId);
-    if (opened !== undefined) wipe(opened.share.signingShare);
+    opened?.share.signingShare.wipe();
     this.#cache.delete(keyId);
   }
 
@@ -301,7 +301,7 @@ export class ShareStore {
   async wipe(entry: KeyEntry): Promise<void> {
     this.#evict(entry.key.keyId);
     const taken = this.memory.take(entry.key.keyId);
-    if (taken !== undefined) wipe(taken.signingShare);
+    taken?.signingShare.wipe();
     const { keystore, stops } = this.#deps;
     await this.#queue.run(entry.key.keyId, async () => {
       await this.pending.eraseBefore(entry.key.keyId, Infinity);

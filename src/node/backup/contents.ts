@@ -10,7 +10,7 @@ import type { ClusterId } from '../../base/brands.ts';
 import { decode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { wipe } from '../../mpc/keys/sharefile.ts';
+import { Secret } from '../../mpc/secret.ts';
 import type { BackupResponse } from '../schemas/schemas.ts';
 
 const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
@@ -71,7 +71,7 @@ export const shareSchema = z.strictObject({
   id: z.string().regex(/^[0-9a-f]{64}$/),
   epoch: field.uint,
   index: z.int().min(1).max(LIMITS.parties),
-  signingShare: bytes(64),
+  signingShare: bytes(64).transform((plain) => new Secret(plain)),
   attached: bytes(LIMITS.recordBytes),
 });
 
@@ -81,7 +81,7 @@ export const shareSchema = z.strictObject({
  */
 export const STOPPED = 'stopped';
 
-/** A plaintext share and the metadata that the key store keeps with it. */
+/** A share and the metadata that the key store keeps with it. */
 export type BackupShare = Readonly<z.infer<typeof shareSchema>>;
 
 /** One item of a backup. Items are streamed, because they may not all fit in memory. */
@@ -108,7 +108,7 @@ export interface DecryptedBackup {
 
 /** Wipes the secrets in an item. */
 export const wipeItem = (item: BackupItem): void => {
-  if ('share' in item) wipe(item.share.signingShare);
+  if ('share' in item) item.share.signingShare.wipe();
 };
 
 /** The summary of a backup that the CLI prints. */

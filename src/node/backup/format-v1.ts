@@ -15,6 +15,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Random } from '../../base/ports.ts';
 import type { KdfParameters } from '../../mpc/keys/kdf.ts';
 import { decrypt, encrypt, wipe } from '../../mpc/keys/sharefile.ts';
+import { reveal } from '../../mpc/secret.ts';
 import {
   type BackupHead,
   type BackupItem,
@@ -86,7 +87,8 @@ export function encryptV1(
   if (shares.length > MAX_SHARES || tables.size > MAX_TABLES) return undefined;
   if (tables.has(STOPPED)) return undefined;
   const named = [...tables].map(([name, rows]) => ({ name, rows }));
-  const plain = encode({ ...head, tables: named, shares });
+  const revealed = shares.map((share) => ({ ...share, signingShare: reveal(share.signingShare) }));
+  const plain = encode({ ...head, tables: named, shares: revealed });
   try {
     if (plain.length > LIMITS.backupBytes - 64) return undefined;
     return encode({
@@ -141,6 +143,9 @@ function toDecryptedBackup({
       for (const { name, rows } of tables) for (const row of rows) yield { table: name, row };
       for (const share of shares) yield { share };
     },
-    close: () => wipe(head.identity, ...shares.map(({ signingShare }) => signingShare)),
+    close() {
+      wipe(head.identity);
+      for (const { signingShare } of shares) signingShare.wipe();
+    },
   };
 }

@@ -19,6 +19,7 @@ import { decode, encode } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { wipe } from '../../mpc/keys/sharefile.ts';
+import { reveal } from '../../mpc/secret.ts';
 import { decryptChunks, encryptChunks } from './chunks.ts';
 import {
   type Backup,
@@ -77,8 +78,10 @@ async function* entriesOf({ head, items }: Backup): AsyncGenerator<Uint8Array> {
   yield* entry(head);
   wipe(head.identity);
   for await (const item of items) {
-    yield* entry(item);
-    wipeItem(item);
+    if ('share' in item) {
+      using secret = item.share.signingShare;
+      yield* entry({ share: { ...item.share, signingShare: reveal(secret) } });
+    } else yield* entry(item);
   }
 }
 

@@ -203,7 +203,7 @@ attack('twoTales', DKG_PROTOCOLS, (protocol, size) => {
       ? suite.dkgRound1(size, thresholdOf(size), size, random).round1
       : {
           commitments: suite.deal(
-            { ...share, signingShare: share.signingShare.slice() },
+            { ...share, signingShare: share.signingShare.copy() },
             dealing!.dealers
               .map((participant) => oldIndexOf(one, participant))
               .sort((a, b) => a - b),

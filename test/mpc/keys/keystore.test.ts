@@ -11,6 +11,8 @@ import { deriveKek } from '../../../src/mpc/keys/kdf.ts';
 import { type KeySource, keyFile, passphraseFile } from '../../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { encryptShare, openShare, type ShareHeader } from '../../../src/mpc/keys/sharefile.ts';
+import { reveal, Secret } from '../../../src/mpc/secret.ts';
+import { plainShare } from '../../support/secret.ts';
 import { memoryKeyValue, testRandom } from '../../support/world.ts';
 
 const clusterId = 'ab'.repeat(32) as ClusterId;
@@ -38,7 +40,7 @@ const openStore = (
 ): Promise<Keystore> => Keystore.open({ kv, clusterId, self, random, source: from, ...who });
 
 const stored = () => ({
-  share: { index: 2, signingShare: new Uint8Array(secret) },
+  share: { index: 2, signingShare: new Secret(new Uint8Array(secret)) },
   epoch: 0,
   attached: Uint8Array.of(1, 2, 3),
 });
@@ -79,7 +81,7 @@ describe('the keystore', () => {
     log.length = 0;
     await store.putPending(sid, stored(), (share) => {
       log.push('verify');
-      return toHex(share.signingShare) === toHex(secret) && share.index === 2;
+      return toHex(reveal(share.signingShare)) === toHex(secret) && share.index === 2;
     });
     expect(log).toEqual(['get p/', 'put p/ sync', 'get p/', 'verify']);
     await expect(store.putPending(sid, stored(), fine)).rejects.toMatchObject({ code: 'CONFLICT' });
@@ -131,7 +133,10 @@ describe('the keystore', () => {
     expect(await store.pendingSessions()).toEqual([]);
     expect(await store.activeKeys()).toEqual([keyId]);
     const again = await openStore();
-    expect((await again.share(keyId))?.share).toEqual({ index: 2, signingShare: secret });
+    expect(plainShare((await again.share(keyId))!.share)).toEqual({
+      index: 2,
+      signingShare: secret,
+    });
     await expect(again.activate('33'.repeat(32) as SessionId, keyId)).resolves.toBeUndefined();
     await expect(again.activate(sid, '44'.repeat(32) as KeyId)).rejects.toMatchObject({
       code: 'NOT_FOUND',
@@ -282,7 +287,7 @@ describe('the passphrase', () => {
     const store = await openStore(undefined, await file('correct horse'));
     await store.putPending(sid, stored(), fine);
     const again = await openStore(undefined, await file('correct horse\n'));
-    expect((await again.pending(sid))?.share.signingShare).toEqual(secret);
+    expect(reveal((await again.pending(sid))!.share.signingShare)).toEqual(secret);
     await expect(openStore(undefined, await file('correct hors'))).rejects.toMatchObject({
       code: 'WRONG_PASSPHRASE',
       exit: 7,
@@ -297,7 +302,7 @@ describe('the passphrase', () => {
     await (await openStore(undefined, await file('correct horse'))).putPending(sid, stored(), fine);
     for (const text of ['\ufeffcorrect horse\r\n', Buffer.from('\ufeffcorrect horse', 'utf16le')]) {
       const again = await openStore(undefined, await file(text));
-      expect((await again.pending(sid))?.share.signingShare).toEqual(secret);
+      expect(reveal((await again.pending(sid))!.share.signingShare)).toEqual(secret);
     }
   });
 

@@ -16,6 +16,7 @@ import {
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { decodeNonceRequest, signBatch } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';
 import { testRandom } from '../../support/world.ts';
 import { clusterId, forever, TestCluster, type TestNode, until } from './cluster.ts';
@@ -88,7 +89,7 @@ it('a holder cannot frame a coordinator by reusing nonce sequence numbers across
   const { driver: coordinator, liar } = await setUp(3, ['one', 'two']);
   liar.deps.direct.handle(TOPICS.nonces, async (from, body) => {
     const { keyId, epoch, count } = decodeNonceRequest(body);
-    const share = { index: 1, signingShare: new Uint8Array(32).fill(3) };
+    const share = { index: 1, signingShare: new Secret(new Uint8Array(32).fill(3)) };
     const pairs = Array.from({ length: count }, () => {
       const { hiding, binding } = ed25519Suite.commit(share, random).commitment;
       return { hiding: new Uint8Array(hiding), binding: new Uint8Array(binding) };

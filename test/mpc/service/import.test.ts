@@ -22,6 +22,7 @@ import { MemoryShares } from '../../../src/mpc/keys/memory-shares.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { ImportManager } from '../../../src/mpc/protocols/dkg/imports.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { reveal, Secret } from '../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import type { FrostSuiteName, KeygenProposal } from '../../../src/mpc/types.ts';
 import { testClock, testRandom } from '../../support/world.ts';
@@ -92,7 +93,7 @@ it('a memory-only holder also wipes its share from an earlier import', () => {
   const [one, other] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
   const keys = [one, other].map((groupKey) => {
     const sid = toHex(groupKey) as SessionId;
-    memory.putPending(sid, { index: 1, signingShare: groupKey }, groupKey);
+    memory.putPending(sid, { index: 1, signingShare: new Secret(groupKey) }, groupKey);
     return { sid, keyId: toHex(groupKey) as KeyId, epoch: 0 };
   });
   memory.eraseImportsOf(one);
@@ -182,7 +183,7 @@ describe('an imported key', () => {
         .party.keys()
         .some((k) => k.name === 'canary'),
     );
-    const secrets = own.map((text) => keyFromJson(text).signingShare);
+    const secrets = own.map((text) => reveal(keyFromJson(text).signingShare));
     for (const node of cluster.nodes) {
       const text = [...node.log, JSON.stringify(node.events)].join('\n');
       for (const secret of secrets) {
@@ -213,7 +214,7 @@ describe('an imported key', () => {
       expect(await codeOf(good.bring(0, change)), what).toBe(code);
     }
     const tampered = JSON.parse(good.own[0] ?? '{}');
-    const share = keyFromJson(other.own[0] ?? '').signingShare;
+    const share = reveal(keyFromJson(other.own[0] ?? '').signingShare);
     const keyPackage = JSON.stringify({ ...tampered, signing_share: toHex(share) });
     expect(await codeOf(good.bring(0, { keyPackage }))).toBe('SHARE_CORRUPT');
   });
@@ -303,7 +304,7 @@ describe('an imported key', () => {
 
   it('has the share of an unrecorded attempt deleted on startup', async () => {
     const node = cluster.node(3);
-    const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
+    const share = { index: 1, signingShare: new Secret(new Uint8Array(32).fill(1)) };
     const [imported, generated] = ['cd', 'ef'].map((byte) => byte.repeat(32)) as [
       SessionId,
       SessionId,
@@ -350,7 +351,10 @@ describe('an imported key', () => {
       SessionId,
       SessionId,
     ];
-    manager.add(config, { share: { index: 1, signingShare: new Uint8Array(32) }, public: key });
+    manager.add(config, {
+      share: { index: 1, signingShare: new Secret(new Uint8Array(32)) },
+      public: key,
+    });
     await manager.consume({ sid: last, proposal, envelope: new Uint8Array() });
     const retry = () => codeOf(manager.checkRetry({ ...config, parties: config.parties.slice(1) }));
     await manager.completed(earlier, key.groupKey);

@@ -11,6 +11,7 @@ import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import { pack, signMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
 import { testSettings } from '../../support/settings.ts';
 import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
@@ -232,7 +233,7 @@ describe('a holder that withholds its statement', () => {
       faulty.deps,
     );
     // Only the pending share remains once the first run's records have been evicted.
-    const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
+    const share = { index: 1, signingShare: new Secret(new Uint8Array(32).fill(1)) };
     const attached = encode({ keyId: entryAt(a).key.keyId });
     await a.deps.keystore.putPending(signed.sid, { share, epoch: 1, attached }, () => true);
     const response = await faulty.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));

@@ -7,6 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
+import { reveal } from '../../../src/mpc/secret.ts';
 import { opensslAccepts } from '../../support/ed25519.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
 import {
@@ -470,7 +471,7 @@ describe('party service', () => {
     const shares: string[] = [];
     for (const node of nodes) {
       const stored = await node.deps.keystore.share(key.keyId as KeyId);
-      shares.push(toHex(stored?.share.signingShare ?? new Uint8Array()));
+      shares.push(toHex(reveal(stored!.share.signingShare)));
     }
     expect(shares.every((share) => share.length === 64)).toBe(true);
     const base64 = shares.map((share) => Buffer.from(share, 'hex').toString('base64').slice(0, 40));

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { keyFromJson } from '../../../src/mpc/keys/key-package.ts';
+import { reveal } from '../../../src/mpc/secret.ts';
 import { forever, TestCluster, until } from './cluster.ts';
 
 let cluster: TestCluster;
@@ -66,7 +67,7 @@ describe('delegates', () => {
     expect(await codeOf(sign(2, 'shared', 'not brought'))).not.toBe('accepted');
     await cluster.boot(cluster.node(1));
     // K3: the share must not appear on the delegate's disk or in its log or events.
-    const secret = keyFromJson(text).signingShare;
+    const secret = reveal(keyFromJson(text).signingShare);
     const disk = Buffer.concat([...delegate.disk.values()]);
     expect(disk.includes(Buffer.from(secret))).toBe(false);
     expect([...delegate.log, JSON.stringify(delegate.events)].join()).not.toContain(toHex(secret));

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { fromHex, toHex } from '../../../src/base/bytes.ts';
+import { reveal } from '../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import type { FrostSuite } from '../../../src/mpc/suites/types.ts';
 import { FROST_SUITES } from '../../../src/mpc/types.ts';
@@ -53,7 +54,8 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
         return [...deltas.values()].flatMap((parts) => [...parts.values()].map(toHex));
       });
       expect(new Set(seen).size).toBe(seen.length);
-      for (const { signingShare } of made.shares) expect(seen).not.toContain(toHex(signingShare));
+      for (const { signingShare } of made.shares)
+        expect(seen).not.toContain(toHex(reveal(signingShare)));
     });
 
     it('rejects wrong or missing parts and too few helpers', () => {

@@ -1,6 +1,7 @@
 /** Tests the arithmetic of refresh and resharing for all suites. */
 import { describe, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
+import { reveal } from '../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import type { Deal, FrostSuite } from '../../../src/mpc/suites/types.ts';
 import { FROST_SUITES } from '../../../src/mpc/types.ts';
@@ -63,7 +64,9 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
       expect(() => suite.checkPublic(2, 3, fresh.key)).not.toThrow();
       for (const [i, share] of fresh.shares.entries()) {
         expect(suite.verifyingShareOf(share)).toEqual(fresh.key.verifyingShares[i]);
-        expect(toHex(share.signingShare)).not.toBe(toHex(old.shares[i]!.signingShare));
+        expect(toHex(reveal(share.signingShare))).not.toBe(
+          toHex(reveal(old.shares[i]!.signingShare)),
+        );
       }
       expect(signs(suite, fresh, [1, 2])).toBe(true);
       expect(signs(suite, fresh, [2, 3])).toBe(true);

@@ -14,6 +14,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { equalBytes, fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { publicPem, sshPublicKey } from '../../../src/mpc/keys/public-formats.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import { memoiseDecoding } from '../../../src/mpc/suites/memo.ts';
 import { taprootScript } from '../../../src/mpc/suites/secp256k1-tr.ts';
@@ -354,7 +355,7 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
     });
 
     it('reports a share that is not a valid scalar as corrupt', () => {
-      const signingShare = scalar(suite, order(suite));
+      const signingShare = new Secret(scalar(suite, order(suite)));
       expect(codeOf(() => suite.verifyingShareOf({ index: 1, signingShare }))).toBe(
         'SHARE_CORRUPT',
       );

@@ -9,6 +9,7 @@ import { encode } from '../../../src/base/codec.ts';
 import type { Logger } from '../../../src/base/ports.ts';
 import { keyFile } from '../../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
+import { reveal, Secret } from '../../../src/mpc/secret.ts';
 import { loadAbstention, markRestored } from '../../../src/node/backup/abstention.ts';
 import type { DecryptedBackup } from '../../../src/node/backup/contents.ts';
 import { decryptBackup } from '../../../src/node/backup/file.ts';
@@ -58,7 +59,7 @@ describe('a backup file', () => {
     opened.close();
     expect(opened.head.identity.every((byte) => byte === 0)).toBe(true);
     const [, , left] = await all(opened.items());
-    expect(left).toMatchObject({ share: { signingShare: new Uint8Array(32) } });
+    expect(left).toMatchObject({ share: { signingShare: new Secret(new Uint8Array(32)) } });
   });
 
   it('does not decrypt with another passphrase or with a flipped bit', async () => {
@@ -136,7 +137,7 @@ describe('restoring a data directory', () => {
         epoch: 3,
         attached: utf8Bytes('a'),
       });
-      expect((await keystore.pending(sid))?.share.signingShare).toEqual(canary);
+      expect(reveal((await keystore.pending(sid))!.share.signingShare)).toEqual(canary);
     } finally {
       await store.close();
     }

@@ -4,6 +4,7 @@
 import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { ClusterId, KeyId, SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import type { Backup, BackupItem, BackupShare } from '../../../src/node/backup/contents.ts';
 import { encryptBackup } from '../../../src/node/backup/file.ts';
 import type { BackupSource } from '../../../src/node/backup/format-v2.ts';
@@ -22,7 +23,14 @@ export const exclusive = <T>(work: (chain: never) => Promise<T>) => work(undefin
 export const passphrase = utf8Bytes('five random words are better');
 
 export const share = (state: BackupShare['state'], id: string, epoch: number): BackupItem => ({
-  share: { state, id, epoch, index: 2, signingShare: canary.slice(), attached: utf8Bytes('a') },
+  share: {
+    state,
+    id,
+    epoch,
+    index: 2,
+    signingShare: new Secret(canary.slice()),
+    attached: utf8Bytes('a'),
+  },
 });
 
 export const items = (): BackupItem[] => [

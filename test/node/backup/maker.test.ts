@@ -8,6 +8,7 @@ import type { KeyValue } from '../../../src/base/ports.ts';
 import { SerialQueue } from '../../../src/base/serial-queue.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
 import { decryptBackup } from '../../../src/node/backup/file.ts';
 import {
@@ -39,7 +40,7 @@ const HOUR = 3_600_000;
 const agreed = '03'.repeat(32);
 const other = '04'.repeat(32);
 const stored = (epoch: number) => ({
-  share: { index: 1, signingShare: canary.slice() },
+  share: { index: 1, signingShare: new Secret(canary.slice()) },
   epoch,
   attached: utf8Bytes('a'),
 });

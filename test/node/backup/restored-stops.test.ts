@@ -13,6 +13,7 @@ import { type KeySource, keyFile, passphraseFile } from '../../../src/mpc/keys/k
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { rotateKek } from '../../../src/mpc/keys/rotate-kek.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
 import { decryptBackup, encryptBackup } from '../../../src/node/backup/file.ts';
 import { restoreBackup } from '../../../src/node/backup/restore.ts';
@@ -37,7 +38,7 @@ import {
 const self = peerIdOf(identity);
 const wiped = '05'.repeat(32) as KeyId;
 const stored = () => ({
-  share: { index: 1, signingShare: canary.slice() },
+  share: { index: 1, signingShare: new Secret(canary.slice()) },
   epoch: 3,
   attached: utf8Bytes('a'),
 });

@@ -9,6 +9,7 @@ import type { KeyValue } from '../../../src/base/ports.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import type { StoredShare } from '../../../src/mpc/keys/keystore.ts';
 import { encodeAttestation } from '../../../src/mpc/protocols/dkg/attestation.ts';
+import { reveal, Secret } from '../../../src/mpc/secret.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
 import { Violation } from '../violation.ts';
 import { type Config, configOf, type Ledger, type Link, peerOf, specOf } from './ledger.ts';
@@ -136,7 +137,7 @@ export class Host {
   async storeShare(link: Link): Promise<void> {
     const { keyId, transcript, ...outcome } = link.statement;
     const index = link.holders.indexOf(this.name) + 1;
-    const signingShare = (outcome.verifyingShares[index - 1] as Uint8Array).slice();
+    const signingShare = new Secret((outcome.verifyingShares[index - 1] as Uint8Array).slice());
     const attached = encodeAttestation({ keyId, transcript, public: outcome });
     const stored = { share: { index, signingShare }, epoch: link.epoch, attached };
     await this.program.keystore.putPending(link.sid, stored, () => true);
@@ -168,7 +169,7 @@ export class Host {
     if (bytes === undefined) return undefined;
     if (!linksOfRows.has(bytes)) {
       const stored = await read();
-      linksOfRows.set(bytes, stored && this.#ledger.linkOfShare(stored.share.signingShare));
+      linksOfRows.set(bytes, stored && this.#ledger.linkOfShare(reveal(stored.share.signingShare)));
     }
     return linksOfRows.get(bytes);
   }

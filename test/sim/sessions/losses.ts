@@ -4,7 +4,7 @@
  */
 import type { KeyId } from '../../../src/base/brands.ts';
 import { equalBytes } from '../../../src/base/bytes.ts';
-import { claimedEpoch, wipe } from '../../../src/mpc/keys/sharefile.ts';
+import { claimedEpoch } from '../../../src/mpc/keys/sharefile.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
@@ -81,7 +81,7 @@ export class Losses {
         checker.fail('K2', `${host.name} accepted a wrong share as its repaired one`);
       }
       if (!isOurs) checker.fail('K2', `${host.name} has the share of another party`);
-      wipe(share.signingShare);
+      share.signingShare.wipe();
     };
     verify().catch((thrown: unknown) => this.#world.caught(thrown));
   }

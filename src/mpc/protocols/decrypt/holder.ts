@@ -11,7 +11,6 @@ import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { EventCounters } from '../../../base/event-counters.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
-import { wipe } from '../../keys/sharefile.ts';
 import { type PolicyInput, runProgram } from '../../policy/policy-program.ts';
 import { checkRate } from '../../policy/rate.ts';
 import { ensureKey, openOwnShare, ownParticipant } from '../../runtime/admit.ts';
@@ -123,7 +122,7 @@ export class Holder {
       this.counters.add('answered');
       return compute(request, share);
     } finally {
-      wipe(share.signingShare);
+      share.signingShare.wipe();
     }
   }
 

@@ -8,7 +8,6 @@ import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { ImportKeyRequest } from '../../api/requests.ts';
 import { type ImportConfig, parsePackages } from '../../keys/import-config.ts';
-import { wipe } from '../../keys/sharefile.ts';
 import type { DkgContext } from './context.ts';
 import { runKeygen } from './create-key.ts';
 import { isNameTaken, KeygenSession } from './keygen-session.ts';
@@ -50,7 +49,7 @@ export async function importKey(
     await shares.clearImportsOf(groupKey);
     imports.add(config, read);
   } catch (error) {
-    wipe(read.share.signingShare);
+    read.share.signingShare.wipe();
     throw error;
   }
   deps.emit('key.brought', { name: config.name, parties: config.parties });

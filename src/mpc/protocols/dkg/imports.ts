@@ -21,7 +21,7 @@ import type { Cancel, KeyValue } from '../../../base/ports.ts';
 import type { ImportedShare } from '../../keys/import-config.ts';
 import { type ImportConfig, importConfigOf, importDigest } from '../../keys/import-config.ts';
 import type { ShareStore } from '../../keys/share-store.ts';
-import { copyShare, wipe } from '../../keys/sharefile.ts';
+import { copyShare } from '../../keys/sharefile.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
 import type { KeygenProposal, SignedProposal } from '../../types.ts';
@@ -200,7 +200,7 @@ export class ImportManager {
     const found = this.#imported.get(toHex(groupKey));
     if (found === undefined) return;
     found.stop();
-    wipe(found.share.signingShare);
+    found.share.signingShare.wipe();
     this.#imported.delete(toHex(groupKey));
   }
 

@@ -11,7 +11,6 @@
 import type { SessionId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { firstLink } from '../../certificate/history.ts';
-import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { isDkg, isKeygen, isReshare } from '../../proposal.ts';
 import { isTerminal } from '../../sessions/fold.ts';
@@ -173,7 +172,7 @@ async function attested(
     checkPending(suiteOf(proposal.suite, suites), stored.share, attestation);
     return attestation;
   } finally {
-    wipe(stored.share.signingShare);
+    stored.share.signingShare.wipe();
   }
 }
 

@@ -11,7 +11,6 @@
 import { BzzzError } from '../../../base/errors.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
-import { wipe } from '../../keys/sharefile.ts';
 import { dkgPeers } from '../../proposal.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
@@ -77,7 +76,7 @@ export class ReshareSession extends DkgSession<ReshareProposal> {
   }
 
   #forget(): void {
-    if (this.#old.share !== undefined) wipe(this.#old.share.signingShare);
+    this.#old.share?.signingShare.wipe();
   }
 }
 

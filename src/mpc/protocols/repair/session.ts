@@ -8,7 +8,6 @@ import { equalBytes } from '../../../base/bytes.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
-import { wipe } from '../../keys/sharefile.ts';
 import type { SessionContext } from '../../runtime/session.ts';
 import { type MachineTypesOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
@@ -58,7 +57,7 @@ export class RepairSession extends Session<Repair> {
 
   override close(): void {
     super.close();
-    if (this.#start.share !== undefined) wipe(this.#start.share.signingShare);
+    this.#start.share?.signingShare.wipe();
   }
 
   protected override onCompleted(): void {

@@ -16,6 +16,7 @@ import {
 } from '../../../../src/mpc/protocols/decrypt/partials.ts';
 import type { DecryptionRequest } from '../../../../src/mpc/protocols/decrypt/request.ts';
 import { type Reachability, Tally } from '../../../../src/mpc/protocols/decrypt/tally.ts';
+import { reveal } from '../../../../src/mpc/secret.ts';
 import { suiteOf } from '../../../../src/mpc/suites/index.ts';
 import { makeKey, systemRandom } from '../../suites/keys.ts';
 import { ageFile, NOT_POINTS, WRONG_ORDER } from './support.ts';
@@ -89,7 +90,7 @@ describe.each([EDWARDS, RISTRETTO])('partial results of $suite', (group) => {
     const { signingShare } = shares[0]!;
     // The nonce has been wiped by now.
     const calls = request.points.flatMap((point) => [
-      [signingShare, point],
+      [reveal(signingShare), point],
       [new Uint8Array(32), point],
     ]);
     expect(spy.mock.calls).toEqual(calls);
@@ -106,7 +107,7 @@ describe.each([EDWARDS, RISTRETTO])('partial results of $suite', (group) => {
     ) =>
       createPartials(of, { ...share, index }, random).map(({ proof }) => {
         const [c, z] = [proof.subarray(0, 32), proof.subarray(32)].map(bytesToNumberLE);
-        return Fn.add(z!, Fn.mul(c!, bytesToNumberLE(share.signingShare)));
+        return Fn.add(z!, Fn.mul(c!, bytesToNumberLE(reveal(share.signingShare))));
       });
     const nonces = [
       ...noncesOf(1, request, stuck),

@@ -10,6 +10,7 @@ import {
   stepKeygen,
 } from '../../../../src/mpc/protocols/dkg/machine/index.ts';
 import { openMessage, unpack } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { reveal, Secret } from '../../../../src/mpc/secret.ts';
 import type { Suite } from '../../../../src/mpc/suites/types.ts';
 import { createRng } from '../../../sim/random.ts';
 import { toyDkg } from '../../../support/toy-dkg.ts';
@@ -255,7 +256,8 @@ describe('a party that restarts', () => {
   it('reports its stored share as corrupt if it does not match the attestation (K1)', () => {
     const net = new Network({ threshold: 2, parties: 3, suite }).start().run(TTL_MS);
     const { share, attestation } = net.node(1).disk.share!;
-    const signingShare = share.signingShare.with(31, share.signingShare[31]! ^ 1);
+    const bytes = reveal(share.signingShare);
+    const signingShare = new Secret(bytes.with(31, bytes[31]! ^ 1));
     expect(() => checkPending(suite, { ...share, signingShare }, attestation)).toThrow(
       expect.objectContaining({ code: 'SHARE_CORRUPT' }),
     );

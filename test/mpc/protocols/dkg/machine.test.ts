@@ -9,6 +9,7 @@ import {
   verifyCertificate,
 } from '../../../../src/mpc/certificate/certificate.ts';
 import { unpack } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { reveal } from '../../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../../src/mpc/suites/index.ts';
 import { toyDkg } from '../../../support/toy-dkg.ts';
 import { sign } from '../../suites/keys.ts';
@@ -67,7 +68,7 @@ describe('key generation with real ciphersuites and signatures', () => {
     const frames = Buffer.concat(net.frames);
     const events = JSON.stringify(net.nodes.map(({ events: e, ends }) => [e, ends]));
     for (const { disk } of net.nodes) {
-      const secret = Buffer.from(disk.share!.share.signingShare);
+      const secret = Buffer.from(reveal(disk.share!.share.signingShare));
       expect(frames.includes(secret)).toBe(false);
       expect(events.includes(secret.toString('hex'))).toBe(false);
     }
@@ -121,7 +122,7 @@ describe('key generation', () => {
     const handed: Uint8Array[] = [];
     net.onEffect = (_node, effect) => {
       if (effect.type === 'store' && effect.name === 'share') {
-        handed.push(effect.share.signingShare);
+        handed.push(reveal(effect.share.signingShare));
       }
     };
     net.start().run(TTL_MS);

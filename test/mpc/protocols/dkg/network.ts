@@ -339,7 +339,7 @@ export class Network {
     else if (effect.name === 'attestation') node.disk.consent = effect.attestation;
     else if (effect.name === 'share') {
       const { index, signingShare } = effect.share;
-      const share = { index, signingShare: signingShare.slice() };
+      const share = { index, signingShare: signingShare.copy() };
       checkPending(node.deps.suite, share, effect.attestation);
       node.disk.share = { share, attestation: effect.attestation };
     }

@@ -21,6 +21,7 @@ import type {
   RepairStart,
   RepairState,
 } from '../../../../src/mpc/protocols/repair/machine/types.ts';
+import { reveal } from '../../../../src/mpc/secret.ts';
 import { suiteOf } from '../../../../src/mpc/suites/index.ts';
 import type { KeyInfo, KeyShare, RepairProposal, SessionInput } from '../../../../src/mpc/types.ts';
 import { testRandom, testSigner } from '../../../support/world.ts';
@@ -113,7 +114,7 @@ function session(
       suite,
     };
     const { signingShare } = shares[index - 1]!;
-    const share = { index, signingShare: signingShare.slice() };
+    const share = { index, signingShare: signingShare.copy() };
     const start = { signed, key, ...(index === 4 ? {} : { share }) };
     const state = createRepair(startOf(index, start), deps);
     const rest = { outcome: undefined, stored: undefined, broken: false, tamper: undefined };
@@ -129,7 +130,7 @@ function session(
       if (effect.type === 'store') {
         const error = new BzzzError('DISK_FAILED', 'no space').toShape();
         const { index: at, signingShare } = effect.share;
-        if (!member.broken) member.stored = { index: at, signingShare: signingShare.slice() };
+        if (!member.broken) member.stored = { index: at, signingShare: signingShare.copy() };
         feed(
           index,
           member.broken
@@ -186,7 +187,9 @@ describe('a repair', () => {
   it('reconstructs the lost share exactly, and only on the host that lost it', () => {
     const net = session().run();
     for (const { outcome } of net.members.values()) expect(outcome?.state).toBe('completed');
-    expect(equalBytes(net.member(4).stored!.signingShare, net.shares[3]!.signingShare)).toBe(true);
+    expect(
+      equalBytes(reveal(net.member(4).stored!.signingShare), reveal(net.shares[3]!.signingShare)),
+    ).toBe(true);
     expect(net.member(1).stored).toBeUndefined();
     expect(net.member(3).stored).toBeUndefined();
   });

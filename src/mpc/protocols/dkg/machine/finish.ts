@@ -103,7 +103,7 @@ export function storeShare(context: StepContext): void {
 /** Attests once the share or consent has been stored, read back and checked (invariant K1). */
 export function onShareStored(context: StepContext): void {
   const { state } = context;
-  state.share?.signingShare.fill(0);
+  state.share?.signingShare.wipe();
   state.share = undefined;
   if (state.phase === 'storing') attest(context);
 }
@@ -130,7 +130,7 @@ export function onShareFailed(
   reason: RefusalReason,
 ): void {
   const { state } = context;
-  state.share?.signingShare.fill(0);
+  state.share?.signingShare.wipe();
   state.share = undefined;
   if (state.phase !== 'storing') return;
   abort(context, reason, failureOf(context, 'failed', error));

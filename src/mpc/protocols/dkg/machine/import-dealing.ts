@@ -38,7 +38,7 @@ export function importDealing(
       const taken = take();
       const matches = taken?.share.index === participant && matchesImport(imported, taken.public);
       if (taken !== undefined && matches) return taken.share;
-      taken?.share.signingShare.fill(0);
+      taken?.share.signingShare.wipe();
       throw new BzzzError('NOT_FOUND', 'the share to import is no longer available', {
         why: 'a pending import is discarded after one hour or when the daemon restarts',
         hint: 'run the same `bzzz key import` command on this host again',

@@ -75,7 +75,7 @@ export function reshareDealing(
       if (share === undefined)
         throw new BzzzError('INTERNAL', 'cannot deal new shares without an existing share');
       const deal = suite.deal(share, indices, threshold, parties.length, random);
-      wipe(share.signingShare);
+      share.signingShare.wipe();
       const secret: DkgSecret = { secret: 'dkg' };
       deals.set(secret, deal);
       return { secret, round1: { commitments: deal.commitments, proof: NO_PROOF } };

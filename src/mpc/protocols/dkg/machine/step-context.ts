@@ -205,7 +205,7 @@ export function closeSession(context: StepContext): void {
   state.phase = 'over';
   if (state.secret !== undefined) state.dealing.wipe(state.secret);
   state.secret = undefined;
-  state.share?.signingShare.fill(0);
+  state.share?.signingShare.wipe();
   state.share = undefined;
   dropSubshares(context);
   for (const name of ['phase', 'inquire']) context.effects.push({ type: 'clearTimer', name });

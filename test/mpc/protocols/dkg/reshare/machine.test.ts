@@ -8,6 +8,7 @@ import {
   signMessage,
   unpack,
 } from '../../../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { reveal } from '../../../../../src/mpc/secret.ts';
 import type { ReshareProposal } from '../../../../../src/mpc/types.ts';
 import { extendCertificate } from '../../../../support/certificates.ts';
 import {
@@ -58,7 +59,9 @@ describe('a refresh', () => {
       .run();
     expectReshared(two3, net);
     for (const [i, share] of next(two3, net).shares) {
-      expect(equalBytes(share.signingShare, two3.shares.get(i)!.signingShare)).toBe(false);
+      expect(equalBytes(reveal(share.signingShare), reveal(two3.shares.get(i)!.signingShare))).toBe(
+        false,
+      );
     }
   });
 

@@ -100,7 +100,7 @@ export function reshareNetwork(
         signed,
         dealing(participant, deps) {
           const share = held.shares.get(participant - 1);
-          const own = share && { index: share.index, signingShare: share.signingShare.slice() };
+          const own = share && { index: share.index, signingShare: share.signingShare.copy() };
           return reshareDealing(signed, { key, hash, ...(own && { share: own }) }, deps);
         },
       };
