@@ -1,6 +1,6 @@
 /**
  * The client package loads this module in place of any code that needs the daemon or its database.
- * See packaging/client/pack.ts.
+ * See scripts/package/client.ts.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { manualPage } from '../../packaging/manual.ts';
+import { manualPage } from '../../scripts/package/manual.ts';
 import { buildProgram } from '../../src/cli/run.ts';
 import { pathOf } from '../../src/cli/terminal/examples.ts';
 import type { StatusResponse } from '../../src/node/schemas/schemas.ts';

@@ -30,11 +30,11 @@ const tree = join(home, 'tree');
 const packed = join(home, 'packed/package');
 
 beforeAll(() => {
-  for (const name of ['bin', 'src', 'bootstrap', 'docs', 'package.json', 'README.md']) {
+  for (const name of ['bin', 'scripts', 'src', 'bootstrap', 'docs', 'package.json', 'README.md']) {
     cpSync(join(projectRoot, name), join(tree, name), { recursive: true });
   }
   symlinkSync(modules, join(tree, 'node_modules'));
-  execFileSync(process.execPath, ['bin/build.mjs'], { cwd: tree });
+  execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: tree });
   const pack = ['pack', '--offline', '--ignore-scripts', '--silent', '--pack-destination', home];
   const file = execFileSync('npm', pack, { cwd: tree, encoding: 'utf8' }).trim();
   mkdirSync(dirname(packed));

@@ -1,5 +1,5 @@
 /** Test support: builds the client's browser bundle in memory. */
-import { clientBundle, clientOutput } from '../../bin/client-bundle.mjs';
+import { clientBundle, clientOutput } from '../../scripts/client-bundle.mjs';
 
 export interface BrowserFile {
   readonly code: string;

@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { clientBundle, clientOutput } from '../../bin/client-bundle.mjs';
+import { clientBundle, clientOutput } from '../../scripts/client-bundle.mjs';
 import { formatToken } from '../../src/base/token-text.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';

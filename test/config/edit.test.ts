@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { settingsFile } from '../../packaging/settings.ts';
+import { settingsFile } from '../../scripts/package/settings.ts';
 import { withoutSetting, withSetting } from '../../src/config/edit.ts';
 import { documentOf } from '../../src/config/yaml-file.ts';
 

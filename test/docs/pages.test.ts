@@ -41,10 +41,11 @@ it('every link has a target', () => {
 });
 
 it('every page that the source or a deployment file mentions exists', () => {
-  const broken = trackedFiles('src', 'bootstrap', 'deploy', 'packaging').flatMap((source) =>
-    [...readPage(source).matchAll(/(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
-      .filter(([, file = '', anchor]) => !exists(file, anchor))
-      .map(([mention]) => `${source}: ${mention}`),
+  const broken = trackedFiles('src', 'bootstrap', 'deploy', 'packaging', 'scripts').flatMap(
+    (source) =>
+      [...readPage(source).matchAll(/(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
+        .filter(([, file = '', anchor]) => !exists(file, anchor))
+        .map(([mention]) => `${source}: ${mention}`),
   );
   expect(broken).toEqual([]);
 });

@@ -11,7 +11,7 @@ const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 const pathOf = (name: string): string => `test/${name}.test.ts`;
 
 /** Everything that looks like a test file, even if it is misnamed or in the wrong folder. */
-const onDisk = globSync('{bench,bin,bootstrap,packaging,src,test}/**/*.{test,spec}.*', {
+const onDisk = globSync('{bench,bin,bootstrap,packaging,scripts,src,test}/**/*.{test,spec}.*', {
   cwd: root,
 }).sort();
 

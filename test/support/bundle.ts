@@ -9,6 +9,6 @@ let built = false;
 export default function bundle(): void {
   if (built) return;
   const root = resolve(import.meta.dirname, '../..');
-  execFileSync(process.execPath, [join(root, 'bin/build.mjs')], { stdio: 'inherit' });
+  execFileSync(process.execPath, [join(root, 'scripts/build.mjs')], { stdio: 'inherit' });
   built = true;
 }

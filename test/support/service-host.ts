@@ -33,7 +33,7 @@ export const hasDpkg = (await run('dpkg-deb', ['--version']).catch(() => undefin
 
 /** Builds packages into a folder. @returns their paths. */
 export function buildPackages(out: string, ...options: readonly string[]): readonly string[] {
-  const script = join(projectRoot, 'packaging/deb.ts');
+  const script = join(projectRoot, 'scripts/package/deb.ts');
   const args = [script, '--uncompressed', `--out=${out}`, ...options];
   return execFileSync(process.execPath, args, { encoding: 'utf8', stdio: 'pipe' })
     .trim()

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Setting } from '../src/base/setting.ts';
-import { SETTING_LIST } from '../src/config/config.ts';
+import type { Setting } from '../../src/base/setting.ts';
+import { SETTING_LIST } from '../../src/config/config.ts';
 
 /** The unit sets these variables, and the environment overrides the file. */
 const SET_BY_UNIT: readonly string[] = [

@@ -13,10 +13,10 @@ import { tmpdir } from 'node:os';
 import { join, posix, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type OutputChunk, type Plugin, rolldown } from 'rolldown';
-import { clientBundle, clientOutput, programOutput, writePage } from '../../bin/client-bundle.mjs';
 import { CLIENT_PACKAGE } from '../../src/system/version.ts';
-import { licenceText, packageAt } from '../packages.ts';
-import { Stage } from '../stage.ts';
+import { clientBundle, clientOutput, programOutput, writePage } from '../client-bundle.mjs';
+import { licenceText, packageAt } from './packages.ts';
+import { Stage } from './stage.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
@@ -104,7 +104,7 @@ async function addProgram(stage: Stage): Promise<readonly string[]> {
   }
   // The other executables are shell scripts that run the `bzzz` next to them.
   for (const file of Object.values<string>(manifest.bin)) stage.copy(join(root, file), file);
-  stage.write('bin/bzzz', readFileSync(join(import.meta.dirname, 'launcher.mjs')), 0o755);
+  stage.write('bin/bzzz', readFileSync(join(root, 'packaging/client/launcher.mjs')), 0o755);
   return sources;
 }
 
@@ -167,7 +167,7 @@ function addManifest(stage: Stage): void {
     engines: { node: '>=20.11' },
   };
   stage.write('package.json', `${JSON.stringify(own, undefined, 2)}\n`);
-  stage.copy(join(import.meta.dirname, 'README.md'), 'README.md');
+  stage.copy(join(root, 'packaging/client/README.md'), 'README.md');
   for (const name of ['LICENSE-APACHE', 'LICENSE-MIT']) stage.copy(join(root, name), name);
 }
 

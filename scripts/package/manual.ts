@@ -3,8 +3,8 @@
  * @module
  */
 import type { Command, Option } from 'commander';
-import { examplesOf } from '../src/cli/terminal/examples.ts';
-import { SETTING_LIST } from '../src/config/config.ts';
+import { examplesOf } from '../../src/cli/terminal/examples.ts';
+import { SETTING_LIST } from '../../src/config/config.ts';
 
 const SETTING_FLAGS = new Set(SETTING_LIST.map(([, { flag }]) => flag));
 

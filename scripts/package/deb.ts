@@ -10,8 +10,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
-import { buildProgram } from '../src/cli/run.ts';
-import { completionScript } from '../src/cli/terminal/completion.ts';
+import { buildProgram } from '../../src/cli/run.ts';
+import { completionScript } from '../../src/cli/terminal/completion.ts';
 import { ageManualPage, gitManualPage, manualPage } from './manual.ts';
 import { type Installed, licenceText, packagesBelow, withoutApacheText } from './packages.ts';
 import { runtimeFor } from './runtime.ts';
@@ -20,7 +20,7 @@ import { EPOCH, Stage } from './stage.ts';
 
 /** Maps Debian architectures to npm CPU names. */
 const CPUS: Readonly<Record<string, string>> = { amd64: 'x64', arm64: 'arm64' };
-const root = resolve(import.meta.dirname, '..');
+const root = resolve(import.meta.dirname, '../..');
 const { values: options, positionals: wanted } = parseArgs({
   allowPositionals: true,
   options: {
@@ -187,7 +187,7 @@ const chosen = targets();
 const scratch = mkdtempSync(join(tmpdir(), 'bzzz-deb-'));
 try {
   progress('bundling the program');
-  execFileSync(process.execPath, [join(root, 'bin/build.mjs')], {
+  execFileSync(process.execPath, [join(root, 'scripts/build.mjs')], {
     stdio: ['ignore', 'ignore', 'inherit'],
   });
   for (const [architecture, cpu] of chosen) {
