@@ -38,7 +38,7 @@ describe('the wire samples', () => {
   });
 
   it('still include every recording of the releases', () => {
-    expect(RECORDED.filter(({ file }) => file === '7c34aee0.txt')).toHaveLength(193);
+    expect(RECORDED.filter(({ file }) => file === '7c34aee0.txt')).toHaveLength(192);
     expect(RECORDED.filter(({ file }) => file === '1c1a3c75.txt')).toHaveLength(32);
     expect(RECORDED.filter(({ name }) => !SAMPLES.has(name))).toEqual([]);
   });

@@ -21,7 +21,6 @@ import type { HeadKind, HeadOrder } from '../../ucxl/kinds.ts';
 import * as fixed from '../../ucxl/protocol-addresses.ts';
 import { sameHolders } from '../key-config.ts';
 import { dkgPeers } from '../proposal.ts';
-import { suiteTag } from '../suite-support.ts';
 import type { DkgProposal, KeyInfo, ReshareProposal, SignedProposal } from '../types.ts';
 import { openChain } from './chain.ts';
 import { type DecodedChange, decodeChange } from './consents.ts';
@@ -30,7 +29,6 @@ import {
   encodeParts,
   MAX_CHANGES,
   MAX_LINKS,
-  needsVersion3,
   type ParsedCertificate,
 } from './encoding.ts';
 import {
@@ -89,10 +87,7 @@ export function verifyCertificate(
   return { keyInfo: keyOf(chain), proposal: signed, hash, chain };
 }
 
-/**
- * Reads a certificate as older releases do (those without the feature tag `keys/3`). Returns
- * undefined if they would reject it.
- */
+/** Reads a certificate without any state of the key. Returns undefined if it is invalid. */
 function tryOpenChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHistory | undefined {
   try {
     return openChain(parts, deps);
@@ -102,7 +97,7 @@ function tryOpenChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHistory |
   }
 }
 
-/** Whether releases without the tag `keys/3` would derive the same configuration as this host. */
+/** Whether the certificate, read on its own (chain.ts), yields this host's configuration. */
 export function isPortable(history: KeyHistory, deps: HistoryDeps): boolean {
   const chain = tryOpenChain(history, deps);
   return chain !== undefined && configHash(chain) === configHash(history);
@@ -111,7 +106,7 @@ export function isPortable(history: KeyHistory, deps: HistoryDeps): boolean {
 /**
  * Returns the state of a key that a peer claims to have, so that an operator can review it. The
  * state is not authoritative, because former holders can forge it.
- * @param hash the configuration hash that the peer reported. Older releases do not report one.
+ * @param hash the configuration hash that the peer reported, if any.
  * @returns undefined if the certificate does not produce that hash.
  * @throws BAD_MESSAGE, TOO_LARGE.
  */
@@ -204,7 +199,7 @@ const HASH_BITS = 40;
 /**
  * Ranks a certificate, so that the record store can choose between two certificates of one key. The
  * higher epoch wins, then the higher number of changes, then a retired key, then the smaller hash
- * of the last change. Older releases also compare ranks to decide which certificates to request.
+ * of the last change.
  */
 export function certificateRank(history: KeyHistory): HeadOrder {
   const { changes, retired } = history;
@@ -246,10 +241,6 @@ export function certificateKind(
         );
       }
       return { writer: proposal.proposal.proposer, type: CERTIFICATE_TYPE };
-    },
-    needs(bytes) {
-      const { keyInfo, chain } = verifyCertificate(bytes, clusterId, deps);
-      return suiteTag(keyInfo.suite) ?? (needsVersion3(chain) ? 'keys/2' : undefined);
     },
     order: (bytes) => certificateRank(verifyCertificate(bytes, clusterId, deps).chain),
   };

@@ -1,14 +1,14 @@
 /**
- * Validates a key's certificate (its signed public record) as a self-contained chain, as older
- * releases do (those without the feature tag `keys/3`). A certificate lists links (signed records
+ * Validates a key's certificate (its signed public record) as a self-contained chain.
+ * A certificate lists links (signed records
  * of a key generation, refresh or reshare) and configuration changes with the operators' consents
  * (signed approvals). A link also names the key's holders (hosts with a share) and requesters
  * (hosts that may request signatures). The two lists are matched as in the table below.
  *
  * This validation accepts a reshare without consents, because the first release created such
  * reshares. It therefore never decides what a host accepts from a peer (history.ts does). It is
- * used to migrate stored certificates, to predict what an older release will derive, to show a
- * peer's state to the operator, and to validate records.
+ * used to migrate stored certificates, to show a peer's state to the operator, and to validate
+ * records.
  *
  * | the next link has           | the next changes          | result                      |
  * | --------------------------- | ------------------------- | --------------------------- |

@@ -1,14 +1,13 @@
 /**
  * Encodes and decodes key certificates, without verifying them. A certificate is a list of links
  * (signed records of a key generation, refresh or reshare; see link.ts) and a list of agreed
- * configuration changes (consents.ts). There are three format versions. Only hosts that announce
- * the feature tag `keys/2` can read the third.
+ * configuration changes (consents.ts). There are three format versions.
  *
  * | version | content                                                   | readable by   |
  * | ------- | --------------------------------------------------------- | ------------- |
  * | 1       | a single link, without a wrapper                          | every release |
  * | 2       | several links                                             | every release |
- * | 3       | links and changes, or a version 2 key generation proposal | tag `keys/2`  |
+ * | 3       | links and changes, or a version 2 key generation proposal | 0.2 and later |
  * @module
  */
 import { z } from 'zod';

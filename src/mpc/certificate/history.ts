@@ -275,8 +275,8 @@ const highest = (links: readonly VerifiedLink[]): VerifiedLink | undefined =>
 /**
  * Keeps at most the first and last link of each successive set of holders, so that refreshes, which
  * need no consents, cannot make a certificate grow. {@link advance} does not need these older
- * links. They are kept because they identify the former holders, and because older releases
- * (without the feature tag `keys/3`) cannot follow a reshare without them.
+ * links. They are kept because they identify the former holders, and because chain.ts
+ * cannot follow a reshare without them.
  */
 function linksToKeep(
   known: KeyHistory,

@@ -20,14 +20,14 @@ export type ConflictServices = Pick<
 >;
 
 /**
- * Compares this host's state of a key with that of every connected member whose version supports
- * the comparison. Omits members for which the comparison fails.
+ * Compares this host's state of a key with that of every connected member. Omits members for
+ * which the comparison fails.
  */
 export async function compareWithAll(
   keyId: KeyId,
   { deps, states }: ConflictServices,
 ): Promise<readonly Comparison[]> {
-  const peers = deps.direct.connected().filter((peer) => states.canCompare(peer));
+  const peers = deps.direct.connected();
   const all = await Promise.all(
     peers.map((peer) =>
       states.compare(keyId, peer, { wantsConsents: true }).catch((thrown: unknown) => {

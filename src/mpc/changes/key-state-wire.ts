@@ -1,7 +1,6 @@
 /**
  * Wire format of the topic `mpc/key-state`, on which two hosts compare their state of one key. If
  * the states differ, the hosts exchange certificates (their signed records of the key's history).
- * The topic is used only with hosts that announce the feature tag `keys/3`.
  * @module
  */
 import { z } from 'zod';

@@ -99,7 +99,7 @@ async function findFork(
       'PEER_UNREACHABLE',
       `cannot get a verifiable state of key ${name} from ${host}`,
       {
-        why: 'the host must be connected, have the key, and run a version that supports `key resolve`',
+        why: 'the host must be connected and have the key',
         hint: `run \`bzzz key show ${name}\` to list the holders with a conflicting configuration`,
       },
     );
@@ -134,7 +134,7 @@ async function findFork(
       `no host on the other branch of key ${name} responded`,
       {
         why: `the other branch was last seen on ${unreachable.map(({ peer }) => peer).join(', ')}`,
-        hint: 'start or upgrade those hosts, then run the command again',
+        hint: 'start those hosts, then run the command again',
       },
     );
   }

@@ -1,8 +1,7 @@
 /**
  * Wire format of the topic `mpc/change`, on which hosts gossip proposed changes to key
  * configurations and the operators' votes on them. The request and the response both list the
- * changes that their sender knows. The topic is used only with hosts that announce the feature tag
- * `keys/2`.
+ * changes that their sender knows.
  * @module
  */
 import { z } from 'zod';

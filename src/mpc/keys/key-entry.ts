@@ -44,10 +44,7 @@ export interface KeyMetadata {
    * hosts with a share) change.
    */
   readonly reshareEpoch: number | null;
-  /**
-   * Whether older releases (without the feature tag `keys/3`) derive the same state from the
-   * certificate.
-   */
+  /** Whether the certificate, read on its own, yields the same state. */
   readonly isPortable: boolean;
   /**
    * Set if the key is retired, either by agreement of the operators or by a single host's signed
@@ -73,11 +70,9 @@ export interface KeyEntry extends KeyMetadata {
   readonly creator: PeerId;
   /** Number of agreed changes to the configuration. */
   readonly changeCount: number;
-  /**
-   * The rank by which releases without the tag `keys/3` decide which of two certificates is newer.
-   */
+  /** See `certificateRank`. */
   readonly order: HeadOrder;
-  /** Whether only hosts with the tag `keys/2` can decode the certificate. */
+  /** Whether the certificate has format version 3. */
   readonly isVersion3: boolean;
 }
 

@@ -39,7 +39,7 @@ import {
 import { compactLinks, epochOf, rejectCertificate } from '../certificate/link.ts';
 import { MAX_RETIREMENT_BYTES, openRetirement } from '../certificate/retirement.ts';
 import { keyConfigSchema } from '../key-config.ts';
-import { suiteTag } from '../suite-support.ts';
+import { isFrostSuite } from '../types.ts';
 import { createEntry, isHolder, type KeyEntry, nextMetadata } from './key-entry.ts';
 
 const STATE = 'h/';
@@ -113,7 +113,7 @@ export function putEntry(entry: KeyEntry): Writes {
   const { first, version3 } = CERTIFICATE;
   // Delete the previous certificate row too, or a downgrade would bring back the key's earlier
   // rules.
-  if (!isPortable || suiteTag(key.suite) !== undefined) {
+  if (!isPortable || !isFrostSuite(key.suite)) {
     return [
       put,
       { type: 'del', key: first + key.keyId },

@@ -1,7 +1,6 @@
 /**
  * Wire format of the topic `mpc/replace`, on which a host reports its own operator's decision on a
- * host replacement. It is sent only to hosts with the tag `replace/1`. The host also stores its own
- * decision in this format.
+ * host replacement. The host also stores its own decision in this format.
  * @module
  */
 import { z } from 'zod';

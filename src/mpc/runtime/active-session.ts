@@ -45,8 +45,8 @@ export interface ActiveSession {
    */
   readonly reportDelayMs?: number;
   start(): void;
-  /** Returns the proposal for a participant that asks for it. */
-  proposalFor(peer: PeerId, body: ProposeBody): ProposeBody;
+  /** A participant has asked for the proposal. */
+  onProposalFetched(peer: PeerId): void;
   /** A key was added or changed. It need not be the key of this session. */
   onKeyChanged(entry: KeyEntry): void;
   /** Calls back when the session ends, or at once if it has ended. */

@@ -131,7 +131,8 @@ export class Inbound {
     if (session?.body === undefined || !(session.parties.includes(from) || proposer === from)) {
       throw new BzzzError('NOT_FOUND', `session ${sid} not found`);
     }
-    return wire.propose(session.proposalFor(from, session.body));
+    session.onProposalFetched(from);
+    return wire.propose(session.body);
   }
 
   /**

@@ -5,14 +5,12 @@
  * @module
  */
 import type { ClusterId } from '../../base/brands.ts';
-import { readStoredEnvelope } from '../../base/envelope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { series } from '../../ucxl/address.ts';
 import type { TraceKind } from '../../ucxl/kinds.ts';
 import { parseProtocolAddress } from '../../ucxl/protocol-addresses.ts';
 import { openProposal, proposalType } from '../proposal.ts';
-import { suiteTag } from '../suite-support.ts';
 
 const PROPOSAL_TYPE = 'application/vnd.bzzz.proposal+cbor';
 
@@ -45,7 +43,6 @@ export function proposalKind(clusterId: ClusterId, cluster: string): TraceKind {
       }
       return { writer: proposal.proposer, type: PROPOSAL_TYPE };
     },
-    needs: (bytes) => suiteTag(openProposal(bytes, clusterId, readStoredEnvelope).proposal.suite),
     // All valid values at one address have the same hash, so none is newer than another.
     order: () => [0, 0],
   };

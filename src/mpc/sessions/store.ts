@@ -31,8 +31,8 @@ import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
 import { isKeygen, isPerRequest, isSigning, metaSchema, openProposal } from '../proposal.ts';
-import { suiteTag } from '../suite-support.ts';
 import type { SignedProposal } from '../types.ts';
+import { isFrostSuite } from '../types.ts';
 import { ApprovalStore } from './approvals.ts';
 import type { Chain, EventData, EventKind, OpenedEvent } from './events.ts';
 import { addToChain, chainHead, chainPrefix, eventKey, openEvent, signEvent } from './events.ts';
@@ -49,7 +49,7 @@ export const SESSION_PREFIXES = ['s/', 's2/'] as const;
 
 /** Older releases would report a record with an unknown suite as corrupt, so it has another prefix. */
 const recordKey = ({ sid, proposal }: SignedProposal): string =>
-  SESSION_PREFIXES[suiteTag(proposal.suite) === undefined ? 0 : 1] + sid;
+  SESSION_PREFIXES[isFrostSuite(proposal.suite) ? 0 : 1] + sid;
 
 const recordSchema = z.strictObject({
   v: z.literal(1),

@@ -15,7 +15,7 @@ import {
   signDenial,
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts';
-import { openRetirement, signRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { openRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { openJoinToken, signJoinToken } from '../../../src/mpc/join-token.ts';
@@ -52,6 +52,7 @@ import type {
   ReshareProposal,
   SignProposal,
 } from '../../../src/mpc/types.ts';
+import { signRetirement } from '../../mpc/retirement-statement.ts';
 import { ada, ben } from '../../roster/support.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
 import { quietLogger } from '../../support/world.ts';
@@ -613,7 +614,6 @@ export const payloads: Record<string, Samples> = {
     { fault: 'badPackage', package: bytes(9) },
     { fault: 'twoPackages', first: bytes(9), second: bytes(8) },
     { fault: 'badShare', package: bytes(9), share: bytes(8) },
-    { fault: 'twoUses', first: bytes(9), second: bytes(8) },
   ]),
   repair: {
     delta: repairMessage('delta', { ...head, to: 2, part: bytes(32) }),

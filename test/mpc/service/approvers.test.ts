@@ -4,14 +4,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { decisionMessage } from '../../../src/mpc/runtime/decisions.ts';
 import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
 import { isSamePerson } from '../../../src/mpc/sessions/approver.ts';
-import {
-  type ClusterOptions,
-  forever,
-  keyEverywhere,
-  TestCluster,
-  type TestNode,
-  until,
-} from './cluster.ts';
+import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 
 let cluster: TestCluster | undefined;
 afterEach(async () => {
@@ -22,8 +15,8 @@ afterEach(async () => {
 type Nodes = readonly [TestNode, TestNode, TestNode, TestNode];
 
 /** The first three hosts hold the key. */
-async function start(threshold: number, setup: ClusterOptions = {}): Promise<Nodes> {
-  cluster = await TestCluster.start(4, setup);
+async function start(threshold: number): Promise<Nodes> {
+  cluster = await TestCluster.start(4);
   const participants = cluster.nodes.slice(0, 3).map(({ peerId }) => peerId);
   const key = { name: 'pay', suite: 'ed25519', threshold, parties: 3, participants };
   await cluster.node(0).party.createKey({ ...key, policy: 'approve' }, forever());
@@ -83,25 +76,6 @@ it('approvers see the requester and the deadline of the request, not of its sess
   ]);
 });
 
-it('a token cannot approve its own request, even if the origin was dropped', async () => {
-  let isDropped = true;
-  const [a, b, c] = await start(2, {
-    tags: () => ({
-      supports: (peer, tag) =>
-        !(isDropped && tag === 'approvers/1' && peer === cluster?.node(2).peerId),
-      allSupport: () => true,
-    }),
-  });
-  const signing = sign(a, 'token alice');
-  expect(c.party.sessions.get(await pendingOn(c))).not.toHaveProperty('requestedBy');
-  await expect(approve(b, 'token alice')).rejects.toMatchObject(REFUSED);
-  await expect(approve(c, 'token alice')).rejects.toMatchObject({ code: 'BUSY' });
-  isDropped = false;
-  await expect(approve(c, 'token alice')).rejects.toMatchObject(REFUSED);
-  await approve(c, 'token bob');
-  await signing;
-});
-
 it('a token with a default name cannot approve its own request, but its namesake can', async () => {
   const [a, b] = await start(2);
   const call = { by: 'token sign-pay', reason: '' };
@@ -143,18 +117,6 @@ it('a second approval under one name is refused only if the client asks for that
   await expect(approve(c, 'token bot', true)).rejects.toMatchObject(REFUSED);
   await approve(c, 'token bot');
   await signing;
-});
-
-it('a host without the tag gets no report of a decision', async () => {
-  const [a, b] = await start(2, {
-    tags: () => ({
-      supports: (peer, tag) => tag !== 'approvers/1' || peer !== cluster?.node(0).peerId,
-      allSupport: () => true,
-    }),
-  });
-  const signing = sign(a, 'token ci');
-  await approve(b, 'token alice');
-  expect(await signing).not.toHaveProperty('decisions');
 });
 
 it('only holders can report a decision', async () => {

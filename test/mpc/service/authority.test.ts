@@ -8,7 +8,6 @@ import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { encodeCertificate, verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import { createChange, signConsent, signDenial } from '../../../src/mpc/certificate/consents.ts';
-import { signRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
@@ -17,6 +16,7 @@ import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../src/mpc/types.ts';
 import { amendCertificate } from '../../support/certificates.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
+import { signRetirement } from '../retirement-statement.ts';
 import {
   type ClusterOptions,
   clusterId,

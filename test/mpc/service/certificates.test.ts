@@ -36,32 +36,27 @@ it('a response is at most 512 KiB, and the rest is fetched in further requests',
   await until('all are known', () => requester.party.keys().length === 300);
 }, 60_000);
 
-it.each(['keys/3', 'an earlier release'])(
-  'a rejected certificate does not block the others: %s',
-  async (peer) => {
-    const supports = (_peer: unknown, tag: string) => tag !== 'keys/3' || peer === 'keys/3';
-    cluster = await TestCluster.start(3, { tags: () => ({ supports, allSupport: () => false }) });
-    const [source, requester] = cluster.nodes as [TestNode, TestNode];
-    await addKeys(source, 300);
-    const { keyring } = requester.deps;
-    const add = keyring.add.bind(keyring);
-    // Reject enough certificates to fill a whole response.
-    const unwanted = new Set(
-      source.deps.keyring
-        .list()
-        .slice(0, 290)
-        .map(({ key }) => key.keyId),
-    );
-    keyring.add = (certificate, ...rest) => {
-      const { keyId, epoch } = verifyCertificate(certificate, clusterId).keyInfo;
-      if (!unwanted.has(keyId)) return add(certificate, ...rest);
-      return Promise.reject(new BzzzError('TOO_LARGE', 'full', { details: { keyId, epoch } }));
-    };
-    requester.party.peerConnected(source.peerId);
-    await until('the others are known', () => requester.party.keys().length === 10);
-  },
-  60_000,
-);
+it('a rejected certificate does not block the others', async () => {
+  cluster = await TestCluster.start(3);
+  const [source, requester] = cluster.nodes as [TestNode, TestNode];
+  await addKeys(source, 300);
+  const { keyring } = requester.deps;
+  const add = keyring.add.bind(keyring);
+  // Reject enough certificates to fill a whole response.
+  const unwanted = new Set(
+    source.deps.keyring
+      .list()
+      .slice(0, 290)
+      .map(({ key }) => key.keyId),
+  );
+  keyring.add = (certificate, ...rest) => {
+    const { keyId, epoch } = verifyCertificate(certificate, clusterId).keyInfo;
+    if (!unwanted.has(keyId)) return add(certificate, ...rest);
+    return Promise.reject(new BzzzError('TOO_LARGE', 'full', { details: { keyId, epoch } }));
+  };
+  requester.party.peerConnected(source.peerId);
+  await until('the others are known', () => requester.party.keys().length === 10);
+}, 60_000);
 
 it('a pull stops at the first malformed certificate and logs one line', async () => {
   const certificates = Array.from({ length: 4_096 }, () => new Uint8Array(1));
@@ -76,24 +71,4 @@ it('a pull stops at the first malformed certificate and logs one line', async ()
     return warnings().length > 0;
   });
   expect(warnings()).toEqual([expect.stringContaining('received an invalid key certificate')]);
-});
-
-it("a host pulls again if a peer's announcement arrives after its stream opened", async () => {
-  let isAnnounced = false;
-  const tags = () => ({ supports: () => isAnnounced, allSupport: () => isAnnounced });
-  cluster = await TestCluster.start(3, { tags });
-  const [requester, source] = cluster.nodes as [TestNode, TestNode];
-  const ranges = () =>
-    cluster.net.frames
-      .filter(
-        ({ from, to, topic }) =>
-          from === requester.peerId && to === source.peerId && topic === TOPICS.certificates,
-      )
-      .map(({ body }) => wire.readCertsRequest(body).range);
-  requester.party.peerConnected(source.peerId);
-  await until('the first pull', () => ranges().length === 1);
-  isAnnounced = true;
-  for (let i = 0; i < 3; i++) requester.party.peerAnnounced(source.peerId);
-  await until('the second pull', () => ranges().length === 2);
-  expect(ranges()).toEqual([undefined, { after: null, upTo: null }]);
 });

@@ -2,9 +2,9 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
-import { signRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { pack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { signRetirement } from '../retirement-statement.ts';
 import {
   type ClusterOptions,
   clusterId,

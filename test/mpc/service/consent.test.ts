@@ -6,7 +6,6 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { createChange } from '../../../src/mpc/certificate/consents.ts';
-import { signRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
@@ -16,6 +15,7 @@ import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
 import { testSettings } from '../../support/settings.ts';
 import { testRandom } from '../../support/world.ts';
+import { signRetirement } from '../retirement-statement.ts';
 import {
   type ClusterOptions,
   clusterId,

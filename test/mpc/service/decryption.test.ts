@@ -14,7 +14,7 @@ import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { keyFields, proposalHeader } from '../../../src/mpc/runtime/plan.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
 import { testSettings } from '../../support/settings.ts';
-import { allTagsSupported, memoryKeyValue } from '../../support/world.ts';
+import { memoryKeyValue } from '../../support/world.ts';
 import { ageFile, NOT_POINTS, WRONG_ORDER } from '../protocols/decrypt/support.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import {
@@ -277,16 +277,6 @@ describe('a holder', () => {
       message: null,
       what: { form: 'decrypt', fields: { count: 1, label } },
     });
-  });
-
-  it('is not asked if it lacks the tag', async () => {
-    let old: readonly PeerId[] = [];
-    const tags = () => ({ ...allTagsSupported, supports: (peer: PeerId) => !old.includes(peer) });
-    const { cluster, a, b, c } = await start({}, { tags });
-    old = idsOf([b, c]);
-    const failure = decrypt(a, encrypt(a), caller(1_000));
-    await expect(failure).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
-    expect(cluster.net.frames.filter(({ topic }) => topic === decryptRpc.topic)).toEqual([]);
   });
 });
 

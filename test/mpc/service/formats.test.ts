@@ -13,20 +13,13 @@ describe('a request that includes the preimage of its message', () => {
   const message = sha256(preimage);
   let cluster: TestCluster;
   beforeAll(async () => {
-    cluster = await TestCluster.start(3, {
-      // node0 sees node2 as running an older version.
-      tags: (name) => ({
-        supports: (peer, tag) =>
-          name !== 'node0' || peer !== cluster.node(2).peerId || tag !== 'forms/1',
-        allSupport: () => false,
-      }),
-    });
+    cluster = await TestCluster.start(3);
     const config = { suite: 'ed25519', threshold: 2, parties: 3, policy: 'approve' } as const;
     await cluster.node(0).party.createKey({ name: 'repo', ...config }, forever());
   });
   afterAll(() => cluster.stop());
 
-  it('shows the preimage to the operators of all hosts that support it', async () => {
+  it('shows the preimage to the operators of all holders', async () => {
     const request = { key: 'repo', message, shown: preimage, fresh: false };
     const signed = cluster.node(0).party.sign(request, forever());
     const pendingOn = (i: number) =>
@@ -39,7 +32,7 @@ describe('a request that includes the preimage of its message', () => {
     expect(cluster.node(1).party.sessions.content(sid)).toMatchObject({ message, shown: preimage });
     expect(cluster.node(2).party.sessions.content(sid)).toMatchObject({
       message,
-      shown: undefined,
+      shown: preimage,
     });
     await cluster.node(1).party.sessions.approve(sid);
     expect((await signed).signers).toHaveLength(2);
@@ -79,26 +72,19 @@ describe('a request that includes the preimage of its message', () => {
 
 describe('a key with format rules', () => {
   let cluster: TestCluster;
-  const outdated = new Set<string>();
-  let lacked = 'forms/1';
   beforeAll(async () => {
-    cluster = await TestCluster.start(4, {
-      tags: (name) => ({
-        supports: (peer, tag) => name !== 'node0' || tag !== lacked || !outdated.has(peer),
-        allSupport: () => false,
-      }),
-    });
+    cluster = await TestCluster.start(4);
   });
   afterAll(() => cluster.stop());
 
-  const make = (name: string, allow: readonly string[], participants?: readonly string[]) =>
+  const make = (name: string, allow: readonly string[]) =>
     cluster.node(0).party.createKey(
       {
         name,
         suite: 'ed25519',
         threshold: 2,
         allow,
-        ...(participants === undefined ? { parties: 3 } : { participants }),
+        parties: 3,
       },
       forever(),
     );
@@ -106,38 +92,6 @@ describe('a key with format rules', () => {
     cluster
       .node(i)
       .party.sign({ key, message: utf8Bytes(key), fresh: false, timeoutMs: 15_000 }, forever());
-
-  it('needs holders that enforce them, and lists the others with a hint', async () => {
-    const [a = '', b = '', c = ''] = [0, 1, 3].map((i): string => cluster.node(i).peerId);
-    outdated.add(b);
-    await expect(make('named', ['raw'], [a, b, c])).rejects.toMatchObject({
-      code: 'NOT_SUPPORTED',
-      details: { outdated: [b] },
-    });
-    const key = await make('chosen', ['raw']);
-    expect(key).toMatchObject({ allow: ['raw'] });
-    expect(key.parties.map(({ peerId }) => peerId)).not.toContain(b);
-    outdated.add(c);
-    await expect(make('scarce', ['raw'])).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
-    outdated.clear();
-  });
-
-  it('accepts a newer kind of limit only if its holders support it', async () => {
-    const [a = '', b = '', c = ''] = [0, 1, 3].map((i): string => cluster.node(i).peerId);
-    lacked = 'forms/2';
-    outdated.add(b);
-    const refusal = { code: 'NOT_SUPPORTED', details: { outdated: [b] } };
-    await expect(make('subject', ['jws:sub=ci'], [a, b, c])).rejects.toMatchObject(refusal);
-    await make('audience', ['jws:aud=ci'], [a, b, c]);
-    const change = { key: 'audience', allow: ['x509:purpose=code'] };
-    await expect(cluster.node(0).party.changeRules(change, forever())).rejects.toMatchObject(
-      refusal,
-    );
-    const key = await make('subject', ['jws:sub=ci']);
-    expect(key.parties.map(({ peerId }) => peerId)).not.toContain(b);
-    lacked = 'forms/1';
-    outdated.clear();
-  });
 
   it('certifies only the OpenPGP user id of its own export', async () => {
     const { publicKey } = await make('pgp', ['openpgp']);
@@ -154,9 +108,8 @@ describe('a key with format rules', () => {
     await expect(certify(userIdOf('pgp', 'lab'))).resolves.toMatchObject({ cached: false });
   });
 
-  it('sends holders the required preimage even before they announce their features', async () => {
+  it('sends holders the required preimage', async () => {
     await make('mini', ['minisign']);
-    for (const { peerId } of cluster.nodes) outdated.add(peerId);
     const ask = (message: Uint8Array, preimage?: Uint8Array) =>
       cluster.node(0).party.sign(
         {
@@ -172,7 +125,6 @@ describe('a key with format rules', () => {
     const signature = Buffer.from((await ask(hash)).signature, 'hex');
     const comment = Buffer.concat([signature, Buffer.from('file:app')]);
     await expect(ask(comment, hash)).resolves.toMatchObject({ cached: false });
-    outdated.clear();
   });
 
   it('allows at most one of the formats that cannot be told apart', async () => {

@@ -14,10 +14,7 @@ import {
   signMessage,
   unpackResult,
 } from '../../../src/mpc/protocols/sign/machine/messages.ts';
-import { decodeNonceRequest, signBatch } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { Secret } from '../../../src/mpc/secret.ts';
-import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';
 import { testRandom } from '../../support/world.ts';
 import { clusterId, forever, TestCluster, type TestNode, until } from './cluster.ts';
 
@@ -64,11 +61,7 @@ function packagesOf(coordinator: TestNode): readonly Received<PackageMessage>[] 
 }
 
 /** Broadcasts the liar's evidence and waits for the others to verify it. */
-async function accuse(
-  liar: TestNode,
-  sid: SessionId,
-  evidence: Evidence | { readonly fault: 'twoUses'; first: Uint8Array; second: Uint8Array },
-): Promise<void> {
+async function accuse(liar: TestNode, sid: SessionId, evidence: Evidence): Promise<void> {
   const blame = signMessage(sid, { kind: 'blame', evidence }, { clusterId, signer: liar.signer });
   for (const to of cluster.nodes) {
     if (to === liar) continue;
@@ -84,43 +77,6 @@ const expectHonest = (): void => {
     expect(events.filter(({ data }) => data.event === 'culprit')).toEqual([]);
   }
 };
-
-it('a holder cannot frame a coordinator by reusing nonce sequence numbers across keys', async () => {
-  const { driver: coordinator, liar } = await setUp(3, ['one', 'two']);
-  liar.deps.direct.handle(TOPICS.nonces, async (from, body) => {
-    const { keyId, epoch, count } = decodeNonceRequest(body);
-    const share = { index: 1, signingShare: new Secret(new Uint8Array(32).fill(3)) };
-    const pairs = Array.from({ length: count }, () => {
-      const { hiding, binding } = ed25519Suite.commit(share, random).commitment;
-      return { hiding: new Uint8Array(hiding), binding: new Uint8Array(binding) };
-    });
-    const batch = { keyId, epoch, driver: from, holderBoot: liar.boot, first: 1, pairs };
-    return signBatch(batch, clusterId, liar.signer);
-  });
-  const sign = (key: string, text: string) =>
-    coordinator.party.sign({ key, message: Buffer.from(text), fresh: false }, forever());
-  for (const key of ['one', 'two']) {
-    await sign(key, 'first');
-    await until('commitments ahead', () => coordinator.party.readySignatures(key) > 0);
-    await sign(key, 'second');
-  }
-  const seqOf = ({ message }: Received<PackageMessage>): number | undefined =>
-    message.kind === 'pooled'
-      ? message.pairs.find(({ holder }) => holder === liar.peerId)?.seq
-      : undefined;
-  const pooled = packagesOf(coordinator).filter((one) => seqOf(one) !== undefined);
-  const [first, second] = pooled.flatMap((a) =>
-    pooled.filter((b) => a.message.sid !== b.message.sid && seqOf(a) === seqOf(b)),
-  );
-  if (first === undefined || second === undefined) throw new Error('no number came twice');
-  for (const { message } of [first, second]) {
-    const claim = { first: first.envelope, second: second.envelope };
-    await accuse(liar, message.sid, { fault: 'twoUses', ...claim });
-    const turned = { first: second.envelope, second: first.envelope };
-    await accuse(liar, message.sid, { fault: 'twoUses', ...turned });
-  }
-  expectHonest();
-}, 60_000);
 
 it('a holder cannot frame a proposer by replaying a request that it has forgotten', async () => {
   const { driver: coordinator, liar } = await setUp(2, ['one']);

@@ -2,31 +2,21 @@
 import { afterEach, expect, it } from 'vitest';
 import type { Millis } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { grantOf, TokenLedger } from '../../../src/mpc/join-token.ts';
+import { grantOf, signJoinToken, TokenLedger } from '../../../src/mpc/join-token.ts';
 import { openProposal, signProposal } from '../../../src/mpc/proposal.ts';
 import { type ProposeFrame, TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { Proposal } from '../../../src/mpc/types.ts';
 import { clusterId, forever, keyEverywhere, TestCluster, until } from './cluster.ts';
 
 let cluster: TestCluster;
-/** The host that lacks the tag. */
-let oldHost: number | undefined;
 afterEach(() => cluster.stop());
 
 /**
  * Generates a key on the first `holders` of four hosts, and signs with it.
- * @param old the host that lacks the tag.
  * @returns the first proposal of each session.
  */
-async function run(old?: number, holders = 3): Promise<Record<'keygen' | 'sign', ProposeFrame>> {
-  oldHost = old;
-  cluster = await TestCluster.start(4, {
-    tags: () => ({
-      supports: (peer, tag) =>
-        tag !== 'tokenless/1' || oldHost === undefined || peer !== cluster.node(oldHost).peerId,
-      allSupport: () => true,
-    }),
-  });
+async function run(holders = 3): Promise<Record<'keygen' | 'sign', ProposeFrame>> {
+  cluster = await TestCluster.start(4);
   const frames: Record<string, ProposeFrame> = {};
   cluster.net.tamper = ({ topic, body }) => {
     if (topic !== TOPICS.propose) return 'pass';
@@ -42,15 +32,9 @@ async function run(old?: number, holders = 3): Promise<Record<'keygen' | 'sign',
   return frames as Record<'keygen' | 'sign', ProposeFrame>;
 }
 
-it.each([
-  ['every host has the tag', undefined, false],
-  ['only a host without a share lacks the tag', 3, false],
-  // Any holder may have to relay the proposal to the old one.
-  ['the first other holder lacks the tag', 1, true],
-  ['the second other holder lacks the tag', 2, true],
-])('if %s, a signing proposal has a token only if it is needed', async (_, old, hasToken) => {
-  const { keygen, sign } = await run(old);
-  expect(sign.token !== null).toBe(hasToken);
+it('a signing proposal has no token', async () => {
+  const { keygen, sign } = await run();
+  expect(sign.token).toBeNull();
   expect(keygen.token).not.toBeNull();
 });
 
@@ -70,37 +54,34 @@ it('only a signing proposal serves as its own token, and only once', async () =>
   expect(() => ledger.redeem(grant, 1 as Millis)).toThrow('already been invited');
 });
 
-/** Signs a copy of a recorded proposal for a new session, and relays it without a token. */
-async function relayWithoutToken(sign: ProposeFrame): Promise<string | undefined> {
+it('a signing proposal of version 0.3 may have a token, which a relay cannot remove', async () => {
+  const { sign } = await run();
   const [proposer, relay, holder] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   const { proposal } = openProposal(sign.proposal, clusterId);
-  const { envelope } = signProposal({ ...proposal, ttlMs: proposal.ttlMs - 1 }, proposer.signer);
-  const frame = wire.propose({ proposal: envelope, token: null, message: sign.message });
-  const response = await relay.deps.direct.request(holder.peerId, TOPICS.propose, frame);
-  return wire.readProposeResponse(response)?.code;
-}
-
-it('a relay cannot remove a token, even if the receiver knows of no old holder', async () => {
-  const { sign } = await run(3, 4);
-  oldHost = undefined;
-  await expect(relayWithoutToken(sign)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
-});
-
-it('a holder cannot block the relay of a proposal by withdrawing its tag', async () => {
-  const { sign } = await run(undefined, 4);
-  oldHost = 3;
-  expect(await relayWithoutToken(sign)).toBeUndefined();
+  const { sid, envelope } = signProposal(
+    { ...proposal, nonce: new Uint8Array(16) },
+    proposer.signer,
+  );
+  const send = async (token: Uint8Array | null) => {
+    const frame = wire.propose({ proposal: envelope, token, message: sign.message });
+    return wire.readProposeResponse(
+      await relay.deps.direct.request(holder.peerId, TOPICS.propose, frame),
+    );
+  };
+  await expect(send(null)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+  const { parties } = proposer.deps.keyring.get('pay').key;
+  expect(
+    await send(signJoinToken(clusterId, sid, parties, proposal.ttlMs, proposer.deps)),
+  ).toBeUndefined();
 });
 
 it.each([
-  ['the proposer', 'a missing', 0, 3, null],
-  ['the proposer', 'a forged', 0, undefined, new Uint8Array(3)],
-  ['another holder', 'a missing', 2, 3, null],
-  ['another holder', 'a forged', 2, undefined, new Uint8Array(3)],
+  ['the proposer', 0],
+  ['another holder', 2],
 ])(
-  'after a restart, %s rejects %s token and accepts the genuine proposal',
-  async (_, __, host, old, token) => {
-    await run(old, 4);
+  'after a restart, %s rejects a forged token and accepts the genuine proposal',
+  async (_, host) => {
+    await run(4);
     const [proposer, relay, restarted] = [cluster.node(0), cluster.node(1), cluster.node(host)];
     // A key that needs every holder keeps the session open while some of them are not invited.
     const participants = cluster.nodes.map(({ peerId }) => peerId);
@@ -140,7 +121,7 @@ it.each([
         await relay.deps.direct.request(restarted.peerId, TOPICS.propose, frame),
       );
     };
-    await expect(send(token)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+    await expect(send(new Uint8Array(3))).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
     expect((await send(genuine))?.code).toBeUndefined();
   },
 );

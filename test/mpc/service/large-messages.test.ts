@@ -186,20 +186,6 @@ it('is signed by the new holders if the key is reshared meanwhile', async () => 
 });
 
 describe('a message above 1 MiB is refused', () => {
-  it('if too few holders support large messages, and the error lists them', async () => {
-    await keyOf(3, 2, [0, 1, 2], {
-      tags: (name) => ({
-        supports: (peer, tag) => tag !== 'forms/1' || peer === cluster.node(0).peerId,
-        allSupport: () => name === '',
-      }),
-    });
-    const old = [1, 2].map((i) => cluster.node(i).peerId).sort();
-    const error = await ask(0).catch((thrown) => thrown);
-    expect(error).toMatchObject({ code: 'NOT_SUPPORTED' });
-    expect([...error.details.outdated].sort()).toEqual(old);
-    await nothingLeft();
-  });
-
   it('by each holder if it is actually short, which would bypass format detection', async () => {
     await keyOf(3, 2, [0, 1, 2]);
     await expect(ask(0, randomContent('a hash', 64))).rejects.toMatchObject({

@@ -4,9 +4,7 @@
  */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import type { Tag } from '../../../src/base/tags.ts';
 import type { PolicyInput } from '../../../src/mpc/policy/policy-program.ts';
-import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { openMeta, SIGNED_META_BYTES, signMeta } from '../../../src/mpc/sessions/meta.ts';
 import { quietLogger } from '../../support/world.ts';
 import {
@@ -37,14 +35,6 @@ const sign = (text: string, meta?: string) =>
 
 const metaOn = ({ party }: TestNode, sessionId: string): string | undefined =>
   party.sessions.get(sessionId).meta;
-
-/** Makes the last host lack a feature tag. */
-const without =
-  (lacking: Tag): NonNullable<ClusterOptions['tags']> =>
-  () => ({
-    supports: (peer, tag) => tag !== lacking || peer !== cluster.node(2).peerId,
-    allSupport: (tag) => tag !== lacking,
-  });
 
 it('a note reaches every holder and its policy program, and survives a restart', async () => {
   const policyInputs: PolicyInput[] = [];
@@ -92,18 +82,6 @@ it('a note is stored by a holder whose policy program refuses because of it', as
   expect(sessions.find(({ kind }) => kind === 'sign')?.meta).toBe(NOTE);
 });
 
-it('a note is not sent to a holder on an older version, which still signs', async () => {
-  await start({ tags: without('meta/1') });
-  const sent = new Set<unknown>();
-  cluster.net.tamper = ({ topic, to, body }) => {
-    if (topic === TOPICS.propose && wire.readPropose(body).meta !== undefined) sent.add(to);
-    return 'pass';
-  };
-  const { sessionId } = await sign('a', NOTE);
-  expect([...sent]).toEqual([cluster.node(1).peerId]);
-  expect(cluster.nodes.map((node) => metaOn(node, sessionId))).toEqual([NOTE, NOTE, undefined]);
-});
-
 it('a note is limited to one line of visible text and a maximum size in bytes', async () => {
   await start();
   const longest = 'é'.repeat(128);
@@ -145,14 +123,4 @@ it("a key generation's note reaches every party", async () => {
   const { sessionId } = cluster.node(0).party.key('pay');
   expect(cluster.nodes.map((node) => metaOn(node, sessionId))).toEqual([NOTE, NOTE, NOTE]);
   await sign('a');
-});
-
-it("a key generation's note is refused if a party on the first release could not read it", async () => {
-  cluster = await TestCluster.start(3, { tags: without('keys/2') });
-  await expect(
-    cluster.node(0).party.createKey({ ...KEY, meta: NOTE }, forever()),
-  ).rejects.toMatchObject({
-    code: 'NOT_SUPPORTED',
-    details: { outdated: [cluster.node(2).peerId] },
-  });
 });

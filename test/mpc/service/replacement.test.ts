@@ -157,25 +157,16 @@ it('replaces two lost holders of one key together', async () => {
   ]);
 });
 
-it('asks an older release for each key, and does not repeat a denied change', async () => {
-  const tags = {
-    supports: (peer: PeerId, tag: string) => tag !== 'replace/1' || peer !== b.peerId,
-    allSupport: () => true,
-  };
-  await start(5, { tags: () => tags });
-  for (const name of ['yes', 'no']) await create(name, [a, b, old]);
+it('does not move a key whose suite the new host lacks', async () => {
+  await start(5);
+  await create('yes', [a, b, old]);
   await create('ecdsa', [a, b, old], { suite: 'ecdsa-p256' });
   cluster.unavailable.set(next.peerId, { suites: ['ed25519'] });
   await lose(old);
   await approve(a);
-  await until('b is asked twice', () => b.party.sessions.waiting().length === 2);
-  expect(planOn(b).decisions).toEqual([]);
-  for (const { key, sessionId } of b.party.sessions.waiting()) {
-    if (key === 'yes') await b.party.sessions.approve(sessionId);
-    else await b.party.sessions.deny(sessionId, '');
-  }
+  await approve(b);
   await settled(a);
-  expect(statesOn(a)).toEqual({ yes: 'done', no: 'denied', ecdsa: 'blocked' });
+  expect(statesOn(a)).toEqual({ yes: 'done', ecdsa: 'blocked' });
 });
 
 it('keeps decisions on at most 8 replacements per host', async () => {

@@ -2,31 +2,16 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import type { TagSupport } from '../../../src/base/tags.ts';
-import { certificateAddress, certificateKind } from '../../../src/mpc/certificate/certificate.ts';
 import { createChange } from '../../../src/mpc/certificate/consents.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { openProposal } from '../../../src/mpc/proposal.ts';
-import {
-  resultAddress,
-  resultKind,
-  signResult,
-} from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { encodeNonceRequest } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
-import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { signPlan } from '../../../src/mpc/runtime/plan.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
-import { proposalKind } from '../../../src/mpc/sessions/proposal-kind.ts';
-import { suiteTag } from '../../../src/mpc/suite-support.ts';
 import { SUITE_TABLE, suiteOf } from '../../../src/mpc/suites/index.ts';
 import type { Suite } from '../../../src/mpc/suites/types.ts';
 import { DECRYPTION_SUITES, ECDSA_SUITES, type KeygenProposal } from '../../../src/mpc/types.ts';
-import { series } from '../../../src/ucxl/address.ts';
-import { prepareRecord } from '../../../src/ucxl/locations.ts';
-import { recordNamespaces } from '../../../src/ucxl/namespaces.ts';
-import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { proposalAddress } from '../../../src/ucxl/protocol-addresses.ts';
 import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 
 let cluster: TestCluster;
@@ -166,82 +151,5 @@ describe('a decryption key', () => {
     expect(cluster.node(1).log.join()).toContain(
       'key change from another host: tdh2 keys cannot have',
     );
-  });
-});
-
-/** The tag that a host needs to get a replica of a record. */
-function replicaTag(address: string, body: Uint8Array) {
-  const kinds = [
-    certificateKind(clusterId, 'lab'),
-    proposalKind(clusterId, 'lab'),
-    resultKind('lab', clusterId),
-  ];
-  const rules = { kinds, isKnown: () => true };
-  const { location, value } = prepareRecord(rules, parseSeries(address), body);
-  return recordNamespaces(rules)
-    .find(({ name }) => name === location.namespace)
-    ?.requiredTag?.(value);
-}
-
-it.each([
-  ['ecdsa-p256', 'ecdsa/1', { ecdsa: { hash: 'sha256', path: [] } }],
-  ['ed25519', undefined, {}],
-] as const)(
-  'replicates a signature by an %s key to hosts with the tag %s',
-  async (suite, tag, options) => {
-    cluster = await TestCluster.start(3);
-    await create(suite);
-    const { deps, signer } = cluster.node(0);
-    const { keyId, sid, groupKey } = deps.keyring.get('main').key;
-    const request = { clusterId, keyId, purpose: '', messageHash: new Uint8Array(32), ...options };
-    const requestId = requestIdOf(request);
-    const signed = { sid, suite, groupKey, signature: new Uint8Array(64), signers: ids(0, 1) };
-    const result = signResult({ v: 1, requestId, ...request, ...signed }, signer);
-    expect(replicaTag(resultAddress('lab', requestId), result)).toBe(tag);
-  },
-);
-
-describe.each(['ecdsa-p256', 'tdh2'] as const)('a holder that no longer knows %s', (suite) => {
-  it('gets nothing that names the suite, and can be replaced', async () => {
-    const outdated = new Set<PeerId>();
-    const tags: TagSupport = {
-      supports: (peer, tag) => tag !== suiteTag(suite) || !outdated.has(peer),
-      allSupport: () => true,
-    };
-    cluster = await TestCluster.start(4, { tags: () => tags });
-    const { party, deps } = cluster.node(0);
-    await create(suite);
-    const old = cluster.node(2);
-    await until('the gossip is sent', () => cluster.nodes.every((node) => node.party.timers === 0));
-    outdated.add(old.peerId);
-    cluster.net.frames.length = 0;
-
-    const error = { ...NOT_SUPPORTED, details: { outdated: [old.peerId] } };
-    await expect(create(suite, { name: 'other', participants: ids(0, 1) })).rejects.toMatchObject(
-      error,
-    );
-    await expect(party.changeKey({ key: 'main' }, forever())).rejects.toMatchObject(error);
-    await expect(
-      party.repairKey({ key: 'main', peer: old.peerId }, forever()),
-    ).rejects.toMatchObject(error);
-    await party.changeKey({ key: 'main', threshold: 2, participants: ids(0, 1, 3) }, forever());
-    await reached([0, 1, 3], 1);
-    await until('the gossip is sent', () => party.timers === 0);
-
-    const seen = cluster.net.frames.filter(({ to }) => to === undefined || to === old.peerId);
-    expect(seen.filter(({ body }) => Buffer.from(body).includes(suite))).toEqual([]);
-    expect(seen.map(({ topic }) => topic)).not.toContain(CHANGE_TOPIC);
-    for (const range of [undefined, { after: null, upTo: null }]) {
-      const response = await old.deps.direct.request(
-        ids(0)[0]!,
-        TOPICS.certificates,
-        wire.certsRequest([], range),
-      );
-      expect(wire.readCertsResponse(response).certificates).toEqual([]);
-    }
-    const { certificate, key } = deps.keyring.get('main');
-    expect(replicaTag(certificateAddress(key.keyId, 'lab'), certificate)).toBe(suiteTag(suite));
-    const { envelope } = deps.sessions.get(key.sid)!.signed;
-    expect(replicaTag(series(proposalAddress('lab', key.sid)), envelope)).toBe(suiteTag(suite));
   });
 });

@@ -126,7 +126,7 @@ class Campaign {
    * sends only the certificates that the adversary chose.
    */
   #corrupt(deps: PartyServiceDeps): PartyServiceDeps {
-    const { direct, tags } = deps;
+    const { direct } = deps;
     const handle: Direct['handle'] = (topic, handler) =>
       direct.handle(topic, async (from, body) => {
         const { channel, certificate } = this.#responses.get(from) ?? {};
@@ -139,11 +139,18 @@ class Campaign {
         const certificates = channel === 'a pull' && certificate !== undefined ? [certificate] : [];
         return wire.certsResponse({ certificates, retirements: [], more: false });
       });
+    // The host's own comparisons are answered locally. Only the adversary's requests are sent.
+    const request: Direct['request'] = async (to, topic, body, ...rest) => {
+      const state = topic === TOPICS.keyState ? keyStateWire.readRequest(body).state : undefined;
+      return state === undefined || state.config === UNKNOWN
+        ? direct.request(to, topic, body, ...rest)
+        : keyStateWire.response({ state });
+    };
     return {
       ...deps,
-      tags: { ...tags, supports: (peer, tag) => tag !== 'keys/3' && tags.supports(peer, tag) },
       direct: new Proxy(direct, {
         get(target, name: keyof Direct) {
+          if (name === 'request') return request;
           const member = name === 'handle' ? handle : target[name];
           return typeof member === 'function' ? member.bind(target) : member;
         },

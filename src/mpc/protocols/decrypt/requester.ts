@@ -8,13 +8,14 @@ import type { KeyId, PeerId, RequestId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { pause, Wakeup } from '../../../base/pause.ts';
 import type { DecisionView } from '../../api/responses.ts';
+import { connectedPeers } from '../../runtime/presence.ts';
 import type { Services } from '../../runtime/services.ts';
 import { throwIfAborted } from '../../runtime/wait.ts';
 import type { DecryptionApprovals } from './approvals.ts';
 import type { Holder } from './holder.ts';
 import type { OwnPartials } from './partials.ts';
 import { checkMayDecrypt, createRequest, type Input } from './request.ts';
-import { type Reachability, Tally } from './tally.ts';
+import { Tally } from './tally.ts';
 import { decryptRpc, type RequestMessage, type ResponseMessage } from './wire.ts';
 
 /** How often a request that is waiting rechecks connections, deadlines and its abort signal. */
@@ -77,7 +78,7 @@ export class Requester {
         const { request } = tally;
         const needsApproval = key.policy === 'approve';
         if (needsApproval) this.#approvals.trackOwn(request, tally.isWaiting);
-        for (const peer of tally.takeDue(clock.now(), (peer) => this.#reachabilityOf(peer))) {
+        for (const peer of tally.takeDue(clock.now(), connectedPeers(deps))) {
           const asked = this.#ask(peer, tally, input, job).finally(() => wakeup.wake());
           this.#services.background('request a partial decryption', asked);
         }
@@ -93,13 +94,6 @@ export class Requester {
     } finally {
       tally?.wipe();
     }
-  }
-
-  #reachabilityOf(peer: PeerId): Reachability {
-    const { deps, self } = this.#services;
-    if (peer === self) return 'connected';
-    if (!deps.direct.connected().includes(peer)) return 'offline';
-    return deps.tags.supports(peer, 'decrypt/1') ? 'connected' : 'outdated';
   }
 
   async #ask(peer: PeerId, tally: Tally, input: Input, job: Job): Promise<void> {
@@ -121,7 +115,7 @@ export class Requester {
   /** Errors are ignored: a holder that misses the report lets its approval request expire. */
   #reportFinished({ request: { key, requestId } }: Tally): void {
     for (const { peerId } of key.parties) {
-      if (this.#reachabilityOf(peerId) !== 'connected') continue;
+      if (!connectedPeers(this.#services.deps).has(peerId)) continue;
       void this.#call(peerId, { type: 'finished', requestId });
     }
   }

@@ -5,7 +5,6 @@
  * | status        | the holder                                      | is asked again    |
  * | ------------- | ----------------------------------------------- | ----------------- |
  * | `unavailable` | has not responded, is offline, or is busy       | after `POLL_MS`   |
- * | `outdated`    | is connected but lacks the tag `decrypt/1`      | once it has it    |
  * | `waiting`     | is waiting for its operator's approval          | after `POLL_MS`   |
  * | `answered`    | sent valid partial results                      | no                |
  * | `refused`     | refused the request                             | no                |
@@ -34,8 +33,7 @@ const MISSING_MS = 10_000;
 const REASON_LENGTH = 512;
 const TRANSIENT: readonly ErrorCode[] = ['PEER_UNREACHABLE', 'TIMEOUT', 'BUSY', 'DRAINING'];
 
-export type Reachability = 'connected' | 'offline' | 'outdated';
-type Status = 'unavailable' | 'outdated' | 'waiting' | 'answered' | 'refused' | 'faulty';
+type Status = 'unavailable' | 'waiting' | 'answered' | 'refused' | 'faulty';
 
 interface HolderState {
   readonly peerId: PeerId;
@@ -70,15 +68,13 @@ export class Tally {
   }
 
   /** Returns the holders to ask now. The caller must {@link record} a response for each. */
-  takeDue(now: Millis, reachabilityOf: (peer: PeerId) => Reachability): readonly PeerId[] {
+  takeDue(now: Millis, connected: ReadonlySet<PeerId>): readonly PeerId[] {
     const due: PeerId[] = [];
     for (const holder of this.#holders.filter(({ askAt }) => askAt <= now)) {
-      const reachability = reachabilityOf(holder.peerId);
-      if (reachability === 'connected') {
+      if (connected.has(holder.peerId)) {
         holder.askAt = Number.POSITIVE_INFINITY;
         due.push(holder.peerId);
-      } else if (reachability === 'offline') set(holder, 'unavailable', 'not connected');
-      else set(holder, 'outdated', 'does not support decryption');
+      } else set(holder, 'unavailable', 'not connected');
     }
     return due;
   }
@@ -113,7 +109,7 @@ export class Tally {
   /**
    * @param deadline the end of the client's timeout.
    * @returns the shared secrets, which the caller must wipe, or undefined if the request goes on.
-   * @throws REFUSED_BY_POLICY, SESSION_FAILED, NOT_SUPPORTED, INSUFFICIENT_PARTIES, TIMEOUT.
+   * @throws REFUSED_BY_POLICY, SESSION_FAILED, INSUFFICIENT_PARTIES, TIMEOUT.
    */
   outcome(now: Millis, deadline: number): readonly Uint8Array[] | undefined {
     if (this.#isComplete) return combinePartials(this.request, this.#partials);
@@ -179,13 +175,7 @@ export class Tally {
     const { name, threshold: need } = this.request.key;
     const { why, details } = this.#explanation();
     const have = this.#with('answered', 'waiting').length;
-    if (have + this.#with('outdated').length >= need) {
-      return new BzzzError('NOT_SUPPORTED', `too few holders of key ${name} support decryption`, {
-        why,
-        details,
-      });
-    }
-    const missing = this.#with('unavailable', 'outdated', 'refused', 'faulty');
+    const missing = this.#with('unavailable', 'refused', 'faulty');
     const message = `key ${name} needs ${need} holders to decrypt, but has only ${have} available`;
     return tooFewHolders(message, { why, need, have, missing }).withDetails(details);
   }

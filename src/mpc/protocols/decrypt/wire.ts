@@ -1,5 +1,5 @@
 /**
- * The messages of the topic `mpc/decrypt`, which needs the tag `decrypt/1`. A requester sends them
+ * The messages of the topic `mpc/decrypt`. A requester sends them
  * to each holder of a key, and a holder reports a refusal by throwing.
  *
  * | request    | response                                                                  |

@@ -145,8 +145,7 @@ export const pruneRefusals = ({
  *   other participants of the first session must then be in the new session. If any of them has the
  *   first session's certificate, it refuses the new session.
  * - The new session is a reshare that operators consented to. Without this exception, a holder
- *   could block its own removal. All participants must announce the feature `keys/3`, because older
- *   releases erase the shares of a rival link. Such a reshare overrides any of these:
+ *   could block its own removal. Such a reshare overrides any of these:
  *   - a refresh
  *   - a session that has timed out
  *   - an earlier attempt by the same proposer that had more participants
@@ -154,12 +153,11 @@ export const pruneRefusals = ({
  * @throws CONFLICT while another session holds the epoch.
  */
 export function requireUnlocked(wanted: ReshareProposal, { deps, registry }: DkgContext): void {
-  const { roster, tags, keyring } = deps;
+  const { roster, keyring } = deps;
   const { members } = roster();
   const { key } = keyring.get(wanted.keyId);
   const invited = dkgPeers(wanted);
-  const overrides =
-    !isRefresh(wanted, key) && invited.every((peer) => tags.supports(peer, 'keys/3'));
+  const overrides = !isRefresh(wanted, key);
   for (const other of registry.listOf(ReshareSession)) {
     if (other.ended && !other.pending) continue;
     const { proposal } = other.signed;

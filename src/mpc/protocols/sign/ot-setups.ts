@@ -74,7 +74,7 @@ export const ATTEMPTS_PER_COORDINATOR = 8;
 /** How long a signer of a failed attempt is ranked last. */
 const SLOW_MS = 5_000;
 
-type Ports = 'direct' | 'reach' | 'tags' | 'keyring' | 'random' | 'clock' | 'log' | 'nextTurn';
+type Ports = 'direct' | 'reach' | 'keyring' | 'random' | 'clock' | 'log' | 'nextTurn';
 
 export interface OtSetupsDeps extends Pick<PartyDeps, Ports> {
   readonly self: PeerId;
@@ -181,9 +181,9 @@ export class OtSetups {
 
   /** Starts or continues an exchange if a setup with this peer is needed and allowed. */
   ensure(peer: PeerId): void {
-    const { direct, tags, clock, background } = this.#deps;
+    const { direct, clock, background } = this.#deps;
     if (this.#peers.get(peer)?.current !== undefined || !this.#isCosigner(peer)) return;
-    if (!direct.connected().includes(peer) || !tags.supports(peer, 'ecdsa/1')) return;
+    if (!direct.connected().includes(peer)) return;
     const state = this.#stateOf(peer);
     if (state.exchange === undefined && this.#admit(state) > 0) return;
     const exchange = state.exchange ?? this.#begin(state);

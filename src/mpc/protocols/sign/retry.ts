@@ -8,8 +8,7 @@
  *   after a delay.
  * - Otherwise, return the error.
  *
- * If the key needs operators' approval, their decisions carry over to the next session. Hosts that
- * run older releases ask their operators again.
+ * If the key needs operators' approval, their decisions carry over to the next session.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';

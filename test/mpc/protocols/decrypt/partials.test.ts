@@ -15,7 +15,7 @@ import {
   verifyPartials,
 } from '../../../../src/mpc/protocols/decrypt/partials.ts';
 import type { DecryptionRequest } from '../../../../src/mpc/protocols/decrypt/request.ts';
-import { type Reachability, Tally } from '../../../../src/mpc/protocols/decrypt/tally.ts';
+import { Tally } from '../../../../src/mpc/protocols/decrypt/tally.ts';
 import { reveal } from '../../../../src/mpc/secret.ts';
 import { suiteOf } from '../../../../src/mpc/suites/index.ts';
 import { makeKey, systemRandom } from '../../suites/keys.ts';
@@ -149,9 +149,9 @@ describe("the requester's tally", () => {
   const answer = (index: number) => ({ type: 'partials', partials: partialsOf(index) }) as const;
   const DEADLINE = 60_000;
 
-  function asked(reachabilityOf = (_peer: PeerId): Reachability => 'connected'): Tally {
+  function asked(connected = [a, b, c]): Tally {
     const tally = new Tally(request as unknown as DecryptionRequest, at(0));
-    tally.takeDue(at(0), reachabilityOf);
+    tally.takeDue(at(0), new Set(connected));
     return tally;
   }
 
@@ -188,10 +188,10 @@ describe("the requester's tally", () => {
   });
 
   it('waits 10 s for missing holders, and asks a holder as soon as it connects', () => {
-    const tally = asked((peer) => (peer === a ? 'connected' : 'offline'));
+    const tally = asked([a]);
     tally.record(a, answer(1), at(1));
     expect(tally.outcome(at(9_999), DEADLINE)).toBeUndefined();
-    expect(tally.takeDue(at(9_999), (peer) => (peer === c ? 'offline' : 'connected'))).toEqual([b]);
+    expect(tally.takeDue(at(9_999), new Set([a, b]))).toEqual([b]);
     expect(() => tally.outcome(at(10_000), DEADLINE)).toThrow(
       expect.objectContaining({
         code: 'INSUFFICIENT_PARTIES',
@@ -205,8 +205,8 @@ describe("the requester's tally", () => {
     tally.record(a, answer(1), at(0));
     tally.record(b, { type: 'waiting' }, at(0));
     tally.record(c, new BzzzError('BUSY', 'busy'), at(0));
-    expect(tally.takeDue(at(999), () => 'connected')).toEqual([]);
-    expect(tally.takeDue(at(1_000), () => 'connected')).toEqual([b, c]);
+    expect(tally.takeDue(at(999), new Set([a, b, c]))).toEqual([]);
+    expect(tally.takeDue(at(1_000), new Set([a, b, c]))).toEqual([b, c]);
     expect(tally.outcome(at(DEADLINE - 1), DEADLINE)).toBeUndefined();
     expect(() => tally.outcome(at(DEADLINE), DEADLINE)).toThrow(
       expect.objectContaining({ code: 'TIMEOUT', details: { culprits: [], waitingFor: [b] } }),

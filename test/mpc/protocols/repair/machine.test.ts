@@ -278,24 +278,12 @@ describe('a repair', () => {
     }
   });
 
-  it('sends no sigma if a helper omits its link and the threshold is above 2', () => {
-    const net = session((_, start) => ({ ...start, key: { ...start.key, threshold: 3 } }));
+  it('sends no sigma if a helper omits its link', () => {
+    const net = session();
     alterMessages(net, 3, 'delta', ({ link: _, ...delta }) => delta);
     expect(net.run().member(1).outcome).toMatchObject({
-      error: { message: expect.stringContaining('version 0.2 or earlier') },
+      error: { message: expect.stringContaining('a different set of shares') },
     });
-  });
-
-  it('works with helpers of version 0.1, which neither send nor accept a link', () => {
-    const oldHelpers = signers.map(({ peerId }) => peerId);
-    const net = session((_, start) => ({ ...start, oldHelpers }));
-    const links: unknown[] = [];
-    alterMessages(net, 1, 'delta', (delta) => {
-      links.push(delta.link);
-      return delta;
-    });
-    expect(net.run().member(4).outcome).toEqual({ state: 'completed' });
-    expect(links).toEqual([undefined]);
   });
 
   it('ignores messages from another session', () => {

@@ -252,22 +252,6 @@ describe('N1, N2: a nonce pair yields at most one share', () => {
     expectClean(net, pools);
   });
 
-  it("S5: and an older release's report of double use blames nobody", () => {
-    const { net, pools, sealed: signed, sid } = setUp();
-    const issued = pools.issue(net, peer(1), 1);
-    const signers = [1, 2, 3].map(peer);
-    net.begin(peer(5), signed, message);
-    net.runUntil(() => net.node(peer(5)).sessions.has(sid));
-    const [first, second] = [1, 2].map((counter) =>
-      net.seal(peer(1), sid, packageOf(issued, signers, counter)),
-    ) as [Uint8Array, Uint8Array];
-    const evidence = { fault: 'twoUses', first, second } as const;
-    net.inject(peer(4), peer(5), sid, net.seal(peer(4), sid, { kind: 'blame', evidence }));
-    const { ignored, state } = net.machine(peer(5), sid);
-    expect(ignored.map(({ from }) => from)).toEqual([peer(4)]);
-    expect(state.culprits.size).toBe(0);
-  });
-
   it('when the coordinator swaps its points, which consumes the pair without signing', () => {
     const { net, pools, sealed: signed, sid } = setUp();
     const issued = pools.issue(net, peer(1), 1);

@@ -26,8 +26,7 @@ interface Delta extends Header {
   readonly to: number;
   readonly part: Uint8Array;
   /**
-   * The session that dealt the sender's share. Absent if the key still has its original shares, or
-   * if the sender runs version 0.2 or earlier.
+   * The session that dealt the sender's share. Absent if the key still has its original shares.
    */
   readonly link?: SessionId;
 }

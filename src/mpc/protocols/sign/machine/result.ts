@@ -30,7 +30,6 @@ import {
 import type { SigningRequest } from '../../../policy/request.ts';
 import { requestIdOf } from '../../../request-id.ts';
 import { ELEMENT_BYTES, LONGEST_SIGNATURE_BYTES } from '../../../suite-sizes.ts';
-import { suiteTag } from '../../../suite-support.ts';
 import { verifyEcdsa } from '../../../suites/ecdsa.ts';
 import type { Suite } from '../../../suites/types.ts';
 import type { KeyInfo, SignatureResult } from '../../../types.ts';
@@ -299,6 +298,5 @@ export function resultKind(cluster: string, clusterId: ClusterId): RecordKind {
       }
       return { writer: author, type: RESULT_TYPE };
     },
-    needs: (bytes) => suiteTag(openResult(bytes, clusterId).record.suite),
   };
 }
