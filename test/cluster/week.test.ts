@@ -59,8 +59,12 @@ it('A3: after a week offline, self-certifying records resolve and no stale head 
   expect(day - Date.now()).toBeGreaterThan(WEEK_MS - 600_000);
   for (const node of cluster.nodes) {
     for (const [i, address] of lasting.entries()) {
-      const found = await until(`${address} at ${node.name}`, () => resolve(node, address));
-      expect(found).toMatchObject({ stale: false, pin: before[i]!.pin });
+      // A host marks versions as stale until it has caught up with a majority after its start.
+      const found = await until(`${address} is current at ${node.name}`, async () => {
+        const resolved = await resolve(node, address);
+        return !resolved.stale && resolved;
+      });
+      expect(found.pin).toBe(before[i]!.pin);
     }
     await expect(resolve(node, HEAD)).rejects.toMatchObject({ code: 'NOT_FOUND' });
     const old = await resolve(node, `${HEAD}?stale`);
