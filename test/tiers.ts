@@ -3,14 +3,16 @@
  *
  *   quick     `npm test`, which is also the first test step of `.ci/run`
  *   ci        `npm run test:ci`, the second step of `.ci/run`
- *   extended  `npm run test:extended`, which `.ci/run` leaves out
+ *   extended  `npm run test:extended`, of which `npm run test:ci` runs a part for each commit
  *
- * CI runs every file that is not listed in `EXTENDED`. An unlisted file is `ci` if it starts daemons
- * or is named `*.long.test.ts`, and `quick` otherwise.
+ * An unlisted file is `ci` if it starts daemons or is named `*.long.test.ts`, and `quick` otherwise.
  *
  * Files are named by their path below `test/`, without `.test.ts`.
  */
-import { globSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { partOf } from './support/sample.ts';
+import type { Times } from './support/times/slower.ts';
 
 export const TIERS = ['quick', 'ci', 'extended'] as const;
 export type Tier = (typeof TIERS)[number];
@@ -78,49 +80,47 @@ export const CI: readonly string[] = [
   'ucxl/versions/voters',
 ];
 
-/**
- * Files that CI leaves out. Each maps to a file that tests the same feature in CI, with real daemons
- * if the omitted file uses them.
- */
-export const EXTENDED: Readonly<Record<string, string>> = {
-  'cluster/abuse': 'cluster/process',
-  'cluster/admission': 'daemons/roster',
-  'cluster/read-after-write': 'daemons/main-job',
-  'cluster/churn': 'daemons/roster',
-  'cluster/clocks': 'lan/reach',
-  'cluster/consent': 'cluster/key-conflicts',
-  'cluster/election': 'daemons/roster',
-  'cluster/failover': 'daemons/roster',
-  'cluster/faulty-member': 'cluster/greedy-writer',
-  'cluster/enrollment': 'cluster/roles',
-  'cluster/health': 'cluster/backup',
-  'cluster/key-lifecycle': 'cluster/faults-same-holders',
-  'cluster/load': 'daemons/main-job',
-  'cluster/npm': 'cluster/deb',
-  'cluster/disk-rollback': 'cluster/backup',
-  'cluster/nonce-reuse': 'cluster/nonces',
-  'cluster/session-reports': 'daemons/registry',
-  'cluster/recipes': 'daemons/agent',
-  'cluster/records': 'cluster/content',
-  'cluster/scenarios': 'cluster/backends',
-  'cluster/uses': 'cluster/pages',
-  'cluster/week': 'cluster/compat',
-  'daemons/client': 'lan/documented',
-  'daemons/faults': 'cluster/faults-same-holders',
-  'daemons/requests': 'daemons/main-job',
-  'lan/containers': 'cluster/deb',
-  'lan/doctor': 'lan/reach',
-  'lan/mdns': 'daemons/lan',
-  'lan/package': 'cluster/deb',
-  'lan/partition': 'cluster/faults-new-holders',
-  'lan/power-cut': 'daemons/lan',
-  'lan/records': 'cluster/content',
-  'lan/versions': 'cluster/pages',
-  'sim/seeds.long': 'sim/sessions',
-  'ucxl/versions/contents.long': 'ucxl/versions/contents',
-};
+/** Files that are too slow to run on every commit. CI runs one part of them (`extendedParts`). */
+export const EXTENDED: readonly string[] = [
+  'cluster/abuse',
+  'cluster/admission',
+  'cluster/churn',
+  'cluster/clocks',
+  'cluster/consent',
+  'cluster/disk-rollback',
+  'cluster/election',
+  'cluster/enrollment',
+  'cluster/faulty-member',
+  'cluster/health',
+  'cluster/key-lifecycle',
+  'cluster/load',
+  'cluster/npm',
+  'cluster/read-after-write',
+  'cluster/recipes',
+  'cluster/records',
+  'cluster/scenarios',
+  'cluster/session-reports',
+  'cluster/uses',
+  'cluster/week',
+  'daemons/client',
+  'daemons/faults',
+  'daemons/requests',
+  'lan/containers',
+  'lan/doctor',
+  'lan/mdns',
+  'lan/package',
+  'lan/power-cut',
+  'lan/records',
+  'lan/versions',
+  'sim/seeds.long',
+  'ucxl/versions/contents.long',
+];
 
-/** Files of which CI runs a sample (`TEST_FAULTS_SAMPLE`). The extended tier runs them in full. */
+const EXTENDED_PARTS = 10;
+/** The duration of a file that is not yet in `times.json`. */
+const ASSUMED_SECONDS = 60;
+
+/** Files of which CI runs a sample (`TEST_SAMPLE`). The extended tier runs them in full. */
 export const SAMPLED: readonly string[] = [
   'cluster/faults-new-holders',
   'cluster/faults-same-holders',
@@ -129,24 +129,46 @@ export const SAMPLED: readonly string[] = [
 export function tierOf(name: string): Tier {
   if (QUICK.includes(name)) return 'quick';
   if (CI.includes(name)) return 'ci';
-  if (Object.hasOwn(EXTENDED, name)) return 'extended';
+  if (EXTENDED.includes(name)) return 'extended';
   return startsDaemons(name) || name.endsWith('.long') ? 'ci' : 'quick';
 }
 
-export const startsDaemons = (name: string): boolean => /^(?:daemons|cluster|lan)\//.test(name);
+const startsDaemons = (name: string): boolean => /^(?:daemons|cluster|lan)\//.test(name);
+
+/** Splits the extended tier into parts of similar duration, placing the longest files first. */
+export function extendedParts(): readonly (readonly string[])[] {
+  const times: Times = JSON.parse(readFileSync(join(import.meta.dirname, 'times.json'), 'utf8'));
+  const secondsOf = (names: readonly string[]): number =>
+    names.reduce((sum, name) => sum + (times[`${name}.test.ts`]?.wall ?? ASSUMED_SECONDS), 0);
+  const parts = Array.from({ length: EXTENDED_PARTS }, (): string[] => []);
+  for (const name of EXTENDED.toSorted((a, b) => secondsOf([b]) - secondsOf([a]))) {
+    const shortest = parts.reduce((a, b) => (secondsOf(b) < secondsOf(a) ? b : a));
+    shortest.push(name);
+  }
+  return parts;
+}
+
+/** The files of other tiers that a run of one tier includes. */
+function addedTo(tier: string, commit: string | undefined): readonly string[] {
+  if (tier === 'extended') return SAMPLED;
+  if (tier !== 'ci' || commit === undefined) return [];
+  return extendedParts()[partOf(commit, EXTENDED_PARTS)] ?? [];
+}
 
 /**
  * The paths of the test files that a run of one tier excludes.
  * @param tier the value of `TEST_TIER`; without one, nothing is excluded.
+ * @param commit selects the part of the extended tier that the ci tier includes.
  * @throws if there is no such tier.
  */
-export function excludedFrom(tier: string | undefined): string[] {
+export function excludedFrom(tier: string | undefined, commit?: string): string[] {
   if (tier === undefined) return [];
   if (!TIERS.some((known) => known === tier)) {
     throw new Error(`TEST_TIER is "${tier}", but must be one of: ${TIERS.join(', ')}`);
   }
+  const added = addedTo(tier, commit);
   return globSync('**/*.test.ts', { cwd: import.meta.dirname })
     .map((file) => file.replace(/\.test\.ts$/, ''))
-    .filter((name) => tierOf(name) !== tier && !(tier === 'extended' && SAMPLED.includes(name)))
+    .filter((name) => tierOf(name) !== tier && !added.includes(name))
     .map((name) => `test/${name}.test.ts`);
 }

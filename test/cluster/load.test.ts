@@ -1,8 +1,7 @@
 /**
- * Load test: thousands of signatures while daemons are killed and restarted. It runs only if
- * `TEST_SIGNATURES` sets the number of signatures per key, for example 10000. `TEST_SEED` repeats
- * the kill schedule, as far as real timing allows. `TEST_SUITES` selects some of the suites, for
- * example `ecdsa-p256,ecdsa-secp256k1`.
+ * Load test: signatures while daemons are killed and restarted. `TEST_SIGNATURES` sets the number of
+ * signatures per key, for example 10000. `TEST_SEED` repeats the kill schedule, as far as real timing
+ * allows. `TEST_SUITES` selects some of the suites, for example `ecdsa-p256,ecdsa-secp256k1`.
  */
 import { afterEach, expect, it } from 'vitest';
 import { quantiles, round } from '../../bench/stats.ts';
@@ -14,12 +13,11 @@ import { diskOf, GAUGED, type Memory, memoryOf, rowsOf } from '../support/load/g
 import { Killer } from '../support/load/killer.ts';
 import { timelineOf } from '../support/load/timeline.ts';
 
-const SIGNATURES = Number(process.env.TEST_SIGNATURES ?? 0);
-if (SIGNATURES === 0) console.warn('skipped: signatures under fire, set TEST_SIGNATURES=10000');
+const SIGNATURES = Number(process.env.TEST_SIGNATURES ?? 200);
 const SEED = Number(process.env.TEST_SEED ?? Date.now() % 1_000_000);
 const SUITES = (process.env.TEST_SUITES ?? 'ed25519,ecdsa-secp256k1,ecdsa-p256').split(',');
 const IN_FLIGHT = 8;
-const RUN_MS = Math.max(25_000, SIGNATURES * 30);
+const RUN_MS = Math.max(15_000, SIGNATURES * 30);
 const DEADLINE_MS = 30_000;
 /** Mean time between kills, in ms. On two cores, each restart delays many signatures. */
 const KILL_EVERY_MS = SIGNATURES > 1_000 ? 8_000 : 3_000;
@@ -150,7 +148,7 @@ function check(shape: readonly number[], fire: Fire): void {
   expect(failed.length, failed.join('\n')).toBeLessThanOrEqual(SIGNATURES / 1_000);
 }
 
-it.skipIf(SIGNATURES === 0).each(SUITES)(
+it.each(SUITES)(
   'S3, S6, P2: %s 3-of-5, four of five daemons are killed at random: no signature wrong or lost',
   LONG,
   async (suite) => {
@@ -161,7 +159,7 @@ it.skipIf(SIGNATURES === 0).each(SUITES)(
   },
 );
 
-it.skipIf(SIGNATURES === 0).each(SUITES)(
+it.each(SUITES)(
   'S3, S6, P2: %s 2-of-3, every daemon is killed at random: no signature wrong or lost',
   LONG,
   async (suite) => {

@@ -153,9 +153,10 @@ describe('signed releases', () => {
     gpg: steps('releases:gpg'),
     sqv: steps('releases:sqv'),
     gpgv: steps('releases:gpgv'),
-  }).filter(([program]) => !isMissing(program));
+  });
+  const lacksVerifier = verifiers.some(([program]) => isMissing(program));
 
-  it('verify with standard tools, unless they were altered', async () => {
+  it.skipIf(lacksVerifier)('verify with standard tools, unless they were altered', async () => {
     await type(n1, steps('releases:key'));
     await inEachFailureMode(async () => {
       // Larger than a single message between hosts.

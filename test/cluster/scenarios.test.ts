@@ -67,8 +67,8 @@ async function restartOn(word: BackendName): Promise<void> {
   await cluster.meshed();
 }
 
-/** R130: the guarantees that hold for every component on every backend. */
-describe('R130: a component serves requests, counts them and reports its health', () => {
+/** The guarantees that hold for every component on every backend. */
+describe('a component serves requests, counts them and reports its health', () => {
   const NAMES = { local: 'mock', dht: 'real', hybrid: 'hybrid' } as const;
   /** Makes the component do work that `hybrid` routes to the network when it is available. */
   const use = async (component: Component, kept: PutResponse): Promise<void> => {

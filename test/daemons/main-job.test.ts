@@ -105,7 +105,7 @@ describe('five daemons and an observer', () => {
     }
   });
 
-  it('signers 1, 3 and 5 make a signature that openssl accepts', async () => {
+  it('signers 1, 3 and 5 make a signature that openssl accepts', async ({ skip }) => {
     await Promise.all([2, 4].map((index) => byIndex(key, index).kill()));
     const asked = byIndex(key, 3);
     const out = join(cluster.home, 'signature');
@@ -120,7 +120,7 @@ describe('five daemons and an observer', () => {
     const signature = Buffer.from(signed.signature, 'hex');
     expect(nodeVerify(null, readFileSync(file), createPublicKey(pem.stdout), signature)).toBe(true);
     // Later tests need the signature, so skip only this part.
-    if (lacks('openssl')) return;
+    skip(lacks('openssl'));
     const check = ['pkeyutl', '-verify', '-pubin', '-inkey', pemFile, '-rawin'];
     const good = await run('openssl', [...check, '-in', file, '-sigfile', out]);
     expect(good.stdout + good.stderr).toMatch(/Verified Successfully/);

@@ -1,14 +1,13 @@
 /** Checks the links between documentation pages, and the references to them from other files. */
-import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, globSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { pages, readPage } from '../support/pages.ts';
 
-const trackedFiles = (...patterns: readonly string[]): readonly string[] =>
-  execFileSync('git', ['ls-files', '--', ...patterns], { encoding: 'utf8' })
-    .split('\n')
-    .filter((file) => existsSync(file));
+const filesMatching = (pattern: string): readonly string[] =>
+  globSync(pattern, { exclude: ['node_modules', 'build', 'coverage', 'dist'] }).filter((file) =>
+    statSync(file).isFile(),
+  );
 
 const withoutBlocks = (page: string): string =>
   readPage(page).replaceAll(/^ *```[\s\S]*?^ *```$/gm, '');
@@ -32,7 +31,7 @@ const exists = (file: string, anchor: string | undefined): boolean =>
   existsSync(file) && (anchor === undefined || anchorsOf(file).includes(anchor));
 
 it('every link has a target', () => {
-  const broken = [...new Set([...pages(), ...trackedFiles('*.md')])].flatMap((page) =>
+  const broken = filesMatching('**/*.md').flatMap((page) =>
     linksOf(page)
       .filter(({ file, anchor }) => !exists(file, anchor))
       .map(({ file, anchor = '' }) => `${page}: ${file}#${anchor}`),
@@ -41,11 +40,10 @@ it('every link has a target', () => {
 });
 
 it('every page that the source or a deployment file mentions exists', () => {
-  const broken = trackedFiles('src', 'bootstrap', 'deploy', 'packaging', 'scripts').flatMap(
-    (source) =>
-      [...readPage(source).matchAll(/(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
-        .filter(([, file = '', anchor]) => !exists(file, anchor))
-        .map(([mention]) => `${source}: ${mention}`),
+  const broken = filesMatching('{src,bootstrap,deploy,packaging,scripts}/**').flatMap((source) =>
+    [...readPage(source).matchAll(/(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
+      .filter(([, file = '', anchor]) => !exists(file, anchor))
+      .map(([mention]) => `${source}: ${mention}`),
   );
   expect(broken).toEqual([]);
 });

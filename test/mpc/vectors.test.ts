@@ -2,7 +2,7 @@
  * Runs published FROST test vectors through the `FrostSuite` interface. The vector files are not in the
  * repository, and the tests are skipped without them.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { fromHex, sha256, toHex } from '../../src/base/bytes.ts';
@@ -17,13 +17,12 @@ import type {
   SigningKey,
 } from '../../src/mpc/suites/types.ts';
 import { FROST_SUITES, type FrostSuiteName } from '../../src/mpc/types.ts';
+import { lacksVectors, VECTORS } from '../support/vectors.ts';
 import { keyOf, range } from './suites/keys.ts';
 
-const folder = resolve(import.meta.dirname, '../../../shared/vectors');
-const missing = !existsSync(folder);
-if (missing) console.warn('skipped: no test vectors in ../shared/vectors beside the checkout');
+const missing = lacksVectors();
 
-const read = (file: string) => readFileSync(resolve(folder, file), 'utf8');
+const read = (file: string) => readFileSync(resolve(VECTORS, file), 'utf8');
 const hex = (text: string): Uint8Array => fromHex(text)!;
 
 /** Returns a random source that replays the given bytes in order. */

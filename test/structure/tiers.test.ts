@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { beforeAll, describe, expect, it } from 'vitest';
-import { CI, EXTENDED, excludedFrom, QUICK, SAMPLED, startsDaemons, tierOf } from '../tiers.ts';
+import { describe, expect, it } from 'vitest';
+import { CI, EXTENDED, excludedFrom, extendedParts, QUICK, SAMPLED, tierOf } from '../tiers.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
@@ -15,63 +15,68 @@ const onDisk = globSync('{bench,bin,bootstrap,packaging,scripts,src,test}/**/*.{
   cwd: root,
 }).sort();
 
+/** The part of the extended tier that these tests select. */
+const PART = 3;
+
 /** The files that an npm script runs. A file that belongs to two projects appears twice. */
 async function filesOf(script: string): Promise<string[]> {
   const command: string = JSON.parse(read('package.json')).scripts[script];
-  expect(command).toMatch(/vitest run$/);
-  const list = command.replace(/vitest run$/, '"$0" "$1" list --filesOnly --json');
+  expect(command).toContain('vitest run');
+  const list = `${command.replace('vitest run', '"$0" "$1" list')} --filesOnly --json`;
   const vitest = join(root, 'node_modules/vitest/vitest.mjs');
   const { stdout } = await promisify(execFile)('sh', ['-c', list, process.execPath, vitest], {
     cwd: root,
+    env: { ...process.env, TEST_TIER: undefined, TEST_SAMPLE: `000000${PART}` },
   });
   return (JSON.parse(stdout) as { file: string }[]).map(({ file }) => relative(root, file));
 }
 
 describe('the npm scripts', () => {
-  let inCi: string[];
-  let extended: string[];
-
-  beforeAll(async () => {
-    inCi = [...(await filesOf('test')), ...(await filesOf('test:ci'))];
-    extended = await filesOf('test:extended');
-  });
-
-  it('run every test file once, and only the sampled files again', () => {
+  it('run every file in CI once, except for the other parts of the extended tier', async () => {
+    const inCi = [...(await filesOf('test')), ...(await filesOf('test:ci'))];
+    const omitted = extendedParts().toSpliced(PART, 1).flat().map(pathOf);
     expect(onDisk.length).toBeGreaterThan(400);
-    expect([...inCi, ...extended].sort()).toEqual([...onDisk, ...SAMPLED.map(pathOf)].sort());
+    expect([...inCi, ...omitted].sort()).toEqual(onDisk);
   });
 
-  it('leave a file out of CI only if it is listed as extended', () => {
-    const omitted = onDisk.filter((file) => !inCi.includes(file));
-    expect(omitted).toEqual(Object.keys(EXTENDED).map(pathOf).sort());
+  it('run the sampled files again in the extended tier', async () => {
+    const files = await filesOf('test:extended');
+    expect(files.sort()).toEqual([...EXTENDED, ...SAMPLED].map(pathOf).sort());
   });
 
-  it('run an equivalent test in CI for every file that is left out', () => {
-    const missing = Object.entries(EXTENDED).filter(
-      ([omitted, instead]) =>
-        !inCi.includes(pathOf(instead)) || (startsDaemons(omitted) && !startsDaemons(instead)),
-    );
-    expect(missing).toEqual([]);
-  });
-
-  it('run the compatibility, upgrade and demo tests in CI', () => {
-    const required = onDisk.filter((file) => /compat|upgrade|\/old-|\/demo\./.test(file));
-    expect(inCi).toEqual(expect.arrayContaining([...required, pathOf('cluster/versions')]));
-  });
-
-  it('include the coverage check of the election, whose failure fails .ci/run', () => {
-    expect(read('.ci/run')).toContain('\nnpm run coverage:election || status=1\n');
+  it('run every file once before a release', async () => {
+    const files = [...(await filesOf('test:covered')), ...(await filesOf('test:rest'))];
+    expect(files.sort()).toEqual(onDisk);
   });
 
   it('are called by .ci/run', () => {
-    expect(read('.ci/run').match(/npm (?:run )?test\S*/g)).toEqual(['npm test', 'npm run test:ci']);
+    expect(read('.ci/run').match(/(?<=^ *(?:counted_)?step npm (?:run )?)\S+$/gm)).toEqual([
+      ...['test:covered', 'test:rest', 'test', 'test:ci', 'coverage:election'],
+    ]);
   });
 });
 
 describe('the tier lists', () => {
   it('name only files that exist, each once', () => {
-    const listed = [...QUICK, ...CI, ...Object.keys(EXTENDED), ...SAMPLED].map(pathOf).sort();
+    const listed = [...QUICK, ...CI, ...EXTENDED, ...SAMPLED].map(pathOf).sort();
     expect(listed).toEqual(onDisk.filter((file) => listed.includes(file)));
+  });
+
+  it('put every extended file into one part, and leave no part empty', () => {
+    expect(extendedParts().flat().sort()).toEqual(EXTENDED.toSorted());
+    expect(extendedParts()).not.toContainEqual([]);
+  });
+
+  it.each([
+    'cluster/compat',
+    'cluster/demo',
+    'cluster/failover',
+    'cluster/nonce-reuse',
+    'cluster/upgrade',
+    'lan/partition',
+  ])('run %s for every commit', (name) => {
+    expect(onDisk).toContain(pathOf(name));
+    expect(tierOf(name)).toBe('ci');
   });
 
   it.each([

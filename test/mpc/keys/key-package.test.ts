@@ -1,5 +1,5 @@
 /** Tests reading and writing the key files of the Zcash Foundation's FROST library. */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -20,11 +20,11 @@ import {
 } from '../../../src/mpc/keys/key-package.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import { FROST_SUITES, type FrostSuiteName } from '../../../src/mpc/types.ts';
+import { lacksVectors, VECTORS } from '../../support/vectors.ts';
 import { makeKey } from '../suites/keys.ts';
 
-const folder = resolve(import.meta.dirname, '../../../../shared/vectors/zf-frost');
-const missing = !existsSync(folder);
-if (missing) console.warn('skipped: no test vectors in ../shared/vectors beside the checkout');
+const folder = resolve(VECTORS, 'zf-frost');
+const missing = lacksVectors();
 
 /** The last line of a snapshot file is the library's output in hex. */
 function snapshot(suite: FrostSuiteName, name: string): Uint8Array {

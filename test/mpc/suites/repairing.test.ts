@@ -1,5 +1,5 @@
 /** Tests the arithmetic of share repair for all suites. */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { fromHex, toHex } from '../../../src/base/bytes.ts';
@@ -7,11 +7,11 @@ import { reveal } from '../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import type { FrostSuite } from '../../../src/mpc/suites/types.ts';
 import { FROST_SUITES } from '../../../src/mpc/types.ts';
+import { lacksVectors, VECTORS } from '../../support/vectors.ts';
 import { type MadeKey, makeKey, systemRandom } from './keys.ts';
 
-const folder = resolve(import.meta.dirname, '../../../../shared/vectors/zf-frost');
-const missing = !existsSync(folder);
-if (missing) console.warn('skipped: no test vectors in ../shared/vectors beside the checkout');
+const folder = resolve(VECTORS, 'zf-frost');
+const missing = lacksVectors();
 
 type Parts = ReadonlyMap<number, ReadonlyMap<number, Uint8Array>>;
 

@@ -1,4 +1,5 @@
 /** Splits the fault list into five parts, of which CI runs one per commit. */
+import { partOf } from '../sample.ts';
 
 export const SAMPLE_PARTS = 5;
 
@@ -10,10 +11,6 @@ export const SAMPLE_PARTS = 5;
  */
 export function faultSample(commit: string | undefined): (cell: number, step: number) => boolean {
   if (commit === undefined) return () => true;
-  if (!/^[0-9a-f]{7,}$/.test(commit)) {
-    throw new Error(`TEST_FAULTS_SAMPLE is "${commit}", but must be a commit hash`);
-  }
-  // An abbreviated hash selects the same part as the full one.
-  const part = Number.parseInt(commit.slice(0, 7), 16) % SAMPLE_PARTS;
+  const part = partOf(commit, SAMPLE_PARTS);
   return (cell, step) => (cell + step) % SAMPLE_PARTS === part;
 }

@@ -7,10 +7,11 @@
  * four. `TEST_FAULTS_SEED` selects other steps, and `TEST_FAULTS_SIZES=3,5,7` sets the cluster
  * sizes.
  *
- * `TEST_FAULTS_SAMPLE=COMMIT` injects only a fifth of those faults, chosen by the commit hash.
+ * `TEST_SAMPLE=COMMIT` injects only a fifth of those faults, chosen by the commit hash.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { quantiles } from '../../../bench/stats.ts';
+import { SAMPLE_COMMIT } from '../sample.ts';
 import { type Case, GUARANTEE_MS, injectNear, limitOf, type Outcome } from './loop.ts';
 import { NO_FAULT_TTL_MS, newKey, type Protocol, thresholdOf } from './protocols.ts';
 import { cutMissing, type Fault, FaultRig } from './rig.ts';
@@ -22,8 +23,7 @@ if (cutMissing !== undefined) console.warn(`skipped: cables that go dead: ${cutM
 
 const { TEST_FAULTS: ASKED, TEST_FAULTS_SEED = '1', TEST_FAULTS_SIZES = '3' } = process.env;
 const SEED = Number(TEST_FAULTS_SEED);
-const COMMIT = process.env.TEST_FAULTS_SAMPLE || undefined;
-const isSampled = faultSample(COMMIT);
+const isSampled = faultSample(SAMPLE_COMMIT);
 /** By cluster size: the default run tries one in N combinations of protocol, role and fault. */
 const THINNED: ReadonlyMap<number, number> = new Map([
   [5, 4],
@@ -87,8 +87,8 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
     return fresh;
   }
   beforeAll(() => {
-    if (COMMIT === undefined) return;
-    const command = `TEST_FAULTS_SAMPLE=${COMMIT} npx vitest run test/cluster/faults-`;
+    if (SAMPLE_COMMIT === undefined) return;
+    const command = `TEST_SAMPLE=${SAMPLE_COMMIT} npx vitest run test/cluster/faults-`;
     console.log(`Injecting one fault in ${SAMPLE_PARTS}. To repeat this selection: ${command}`);
   });
   afterEach(async () => {
@@ -158,7 +158,9 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
   it.skipIf(ASKED !== undefined || size !== 3)(`covers at least ${listed} faults`, () => {
     expect(planned).toBeGreaterThanOrEqual(listed);
     // The size of a sample varies around a fifth, so require half of that.
-    expect(tried).toBeGreaterThanOrEqual(COMMIT === undefined ? listed : listed / SAMPLE_PARTS / 2);
+    expect(tried).toBeGreaterThanOrEqual(
+      SAMPLE_COMMIT === undefined ? listed : listed / SAMPLE_PARTS / 2,
+    );
   });
 }
 

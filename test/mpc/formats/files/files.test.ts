@@ -38,10 +38,12 @@ describe.each(Object.entries(TOOL_FILES))('files written by %s', (tool, files) =
     for (const pair of [files, windows, short]) expect(check(pair).valid).toBe(true);
     expect(check(files, Buffer.from('hello')).valid).toBe(false);
   });
+});
 
-  const isOpenPgp = tool.startsWith('gpg');
+const PLAIN_FILES = Object.entries(TOOL_FILES).filter(([tool]) => !tool.startsWith('gpg'));
 
-  it.skipIf(isOpenPgp)('are rejected after any change to the key or the signed data', () => {
+describe.each(PLAIN_FILES)('files written by %s', (_, files) => {
+  it('are rejected after any change to the key or the signed data', () => {
     for (const part of ['key', 'signature'] as const) {
       const text = files[part];
       // The first line of a minisign or signify file and the comment of an SSH key are not signed.
