@@ -44,7 +44,7 @@ import { DIAL_TIMEOUT_MS } from './peering/peering-core.ts';
 import { PingService } from './ping.ts';
 import { relayTransport } from './relay.ts';
 import { type HttpHandler, sharedPort } from './shared-port.ts';
-import { withNoiseTuning } from './wire/noise-tuning.ts';
+import { noiseCrypto } from './wire/noise-crypto.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
 import { type StreamOpener, StreamPool } from './wire/stream-pool.ts';
 import { sendFewerWindowUpdates } from './wire/window-updates.ts';
@@ -130,7 +130,7 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
       deps.onHttp === undefined ? tcp() : sharedPort(tcp(), deps.onHttp),
       relayTransport(options.names.relay, deps),
     ],
-    connectionEncrypters: [withWriteCoalescing(withNoiseTuning(noise()))],
+    connectionEncrypters: [withWriteCoalescing(noise({ crypto: noiseCrypto() }))],
     // The connection monitor already keeps the connections to members alive.
     streamMuxers: [yamux({ enableKeepAlive: false })],
     connectionGater: { denyDialPeer: (peer) => !deps.mayDial(idOf(peer)), ...limitHandshakes() },

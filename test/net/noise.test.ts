@@ -1,21 +1,21 @@
 /**
- * Checks that our Noise package interoperates with `@libp2p/noise`, which releases up to 0.2.0 use.
+ * Checks our Noise ciphers against a second implementation of the protocol, `@libp2p/noise`.
  */
 import { randomBytes } from 'node:crypto';
 import { noise } from '@chainsafe/libp2p-noise';
-import { noise as releasedNoise } from '@libp2p/noise';
+import { noise as referenceNoise } from '@libp2p/noise';
 import { tcp } from '@libp2p/tcp';
 import { yamux } from '@libp2p/yamux';
 import { createLibp2p, type Libp2pOptions } from 'libp2p';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { nativeSodium } from '../../src/base/native-sodium.ts';
-import { withNoiseTuning } from '../../src/net/wire/noise-tuning.ts';
+import { noiseCrypto } from '../../src/net/wire/noise-crypto.ts';
 import { withWriteCoalescing } from '../../src/net/wire/write-coalescing.ts';
 
 const PROTOCOL = '/test/echo/1';
 const ENCRYPTERS = {
-  current: [withWriteCoalescing(withNoiseTuning(noise()))],
-  released: [withWriteCoalescing(releasedNoise())],
+  bzzz: [withWriteCoalescing(noise({ crypto: noiseCrypto() }))],
+  reference: [withWriteCoalescing(referenceNoise())],
 } satisfies Record<string, Libp2pOptions['connectionEncrypters']>;
 
 async function host(version: keyof typeof ENCRYPTERS) {
@@ -30,8 +30,8 @@ async function host(version: keyof typeof ENCRYPTERS) {
 }
 
 it.each([
-  ['current', 'released'],
-  ['released', 'current'],
+  ['bzzz', 'reference'],
+  ['reference', 'bzzz'],
 ] as const)('a %s host dials a %s host and exchanges data', async (from, to) => {
   const [dialer, listener] = await Promise.all([host(from), host(to)]);
   await listener.handle(PROTOCOL, (stream) => {
@@ -59,21 +59,18 @@ it.skipIf(addon === undefined)('encrypts and decrypts short messages with libsod
   const encrypt = vi.spyOn(addon!, 'crypto_aead_chacha20poly1305_ietf_encrypt');
   const decrypt = vi.spyOn(addon!, 'crypto_aead_chacha20poly1305_ietf_decrypt');
   onTestFinished(() => void vi.restoreAllMocks());
-  const [dialer, listener] = await Promise.all([host('current'), host('released')]);
+  const [dialer, listener] = await Promise.all([host('bzzz'), host('reference')]);
   await dialer.dial(listener.getMultiaddrs());
   expect(encrypt).toHaveBeenCalled();
   expect(decrypt).toHaveBeenCalled();
 });
 
 it.each([10, 20_000])('rejects a modified message of %d bytes', (length) => {
-  type Cipher = (...args: Uint8Array[]) => { subarray(): Uint8Array };
-  const components = { logger: { forComponent: () => () => {} } };
-  const encrypter = withNoiseTuning(noise())(components as never);
-  const { encrypt, decrypt } = Reflect.get(encrypter, 'crypto') as Record<string, Cipher>;
+  const { chaCha20Poly1305Encrypt: encrypt, chaCha20Poly1305Decrypt: decrypt } = noiseCrypto();
   const [message, nonce, associated, key] = [length, 12, 32, 32].map((size) => randomBytes(size));
-  const sealed = Buffer.from(encrypt!(message!, nonce!, associated!, key!).subarray());
+  const sealed = Buffer.from(encrypt(message!, nonce!, associated!, key!).subarray());
   const open = (bytes: Uint8Array, data = associated!) =>
-    Buffer.from(decrypt!(bytes, nonce!, data, key!).subarray());
+    Buffer.from(decrypt(bytes, nonce!, data, key!).subarray());
   expect(open(sealed)).toEqual(message);
   expect(() => open(sealed, randomBytes(32))).toThrow();
   expect(() => open(sealed.subarray(0, 15))).toThrow();
