@@ -6,7 +6,10 @@ import { describe, expect, it } from 'vitest';
 import { TOPIC_BUDGETS } from '../../src/base/budgets.ts';
 import { fromHex, toHex } from '../../src/base/bytes.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
+import { equalSecrets } from '../support/secret.ts';
 import { PROTOCOLS, RECORDED, SAMPLES, TOPICS, unrecorded } from './wire/samples.ts';
+
+expect.addEqualityTesters([equalSecrets]);
 
 /** Their frames are defined by libp2p. The payloads of gossip are sampled by topic. */
 const LIBP2P_PROTOCOLS = ['gossip'];

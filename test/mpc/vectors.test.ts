@@ -194,11 +194,11 @@ describe.skipIf(missing)('key generation vectors (Zcash Foundation)', () => {
         range(3).flatMap((j) => (j === index ? [] : [[j, rounds[j - 1]!] as const])),
       );
       const dealt = suite.dkgRound2(own.secret, others);
-      const received = new Map<number, Uint8Array>();
+      const received = new Map<number, Secret>();
       for (const j of others.keys()) {
         // The vectors list subshares by receiver and then by dealer index.
-        expect(toHex(dealt.get(j)!)).toBe(parties[j - 1]!.signing_shares[String(index)]);
-        const subshare = hex(party.signing_shares[String(j)]!);
+        expect(toHex(reveal(dealt.get(j)!))).toBe(parties[j - 1]!.signing_shares[String(index)]);
+        const subshare = new Secret(hex(party.signing_shares[String(j)]!));
         expect(suite.verifySubshare(rounds[j - 1]!.commitments, index, subshare)).toBe(true);
         received.set(j, subshare);
       }

@@ -13,7 +13,10 @@ import { beginRun, formatFile } from '../../src/storage/format.ts';
 import { openShares } from '../../src/storage/shares.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
+import { equalSecrets } from '../support/secret.ts';
 import { quietLogger } from '../support/world.ts';
+
+expect.addEqualityTesters([equalSecrets]);
 
 /**
  * Files are searched for windows of this size that overlap by half, so any 24-byte run is found.

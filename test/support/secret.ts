@@ -1,7 +1,6 @@
 /** Helpers for assertions about secrets, whose contents `toEqual` cannot see. */
 import { BzzzError } from '../../src/base/errors.ts';
-import { reveal, type Secret } from '../../src/mpc/secret.ts';
-import type { KeyShare } from '../../src/mpc/types.ts';
+import { reveal, Secret } from '../../src/mpc/secret.ts';
 
 export function isWiped(secret: Secret): boolean {
   try {
@@ -13,10 +12,6 @@ export function isWiped(secret: Secret): boolean {
   }
 }
 
-/** Returns a share with a plain copy of its bytes. */
-export const plainShare = <T extends KeyShare>(
-  share: T,
-): Omit<T, 'signingShare'> & { readonly signingShare: Uint8Array } => ({
-  ...share,
-  signingShare: reveal(share.signingShare.copy()),
-});
+/** For `expect.addEqualityTesters`: compares secrets by their bytes. */
+export const equalSecrets = (a: unknown, b: unknown): boolean | undefined =>
+  a instanceof Secret && b instanceof Secret ? a.equals(b) : undefined;

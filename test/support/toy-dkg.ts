@@ -97,10 +97,13 @@ export function toyDkg(): FrostSuite {
     },
     dkgRound2(secret, others) {
       const { c } = opened(secret);
-      return new Map([...others.keys()].map((i) => [i, scalarBytes(evaluate(c, i))]));
+      return new Map([...others.keys()].map((i) => [i, new Secret(scalarBytes(evaluate(c, i)))]));
     },
     verifySubshare(commitments, receiver, subshare) {
-      return equalBytes(subshare, scalarBytes(evaluate(commitments.map(elementOf), receiver)));
+      return equalBytes(
+        reveal(subshare),
+        scalarBytes(evaluate(commitments.map(elementOf), receiver)),
+      );
     },
     dkgFinish(secret, others, subshares) {
       const { index, c } = opened(secret);
@@ -108,7 +111,7 @@ export function toyDkg(): FrostSuite {
       const own: DkgRound1 = { commitments: c.map(scalarBytes), proof: new Uint8Array() };
       const rounds = [...others, [index, own] as const].sort(([a], [b]) => a - b);
       const share = [...subshares.values()].reduce(
-        (sum, bytes) => sum + numberOf(bytes),
+        (sum, bytes) => sum + numberOf(reveal(bytes)),
         evaluate(c, index),
       );
       return {
@@ -142,7 +145,7 @@ export function toyDkg(): FrostSuite {
       const constant = mod(numberOf(reveal(share.signingShare)) * lambda(share.index, dealers));
       const c = [constant, ...Array.from({ length: threshold - 1 }, () => randomScalar(random))];
       const indices = Array.from({ length: parties }, (_, i) => i + 1);
-      const subshares = new Map(indices.map((i) => [i, scalarBytes(evaluate(c, i))]));
+      const subshares = new Map(indices.map((i) => [i, new Secret(scalarBytes(evaluate(c, i)))]));
       return { commitments: c.map(scalarBytes), subshares };
     },
     checkDeal(key, dealers, dealer, threshold, commitments) {
@@ -152,7 +155,10 @@ export function toyDkg(): FrostSuite {
       if (first !== mod(held * lambda(dealer, dealers))) throw bad('toy deal of another share');
     },
     reshareFinish(index, subshares) {
-      const sum = [...subshares.values()].reduce((total, bytes) => total + numberOf(bytes), 0n);
+      const sum = [...subshares.values()].reduce(
+        (total, bytes) => total + numberOf(reveal(bytes)),
+        0n,
+      );
       return { index, signingShare: new Secret(scalarBytes(sum)) };
     },
     resharePublic(key, threshold, parties, deals) {
@@ -169,12 +175,21 @@ export function toyDkg(): FrostSuite {
       const whole = mod(numberOf(reveal(share.signingShare)) * weight(share.index, helpers, lost));
       const parts = helpers.slice(1).map(() => randomScalar(random));
       const rest = parts.reduce((left, part) => mod(left - part), whole);
-      return new Map(helpers.map((i, at) => [i, scalarBytes(at === 0 ? rest : parts[at - 1]!)]));
+      return new Map(
+        helpers.map((i, at) => [i, new Secret(scalarBytes(at === 0 ? rest : parts[at - 1]!))]),
+      );
     },
     repairSigma: (deltas) =>
-      scalarBytes([...deltas.values()].reduce((sum, part) => mod(sum + numberOf(part)), 0n)),
+      new Secret(
+        scalarBytes(
+          [...deltas.values()].reduce((sum, part) => mod(sum + numberOf(reveal(part))), 0n),
+        ),
+      ),
     repairFinish(key, lost, sigmas) {
-      const sum = [...sigmas.values()].reduce((total, part) => mod(total + numberOf(part)), 0n);
+      const sum = [...sigmas.values()].reduce(
+        (total, part) => mod(total + numberOf(reveal(part))),
+        0n,
+      );
       const signingShare = scalarBytes(sum);
       if (!equalBytes(signingShare, key.verifyingShares[lost - 1]!)) throw bad('toy repair');
       return { index: lost, signingShare: new Secret(signingShare) };

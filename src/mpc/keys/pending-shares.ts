@@ -112,16 +112,13 @@ export class PendingShares {
       (await unlessCorrupt(keystore.share(keyId))) ??
       (await unlessCorrupt(keystore.disabledShare(keyId)));
     if (stored === undefined) return;
-    try {
-      if (stored.epoch !== epoch) return;
-      const point = suiteOf(suite, this.#suites).verifyingShareOf(stored.share);
-      const expected = verifyingShares[stored.share.index - 1];
-      if (expected !== undefined && equalBytes(point, expected)) return;
-      const attached = encode({ keyId });
-      await keystore.displace(keyId, displacedId(keyId, point), { ...stored, attached });
-    } finally {
-      stored.share.signingShare.wipe();
-    }
+    using _owned = stored.share.signingShare;
+    if (stored.epoch !== epoch) return;
+    const point = suiteOf(suite, this.#suites).verifyingShareOf(stored.share);
+    const expected = verifyingShares[stored.share.index - 1];
+    if (expected !== undefined && equalBytes(point, expected)) return;
+    const attached = encode({ keyId });
+    await keystore.displace(keyId, displacedId(keyId, point), { ...stored, attached });
   }
 
   async #identify(id: SessionId): Promise<PendingShare | undefined> {

@@ -13,6 +13,7 @@
  * @module
  */
 import type { Random } from '../../base/ports.ts';
+import type { Secret } from '../secret.ts';
 import type {
   DecryptionSuiteName,
   EcdsaSuiteName,
@@ -70,7 +71,7 @@ export interface Deal {
    * Secret subshares keyed by receiver index. Each must be sent only to its receiver and then
    * wiped.
    */
-  readonly subshares: ReadonlyMap<number, Uint8Array>;
+  readonly subshares: ReadonlyMap<number, Secret>;
 }
 
 /** A signer's public commitment to its nonce pair. */
@@ -156,13 +157,11 @@ export interface Sharing {
    */
   checkRound1(index: number, threshold: number, round1: DkgRound1): void;
   /**
-   * Computes the subshares for the other parties, keyed by receiver index.
+   * Computes the subshares for the other parties, keyed by receiver index. Call it only once for
+   * each polynomial. The caller wipes the subshares.
    * @param others the verified round 1 messages of all other parties, keyed by index.
    */
-  dkgRound2(
-    secret: DkgSecret,
-    others: ReadonlyMap<number, DkgRound1>,
-  ): ReadonlyMap<number, Uint8Array>;
+  dkgRound2(secret: DkgSecret, others: ReadonlyMap<number, DkgRound1>): ReadonlyMap<number, Secret>;
   /**
    * True if `subshare` is the dealer's polynomial evaluated at `receiver`. False for malformed
    * input.
@@ -170,7 +169,7 @@ export interface Sharing {
   verifySubshare(
     dealerCommitments: readonly Uint8Array[],
     receiver: number,
-    subshare: Uint8Array,
+    subshare: Secret,
   ): boolean;
   /**
    * Computes this party's share and the public key, and wipes `secret`.
@@ -179,7 +178,7 @@ export interface Sharing {
   dkgFinish(
     secret: DkgSecret,
     others: ReadonlyMap<number, DkgRound1>,
-    subshares: ReadonlyMap<number, Uint8Array>,
+    subshares: ReadonlyMap<number, Secret>,
   ): { readonly share: KeyShare; readonly public: DkgPublic };
   /**
    * Computes the public key from public data alone.
@@ -221,7 +220,7 @@ export interface Sharing {
    * Computes the new share of party `index`.
    * @param subshares one verified subshare from each dealer.
    */
-  reshareFinish(index: number, subshares: ReadonlyMap<number, Uint8Array>): KeyShare;
+  reshareFinish(index: number, subshares: ReadonlyMap<number, Secret>): KeyShare;
   /**
    * Computes the new commitments and verifying shares from public data. The group key is unchanged.
    * @param deals the verified commitments of all dealers.
@@ -248,17 +247,17 @@ export interface Sharing {
     helpers: readonly number[],
     lost: number,
     random: Random,
-  ): ReadonlyMap<number, Uint8Array>;
+  ): ReadonlyMap<number, Secret>;
   /**
    * Step 2: sums the deltas that a helper received. The sum is called its sigma.
    * @throws BAD_MESSAGE if a delta is not a valid scalar.
    */
-  repairSigma(deltas: ReadonlyMap<number, Uint8Array>): Uint8Array;
+  repairSigma(deltas: ReadonlyMap<number, Secret>): Secret;
   /**
    * Step 3: sums the helpers' sigmas into the lost share.
    * @throws BAD_MESSAGE if the sum is not that share.
    */
-  repairFinish(key: SigningKey, lost: number, sigmas: ReadonlyMap<number, Uint8Array>): KeyShare;
+  repairFinish(key: SigningKey, lost: number, sigmas: ReadonlyMap<number, Secret>): KeyShare;
 
   // Key import (interpolating.ts)
 

@@ -41,6 +41,7 @@ import { type ReplacementMessage, replacementMessage } from '../../../src/mpc/re
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { decisionMessage } from '../../../src/mpc/runtime/decisions.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import { openEvent, signEvent } from '../../../src/mpc/sessions/events.ts';
 import { openMeta, signMeta } from '../../../src/mpc/sessions/meta.ts';
 import { openOrigin, signOrigin } from '../../../src/mpc/sessions/origin.ts';
@@ -572,7 +573,7 @@ export const payloads: Record<string, Samples> = {
     commit: keygenMessage('commit', { ...head, hash: bytes(32) }),
     round1: keygenMessage('round1', { ...head, commitments: [bytes(32)], proof: bytes(64) }),
     echo: keygenMessage('echo', { ...head, hashes: [bytes(32)] }),
-    round2: keygenMessage('round2', { ...head, receiver: 2, subshare: bytes(32) }),
+    round2: keygenMessage('round2', { ...head, receiver: 2, subshare: new Secret(bytes(32)) }),
     statement: keygenMessage('statement', {
       ...head,
       keyId,
@@ -616,8 +617,8 @@ export const payloads: Record<string, Samples> = {
     { fault: 'badShare', package: bytes(9), share: bytes(8) },
   ]),
   repair: {
-    delta: repairMessage('delta', { ...head, to: 2, part: bytes(32) }),
-    sigma: repairMessage('sigma', { ...head, part: bytes(32) }),
+    delta: repairMessage('delta', { ...head, to: 2, part: new Secret(bytes(32)) }),
+    sigma: repairMessage('sigma', { ...head, part: new Secret(bytes(32)) }),
     done: repairMessage('done', head),
     refusal: repairMessage('refusal', { ...head, reason: 'bad-part', evidence: bytes(9) }),
   },

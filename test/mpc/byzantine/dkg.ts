@@ -14,6 +14,7 @@ import {
   unpack,
 } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { checkReshare } from '../../../src/mpc/protocols/dkg/machine/reshare-rules.ts';
+import { reveal, Secret } from '../../../src/mpc/secret.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import type { ReshareProposal } from '../../../src/mpc/types.ts';
 import { extendCertificate } from '../../support/certificates.ts';
@@ -187,7 +188,9 @@ attack('identifiers', DKG_PROTOCOLS, (protocol, size) => {
 attack('badShare', DKG_PROTOCOLS, (protocol, size) => {
   expectCulprit(
     runAltered(scenario(protocol, size), 'round2', (p, to) =>
-      to === 2 ? { ...p, subshare: p.subshare.with(0, p.subshare[0]! ^ 1) } : p,
+      to === 2
+        ? { ...p, subshare: new Secret(reveal(p.subshare).with(0, reveal(p.subshare)[0]! ^ 1)) }
+        : p,
     ),
   );
 });
@@ -290,7 +293,12 @@ attack('malformed', DKG_PROTOCOLS, (protocol, size) => {
     );
   }
   for (const subshare of BAD_SCALARS) {
-    expectCulprit(runAltered(scenario(protocol, size), 'round2', (p) => ({ ...p, subshare })));
+    expectCulprit(
+      runAltered(scenario(protocol, size), 'round2', (p) => ({
+        ...p,
+        subshare: new Secret(subshare),
+      })),
+    );
   }
 });
 

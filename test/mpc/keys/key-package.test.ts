@@ -18,10 +18,14 @@ import {
   publicToBytes,
   publicToJson,
 } from '../../../src/mpc/keys/key-package.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import { FROST_SUITES, type FrostSuiteName } from '../../../src/mpc/types.ts';
+import { equalSecrets } from '../../support/secret.ts';
 import { lacksVectors, VECTORS } from '../../support/vectors.ts';
 import { makeKey } from '../suites/keys.ts';
+
+expect.addEqualityTesters([equalSecrets]);
 
 const folder = resolve(VECTORS, 'zf-frost');
 const missing = lacksVectors();
@@ -60,7 +64,7 @@ describe.skipIf(missing)("the library's snapshots", () => {
       suite,
       index: 42,
       minSigners: 2,
-      signingShare: fromHex(scalar1),
+      signingShare: new Secret(fromHex(scalar1)!),
       verifyingShare: fromHex(element1),
       verifyingKey: fromHex(element1),
     });

@@ -12,8 +12,10 @@ import { type KeySource, keyFile, passphraseFile } from '../../../src/mpc/keys/k
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { encryptShare, openShare, type ShareHeader } from '../../../src/mpc/keys/sharefile.ts';
 import { reveal, Secret } from '../../../src/mpc/secret.ts';
-import { plainShare } from '../../support/secret.ts';
+import { equalSecrets } from '../../support/secret.ts';
 import { memoryKeyValue, testRandom } from '../../support/world.ts';
+
+expect.addEqualityTesters([equalSecrets]);
 
 const clusterId = 'ab'.repeat(32) as ClusterId;
 const self = '12D3KooWself' as PeerId;
@@ -133,9 +135,9 @@ describe('the keystore', () => {
     expect(await store.pendingSessions()).toEqual([]);
     expect(await store.activeKeys()).toEqual([keyId]);
     const again = await openStore();
-    expect(plainShare((await again.share(keyId))!.share)).toEqual({
+    expect((await again.share(keyId))?.share).toEqual({
       index: 2,
-      signingShare: secret,
+      signingShare: new Secret(secret),
     });
     await expect(again.activate('33'.repeat(32) as SessionId, keyId)).resolves.toBeUndefined();
     await expect(again.activate(sid, '44'.repeat(32) as KeyId)).rejects.toMatchObject({

@@ -3,17 +3,20 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { fromHex, toHex } from '../../../src/base/bytes.ts';
-import { reveal } from '../../../src/mpc/secret.ts';
+import { reveal, Secret } from '../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import type { FrostSuite } from '../../../src/mpc/suites/types.ts';
 import { FROST_SUITES } from '../../../src/mpc/types.ts';
+import { equalSecrets } from '../../support/secret.ts';
 import { lacksVectors, VECTORS } from '../../support/vectors.ts';
 import { type MadeKey, makeKey, systemRandom } from './keys.ts';
+
+expect.addEqualityTesters([equalSecrets]);
 
 const folder = resolve(VECTORS, 'zf-frost');
 const missing = lacksVectors();
 
-type Parts = ReadonlyMap<number, ReadonlyMap<number, Uint8Array>>;
+type Parts = ReadonlyMap<number, ReadonlyMap<number, Secret>>;
 
 /** Computes every helper's deltas. */
 const deltasOf = (
@@ -25,7 +28,7 @@ const deltasOf = (
   new Map(helpers.map((i) => [i, suite.repairDeltas(shares[i - 1]!, helpers, lost, systemRandom)]));
 
 /** Computes each helper's sigma from the deltas that it received. */
-const sigmasOf = (suite: FrostSuite, deltas: Parts): Map<number, Uint8Array> =>
+const sigmasOf = (suite: FrostSuite, deltas: Parts): Map<number, Secret> =>
   new Map(
     [...deltas.keys()].map((to) => {
       const received = [...deltas].map(([from, parts]) => [from, parts.get(to)!] as const);
@@ -51,7 +54,7 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
       const helpers = [1, 3, 5];
       const seen = [1, 2].flatMap(() => {
         const deltas = deltasOf(suite, made, helpers, 2);
-        return [...deltas.values()].flatMap((parts) => [...parts.values()].map(toHex));
+        return [...deltas.values()].flatMap((parts) => [...parts.values()].map(reveal).map(toHex));
       });
       expect(new Set(seen).size).toBe(seen.length);
       for (const { signingShare } of made.shares)
@@ -62,11 +65,12 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
       const helpers = [1, 3, 5];
       const sigmas = sigmasOf(suite, deltasOf(suite, made, helpers, 2));
       const refused = expect.objectContaining({ code: 'BAD_MESSAGE' });
-      const finish = (parts: Map<number, Uint8Array>) => () =>
-        suite.repairFinish(made.key, 2, parts);
+      const finish = (parts: Map<number, Secret>) => () => suite.repairFinish(made.key, 2, parts);
       expect(finish(new Map(sigmas).set(3, sigmas.get(5)!))).toThrow(refused);
       expect(finish(new Map([...sigmas].slice(1)))).toThrow(refused);
-      expect(finish(new Map(sigmas).set(3, new Uint8Array(32).fill(255)))).toThrow(refused);
+      expect(finish(new Map(sigmas).set(3, new Secret(new Uint8Array(32).fill(255))))).toThrow(
+        refused,
+      );
       expect(finish(sigmasOf(suite, deltasOf(suite, made, [1, 3], 2)))).toThrow(refused);
     });
 
@@ -81,9 +85,9 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
       ] as const) {
         const parts = Object.keys(rows)
           .filter((row) => row !== total && row.startsWith(prefix))
-          .map((row, i): [number, Uint8Array] => [i + 1, fromHex(rows[row])!]);
+          .map((row, i): [number, Secret] => [i + 1, new Secret(fromHex(rows[row])!)]);
         expect(parts.length).toBeGreaterThan(2);
-        expect(toHex(suite.repairSigma(new Map(parts)))).toBe(rows[total]);
+        expect(toHex(reveal(suite.repairSigma(new Map(parts))))).toBe(rows[total]);
       }
     });
   },

@@ -1,7 +1,7 @@
 /** Tests the arithmetic of refresh and resharing for all suites. */
 import { describe, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
-import { reveal } from '../../../src/mpc/secret.ts';
+import { reveal, type Secret } from '../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import type { Deal, FrostSuite } from '../../../src/mpc/suites/types.ts';
 import { FROST_SUITES } from '../../../src/mpc/types.ts';
@@ -37,7 +37,7 @@ function reshare(
   const commitments = [...dealt.values()].map((deal) => deal.commitments);
   const outcome = suite.resharePublic(made.key, threshold, parties, commitments);
   const shares = range(parties).map((index) => {
-    const mine = [...dealt].map(([dealer, deal]): [number, Uint8Array] => {
+    const mine = [...dealt].map(([dealer, deal]): [number, Secret] => {
       const subshare = deal.subshares.get(index)!;
       expect(suite.verifySubshare(deal.commitments, index, subshare)).toBe(true);
       return [dealer, subshare];

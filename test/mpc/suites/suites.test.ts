@@ -14,7 +14,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { equalBytes, fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { publicPem, sshPublicKey } from '../../../src/mpc/keys/public-formats.ts';
-import { Secret } from '../../../src/mpc/secret.ts';
+import { reveal, Secret } from '../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import { memoiseDecoding } from '../../../src/mpc/suites/memo.ts';
 import { taprootScript } from '../../../src/mpc/suites/secp256k1-tr.ts';
@@ -310,15 +310,17 @@ describe.each(FROST_SUITES.map((name) => [name, frostSuiteOf(name)] as const))(
       expect(suite.verifySubshare(commitments, 2, right)).toBe(true);
       expect(suite.verifySubshare(commitments, 3, right)).toBe(false);
       expect(suite.verifySubshare(commitments, 2, dealt.get(3)!)).toBe(false);
-      expect(suite.verifySubshare(commitments, 2, scalar(suite, 0n))).toBe(false);
-      expect(suite.verifySubshare(commitments, 2, scalar(suite, order(suite)))).toBe(false);
-      expect(suite.verifySubshare(commitments, 2, new Uint8Array())).toBe(false);
+      expect(suite.verifySubshare(commitments, 2, new Secret(scalar(suite, 0n)))).toBe(false);
+      expect(suite.verifySubshare(commitments, 2, new Secret(scalar(suite, order(suite))))).toBe(
+        false,
+      );
+      expect(suite.verifySubshare(commitments, 2, new Secret(new Uint8Array()))).toBe(false);
       const n = BigInt(
-        `0x${Buffer.from(isLittle(suite) ? right.toReversed() : right).toString('hex')}`,
+        `0x${Buffer.from(isLittle(suite) ? reveal(right).toReversed() : reveal(right)).toString('hex')}`,
       );
       if (n + order(suite) < 2n ** 256n) {
         const wrapped = scalar(suite, n + order(suite));
-        expect(suite.verifySubshare(commitments, 2, wrapped), 'x + q').toBe(false);
+        expect(suite.verifySubshare(commitments, 2, new Secret(wrapped)), 'x + q').toBe(false);
       }
     });
 

@@ -22,6 +22,7 @@ import { beginRun, formatFile } from '../../../src/storage/format.ts';
 import { loadIdentity, peerIdOf } from '../../../src/storage/identity.ts';
 import { openStore } from '../../../src/storage/store.ts';
 import { systemRandom } from '../../../src/system/system.ts';
+import { equalSecrets } from '../../support/secret.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 import {
   all,
@@ -37,6 +38,8 @@ import {
   sourceOf,
   stream,
 } from './contents.ts';
+
+expect.addEqualityTesters([equalSecrets]);
 
 const codeOf = (promise: Promise<unknown>) =>
   promise.then(
@@ -58,8 +61,7 @@ describe('a backup file', () => {
     expect(text.includes(Buffer.from(head().identity.subarray(8, 40)))).toBe(false);
     opened.close();
     expect(opened.head.identity.every((byte) => byte === 0)).toBe(true);
-    const [, , left] = await all(opened.items());
-    expect(left).toMatchObject({ share: { signingShare: new Secret(new Uint8Array(32)) } });
+    await expect(all(opened.items())).rejects.toThrow('after it is wiped');
   });
 
   it('does not decrypt with another passphrase or with a flipped bit', async () => {
@@ -133,7 +135,7 @@ describe('restoring a data directory', () => {
       });
       const active = await keystore.share(keyId);
       expect(active).toEqual({
-        share: { index: 2, signingShare: canary },
+        share: { index: 2, signingShare: new Secret(canary) },
         epoch: 3,
         attached: utf8Bytes('a'),
       });

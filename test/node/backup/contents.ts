@@ -54,9 +54,16 @@ export async function* stream<T>(values: Iterable<T>): AsyncGenerator<T> {
   yield* values;
 }
 
+/** Copies a streamed value, whose producer may wipe it as soon as the next one is requested. */
+function copyOf(value: unknown): unknown {
+  const { share } = value as { readonly share?: BackupShare };
+  if (share === undefined) return structuredClone(value);
+  return { share: { ...share, signingShare: share.signingShare.copy() } };
+}
+
 export async function all<T>(values: AsyncIterable<T>): Promise<T[]> {
   const out: T[] = [];
-  for await (const value of values) out.push(structuredClone(value));
+  for await (const value of values) out.push(copyOf(value) as T);
   return out;
 }
 

@@ -3,7 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { rechunk } from '../../../src/node/backup/chunks.ts';
 import type { BackupItem } from '../../../src/node/backup/contents.ts';
 import { decryptBackup } from '../../../src/node/backup/file.ts';
+import { equalSecrets } from '../../support/secret.ts';
 import { all, fileOf, head, items, passphrase, sourceOf, stream } from './contents.ts';
+
+expect.addEqualityTesters([equalSecrets]);
 
 const MIB = 1_048_576;
 /** The size of an encrypted chunk, including its tag. */

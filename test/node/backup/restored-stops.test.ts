@@ -22,6 +22,7 @@ import { prepareDataDir } from '../../../src/storage/datadir.ts';
 import { peerIdOf } from '../../../src/storage/identity.ts';
 import { openStore } from '../../../src/storage/store.ts';
 import { systemRandom as random } from '../../../src/system/system.ts';
+import { equalSecrets } from '../../support/secret.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
 import {
   all,
@@ -34,6 +35,8 @@ import {
   passphrase,
   sourceOf,
 } from './contents.ts';
+
+expect.addEqualityTesters([equalSecrets]);
 
 const self = peerIdOf(identity);
 const wiped = '05'.repeat(32) as KeyId;

@@ -5,6 +5,7 @@
  */
 
 import { toHex } from '../../../src/base/bytes.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import type {
   FrostSuite,
   NonceCommitment,
@@ -87,7 +88,7 @@ export const lying = (suite: FrostSuite): FrostSuite => ({
         suite.repairSigma(
           new Map([
             [1, part],
-            [2, ONE],
+            [2, new Secret(ONE)],
           ]),
         ),
       );

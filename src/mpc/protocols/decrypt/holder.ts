@@ -114,16 +114,13 @@ export class Holder {
     }
     checkRate(deps.keyring.get(key.keyId).key, requester, rates, deps.clock.now(), points.length);
     const share = await openOwnShare(key, this.#services);
-    try {
-      // Nothing is awaited between this check and the computation, so a denial or a change of the
-      // key either takes effect here or comes too late.
-      if (!this.#isAllowed(request)) return WAITING;
-      deps.emit('key.decrypted', eventOf(request));
-      this.counters.add('answered');
-      return compute(request, share);
-    } finally {
-      share.signingShare.wipe();
-    }
+    using _owned = share.signingShare;
+    // Nothing is awaited between this check and the computation, so a denial or a change of the
+    // key either takes effect here or comes too late.
+    if (!this.#isAllowed(request)) return WAITING;
+    deps.emit('key.decrypted', eventOf(request));
+    this.counters.add('answered');
+    return compute(request, share);
   }
 
   /**

@@ -167,13 +167,10 @@ async function attested(
   if (encoded !== undefined) return decodeAttestation(encoded);
   const stored = await keystore.pending(sid);
   if (stored === undefined) return undefined;
-  try {
-    const attestation = decodeAttestation(stored.attached);
-    checkPending(suiteOf(proposal.suite, suites), stored.share, attestation);
-    return attestation;
-  } finally {
-    stored.share.signingShare.wipe();
-  }
+  using _owned = stored.share.signingShare;
+  const attestation = decodeAttestation(stored.attached);
+  checkPending(suiteOf(proposal.suite, suites), stored.share, attestation);
+  return attestation;
 }
 
 /**

@@ -35,6 +35,7 @@ import {
   type PersistedKeygen,
   resumeKeygen,
   stepKeygen,
+  wipeKeygen,
 } from './machine/index.ts';
 
 /**
@@ -162,6 +163,10 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
   override close(): void {
     super.close();
     this.#pending = false;
+  }
+
+  protected override wipeState(): void {
+    wipeKeygen(this.state);
   }
 
   protected perform(effect: DkgTypes<P>['effect']): undefined | Promise<KeygenInput | undefined> {

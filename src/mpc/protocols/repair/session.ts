@@ -13,7 +13,7 @@ import { type MachineTypesOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { KeyInfo, KeyShare, Party, RepairProposal, SessionInput } from '../../types.ts';
-import { createRepair, stepRepair } from './machine/machine.ts';
+import { createRepair, stepRepair, wipeRepair } from './machine/machine.ts';
 import type { RepairEffect, RepairOutcome, RepairStart, RepairState } from './machine/types.ts';
 
 /** The helpers in index order, followed by the holder that lost its share. */
@@ -55,9 +55,8 @@ export class RepairSession extends Session<Repair> {
     super.start();
   }
 
-  override close(): void {
-    super.close();
-    this.#start.share?.signingShare.wipe();
+  protected override wipeState(): void {
+    wipeRepair(this.state);
   }
 
   protected override onCompleted(): void {

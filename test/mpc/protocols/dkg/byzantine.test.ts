@@ -13,6 +13,7 @@ import {
   type SignedKind,
   unpack,
 } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { reveal, Secret } from '../../../../src/mpc/secret.ts';
 import { suiteOf } from '../../../../src/mpc/suites/index.ts';
 import type { Suite } from '../../../../src/mpc/suites/types.ts';
 import { toyDkg } from '../../../support/toy-dkg.ts';
@@ -83,7 +84,9 @@ describe('a malicious participant', () => {
     (s) => {
       const net = network(s);
       alterMessages(net, net.node(3), 'round2', (payload, to) =>
-        to === 1 ? { ...payload, subshare: flipLastBit(payload.subshare) } : payload,
+        to === 1
+          ? { ...payload, subshare: new Secret(flipLastBit(reveal(payload.subshare))) }
+          : payload,
       );
       net.start().run();
       expectCulprit(net);
@@ -94,7 +97,9 @@ describe('a malicious participant', () => {
   it('is blamed by parties that receive the complaint only inside a refusal', () => {
     const net = network();
     alterMessages(net, net.node(3), 'round2', (payload, to) =>
-      to === 1 ? { ...payload, subshare: flipLastBit(payload.subshare) } : payload,
+      to === 1
+        ? { ...payload, subshare: new Secret(flipLastBit(reveal(payload.subshare))) }
+        : payload,
     );
     net.node(1).tamper = (_to, packet) => (unpack(packet).kind === 'complaint' ? [] : [packet]);
     net.start().run();
@@ -104,7 +109,9 @@ describe('a malicious participant', () => {
   it('is blamed even if the complaint arrives after the session has ended', () => {
     const lying = network();
     alterMessages(lying, lying.node(3), 'round2', (payload, to) =>
-      to === 1 ? { ...payload, subshare: flipLastBit(payload.subshare) } : payload,
+      to === 1
+        ? { ...payload, subshare: new Secret(flipLastBit(reveal(payload.subshare))) }
+        : payload,
     );
     lying.start().run();
     const net = network().start();
@@ -124,7 +131,10 @@ describe('a malicious participant', () => {
     ['out of range', new Uint8Array(32).fill(255)],
   ])('is blamed if it sends a subshare that is %s', (_what, subshare) => {
     const net = network();
-    alterMessages(net, net.node(3), 'round2', (payload) => ({ ...payload, subshare }));
+    alterMessages(net, net.node(3), 'round2', (payload) => ({
+      ...payload,
+      subshare: new Secret(subshare),
+    }));
     net.start().run();
     expectCulprit(net);
   });
@@ -415,7 +425,11 @@ describe('DKG messages', () => {
     const packets = [
       signPacket(outsider, 'round1', { ...head, ...round1 }),
       signPacket(outsider, 'echo', { ...head, hashes: [] }),
-      signPacket(outsider, 'round2', { ...head, receiver: 1, subshare: new Uint8Array(32) }),
+      signPacket(outsider, 'round2', {
+        ...head,
+        receiver: 1,
+        subshare: new Secret(new Uint8Array(32)),
+      }),
       signPacket(outsider, 'refusal', { ...head, reason: 'culprit', complaint: null }),
       signPacket(outsider, 'inquiry', { ...head, proposal: envelope }),
       signPacket(outsider, 'complaint', {
@@ -508,7 +522,9 @@ describe('key generation with real ciphersuites', () => {
     (name) => {
       const net = run(suiteOf(name), (n) =>
         alterMessages(n, n.node(3), 'round2', (payload, to) =>
-          to === 2 ? { ...payload, subshare: flipLastBit(payload.subshare) } : payload,
+          to === 2
+            ? { ...payload, subshare: new Secret(flipLastBit(reveal(payload.subshare))) }
+            : payload,
         ),
       );
       expectCulprit(net);

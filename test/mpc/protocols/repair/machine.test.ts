@@ -21,7 +21,7 @@ import type {
   RepairStart,
   RepairState,
 } from '../../../../src/mpc/protocols/repair/machine/types.ts';
-import { reveal } from '../../../../src/mpc/secret.ts';
+import { reveal, Secret } from '../../../../src/mpc/secret.ts';
 import { suiteOf } from '../../../../src/mpc/suites/index.ts';
 import type { KeyInfo, KeyShare, RepairProposal, SessionInput } from '../../../../src/mpc/types.ts';
 import { testRandom, testSigner } from '../../../support/world.ts';
@@ -196,7 +196,7 @@ describe('a repair', () => {
 
   it.each(['delta', 'sigma'] as const)('S5: blames the author of a malformed %s', (kind) => {
     const net = session();
-    alterMessages(net, 3, kind, (payload) => ({ ...payload, part: NO_SCALAR }));
+    alterMessages(net, 3, kind, (payload) => ({ ...payload, part: new Secret(NO_SCALAR) }));
     net.run();
     const culprit = signers[2]!.peerId;
     for (const index of [1, 4]) {
@@ -211,7 +211,7 @@ describe('a repair', () => {
       const net = session();
       alterMessages(net, 3, kind, (payload) => ({
         ...payload,
-        part: new Uint8Array(32).fill(0).with(0, 7),
+        part: new Secret(new Uint8Array(32).fill(0).with(0, 7)),
       }));
       net.run();
       for (const { outcome } of net.members.values()) {

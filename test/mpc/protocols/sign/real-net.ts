@@ -7,6 +7,7 @@ import type { PeerId } from '../../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../../src/base/bytes.ts';
 import { createSigner, openEnvelope } from '../../../../src/base/envelope.ts';
 import type { Random, Signer } from '../../../../src/base/ports.ts';
+import type { Secret } from '../../../../src/mpc/secret.ts';
 import { frostSuiteOf } from '../../../../src/mpc/suites/index.ts';
 import type { DkgRound1, FrostSuite } from '../../../../src/mpc/suites/types.ts';
 import type { KeyShare } from '../../../../src/mpc/types.ts';
@@ -38,7 +39,7 @@ function generate(suite: FrostSuite, threshold: number, n: number, random: Rando
   const shares = new Map<PeerId, KeyShare>();
   let parts: ReturnType<FrostSuite['dkgFinish']>['public'] | undefined;
   for (const [i, { secret }] of first) {
-    const subshares = new Map<number, Uint8Array>();
+    const subshares = new Map<number, Secret>();
     for (const [j, out] of second) {
       const subshare = out.get(i);
       if (j !== i && subshare !== undefined) subshares.set(j, subshare);

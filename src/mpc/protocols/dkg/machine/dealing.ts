@@ -13,6 +13,7 @@
 import type { KeyId, PeerId, SessionId } from '../../../../base/brands.ts';
 import type { Random } from '../../../../base/ports.ts';
 import { keyIdOf, verifyCertificate } from '../../../certificate/certificate.ts';
+import type { Secret } from '../../../secret.ts';
 import type { DkgPublic, DkgRound1, DkgSecret, Suite } from '../../../suites/types.ts';
 import type {
   KeygenProposal,
@@ -52,7 +53,7 @@ export interface Dealing {
    * Returns this dealer's subshares, keyed by receiver.
    * @param rounds the messages of all dealers.
    */
-  subshares(secret: DkgSecret, rounds: Rounds): ReadonlyMap<number, Uint8Array>;
+  subshares(secret: DkgSecret, rounds: Rounds): ReadonlyMap<number, Secret>;
   /**
    * Computes this participant's new share and wipes `secret`.
    * @param secret undefined if this participant is not a dealer.
@@ -62,7 +63,7 @@ export interface Dealing {
     participant: number,
     secret: DkgSecret | undefined,
     rounds: Rounds,
-    subshares: ReadonlyMap<number, Uint8Array>,
+    subshares: ReadonlyMap<number, Secret>,
   ): KeyShare;
   /**
    * Computes the public values that belong to the new shares. Every participant gets the same

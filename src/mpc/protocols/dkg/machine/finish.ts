@@ -61,7 +61,7 @@ export function finish(context: StepContext): void {
   const round1 = allRound1(context);
   if (round1 === undefined) return;
   const { secret, dealing, index } = state;
-  const subshares = new Map([...state.round2].map(([i, { payload }]) => [i, payload.subshare]));
+  const subshares = new Map([...state.round2].map(([i, { subshare }]) => [i, subshare]));
   state.secret = undefined;
   try {
     const outcome = dealing.outcome(state.round1);

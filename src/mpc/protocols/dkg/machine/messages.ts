@@ -25,6 +25,7 @@ import {
   type Statement,
   statementSchema,
 } from '../../../certificate/statement.ts';
+import { reveal, Secret } from '../../../secret.ts';
 import type { DkgRound1 } from '../../../suites/types.ts';
 
 interface Header {
@@ -55,7 +56,7 @@ interface Echo extends Header {
 /** Round 2, sent privately: the dealer's polynomial evaluated at the receiver's index. */
 interface Round2 extends Header {
   readonly receiver: number;
-  readonly subshare: Uint8Array;
+  readonly subshare: Secret;
 }
 
 /** The faults that a complaint can allege. Brackets list the envelopes that serve as evidence. */
@@ -147,7 +148,11 @@ const schemas: { readonly [K in SignedKind]: z.ZodType<Payloads[K]> } = {
   commit: wireObject({ ...messageHeader, hash: field.bytes(32) }),
   round1: wireObject({ ...messageHeader, commitments: elements, proof: element }),
   echo: wireObject({ ...messageHeader, hashes: z.array(field.bytes(32)).max(LIMITS.parties) }),
-  round2: wireObject({ ...messageHeader, receiver: index, subshare: element }),
+  round2: wireObject({
+    ...messageHeader,
+    receiver: index,
+    subshare: element.transform((bytes) => new Secret(bytes)),
+  }),
   statement: statementSchema,
   complaint: wireObject({
     ...messageHeader,
@@ -165,13 +170,16 @@ const schemas: { readonly [K in SignedKind]: z.ZodType<Payloads[K]> } = {
 
 const packetSchema = wireObject({ kind: z.enum(KINDS), body: envelope });
 
-/** Signs a message and returns its envelope. */
+const encodePayload = (payload: Payloads[SignedKind]): Uint8Array =>
+  encode('subshare' in payload ? { ...payload, subshare: reveal(payload.subshare) } : payload);
+
+/** Signs a message and returns its envelope. A round 2 envelope has the subshare in plaintext. */
 export const signMessage = <K extends SignedKind>(
   clusterId: ClusterId,
   signer: Signer,
   kind: K,
   payload: Payloads[K],
-): Uint8Array => signer.seal(keygenDomain(clusterId, kind), encode(payload));
+): Uint8Array => signer.seal(keygenDomain(clusterId, kind), encodePayload(payload));
 
 /** A verified message with its payload, author and signed bytes. */
 export type OpenedMessage<K extends SignedKind> = Signed<Payloads[K]>;

@@ -19,7 +19,6 @@
  */
 import { BzzzError } from '../../../../base/errors.ts';
 import { keyOfLink, openLink } from '../../../certificate/link.ts';
-import { wipe } from '../../../keys/sharefile.ts';
 import { dkgPeers } from '../../../proposal.ts';
 import type { Deal, DkgSecret } from '../../../suites/types.ts';
 import type { KeyInfo, KeyShare, ReshareProposal, SignedProposal } from '../../../types.ts';
@@ -62,7 +61,7 @@ export function reshareDealing(
   const indices = [...indexAt.values()].sort((a, b) => a - b);
   const deals = new WeakMap<DkgSecret, Deal>();
   const wipeDeal = (secret: DkgSecret): void => {
-    wipe(...(deals.get(secret)?.subshares.values() ?? []));
+    for (const subshare of deals.get(secret)?.subshares.values() ?? []) subshare.wipe();
     deals.delete(secret);
   };
   const suites = new Map([[suite.name, suite]]);

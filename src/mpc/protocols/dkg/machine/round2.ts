@@ -6,6 +6,8 @@
  * evidence.
  * @module
  */
+
+import { reveal, Secret } from '../../../secret.ts';
 import { complain } from './complaint.ts';
 import { type OpenedMessage, pack } from './messages.ts';
 import {
@@ -19,6 +21,7 @@ import {
   sendTo,
   sign,
 } from './step-context.ts';
+import type { ReceivedSubshare } from './types.ts';
 
 /** Sends our subshares once round 1 is agreed, and verifies any that arrived early. */
 export function beginRound2(context: StepContext): void {
@@ -32,33 +35,35 @@ export function beginRound2(context: StepContext): void {
     if (receiver === state.index) continue;
     const envelope = sign(context, 'round2', { ...header(context), receiver, subshare });
     sendTo(context, peerOf(context, receiver), pack('round2', envelope));
-    subshare.fill(0);
+    subshare.wipe();
   }
-  for (const [dealer, message] of state.round2) verify(context, dealer, message);
+  for (const [dealer, received] of state.round2) verify(context, dealer, received);
 }
 
 /** Accepts the first subshare from each dealer that is addressed to this participant. */
 export function onRound2(context: StepContext, message: OpenedMessage<'round2'>): void {
   const { state } = context;
+  using subshare = message.payload.subshare;
   const dealer = indexOf(context, message.author);
   if (!dealersOf(context).includes(dealer) || dealer === state.index) return;
   if (message.payload.receiver !== state.index || state.round2.has(dealer)) return;
   if (!['accepting', 'round1', 'echo', 'round2'].includes(state.phase)) return;
-  state.round2.set(dealer, message);
-  if (state.phase === 'round2') verify(context, dealer, message);
+  const received = { subshare: subshare.copy(), envelope: new Secret(message.envelope) };
+  state.round2.set(dealer, received);
+  if (state.phase === 'round2') verify(context, dealer, received);
 }
 
 function verify(
   context: StepContext,
   dealer: number,
-  { payload, envelope }: OpenedMessage<'round2'>,
+  { subshare, envelope }: ReceivedSubshare,
 ): void {
   const { deps, state } = context;
   const round1 = state.round1.get(dealer);
   if (state.phase !== 'round2' || round1 === undefined) return;
   // Step 2: "Each P_i verifies their shares [...], aborting if the check fails."
-  if (deps.suite.verifySubshare(round1.commitments, state.index, payload.subshare)) return;
-  complain(context, dealer, 'subshare', [round1.envelope, envelope]);
+  if (deps.suite.verifySubshare(round1.commitments, state.index, subshare)) return;
+  complain(context, dealer, 'subshare', [round1.envelope, reveal(envelope)]);
 }
 
 /**

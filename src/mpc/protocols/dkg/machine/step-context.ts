@@ -195,18 +195,31 @@ export function reportEnd(context: StepContext, outcome: KeygenOutcome, pending:
 
 /** Wipes the received subshares, because this participant's key share is computed from them. */
 export function dropSubshares({ state }: StepContext): void {
-  for (const { payload } of state.round2.values()) payload.subshare.fill(0);
+  wipeSubshares(state);
   state.round2.clear();
+}
+
+function wipeSubshares({ round2 }: KeygenState): void {
+  for (const { subshare, envelope } of round2.values()) {
+    subshare.wipe();
+    envelope.wipe();
+  }
+}
+
+/** Wipes every secret in a state. The shell calls this if it stops a machine that has not ended. */
+export function wipeKeygen(state: KeygenState): void {
+  if (state.secret !== undefined) state.dealing.wipe(state.secret);
+  state.share?.signingShare.wipe();
+  wipeSubshares(state);
 }
 
 /** Stops the session's timers and wipes its secrets. */
 export function closeSession(context: StepContext): void {
   const { state } = context;
   state.phase = 'over';
-  if (state.secret !== undefined) state.dealing.wipe(state.secret);
+  wipeKeygen(state);
   state.secret = undefined;
-  state.share?.signingShare.wipe();
   state.share = undefined;
-  dropSubshares(context);
+  state.round2.clear();
   for (const name of ['phase', 'inquire']) context.effects.push({ type: 'clearTimer', name });
 }

@@ -39,6 +39,7 @@
 
 import type { KeyId, PeerId } from '../../../../base/brands.ts';
 import type { ErrorShape } from '../../../../base/errors.ts';
+import type { Secret } from '../../../secret.ts';
 import type { DkgPublic, DkgRound1, DkgSecret, Suite } from '../../../suites/types.ts';
 import type {
   CommonEffect,
@@ -174,6 +175,12 @@ export interface Round1Entry extends DkgRound1 {
   readonly hash: Uint8Array;
 }
 
+export interface ReceivedSubshare {
+  readonly subshare: Secret;
+  /** The dealer's signed message, which contains the subshare. A complaint publishes it. */
+  readonly envelope: Secret;
+}
+
 /**
  * One participant's state. Maps are keyed by participant index. It contains secrets, so never print
  * it.
@@ -192,7 +199,7 @@ export interface KeygenState {
   readonly round1: ReadonlyMap<number, Round1Entry>;
   readonly echoes: ReadonlyMap<number, OpenedMessage<'echo'>>;
   /** The subshares addressed to us, keyed by dealer. They are verified after the echo phase. */
-  readonly round2: ReadonlyMap<number, OpenedMessage<'round2'>>;
+  readonly round2: ReadonlyMap<number, ReceivedSubshare>;
   readonly statements: ReadonlyMap<number, OpenedMessage<'statement'>>;
   readonly attestation: Attestation | undefined;
   /** Held only from the end of round 2 until the shell responds to the `store` effect. */

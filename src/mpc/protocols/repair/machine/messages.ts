@@ -13,6 +13,7 @@ import type { OpenedEnvelope } from '../../../../base/envelope.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import { LIMITS } from '../../../../base/limits.ts';
 import type { Signer } from '../../../../base/ports.ts';
+import { reveal, Secret } from '../../../secret.ts';
 import { ELEMENT_BYTES } from '../../../suite-sizes.ts';
 
 interface Header {
@@ -24,7 +25,7 @@ interface Header {
 interface Delta extends Header {
   /** Index of the receiving helper. */
   readonly to: number;
-  readonly part: Uint8Array;
+  readonly part: Secret;
   /**
    * The session that dealt the sender's share. Absent if the key still has its original shares.
    */
@@ -33,7 +34,7 @@ interface Delta extends Header {
 
 /** Helper to receiver: the sum of the deltas that the helper received. */
 interface Sigma extends Header {
-  readonly part: Uint8Array;
+  readonly part: Secret;
 }
 
 /** Receiver to all: the repaired share is on disk and matches its public verifying share. */
@@ -73,7 +74,7 @@ const KINDS = ['delta', 'sigma', 'done', 'refusal'] as const;
 /** Maximum size of a signed message. */
 const MESSAGE_BYTES = 8_192;
 const header = { v: z.literal(1), sid: field.hash<SessionId>() };
-const part = field.bytesUpTo(ELEMENT_BYTES);
+const part = field.bytesUpTo(ELEMENT_BYTES).transform((bytes) => new Secret(bytes));
 const envelope = field.bytesUpTo(MESSAGE_BYTES);
 
 const schemas: { readonly [K in RepairKind]: z.ZodType<Payloads[K]> } = {
@@ -108,13 +109,16 @@ export interface OpenDeps {
   readonly open: (domain: string, envelope: Uint8Array) => OpenedEnvelope;
 }
 
-/** Signs a message and encodes it as a packet. */
+const encodePayload = (payload: Payloads[RepairKind]): Uint8Array =>
+  encode('part' in payload ? { ...payload, part: reveal(payload.part) } : payload);
+
+/** Signs a message and encodes it as a packet, which has any delta or sigma in plaintext. */
 export const signRepair = <K extends RepairKind>(
   { clusterId, signer }: { readonly clusterId: ClusterId; readonly signer: Signer },
   kind: K,
   payload: Payloads[K],
 ): Uint8Array =>
-  encode({ kind, body: signer.seal(repairDomain(clusterId, kind), encode(payload)) });
+  encode({ kind, body: signer.seal(repairDomain(clusterId, kind), encodePayload(payload)) });
 
 /** Decodes a packet. @throws BAD_MESSAGE. */
 export const unpackRepair = (

@@ -8,7 +8,7 @@ import {
   signMessage,
   unpack,
 } from '../../../../../src/mpc/protocols/dkg/machine/messages.ts';
-import { reveal } from '../../../../../src/mpc/secret.ts';
+import { reveal, Secret } from '../../../../../src/mpc/secret.ts';
 import type { ReshareProposal } from '../../../../../src/mpc/types.ts';
 import { extendCertificate } from '../../../../support/certificates.ts';
 import {
@@ -128,7 +128,7 @@ describe.each([
   it.each(SEEDS)('S5: is blamed if it sends a bad subshare (seed %i)', (seed) => {
     const { net, liar } = session(seed);
     alterMessages(net, liar, 'round2', (p, to) =>
-      to === 2 ? { ...p, subshare: flipLastBit(p.subshare) } : p,
+      to === 2 ? { ...p, subshare: new Secret(flipLastBit(reveal(p.subshare))) } : p,
     );
     net.start().run();
     expectCulprit(net, liar);
