@@ -7,20 +7,21 @@ const [ada, bob, cyd] = ['ada', 'bob', 'cyd'] as PeerId[] as [PeerId, PeerId, Pe
 
 function cluster(announcements: Record<string, readonly string[]>) {
   const announced = new Map(Object.entries(announcements));
+  const current = new Set(announced.keys());
   const tags = tagSupport({
     self: ada,
-    members: () => [ada, bob, cyd],
+    isCurrent: (peer) => current.has(peer),
     announced: (peer) => announced.get(peer),
   });
-  return { tags, announced };
+  return { tags, announced, current };
 }
 
 it('uses the latest announcement of a host, and assumes no tags without one', () => {
-  const { tags, announced } = cluster({ bob: ['mpc/1', 'wire/2'] });
-  expect(TAGS.filter((tag) => tags.supports(bob, tag))).toEqual(['wire/2']);
-  expect(tags.supports(cyd, 'wire/2')).toBe(false);
+  const { tags, announced } = cluster({ bob: ['mpc/1', 'rest/1'] });
+  expect(TAGS.filter((tag) => tags.supports(bob, tag))).toEqual(['rest/1']);
+  expect(tags.supports(cyd, 'rest/1')).toBe(false);
   announced.set('bob', ['mpc/1']);
-  expect(tags.supports(bob, 'wire/2')).toBe(false);
+  expect(tags.supports(bob, 'rest/1')).toBe(false);
 });
 
 it('reports that this host supports every tag', () => {
@@ -28,10 +29,13 @@ it('reports that this host supports every tag', () => {
   expect(TAGS.every((tag) => tags.supports(ada, tag))).toBe(true);
 });
 
-it('reports support by all only if every member announced the tag', () => {
-  const { tags, announced } = cluster({ bob: ['wire/2'] });
-  expect(tags.allSupport('wire/2')).toBe(false);
-  announced.set('cyd', ['wire/2', 'news/9']);
-  expect(tags.allSupport('wire/2')).toBe(true);
-  expect(tags.allSupport('keys/2')).toBe(false);
+it('knows whether a peer supports a tag only from a current announcement', () => {
+  const { tags, announced, current } = cluster({ bob: ['rest/1'] });
+  const answers = () => [ada, bob, cyd].map((peer) => tags.support(peer, 'commit/1'));
+  expect(answers()).toEqual(['yes', 'no', 'unknown']);
+  current.delete(bob);
+  expect(answers()).toEqual(['yes', 'unknown', 'unknown']);
+  announced.set(bob, ['commit/1']);
+  current.add(bob);
+  expect(answers()).toEqual(['yes', 'yes', 'unknown']);
 });

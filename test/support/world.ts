@@ -75,7 +75,7 @@ export function testRandom(seed: string): Random {
 }
 
 /** Tag support for a cluster in which every host runs the current version. */
-export const allTagsSupported: TagSupport = { supports: () => true, allSupport: () => true };
+export const allTagsSupported: TagSupport = { supports: () => true, support: () => 'yes' };
 
 export const quietLogger: Logger = {
   error: () => {},

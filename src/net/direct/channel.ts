@@ -137,6 +137,10 @@ export class DirectChannel {
     return this.#current !== undefined;
   }
 
+  get peerBoot(): number | undefined {
+    return this.live ? this.#session.peerBoot : undefined;
+  }
+
   /** Call when the first connection to the member opens or the last one closes. */
   setConnected(isConnected: boolean): void {
     this.#isConnected = isConnected;

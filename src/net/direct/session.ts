@@ -174,6 +174,11 @@ export class DirectSession {
     return true;
   }
 
+  /** The boot counter in the peer's latest `hello`. */
+  get peerBoot(): number | undefined {
+    return this.#peer?.boot;
+  }
+
   /** Whether a frame from this run of the peer has yet to be delivered. */
   isNew(instance: Uint8Array, seq: number): boolean {
     return seq > (this.#delivered.get(toHex(instance)) ?? 0);

@@ -16,7 +16,7 @@ async function pair(from: string, announced: readonly string[], supports = true)
   const network = {
     host: { getConnections: () => [{ direct: true, remoteAddr: multiaddr(from) }] },
     announcer: { latest: () => ({ announcement: { addrs: announced } }) },
-    tags: { supports: () => supports, allSupport: () => supports },
+    tags: { supports: () => supports, support: () => 'yes' as const },
     direct: {
       handle: (_topic: string, handler: DirectHandler) => {
         serve = handler;
