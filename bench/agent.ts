@@ -1,6 +1,6 @@
 /**
  * Times `git commit -S` and an ssh login with a key held by three hosts, against a key in OpenSSH's
- * own agent. The two alternate, so that machine load affects both. `node bench/agent.ts [ROUNDS]`
+ * own agent. The two alternate, so that machine load affects both. `npm run bench -- agent [ROUNDS]`
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * Runs the benchmarks behind docs/performance.md, each in its own process: `npm run bench`. The
+ * Runs the benchmarks behind docs/performance.md, each in its own process: `npm run bench -- all`. The
  * options keep the whole run to about 15 minutes. Run a program by itself for more samples.
  */
 import { spawnSync } from 'node:child_process';

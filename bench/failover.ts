@@ -1,6 +1,6 @@
 /**
  * Measures the time from a leader's failure until a new leader accepts a roster change, compared
- * with a three-node etcd in the same run: `npm run bench:failover`.
+ * with a three-node etcd in the same run: `npm run bench -- failover`.
  *
  * `--kills N` sets the rounds per fault (default 30). `--only kill,stop,term,cut,etcd` selects
  * cases.

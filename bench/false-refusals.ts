@@ -2,7 +2,7 @@
  * How often harmless messages are refused as `raw` because they could pass for another format.
  * The inputs are seeded, so the counts are the same on every machine.
  *
- *     npx node bench/false-refusals.ts
+ *     npm run bench -- false-refusals
  * @module
  */
 import { createCipheriv } from 'node:crypto';

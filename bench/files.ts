@@ -3,7 +3,7 @@
  * backends, and etcd. All clusters have the same size, run on loopback at the same time, and are
  * measured alternately.
  *
- * `npm run build && node bench/files.ts [--hosts 3,5] [--rounds 40]`
+ * `npm run build && npm run bench -- files [--hosts 3,5] [--rounds 40]`
  *
  * `--old PATH` names a built `bin/bzzz` of the release, which is otherwise built from the git
  * history. Unavailable baselines are skipped. `--profile DIR` writes a CPU profile whenever a

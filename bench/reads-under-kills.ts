@@ -3,7 +3,7 @@
  * client run in network namespaces and use TLS with tokens. Every 10 s the next daemon gets
  * SIGKILL, and it is restarted 3 s later.
  *
- * `node bench/reads-under-kills.ts [--seconds 60] [--rate 10]`
+ * `npm run bench -- reads-under-kills [--seconds 60] [--rate 10]`
  *
  * Reads start at a fixed rate per second (open loop). `here` measures small pages, which every host
  * stores, read from all five. `fetched` measures 64 KiB pages, each read once from the hosts that

@@ -2,7 +2,7 @@
  * Benchmarks record writes and reads against plain kad-dht. Both clusters have the same size and
  * records, run at the same time, and are measured alternately. Prints one line per measurement.
  *
- * `node bench/records.ts [--nodes 5,20,50] [--records 60] [--away 0.3]`
+ * `npm run bench -- records [--nodes 5,20,50] [--records 60] [--away 0.3]`
  *
  * A node is a libp2p host with a database, and up to 13 share a process. `--away` is the fraction
  * of nodes that fail: `unplugged` nodes keep their connections but never respond, and `died` nodes

@@ -2,7 +2,7 @@
  * Compares this version with release 7c34aee0. Two clusters of three daemons run side by side, and
  * each workload alternates between them, so that noise on the machine affects both equally.
  *
- * `npm run build && node bench/regression.ts [--rounds 30] [--only NAME,...] [--old PATH]`
+ * `npm run build && npm run bench -- regression [--rounds 30] [--only NAME,...] [--old PATH]`
  *
  * `--old` names a built `bin/bzzz` to compare with. By default the release is built from the git
  * history. For each workload the output has the median of the ratios new/old of all rounds, and its

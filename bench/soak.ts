@@ -1,6 +1,6 @@
 /**
  * Soak test: five daemons serve a steady mix of requests while they are restarted, killed and
- * frozen and the leader changes. `npm run soak -- --minutes 60`
+ * frozen and the leader changes. `npm run bench -- soak --minutes 60`
  *
  * The daemons first serve a warm-up at full speed. It fills their bounded caches, which at the
  * run's rate would grow for more than an hour and look like a leak. Keys stay in memory, so new ones
@@ -10,6 +10,17 @@
  * Prints progress to stderr each minute. Ctrl-C ends the run and prints the report. Exits non-zero
  * if a request of the warm-up fails, fewer than 99.9 % of the others succeed, a daemon does not
  * come back, or the daemon that is never killed leaks memory or files.
+ *
+ * Options:
+ *   --minutes M         Run for M minutes (default: 60)
+ *   --rate N            Send N requests per second, at random times (default: 5)
+ *   --warm N            Send N requests at full speed before the run (default: 30000)
+ *   --seed S            Seed the choice of requests and faults; timing still varies between runs
+ *   --fault-interval S  Pause each fault loop for S seconds on average (default: 25)
+ *   --max-down N        Run N fault loops, each taking down one daemon at a time (0 to 2; default: 2)
+ *   --json              Print the report as JSON
+ *   --verbose           Log each fault
+ *   --profile DIR       Write a CPU profile to DIR for each daemon that exits cleanly
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -30,18 +41,6 @@ import { soakText } from './soak/text.ts';
 import { IGNORED_FRACTION } from './soak/trend.ts';
 import { round } from './stats.ts';
 
-const HELP = `npm run soak -- [options]
-  --minutes M         Run for M minutes (default: 60)
-  --rate N            Send N requests per second, at random times (default: 5)
-  --warm N            Send N requests at full speed before the run (default: 30000)
-  --seed S            Seed the choice of requests and faults; timing still varies between runs
-  --fault-interval S  Pause each fault loop for S seconds on average (default: 25)
-  --max-down N        Run N fault loops, each taking down one daemon at a time (0 to 2; default: 2)
-  --json              Print the report as JSON
-  --verbose           Log each fault
-  --profile DIR       Write a CPU profile to DIR for each daemon that exits cleanly
-`;
-
 const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '60' },
@@ -53,13 +52,8 @@ const { values } = parseArgs({
     json: { type: 'boolean', default: false },
     profile: { type: 'string' },
     verbose: { type: 'boolean', default: false },
-    help: { type: 'boolean', default: false },
   },
 });
-if (values.help) {
-  process.stdout.write(HELP);
-  process.exit();
-}
 
 function numberOf(
   name: 'minutes' | 'rate' | 'warm' | 'seed' | 'fault-interval' | 'max-down',

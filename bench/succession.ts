@@ -1,6 +1,6 @@
 /**
- * Simulates leader failover at different network latencies, in virtual time: `npm run
- * bench:succession`.
+ * Simulates leader failover at different network latencies, in virtual time:
+ * `npm run bench -- succession`.
  *
  * `--runs N` sets the runs per latency (default 400), and `--timeout MS` the election timeout
  * (default 1000).

@@ -1,12 +1,12 @@
 /** The API enforces the budget of every route. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import { RateLimiter } from '../../src/api/rate-limiter.ts';
 import { ROUTES } from '../../src/api/routes.ts';
 import { API_BUDGETS, BYTES_PER_TOKEN } from '../../src/base/budgets.ts';
 import { currentSender } from '../../src/system/limits/sender.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { testClock } from '../support/world.ts';
-import { ALL_ROUTES } from './all-routes.ts';
 import { SIGNED } from './fake-node.ts';
 import { Harness } from './harness.ts';
 

@@ -1,9 +1,9 @@
 /** Tests the audit rows for requests with tokens: refusals, and reads while `audit.reads` is on. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import { ALL_ROUTES } from '../api/all-routes.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 
 const READ_ROUTES = Object.fromEntries(

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
 import { NO_QUERY } from '../../src/api/core/input.ts';
 import { AUDIT_ROWS } from '../../src/audit/recorder.ts';
 import type { Permission } from '../../src/auth/scope.ts';
@@ -25,7 +26,6 @@ import { encodeFrame, FrameDecoder } from '../../src/frontends/ssh-agent/frames.
 import { requestType } from '../../src/frontends/ssh-agent/protocol.ts';
 import { checkResponse, PeerDispatcher } from '../../src/system/limits/peer-dispatcher.ts';
 import { LOG_LINES } from '../../src/system/log/rate-limited-log.ts';
-import { ALL_ROUTES } from '../api/all-routes.ts';
 import { until } from '../net/support.ts';
 import { AGENT_ROWS, ROUTE_ROWS } from './clients.ts';
 import { type Costs, hex, many } from './row.ts';

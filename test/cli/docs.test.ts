@@ -4,11 +4,11 @@
  */
 import type { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
+import { currentPage, generatedPage } from '../../scripts/generate/settings.ts';
 import { ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import { buildProgram } from '../../src/cli/run.ts';
 import { SETTING_LIST } from '../../src/config/config.ts';
 import { readPage } from '../support/pages.ts';
-import { currentPage, generatedPage } from '../support/settings-page.ts';
 
 const text = readPage('docs/reference/cli.md');
 
@@ -31,7 +31,7 @@ const commandsOf = (parent: Command): string[] =>
       ...commandsOf(command).map((child) => `${command.name()} ${child}`),
     ]);
 
-it('docs/reference/settings.md lists the current settings; `npm run settings` updates it', () => {
+it('docs/reference/settings.md lists the current settings; `npm run generate settings` updates it', () => {
   expect(currentPage()).toBe(generatedPage());
   const variables = [...currentPage().matchAll(/^\| `((?:BZZZ|RUSTLE)_\w+)` \|/gm)];
   expect(variables.length).toBeGreaterThan(25);

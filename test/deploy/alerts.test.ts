@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { root } from '../support/metrics/page.ts';
+import { root } from '../../scripts/root.ts';
 import { type Scenario, wrongAlerts } from '../support/metrics/promtool.ts';
 import { lacks } from '../support/programs.ts';
 

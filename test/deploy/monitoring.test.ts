@@ -5,8 +5,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { DASHBOARD, dashboard } from '../support/metrics/dashboard.ts';
-import { allMetrics, metricsPage, PAGE, root } from '../support/metrics/page.ts';
+import { DASHBOARD, dashboard } from '../../scripts/generate/metrics/dashboard.ts';
+import { allMetrics, metricsPage, PAGE } from '../../scripts/generate/metrics/page.ts';
+import { root } from '../../scripts/root.ts';
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 const known = new Map(allMetrics().map((metric) => [metric.name, metric]));
@@ -22,7 +23,7 @@ interface Rule {
 }
 
 describe('metrics', () => {
-  it('match docs/reference/metrics.md (update with npm run metrics)', () => {
+  it('match docs/reference/metrics.md (update with npm run generate metrics)', () => {
     expect(read(PAGE)).toBe(metricsPage());
   });
 
@@ -58,7 +59,7 @@ describe('the dashboard', () => {
     panels: { title: string; targets?: { expr: string; legendFormat: string }[] }[];
   };
 
-  it('is up to date (update with npm run metrics)', () => {
+  it('is up to date (update with npm run generate metrics)', () => {
     expect(written).toEqual(dashboard());
   });
 

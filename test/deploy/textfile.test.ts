@@ -9,12 +9,12 @@ import { createServer, type RequestListener } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { allMetrics } from '../../scripts/generate/metrics/page.ts';
+import { SAMPLE } from '../../scripts/generate/metrics/sample.ts';
 import { prometheusText } from '../../src/status/metrics.ts';
 import { run, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
-import { allMetrics } from '../support/metrics/page.ts';
 import { wrongAlerts } from '../support/metrics/promtool.ts';
-import { SAMPLE } from '../support/metrics/sample.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 

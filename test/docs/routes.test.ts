@@ -1,10 +1,10 @@
 /** Checks the generated table of routes in docs/reference/http-api.md. */
 import { expect, it } from 'vitest';
+import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
+import { currentPage, generatedPage } from '../../scripts/generate/routes.ts';
 import { PAGE_PATHS } from '../../src/frontends/http/page-files.ts';
-import { ALL_ROUTES } from '../api/all-routes.ts';
-import { currentPage, generatedPage } from '../api/route-table.ts';
 
-it('the table of routes is current; `npm run routes` updates it', () => {
+it('the table of routes is current; `npm run generate routes` updates it', () => {
   expect(currentPage()).toBe(generatedPage());
 });
 

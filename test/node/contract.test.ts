@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { allMetrics } from '../../scripts/generate/metrics/page.ts';
 import { buildProgram } from '../../src/cli/run.ts';
 import { pathOf } from '../../src/cli/terminal/examples.ts';
 import * as client from '../../src/daemon/connector.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess } from '../cli/harness.ts';
-import { allMetrics } from '../support/metrics/page.ts';
 
 /** The line counts guard against making the test pass by deleting a name from a contract. */
 const CONTRACTS = [

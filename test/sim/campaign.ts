@@ -81,7 +81,7 @@ export function describeFailure({ seed, violation }: SeedResult, outcomes = fals
   const flag = outcomes ? ' --outcomes' : '';
   return [
     `seed ${seed}: ${violation?.message}`,
-    `npm run sim -- --seeds 1 --from ${seed}${flag}`,
+    `npm run sim -- election --seeds 1 --from ${seed}${flag}`,
     ...again.lines.slice(-TAIL),
   ].join('\n');
 }

@@ -1,7 +1,7 @@
 /**
  * The election simulator's command line:
  *
- *   node test/sim/run.ts --seeds N --from S [--trace] [--keep-going] [--outcomes] [--only E1,E8]
+ *   npm run sim -- election --seeds N --from S [--trace] [--keep-going] [--outcomes] [--only E1,E8]
  *
  * `--trace` prints the full trace of the first seed. `--keep-going` continues after a violation.
  * `--outcomes` turns off the white-box checks. `--only` counts only the listed invariants. On a

@@ -26,8 +26,8 @@ export interface Campaign<Stats> {
 }
 
 export interface Simulator<Stats> {
-  /** The npm script that runs this simulator. */
-  readonly script: string;
+  /** The name that `npm run sim` takes. */
+  readonly name: string;
   /** The simulator's own boolean options that are set, without dashes. */
   readonly flags?: readonly string[];
   /** The statistics with all counters at zero. */
@@ -79,13 +79,13 @@ async function runSeeds<Stats extends Readonly<Record<keyof Stats, number>>>(
 
 /** Formats the violation, the command that reproduces it, and the end of its trace. */
 async function describeFailure<Stats>(
-  { script, flags = [], runSeed }: Simulator<Stats>,
+  { name, flags = [], runSeed }: Simulator<Stats>,
   { seed, violation }: SeedResult<Stats>,
 ): Promise<string> {
   const again = await runSeed(seed, true);
   return [
     `seed ${seed}: ${violation?.message}`,
-    `npm run ${script} -- --seeds 1 --from ${seed}${flags.map((flag) => ` --${flag}`).join('')}`,
+    `npm run sim -- ${name} --seeds 1 --from ${seed}${flags.map((flag) => ` --${flag}`).join('')}`,
     ...again.lines.slice(-TAIL),
   ].join('\n');
 }

@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { messagesPage, PAGE } from '../support/messages/page.ts';
-import { root } from '../support/messages/source.ts';
+import { messagesPage, PAGE } from '../../scripts/generate/messages/page.ts';
+import { root } from '../../scripts/root.ts';
 
-it('docs/reference/errors.md is up to date; if not: npm run messages', () => {
+it('docs/reference/errors.md is up to date; if not: npm run generate messages', () => {
   const page = readFileSync(join(root, PAGE), 'utf8').split('\n');
   const wanted = messagesPage().split('\n');
   const [there, needed] = [new Set(page), new Set(wanted)];

@@ -2,8 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { currentPage, generatedPage } from '../../scripts/generate/budgets.ts';
 import { TOPIC_BUDGETS } from '../../src/base/budgets.ts';
-import { currentPage, generatedPage } from '../budget/page.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
@@ -14,7 +14,7 @@ const rows = currentPage()
   .flatMap((section) => section.split('\n'))
   .filter((line) => line.startsWith('| ') && !/^\| (?:---|Protocol|Topic) \|/.test(line));
 
-it('docs/reference/peer-requests.md lists the current budgets; `npm run budgets` updates it', () => {
+it('docs/reference/peer-requests.md lists the current budgets; `npm run generate budgets` updates it', () => {
   expect(currentPage()).toBe(generatedPage());
 });
 

@@ -1,20 +1,20 @@
-/** Made from /openapi.json by `npm run client-types`. @module */
+/** Generated from /openapi.json by `npm run generate client-types`. @module */
+import type {
+  BackendState,
+  ComponentHealth,
+  ComponentMetrics,
+  Decision,
+  Flag,
+  MessageFormat,
+  Reachability,
+  Role,
+  Token,
+} from './shared.ts';
+
 export interface NodeRoutes {
   'GET /readyz': {
     query: { verbose?: string };
-    result: {
-      ready: boolean;
-      reasons?: string[];
-      components?: {
-        component: string;
-        backend: 'mock' | 'real' | 'hybrid';
-        status: 'healthy' | 'degraded' | 'failed';
-        last_check: string;
-        error_count: number;
-        latency_ms: number;
-        reason?: string;
-      }[];
-    };
+    result: { ready: boolean; reasons?: string[]; components?: ComponentHealth[] };
   };
   'GET /v1/status': {
     result:
@@ -24,7 +24,7 @@ export interface NodeRoutes {
           peerId: string;
           cluster: string;
           clusterId: string;
-          role: 'persistent' | 'delegate' | 'temporary' | 'observer' | null;
+          role: Role | null;
           ready: boolean;
           draining: boolean;
           epoch: number;
@@ -38,15 +38,7 @@ export interface NodeRoutes {
           recordStoreUsed: number;
           backup: { createdAt: string | null; missing: string[]; outdated: string[] };
           restBlockedBy: string[];
-          components: {
-            component: string;
-            backend: 'mock' | 'real' | 'hybrid';
-            status: 'healthy' | 'degraded' | 'failed';
-            last_check: string;
-            error_count: number;
-            latency_ms: number;
-            reason?: string;
-          }[];
+          components: ComponentHealth[];
           warnings: string[];
         }
       | {
@@ -55,7 +47,7 @@ export interface NodeRoutes {
           peerId: null;
           cluster: null;
           clusterId: null;
-          role: 'persistent' | 'delegate' | 'temporary' | 'observer' | null;
+          role: Role | null;
           ready: boolean;
           draining: boolean;
           epoch: number;
@@ -69,15 +61,7 @@ export interface NodeRoutes {
           recordStoreUsed: number;
           backup: { createdAt: string | null; missing: string[]; outdated: string[] };
           restBlockedBy: string[];
-          components: {
-            component: string;
-            backend: 'mock' | 'real' | 'hybrid';
-            status: 'healthy' | 'degraded' | 'failed';
-            last_check: string;
-            error_count: number;
-            latency_ms: number;
-            reason?: string;
-          }[];
+          components: ComponentHealth[];
           warnings: string[];
         };
   };
@@ -113,25 +97,7 @@ export interface NodeRoutes {
         purpose: string;
         since: string;
         until: string;
-        message: {
-          hash: string;
-          size: number;
-          text?: string;
-          form?:
-            | 'ssh-login'
-            | 'ssh-cert'
-            | 'ssh-sig'
-            | 'x509'
-            | 'jws'
-            | 'openpgp'
-            | 'minisign'
-            | 'eth-tx'
-            | 'eth-message'
-            | 'eth-typed'
-            | 'digest'
-            | 'raw'
-            | 'decrypt';
-        } | null;
+        message: { hash: string; size: number; text?: string; form?: MessageFormat } | null;
         meta?: string;
         command: string | null;
         details?: { name: string; values: string[] }[];
@@ -162,31 +128,11 @@ export interface NodeRoutes {
         outcome: 'ok' | 'refused' | 'failed';
         reason: string | null;
       }[];
-      components: {
-        health: {
-          component: string;
-          backend: 'mock' | 'real' | 'hybrid';
-          status: 'healthy' | 'degraded' | 'failed';
-          last_check: string;
-          error_count: number;
-          latency_ms: number;
-          reason?: string;
-        };
-        metrics: {
-          component: string;
-          mock_requests: number;
-          real_requests: number;
-          fallback_events: number;
-          recovery_events: number;
-          avg_latency_mock: number;
-          avg_latency_real: number;
-          error_rate_mock: number;
-          error_rate_real: number;
-        } | null;
-      }[];
+      components: { health: ComponentHealth; metrics: ComponentMetrics | null }[];
       changes: { time: string; component: string; from: string; to: string }[];
     };
   };
+  'GET /v1/health': { result: ComponentHealth[] };
   'GET /v1/doctor': {
     result: {
       findings: { id: string; level: 'error' | 'warning'; text: string; remedy: string }[];
@@ -196,30 +142,13 @@ export interface NodeRoutes {
         name: string;
         connected: boolean;
         detour: boolean;
-        there:
-          | 'open'
-          | 'narrow'
-          | 'mute'
-          | 'foreign'
-          | 'refused'
-          | 'silent'
-          | 'no-route'
-          | 'no-name'
-          | null;
-        back:
-          | 'open'
-          | 'narrow'
-          | 'mute'
-          | 'foreign'
-          | 'refused'
-          | 'silent'
-          | 'no-route'
-          | 'no-name'
-          | null;
+        there: Reachability;
+        back: Reachability;
         rttMs: number | null;
       }[];
     };
   };
+  'GET /v1/config': { result: { key: string; value: unknown; origin: string }[] };
   'POST /v1/config': {
     body: { key: string; value: string | null; afterRestart?: boolean; temporary?: boolean };
     result: {
@@ -250,7 +179,7 @@ export interface NodeRoutes {
   };
   'POST /v1/backup/kept': { body: { createdAt: string }; result: { createdAt: string } };
   'POST /v1/shutdown': { result: { stopping: true } };
-  'GET /livez': { query: { verbose?: '0' | '1' | '' | 'true' | 'false' }; result: { live: true } };
+  'GET /livez': { query: { verbose?: Flag }; result: { live: true } };
   'POST /v1/decrypt': {
     body: { ciphertext: string; label?: string; associatedData?: string; timeoutMs?: number };
     result: {
@@ -258,7 +187,7 @@ export interface NodeRoutes {
       key: string;
       keyId: string;
       requestId: string;
-      decisions?: { peerId: string; state: 'approved' | 'denied'; by: string; reason?: string }[];
+      decisions?: Decision[];
     };
   };
   'POST /v1/decrypt/age': {
@@ -268,30 +197,18 @@ export interface NodeRoutes {
       key?: string;
       keyId?: string;
       requestId?: string;
-      decisions?: { peerId: string; state: 'approved' | 'denied'; by: string; reason?: string }[];
+      decisions?: Decision[];
     };
   };
-  'POST /v1/backends/rollback': {
-    body: { component?: string };
-    result: {
-      component: string;
-      backend: 'mock' | 'real' | 'hybrid';
-      active: 'mock' | 'real';
-      percent: number;
-      isolated: boolean;
-      generation: number;
-      previous: { backend: 'mock' | 'real' | 'hybrid'; percent: number }[];
-    };
-  };
+  'GET /v1/backends': { result: BackendState[] };
+  'POST /v1/backends/rollback': { body: { component?: string }; result: BackendState };
   'POST /v1/backends/{component}': {
     path: { component: string };
     body: { backend: 'mock' | 'real' | 'hybrid' | 'local' | 'dht'; percent?: number };
-    result: NodeRoutes['POST /v1/backends/rollback']['result'];
+    result: BackendState;
   };
-  'POST /v1/backends/{component}/isolate': {
-    path: { component: string };
-    result: NodeRoutes['POST /v1/backends/rollback']['result'];
-  };
+  'POST /v1/backends/{component}/isolate': { path: { component: string }; result: BackendState };
+  'GET /v1/metrics': { result: ComponentMetrics[] };
   'GET /v1/audit': {
     query: {
       since?: string;
@@ -370,43 +287,7 @@ export interface NodeRoutes {
       token: string;
     };
   };
+  'GET /v1/tokens': { result: Token[] };
   'GET /v1/certificate': { result: { certificate: string; pin: string; endpoints: string[] } };
-  'DELETE /v1/tokens/{id}': {
-    path: { id: string };
-    result: {
-      id: string;
-      name: string;
-      may: string[];
-      createdAt: string;
-      expiresAt: string;
-      usedAt: string | null;
-    };
-  };
-  'GET /v1/health': {
-    result: {
-      component: string;
-      backend: 'mock' | 'real' | 'hybrid';
-      status: 'healthy' | 'degraded' | 'failed';
-      last_check: string;
-      error_count: number;
-      latency_ms: number;
-      reason?: string;
-    }[];
-  };
-  'GET /v1/config': { result: { key: string; value: unknown; origin: string }[] };
-  'GET /v1/backends': { result: NodeRoutes['POST /v1/backends/rollback']['result'][] };
-  'GET /v1/metrics': {
-    result: {
-      component: string;
-      mock_requests: number;
-      real_requests: number;
-      fallback_events: number;
-      recovery_events: number;
-      avg_latency_mock: number;
-      avg_latency_real: number;
-      error_rate_mock: number;
-      error_rate_real: number;
-    }[];
-  };
-  'GET /v1/tokens': { result: NodeRoutes['DELETE /v1/tokens/{id}']['result'][] };
+  'DELETE /v1/tokens/{id}': { path: { id: string }; result: Token };
 }

@@ -1,7 +1,7 @@
 /** The Prometheus text output: every documented metric with its value. */
 import { describe, expect, it } from 'vitest';
+import { SAMPLE } from '../../../scripts/generate/metrics/sample.ts';
 import { prometheusText } from '../../../src/status/metrics.ts';
-import { SAMPLE } from '../../support/metrics/sample.ts';
 
 const INPUT = { ...SAMPLE, simple: [] };
 

@@ -5,7 +5,7 @@ import { NO_CLUSTER_STATS, runClusterSeed } from './cluster.ts';
 // The timers of a test cluster do not keep the process alive.
 const keepAlive = setInterval(() => {}, 1_000);
 await runCommand({
-  script: 'sim:keys:cluster',
+  name: 'keys-cluster',
   none: NO_CLUSTER_STATS,
   runSeed: runClusterSeed,
   summarize: ({ stats: { offers, forks, signatures, refusals } }) =>

@@ -7,4 +7,4 @@ import { runCommand } from '../seeds.ts';
 const { RELEASE } = await import('./release.ts');
 const { keySimulator } = await import('./run-seed.ts');
 
-await runCommand(keySimulator('sim:keys:release', RELEASE));
+await runCommand(keySimulator('keys-release', RELEASE));

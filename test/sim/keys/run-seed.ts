@@ -73,7 +73,7 @@ const statsOf = (reached: ReadonlySet<Milestone>): Stats =>
 
 /** @param ending runs after the last action. */
 export function keySimulator(
-  script: string,
+  name: string,
   version: Version,
   ending?: (world: World) => Promise<void>,
 ): Simulator<Stats> {
@@ -96,7 +96,7 @@ export function keySimulator(
     return { seed, violation, events, ms: elapsedMs, stats: statsOf(reached), lines };
   }
   return {
-    script,
+    name,
     none: statsOf(new Set()),
     runSeed,
     summarize: ({ stats }) => MILESTONES.map((name) => `${stats[name]} with ${name}`).join(', '),

@@ -8,4 +8,4 @@ const { CURRENT } = await import('./current.ts');
 const { recover } = await import('./recovery.ts');
 const { keySimulator } = await import('./run-seed.ts');
 
-await runCommand(keySimulator('sim:keys', CURRENT, recover));
+await runCommand(keySimulator('keys', CURRENT, recover));

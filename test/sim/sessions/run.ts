@@ -10,7 +10,7 @@ const { NO_STATS } = await import('./checker.ts');
 const { runSeed } = await import('./run-seed.ts');
 
 await runCommand({
-  script: 'sim:sessions',
+  name: 'sessions',
   flags: IS_ECDSA ? ['ecdsa'] : [],
   none: NO_STATS,
   runSeed,

@@ -8,7 +8,7 @@ const { runSeed } = await import('./run-seed.ts');
 let settled = 0;
 
 await runCommand({
-  script: 'sim:versions',
+  name: 'versions',
   none: { writes: 0, conflicts: 0, forks: 0, disks: 0, crashes: 0 },
   async runSeed(seed, trace) {
     const result = await runSeed(seed, trace);

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { root } from './page.ts';
+import { root } from '../../../scripts/root.ts';
 
 export interface Scenario {
   readonly name: string;

@@ -1,9 +1,8 @@
 /** Extracts message strings from the syntax tree of the source. */
 import { globSync, readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { parseAst } from 'rolldown/parseAst';
-
-export const root = resolve(import.meta.dirname, '../../..');
+import { root } from '../../root.ts';
 
 export interface Node {
   readonly type: string;

@@ -1,11 +1,12 @@
-/** Writes the tables in docs/reference/settings.md: `npm run settings`. */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+/** Generates the tables in docs/reference/settings.md: `npm run generate settings`. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Setting } from '../../src/base/setting.ts';
 import { SETTING_LIST } from '../../src/config/config.ts';
-import { replaceSection } from './generated-section.ts';
+import { root } from '../root.ts';
+import { replaceSection } from './section.ts';
 
-const PAGE = resolve(import.meta.dirname, '../../docs/reference/settings.md');
+export const PAGE = 'docs/reference/settings.md';
 
 function row({ env, yaml, defaultText, doc }: Setting<unknown>): string {
   const isCode = /[<=/]/.test(defaultText);
@@ -25,8 +26,6 @@ function withTable(page: string, kind: 'daemon' | 'client'): string {
   return replaceSection(page, `${kind} settings`, [...header, ...rows].join('\n'));
 }
 
-export const currentPage = (): string => readFileSync(PAGE, 'utf8');
+export const currentPage = (): string => readFileSync(join(root, PAGE), 'utf8');
 
 export const generatedPage = (): string => withTable(withTable(currentPage(), 'daemon'), 'client');
-
-if (import.meta.main) writeFileSync(PAGE, generatedPage());

@@ -1,10 +1,7 @@
-/** Generates docs/reference/metrics.md from the source: `npm run metrics`. */
-import { writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+/** Generates docs/reference/metrics.md from the source: `npm run generate metrics`. */
 import { prometheusText } from '../../../src/status/metrics.ts';
 import { SAMPLE } from './sample.ts';
 
-export const root = resolve(import.meta.dirname, '../../..');
 export const PAGE = 'docs/reference/metrics.md';
 
 interface Metric {
@@ -39,11 +36,9 @@ The daemon exports the following metrics in the Prometheus text format at \`GET 
 names are stable across releases. To set up scraping and alerts, see
 [Monitoring](../how-to/monitoring.md).
 
-This page is generated from the source code by \`npm run metrics\`.
+This page is generated from the source code by \`npm run generate metrics\`.
 
 | Metric | Type | Labels | Description |
 | --- | --- | --- | --- |
 ${rows.join('')}`;
 }
-
-if (import.meta.main) writeFileSync(join(root, PAGE), metricsPage());

@@ -1,11 +1,12 @@
-/** Writes the tables of budgets in docs/reference/peer-requests.md: `npm run budgets`. */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+/** Generates the tables of budgets in docs/reference/peer-requests.md: `npm run generate budgets`. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { AGENT_BUDGETS, type Budget, type Size, TOPIC_BUDGETS } from '../../src/base/budgets.ts';
-import { ALL_ROUTES } from '../api/all-routes.ts';
-import { replaceSection } from '../support/generated-section.ts';
+import { root } from '../root.ts';
+import { ALL_ROUTES } from './all-routes.ts';
+import { replaceSection } from './section.ts';
 
-const PAGE = resolve(import.meta.dirname, '../../docs/reference/peer-requests.md');
+export const PAGE = 'docs/reference/peer-requests.md';
 
 const count = (n: number): string => n.toLocaleString('en-US');
 
@@ -35,7 +36,7 @@ function table(title: string, budgets: Readonly<Record<string, Budget>>): string
   ].join('\n');
 }
 
-export const currentPage = (): string => readFileSync(PAGE, 'utf8');
+export const currentPage = (): string => readFileSync(join(root, PAGE), 'utf8');
 
 /** @throws if the page lacks the markers. */
 export function generatedPage(): string {
@@ -49,5 +50,3 @@ export function generatedPage(): string {
   ];
   return replaceSection(currentPage(), 'budgets', tables.join('\n\n'));
 }
-
-if (import.meta.main) writeFileSync(PAGE, generatedPage());

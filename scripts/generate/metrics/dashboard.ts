@@ -1,7 +1,4 @@
-/** Generates deploy/grafana.json, a dashboard for all hosts: `npm run metrics`. */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { root } from './page.ts';
+/** Generates deploy/grafana.json, a dashboard for all hosts: `npm run generate metrics`. */
 
 export const DASHBOARD = 'deploy/grafana.json';
 
@@ -235,8 +232,4 @@ export function dashboard(): object {
     },
     panels,
   };
-}
-
-if (import.meta.main) {
-  writeFileSync(join(root, DASHBOARD), `${JSON.stringify(dashboard(), undefined, 2)}\n`);
 }

@@ -1,12 +1,13 @@
-/** Writes the table of routes in docs/reference/http-api.md: `npm run routes`. */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+/** Generates the table of routes in docs/reference/http-api.md: `npm run generate routes`. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { ROUTES } from '../../src/api/routes.ts';
 import { compareText } from '../../src/base/bytes.ts';
 import { openApiDocument } from '../../src/frontends/http/openapi.ts';
-import { replaceSection } from '../support/generated-section.ts';
+import { root } from '../root.ts';
+import { replaceSection } from './section.ts';
 
-const PAGE = resolve(import.meta.dirname, '../../docs/reference/http-api.md');
+export const PAGE = 'docs/reference/http-api.md';
 
 interface OpenApi {
   readonly paths: Record<string, Record<string, { summary: string; 'x-scope': string }>>;
@@ -30,8 +31,6 @@ function table(): string {
     .join('\n');
 }
 
-export const currentPage = (): string => readFileSync(PAGE, 'utf8');
+export const currentPage = (): string => readFileSync(join(root, PAGE), 'utf8');
 
 export const generatedPage = (): string => replaceSection(currentPage(), 'routes', table());
-
-if (import.meta.main) writeFileSync(PAGE, generatedPage());

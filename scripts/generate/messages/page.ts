@@ -1,13 +1,11 @@
 /**
- * Generates docs/reference/errors.md from the source: `npm run messages`. test/structure/messages.test.ts
+ * Generates docs/reference/errors.md from the source: `npm run generate messages`. test/structure/messages.test.ts
  * checks that the page is up to date.
  */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { ERRORS, type ErrorCode } from '../../../src/base/errors.ts';
 import type { Logged, Thrown } from './collect.ts';
 import { collect, isOpen } from './collect.ts';
-import { root, sources } from './source.ts';
+import { sources } from './source.ts';
 
 export const PAGE = 'docs/reference/errors.md';
 
@@ -20,7 +18,7 @@ variable part of the message, such as a name, number or path.
 - [Errors](#errors), grouped by error code
 - [Log messages](#log-messages), sorted by component
 
-This page is generated from the source code by \`npm run messages\`.
+This page is generated from the source code by \`npm run generate messages\`.
 `;
 
 const ERRORS_INTRO = `## Errors
@@ -105,5 +103,3 @@ export function messagesPage(): string {
   const errors = codes.map((code) => codePart(code, thrown)).join('\n');
   return `${HEAD}\n${ERRORS_INTRO}\n${errors}\n${logPart(logged)}`;
 }
-
-if (import.meta.main) writeFileSync(join(root, PAGE), messagesPage());

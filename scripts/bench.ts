@@ -1,0 +1,62 @@
+/** `npm run bench`: runs the benchmark bench/NAME.ts. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from './root.ts';
+import { choose, isHelp, runProgram, type Subcommands } from './subcommands.ts';
+
+const BENCHMARKS: Subcommands<unknown> = {
+  noun: 'benchmark',
+  usage: `npm run bench -- NAME [OPTION...]
+
+Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark and its options.`,
+  choices: {
+    all: { summary: 'The main figures of docs/performance.md, in about 15 minutes' },
+    agent: { summary: "Git signing and SSH login, against OpenSSH's agent" },
+    audit: { summary: 'The cost of the audit log' },
+    command: { summary: 'Startup time of the command line' },
+    confined: { summary: 'Signing with 256 MiB and half a CPU per daemon' },
+    cost: { summary: 'Signing latency, throughput and CPU time' },
+    decrypt: { summary: 'Decryption with SOPS and age' },
+    ecdsa: { summary: 'ECDSA latency and throughput' },
+    failover: { summary: 'Leader failover, against etcd' },
+    'failover-at-rest': { summary: 'Leader failover in an idle cluster' },
+    'false-refusals': { summary: 'How often harmless raw messages are refused' },
+    files: { summary: 'File writes and reads, against etcd' },
+    growth: { summary: 'Signing and key generation with up to ten holders' },
+    idle: { summary: 'Checks that an idle cluster holds no election' },
+    'idle-cost': { summary: 'Idle CPU time and memory, against etcd' },
+    keys: { summary: 'Scaling with the number of keys' },
+    'large-messages': { summary: 'Time and memory for signing large files' },
+    mdns: { summary: 'mDNS traffic after ten hosts start' },
+    node: { summary: 'Join time, restart time and memory of a daemon' },
+    notify: { summary: 'Signing latency with a webhook' },
+    page: { summary: 'Size and load time of the web UI' },
+    'reads-under-kills': { summary: 'Read latency while daemons are killed' },
+    records: { summary: 'DHT writes and reads, against plain kad-dht' },
+    regression: { summary: 'This version against an earlier release, with confidence intervals' },
+    release: { summary: 'This version against the first release' },
+    roster: { summary: 'Scaling with the number of roster entries' },
+    scale: { summary: 'Scaling with the number of hosts' },
+    sessions: { summary: 'Key generation and signing, against noble' },
+    soak: { summary: 'Mixed requests over a long period, with restarts and faults' },
+    'store-size': { summary: 'Scaling with the number of stored signatures' },
+    succession: { summary: 'Simulated elections at different round-trip times' },
+    unauthenticated: { summary: 'Read latency during a flood of invalid tokens' },
+    versions: { summary: 'Traffic for synchronizing file versions' },
+  },
+};
+
+/** Returns the comment at the top of a program, which serves as its help. */
+function topComment(file: string): string {
+  const source = readFileSync(join(root, file), 'utf8');
+  return source
+    .slice('/**'.length, source.indexOf('*/'))
+    .replaceAll(/^ \* ?/gm, '')
+    .trim();
+}
+
+const [name, ...args] = process.argv.slice(2);
+choose(BENCHMARKS, name);
+const file = `bench/${name}.ts`;
+if (args.some(isHelp)) console.log(topComment(file));
+else await runProgram(file, args);

@@ -1,0 +1,51 @@
+/** `npm run generate`: updates the files that are derived from the source. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import * as budgets from './generate/budgets.ts';
+import { clientTypes } from './generate/client-types.ts';
+import * as messages from './generate/messages/page.ts';
+import { DASHBOARD, dashboard } from './generate/metrics/dashboard.ts';
+import * as metrics from './generate/metrics/page.ts';
+import * as routes from './generate/routes.ts';
+import * as settings from './generate/settings.ts';
+import { root } from './root.ts';
+import { choose, type Subcommands } from './subcommands.ts';
+
+const GENERATORS: Subcommands<{ files(): Iterable<readonly [path: string, text: string]> }> = {
+  noun: 'generator',
+  usage: 'npm run generate [NAME...]\n\nUpdates the named generated files, or all of them.',
+  choices: {
+    budgets: {
+      summary: `The tables in ${budgets.PAGE}`,
+      files: () => [[budgets.PAGE, budgets.generatedPage()]],
+    },
+    'client-types': { summary: 'The types in src/client/routes', files: clientTypes },
+    messages: { summary: messages.PAGE, files: () => [[messages.PAGE, messages.messagesPage()]] },
+    metrics: {
+      summary: `${metrics.PAGE} and ${DASHBOARD}`,
+      files: () => [
+        [metrics.PAGE, metrics.metricsPage()],
+        [DASHBOARD, `${JSON.stringify(dashboard(), undefined, 2)}\n`],
+      ],
+    },
+    routes: {
+      summary: `The table of routes in ${routes.PAGE}`,
+      files: () => [[routes.PAGE, routes.generatedPage()]],
+    },
+    settings: {
+      summary: `The tables in ${settings.PAGE}`,
+      files: () => [[settings.PAGE, settings.generatedPage()]],
+    },
+  },
+};
+
+const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(GENERATORS.choices);
+for (const generator of names.map((name) => choose(GENERATORS, name))) {
+  for (const [file, text] of generator.files()) {
+    const path = join(root, file);
+    // Rewriting an unchanged source file would make bin/bzzz take the bundle for outdated.
+    if (existsSync(path) && readFileSync(path, 'utf8') === text) continue;
+    writeFileSync(path, text);
+    console.log(`updated ${file}`);
+  }
+}

@@ -1,0 +1,40 @@
+/** `npm run sim`: runs one of the simulators in test/sim. */
+import { choose, isHelp, runProgram, type Subcommands } from './subcommands.ts';
+
+const SIMULATORS: Subcommands<{ readonly file: string }> = {
+  noun: 'simulator',
+  usage: `npm run sim -- NAME [OPTION...]
+
+Runs a simulator. If an invariant is violated, prints the command that repeats the run and exits with 1.
+
+Options:
+  --seeds N      Number of seeds (default: 2000)
+  --from S       First seed (default: 1)
+  --trace        Print the full trace of the first seed
+  --keep-going   Continue after a violation
+  --only ID,...  Count only violations of these invariants`,
+  choices: {
+    election: {
+      file: 'run.ts',
+      summary: 'Leader election; --outcomes turns off the white-box checks',
+    },
+    keys: { file: 'keys/run.ts', summary: 'Key certificates and shares, with faulty holders' },
+    'keys-cluster': {
+      file: 'keys/run-cluster.ts',
+      summary: 'Forged certificates and forks, with whole party services',
+    },
+    'keys-release': {
+      file: 'keys/run-release.ts',
+      summary: 'The key simulator against release 0.2.0, whose flaws it must find',
+    },
+    sessions: {
+      file: 'sessions/run.ts',
+      summary: 'Key generation, signing, resharing and repair; --ecdsa selects ECDSA keys',
+    },
+    versions: { file: 'versions/run.ts', summary: 'Replication of file versions' },
+  },
+};
+
+const [name, ...args] = process.argv.slice(2);
+const { file } = choose(SIMULATORS, args.find(isHelp) ?? name);
+await runProgram(`test/sim/${file}`, args);

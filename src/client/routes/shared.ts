@@ -1,0 +1,311 @@
+/** Generated from /openapi.json by `npm run generate client-types`. @module */
+
+export type Ack = 'local' | 'one' | 'quorum';
+
+export type BackendState = {
+  component: string;
+  backend: 'mock' | 'real' | 'hybrid';
+  active: 'mock' | 'real';
+  percent: number;
+  isolated: boolean;
+  generation: number;
+  previous: { backend: 'mock' | 'real' | 'hybrid'; percent: number }[];
+};
+
+export type ComponentHealth = {
+  component: string;
+  backend: 'mock' | 'real' | 'hybrid';
+  status: 'healthy' | 'degraded' | 'failed';
+  last_check: string;
+  error_count: number;
+  latency_ms: number;
+  reason?: string;
+};
+
+export type ComponentMetrics = {
+  component: string;
+  mock_requests: number;
+  real_requests: number;
+  fallback_events: number;
+  recovery_events: number;
+  avg_latency_mock: number;
+  avg_latency_real: number;
+  error_rate_mock: number;
+  error_rate_real: number;
+};
+
+export type Decision = {
+  peerId: string;
+  state: 'approved' | 'denied';
+  by: string;
+  reason?: string;
+};
+
+export type ExportFormat =
+  | 'pem'
+  | 'ssh'
+  | 'zf-json'
+  | 'minisign'
+  | 'signify'
+  | 'jwk'
+  | 'jwks'
+  | 'xpub'
+  | 'ethereum'
+  | 'age'
+  | 'age-identity';
+
+export type Flag = '0' | '1' | '' | 'true' | 'false';
+
+export type Hash = 'sha256' | 'keccak256' | 'none';
+
+export type Holder = { peerId: string; index: number; role: Role };
+
+export type Job = {
+  id: string;
+  kind: 'repair' | 'refresh' | 'index';
+  subject: string;
+  state: 'open' | 'assigned' | 'done' | 'failed';
+  owner: string | null;
+  term: number;
+  attempt: number;
+  createdAt: string;
+  endedAt: string | null;
+  result: string | null;
+};
+
+export type Key = {
+  keyId: string;
+  name: string;
+  suite: Suite;
+  threshold: number;
+  parties: Holder[];
+  publicKey: string;
+  epoch: number;
+  address: string;
+  sessionId: string;
+  createdAt: string | null;
+  status: 'active' | 'pending' | 'public' | 'stale' | 'lost' | 'stopped' | 'retired';
+  validity?: 'active' | 'expiring' | 'expired';
+  waitingFor?: string[];
+  changes?: {
+    sessionId: string;
+    state: 'open' | 'agreed';
+    retires: boolean;
+    initiator: string;
+    answer: 'waiting' | 'approved' | 'denied' | 'none';
+    waitingFor: string[];
+    needs: number;
+    reason?: string;
+  }[];
+  configHash?: string;
+  configNumber?: number;
+  creator?: string;
+  conflicts?: {
+    peerId: string;
+    configHash: string;
+    configNumber?: number;
+    epoch?: number;
+    terms?: KeyTerms | null;
+    localTerms: KeyTerms;
+  }[];
+  restored?: true;
+  shadowed?: true;
+  purpose: string;
+  requesters: string[];
+  policy: 'auto' | 'approve';
+  limits: { messageBytes?: number; perMinute?: number };
+  allow?: string[];
+  imported: boolean;
+  taproot?: { outputKey: string; scriptPubKey: string };
+};
+
+export type KeyTerms = {
+  threshold: number;
+  parties: Holder[];
+  requesters: string[];
+  policy: 'auto' | 'approve';
+  limits?: { messageBytes?: number; perMinute?: number };
+  allow?: { form: string; limits: [string, string][] }[];
+};
+
+export type MessageFormat =
+  | 'ssh-login'
+  | 'ssh-cert'
+  | 'ssh-sig'
+  | 'x509'
+  | 'jws'
+  | 'openpgp'
+  | 'minisign'
+  | 'eth-tx'
+  | 'eth-message'
+  | 'eth-typed'
+  | 'digest'
+  | 'raw'
+  | 'decrypt';
+
+export type Reachability =
+  | 'open'
+  | 'narrow'
+  | 'mute'
+  | 'foreign'
+  | 'refused'
+  | 'silent'
+  | 'no-route'
+  | 'no-name'
+  | null;
+
+export type Replacement = {
+  id: string;
+  hosts: { old: string; new: string }[];
+  requested: boolean;
+  pending: boolean;
+  decisions: {
+    peerId: string;
+    state: 'approved' | 'denied';
+    by: string;
+    reason: string;
+    expiresAt: string;
+  }[];
+  keys: {
+    keyId: string;
+    name: string;
+    state: 'approval' | 'offline' | 'moving' | 'done' | 'denied' | 'blocked' | 'retired';
+    reason?: string;
+    waitingFor: string[];
+    answer: 'waiting' | 'approved' | 'none';
+    changes: string[];
+    threshold: number;
+    holders: string[];
+    requesters: string[];
+    losesHolder: boolean;
+  }[];
+};
+
+export type Role = 'persistent' | 'delegate' | 'temporary' | 'observer';
+
+export type Session = {
+  sessionId: string;
+  kind: 'keygen' | 'sign' | 'reshare' | 'repair' | 'decrypt';
+  state: string;
+  refresh?: true;
+  reported?: true;
+  keyId?: string;
+  key?: string;
+  purpose?: string;
+  meta?: string;
+  initiator: string;
+  requester?: string;
+  messageHash?: string;
+  hash?: Hash;
+  path?: string;
+  requestId?: string;
+  askId?: string;
+  waitingFor?: string[];
+  needs?: number;
+  refusals?: { peerId: string; rule?: string; reason?: string }[];
+  parties: { peerId: string; index: number; role: Role; state: string }[];
+  attempt: number;
+  createdAt: string;
+  expiresAt: string;
+  endedAt?: string;
+  error?: { code: string; message: string };
+  culprits?: string[];
+  approval?: {
+    state: 'waiting' | 'approved' | 'denied' | 'over';
+    key: string;
+    purpose: string;
+    requester: string;
+    messageHash: string;
+    messageSize: number;
+    hash?: Hash;
+    path?: string;
+    what?: {
+      form: MessageFormat;
+      text: string;
+      fields: Record<string, string | number | boolean | null | string[]>;
+    };
+    meta?: string;
+    requestedBy?: string;
+    by?: string;
+    reason?: string;
+  };
+  requestedBy?: string;
+  deadline?: string;
+  decisions?: Decision[];
+  change?: {
+    state: 'open' | 'agreed' | 'done' | 'over';
+    key: string;
+    answer: 'waiting' | 'approved' | 'denied' | 'none';
+    waitingFor: string[];
+    needs: number;
+    before: KeyTerms;
+    after: KeyTerms | null;
+    reason?: string;
+  };
+  events: { author: string; kind: string; time: string; message?: string; silent?: string[] }[];
+  addresses?: { proposal: string; events: string[] };
+};
+
+export type Suite =
+  | 'ed25519'
+  | 'secp256k1-tr'
+  | 'secp256k1'
+  | 'p256'
+  | 'ristretto255'
+  | 'ecdsa-secp256k1'
+  | 'ecdsa-p256'
+  | 'tdh2'
+  | 'x25519';
+
+export type Token = {
+  id: string;
+  name: string;
+  may: string[];
+  createdAt: string;
+  expiresAt: string;
+  usedAt: string | null;
+};
+
+export type Version = {
+  version: number;
+  pin: string | null;
+  time: string;
+  author: string;
+  size: number;
+  type: string;
+  deleted: boolean;
+  dropped?: true;
+};
+
+export type WriteBody = {
+  address: string;
+  bytes: string;
+  encoding?: 'hex' | 'base64' | 'utf8';
+  type?: string;
+  ack?: Ack;
+  ifVersion?: number;
+  request?: string;
+  readers?: 'some' | 'all';
+};
+
+export type WriteQuery = {
+  replaces?: string;
+  address?: string;
+  type?: string;
+  readers?: 'some' | 'all';
+  ack?: Ack;
+  ifVersion?: string;
+  request?: string;
+  seen?: string;
+  optimistic?: Flag;
+};
+
+export type WriteResult = {
+  address: string;
+  version: number | null;
+  pin: string;
+  ack: Ack;
+  holders: string[];
+  pending: number;
+  merged?: Version[];
+};
