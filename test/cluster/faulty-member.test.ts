@@ -1,6 +1,6 @@
 /**
- * A faulty member misuses every protocol while five healthy daemons sign. For a longer run, use
- * `node test/support/faulty/run.ts --minutes 10`.
+ * A faulty member misuses every protocol while five healthy daemons sign. bench/faulty-member.ts
+ * measures the effect on their speed.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,32 +9,32 @@ import { AGENT_BUDGETS } from '../../src/base/budgets.ts';
 import { projectRoot } from '../support/cluster.ts';
 import { faultyMember, type Trial } from '../support/faulty/trial.ts';
 
+const DOCUMENTED = readFileSync(join(projectRoot, 'docs/reference/peer-requests.md'), 'utf8')
+  .split('\n')
+  .filter((line) => /^\| (?:Notes on )?`/.test(line))
+  .flatMap((row) => (row.split('|')[1] ?? '').match(/(?<=`)[a-z/-]+(?=`)/g) ?? [])
+  // Members cannot reach the ssh-agent.
+  .filter((name) => !Object.hasOwn(AGENT_BUDGETS, name));
+
+const notMisused = (told: Trial['told']): readonly string[] =>
+  DOCUMENTED.filter((name) => !Object.keys(told).some((what) => what.includes(name)));
+
 let trial: Trial;
 beforeAll(async () => {
-  trial = await faultyMember({ rounds: 1, idleMs: 5_000, faultyMs: 15_000 });
-  const { idle, faulty, ...rest } = trial;
-  console.log(JSON.stringify({ test: 'faulty member', idle, faulty, ...rest }));
+  const isEnough = (told: Trial['told']): boolean => notMisused(told).length === 0;
+  trial = await faultyMember({ rounds: 1, idleMs: 5_000, faultyMs: 15_000, isEnough });
+  console.log(JSON.stringify({ test: 'faulty member', ...trial }));
 });
-
-const rate = ({ signatures, ms }: Trial['idle']): number => signatures / ms;
 
 describe('with a faulty member', () => {
   it('every protocol and topic in docs/reference/peer-requests.md was misused', () => {
-    const text = readFileSync(join(projectRoot, 'docs/reference/peer-requests.md'), 'utf8');
-    const rows = text.split('\n').filter((line) => /^\| (?:Notes on )?`/.test(line));
-    const names = rows
-      .flatMap((row) => (row.split('|')[1] ?? '').match(/(?<=`)[a-z/-]+(?=`)/g) ?? [])
-      // Members cannot reach the ssh-agent.
-      .filter((name) => !Object.hasOwn(AGENT_BUDGETS, name));
-    expect(names.length).toBeGreaterThan(30);
-    const reported = Object.keys(trial.told);
-    expect(names.filter((name) => !reported.some((what) => what.includes(name)))).toEqual([]);
+    expect(DOCUMENTED.length).toBeGreaterThan(30);
+    expect(notMisused(trial.told)).toEqual([]);
   });
 
-  it('five daemons sign about as fast as with an idle member', () => {
+  it('five daemons complete every signature', () => {
     expect(trial.faulty.failed).toEqual([]);
-    // The ratio is at least 0.9 on an idle machine. The margin allows for other load.
-    expect(rate(trial.faulty) / rate(trial.idle)).toBeGreaterThan(0.6);
+    expect(trial.faulty.signatures).toBeGreaterThanOrEqual(5);
   });
 
   it('E7: it causes no elections', () => {

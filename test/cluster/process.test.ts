@@ -1,12 +1,11 @@
 /**
  * Process-level failures of a daemon: unhandled errors, a flood of streams and too many open files.
  */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Libp2p } from '@libp2p/interface';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { HealthStatus } from '../../src/dht/health.ts';
@@ -15,7 +14,6 @@ import { decodeGenesis } from '../../src/roster/genesis.ts';
 import { bareHost } from '../net/support.ts';
 import { projectRoot, TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
-import { LOOP_PROBE, maxLoopDelayMs } from '../support/loop-delay.ts';
 
 let home: string;
 let node: TestNode;
@@ -79,70 +77,24 @@ class KeepAliveConnection {
 const limitFiles = (count: number): void =>
   void execFileSync('prlimit', ['--pid', `${node.pid}`, `--nofile=${count}:`]);
 
-/** A process that accepts streams and runs `loop-probe.mjs`, which writes to `home`. */
-interface Probed {
-  readonly pid: number;
-  readonly port: number;
-  readonly home: string;
-}
-
-/**
- * Measures the delay that 1,000 concurrent streams cause, in ms, while `others` use the process.
- */
-async function burst(
-  outsider: Libp2p,
-  target: Probed,
-  protocol: string,
-  others: () => Promise<unknown>,
-): Promise<number> {
-  const at = multiaddr(`/ip4/127.0.0.1/tcp/${target.port}`);
-  const connection = await until('it listens', () => outsider.dial(at));
-  await maxLoopDelayMs(target);
-  const streams = Array.from({ length: 1_000 }, () => connection.newStream(protocol));
-  const opened = Promise.allSettled(streams);
-  await others();
-  await opened;
-  const ms = await maxLoopDelayMs(target);
-  await connection.close();
-  return ms;
-}
-
-/** Starts a plain libp2p host, as a baseline for the cost of the same streams on this machine. */
-async function startBare(protocol: string): Promise<Probed & { readonly child: ChildProcess }> {
-  const directory = join(home, 'bare');
-  mkdirSync(directory);
-  const port = await freePort();
-  const file = join(projectRoot, 'test/support/bare-listener.ts');
-  const child = spawn(process.execPath, ['--import', LOOP_PROBE, file, `${port}`, protocol], {
-    env: { ...process.env, BZZZ_DATA_DIR: join(directory, 'data') },
-    stdio: 'inherit',
-  });
-  return { child, pid: child.pid ?? 0, port, home: directory };
-}
-
+// bench/streams.ts measures the delay that the streams cause.
 it('1,000 concurrent streams from a non-member do not block other clients', async () => {
   const { tag } = decodeGenesis(readFileSync(join(node.dataDir, 'genesis.cbor')));
   const protocol = `/bzzz/${tag}/roster/1.0.0`;
-  await node.start({ NODE_OPTIONS: `--import ${LOOP_PROBE}` });
-  const bare = await startBare(protocol);
+  await node.start();
   const outsider = await bareHost('stranger');
-  const daemonMs: number[] = [];
-  const bareMs: number[] = [];
-  const ask = async (): Promise<void> => {
-    for (let i = 0; i < 20; i++) await node.get('/v1/status');
-  };
   try {
-    for (let round = 0; round < 2; round++) {
-      daemonMs.push(await burst(outsider, { pid: node.pid, port: node.port, home }, protocol, ask));
-      bareMs.push(await burst(outsider, bare, protocol, async () => {}));
+    const address = multiaddr(`/ip4/127.0.0.1/tcp/${node.port}`);
+    const connection = await until('it listens', () => outsider.dial(address));
+    const streams = Array.from({ length: 1_000 }, () => connection.newStream(protocol));
+    const opened = Promise.allSettled(streams);
+    for (let i = 0; i < 20; i++) {
+      expect(await node.get('/v1/status')).toMatchObject({ cluster: 'lab' });
     }
+    await opened;
   } finally {
-    bare.child.kill('SIGKILL');
     await outsider.stop();
   }
-  console.log(JSON.stringify({ test: 'streams', daemon_ms: daemonMs, bare_ms: bareMs }));
-  // The daemon is usually no slower than the baseline. Machine load can slow either of them.
-  expect(Math.min(...daemonMs)).toBeLessThan(2 * Math.max(...bareMs));
   expect((await node.get<StatusResponse>('/v1/status')).ready).toBe(true);
 });
 

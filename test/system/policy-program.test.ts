@@ -202,17 +202,15 @@ describe('an external policy program', () => {
       message: expect.stringContaining('because they control'),
     };
 
-    it.each([
+    it.for([
       ['that is world-writable is refused', 0o777, undefined, false],
       ['with the sticky bit is accepted', 0o1777, undefined, true],
       ['that a user group can write to is refused', 0o775, 1_000, false],
       ['that a system group can write to is accepted', 0o2775, 50, true],
-    ])('%s', async (_name, mode, group, accepted) => {
+    ] as const)('%s', async ([, mode, group, accepted], { skip }) => {
+      skip(group !== undefined && process.getuid?.() !== 0, 'only root can choose any group');
       for (const location of [folder, join(folder, 'bin')]) {
-        if (group !== undefined) {
-          if (process.getuid?.() !== 0) return;
-          await chown(location, 0, group);
-        }
+        if (group !== undefined) await chown(location, 0, group);
         await chmod(location, mode);
         if (accepted) await expect(checkPolicyProgram(path)).resolves.toBeUndefined();
         else await expect(checkPolicyProgram(path)).rejects.toMatchObject(refused);

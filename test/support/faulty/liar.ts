@@ -5,7 +5,7 @@
  */
 
 import { subscribe } from 'node:diagnostics_channel';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { Topic } from '../../../src/base/budgets.ts';
@@ -90,14 +90,21 @@ const { start } = Network.prototype;
 Network.prototype.start = async function () {
   await start.call(this);
   let ticks = 0;
+  saveCounts();
   setInterval(() => {
     lying = existsSync(join(home, 'lie'));
     if (!lying) return;
     for (let i = 0; i < MESSAGES; i++) lie(this);
     if (++ticks % STREAM_TICKS === 0) void badStream(this);
-    if (ticks % 20 === 0) writeFileSync(join(home, 'told'), JSON.stringify(sentCounts));
+    if (ticks % 20 === 0) saveCounts();
   }, TICK_MS);
 };
+
+/** Replaces the file atomically, because the test reads it at any time. */
+function saveCounts(): void {
+  writeFileSync(join(home, 'told.new'), JSON.stringify(sentCounts));
+  renameSync(join(home, 'told.new'), join(home, 'told'));
+}
 
 const count = (what: string): void => {
   sentCounts[what] = (sentCounts[what] ?? 0) + 1;

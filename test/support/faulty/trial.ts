@@ -16,6 +16,11 @@ export interface TrialOptions {
   readonly rounds: number;
   readonly idleMs: number;
   readonly faultyMs: number;
+  /**
+   * Whether the member has sent enough. On a busy machine it sends less, so further rounds run until
+   * this is true, up to `MAX_EXTRA_ROUNDS`.
+   */
+  readonly isEnough?: (told: Trial['told']) => boolean;
 }
 
 /** Totals for one kind of phase: signatures, failures and new election terms. */
@@ -43,6 +48,7 @@ export interface Trial {
 
 /** A client's think time between requests. It keeps the CPU from being the bottleneck. */
 const THINK_MS = 250;
+const MAX_EXTRA_ROUNDS = 15;
 
 export async function faultyMember(options: TrialOptions): Promise<Trial> {
   const launch = await patchedLaunchOptions();
@@ -65,7 +71,10 @@ async function runTrial(cluster: Cluster, options: TrialOptions): Promise<Trial>
   const heap = () => Promise.all(five.map(async (node) => alive(await memoryOf(node))));
   const before = await heap();
   const logs = five.map(() => 0);
-  for (let round = 0; round < options.rounds; round++) {
+  const told = (): Trial['told'] => JSON.parse(readFileSync(join(member.home, 'told'), 'utf8'));
+  const { rounds, isEnough = () => true } = options;
+  for (let round = 0; round < rounds + MAX_EXTRA_ROUNDS; round++) {
+    if (round >= rounds && isEnough(told())) break;
     await signing(five, options.idleMs, idle);
     const sizes = five.map(logSize);
     writeFileSync(flag, '');
@@ -83,7 +92,7 @@ async function runTrial(cluster: Cluster, options: TrialOptions): Promise<Trial>
     grownMib: after.map((mib, i) => Math.round(mib - (before[i] ?? 0))),
     logKibPerMinute: logs.map((bytes) => Math.round((bytes / 1_024 / faulty.ms) * 60_000)),
     removedMs: await removed(five, member),
-    told: JSON.parse(readFileSync(join(member.home, 'told'), 'utf8')),
+    told: told(),
   };
 }
 
@@ -107,7 +116,7 @@ async function prepareKeys(cluster: Cluster, member: TestNode): Promise<void> {
 }
 
 const sign = (node: TestNode, key: string): Promise<unknown> =>
-  node.post('/v1/sign', { key, message: randomBytes(32).toString('hex') }, 15_000);
+  node.post('/v1/sign', { key, message: randomBytes(32).toString('hex') }, 60_000);
 
 /** Runs one signing client per host for `ms`. */
 async function signing(nodes: readonly TestNode[], ms: number, part: PhaseTotals): Promise<void> {

@@ -30,7 +30,7 @@ function check({ key, signature }: Files, file = HELLO, namespace = 'file'): Ver
   return one.finish();
 }
 
-describe.each(Object.entries(TOOL_FILES))('files written by %s', (tool, files) => {
+describe.each(Object.entries(TOOL_FILES))('files written by %s', (_, files) => {
   it('verify regardless of line endings and byte order marks', () => {
     const edited = (text: string): string => `\ufeff${text.replaceAll('\n', '\r\n')}`;
     const windows = { key: edited(files.key), signature: edited(files.signature) };
