@@ -190,20 +190,23 @@ export function clientTypes(): ReadonlyMap<string, string> {
   const routes = jsonRoutes();
   const shared = sharedTypes(routes);
   const names = new Map(shared.map(([name, schema]) => [expanded(schema), name]));
-  // Unlike interfaces, aliases are assignable to `Record<string, unknown>`.
-  const aliases = shared.map(
-    ([name, schema]) => `export type ${name} = ${definitionOf(schema, names)};`,
-  );
+  const imported = new Set<string>();
   const areas = AREAS.map(([area]) => {
     const rows = [...routes]
       .filter(([route]) => AREAS.find(([, paths]) => paths.test(route))?.[0] === area)
       .map(([route, schema]) => `'${route}': ${typeOf(schema, names)};`)
       .join('\n');
     const used = [...names.values()].filter((name) => new RegExp(`\\b${name}\\b`).test(rows));
+    for (const name of used) imported.add(name);
     const imports = `import type { ${used.join(', ')} } from './shared.ts';`;
     const name = `${area.charAt(0).toUpperCase()}${area.slice(1)}Routes`;
     return sourceFile(area, `${imports}\n\nexport interface ${name} {\n${rows}\n}`);
   });
+  // Unlike interfaces, aliases are assignable to `Record<string, unknown>`.
+  const aliases = shared.map(
+    ([name, schema]) =>
+      `${imported.has(name) ? 'export ' : ''}type ${name} = ${definitionOf(schema, names)};`,
+  );
   return new Map([sourceFile('shared', `\n${aliases.join('\n\n')}`), ...areas]);
 }
 

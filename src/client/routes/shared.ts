@@ -58,7 +58,7 @@ export type Flag = '0' | '1' | '' | 'true' | 'false';
 
 export type Hash = 'sha256' | 'keccak256' | 'none';
 
-export type Holder = { peerId: string; index: number; role: Role };
+type Holder = { peerId: string; index: number; role: Role };
 
 export type Job = {
   id: string;
@@ -119,7 +119,7 @@ export type Key = {
   taproot?: { outputKey: string; scriptPubKey: string };
 };
 
-export type KeyTerms = {
+type KeyTerms = {
   threshold: number;
   parties: Holder[];
   requesters: string[];
