@@ -1,0 +1,137 @@
+/** Restricts which source files can read a `Secret`, and checks the audit scope in SECURITY.md. */
+import { globSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { parseAst } from 'rolldown/parseAst';
+import { describe, expect, it } from 'vitest';
+
+/** The files that may import `reveal`, and why each needs the bytes. */
+const REVEALERS: Readonly<Record<string, string>> = {
+  'src/mpc/keys/key-package.ts': 'serializes a share that the operator exports',
+  'src/mpc/keys/keystore.ts': 'encrypts a share for storage',
+  'src/mpc/protocols/decrypt/partials.ts': 'multiplies a point by the share',
+  'src/mpc/protocols/dkg/machine/messages.ts': 'encodes a subshare for its receiver',
+  'src/mpc/protocols/dkg/machine/round2.ts': 'publishes an invalid subshare as evidence',
+  'src/mpc/protocols/repair/machine/messages.ts': 'encodes a delta or sigma for its receiver',
+  'src/mpc/protocols/sign/machine/ecdsa-signer.ts': 'passes the share to the ECDSA arithmetic',
+  'src/mpc/suites/dkg.ts': 'verifies and adds subshares, and computes a verifying share',
+  'src/mpc/suites/repairing.ts': 'splits a share into deltas, and adds deltas and sigmas',
+  'src/mpc/suites/resharing.ts': 'splits a share into subshares, and adds subshares',
+  'src/mpc/suites/signing.ts': 'computes FROST nonces and signature shares',
+  'src/node/backup/format-v1.ts': 'encrypts shares for a backup',
+  'src/node/backup/format-v2.ts': 'encrypts shares for a backup',
+};
+
+const root = resolve(import.meta.dirname, '../..');
+const read = (path: string): string => readFileSync(join(root, path), 'utf8');
+const glob = (pattern: string): string[] => globSync(pattern, { cwd: root });
+
+interface Node {
+  readonly type: string;
+  readonly [key: string]: unknown;
+}
+
+const isNode = (value: unknown): value is Node =>
+  typeof value === 'object' && value !== null && 'type' in value;
+
+function walk(parent: Node, visit: (node: Node, parent: Node) => void): void {
+  for (const child of Object.values(parent).flat().filter(isNode)) {
+    visit(child, parent);
+    walk(child, visit);
+  }
+}
+
+function namesModule({ type, value }: Node): boolean {
+  const text = type === 'TemplateElement' ? (value as { cooked: unknown }).cooked : value;
+  return typeof text === 'string' && /\/secret\.[jt]s\b/.test(text);
+}
+
+interface Usage {
+  /** The values that the file imports from secret.ts. Types do not count. */
+  readonly imports: readonly string[];
+  /** The constructs that would hide a use of those values from this test. */
+  readonly evasions: readonly string[];
+}
+
+function usageOf(source: string, lang: 'ts' | 'tsx' = 'ts'): Usage {
+  const tree = parseAst(source, { lang }) as unknown as Node;
+  const imports: string[] = [];
+  const evasions: string[] = [];
+  walk(tree, (node, parent) => {
+    if (node.type === 'ImportExpression' && (node.source as Node).type !== 'Literal') {
+      evasions.push('computed import');
+    }
+    if (!namesModule(node) || parent.importKind === 'type') return;
+    if (parent.type !== 'ImportDeclaration') {
+      evasions.push('not a static import');
+      return;
+    }
+    for (const { imported, local, importKind } of parent.specifiers as readonly Node[]) {
+      const name = String((local as Node).name);
+      if (!isNode(imported) || imported.name !== name) evasions.push('namespace or alias');
+      else if (importKind !== 'type') imports.push(name);
+    }
+  });
+  if (imports.length === 0) return { imports, evasions };
+  walk(tree, (node, parent) => {
+    if (node.type !== 'Identifier' || !imports.includes(String(node.name))) return;
+    const isHarmless = ['ImportSpecifier', 'TSTypeReference'].includes(parent.type);
+    if (!isHarmless && parent.callee !== node) evasions.push('used as a value');
+  });
+  return { imports, evasions };
+}
+
+const usages = glob('{src,bootstrap}/**/*.{ts,tsx,mts,cts,js,mjs,cjs}').map((file) => ({
+  file,
+  ...usageOf(read(file), file.endsWith('x') ? 'tsx' : 'ts'),
+}));
+
+describe('reveal', () => {
+  it('is imported by exactly the listed files', () => {
+    const found = usages.filter(({ imports }) => imports.includes('reveal'));
+    expect(found.map(({ file }) => file).sort()).toEqual(Object.keys(REVEALERS).sort());
+  });
+
+  it('is only imported by name and called', () => {
+    expect(usages.filter(({ evasions }) => evasions.length > 0)).toEqual([]);
+  });
+
+  it('is the only export besides the class', async () => {
+    const exported = Object.keys(await import('../../src/mpc/secret.ts'));
+    expect(exported.sort()).toEqual(['Secret', 'reveal']);
+  });
+
+  it.each([
+    ["export { reveal } from './secret.ts';", 'not a static import'],
+    ["export * from './secret.ts';", 'not a static import'],
+    ["await import('../mpc/secret.ts');", 'not a static import'],
+    ['createRequire(import.meta.url)(`./secret.ts`);', 'not a static import'],
+    ["await import('./sec' + 'ret.ts');", 'computed import'],
+    ["import * as all from './secret.ts';", 'namespace or alias'],
+    ["import { reveal as open } from './secret.ts';", 'namespace or alias'],
+    ["import { reveal } from './secret.ts'; export { reveal };", 'used as a value'],
+    ["import { reveal } from './secret.ts'; export const open = reveal;", 'used as a value'],
+  ])('cannot be reached by %s', (source, evasion) => {
+    expect(usageOf(source).evasions).toContain(evasion);
+  });
+});
+
+describe('docs/audit-scope.txt', () => {
+  const patterns = read('docs/audit-scope.txt').match(/^[^#\n].*/gm) ?? [];
+  const scope = patterns.flatMap(glob);
+
+  it('lists only files that exist, each once', () => {
+    expect(patterns.filter((pattern) => glob(pattern).length === 0)).toEqual([]);
+    expect(scope).toEqual([...new Set(scope)]);
+  });
+
+  it('includes every file that creates or reveals a secret', () => {
+    const users = usages.filter(({ imports }) => imports.length > 0).map(({ file }) => file);
+    expect(['src/mpc/secret.ts', ...users].filter((file) => !scope.includes(file))).toEqual([]);
+  });
+
+  it('has the size that SECURITY.md states, within 5%', () => {
+    const lines = scope.reduce((sum, file) => sum + read(file).split('\n').length - 1, 0);
+    const stated = /about\s([\d,]+)\slines/.exec(read('SECURITY.md'))?.[1]?.replace(',', '');
+    expect(Math.abs(Number(stated) / lines - 1), `it has ${lines} lines`).toBeLessThan(0.05);
+  });
+});
