@@ -115,18 +115,20 @@ describe.skipIf(missing)('signing vectors (RFC 9591 appendix E, Zcash Foundation
     // Suites cache their results, so load a fresh one for each case.
     vi.resetModules();
     const suites = await import('../../src/mpc/suites/index.ts');
+    // That suite can read only the secrets of the module that was loaded with it.
+    const fresh = await import('../../src/mpc/secret.ts');
     const suite = suites.frostSuiteOf(name);
     const { config, inputs, ...vector }: SigningVector = JSON.parse(read(file));
     const shares = inputs.participant_shares.map((row) => ({
       index: row.identifier,
-      signingShare: new Secret(hex(row.participant_share)),
+      signingShare: new fresh.Secret(hex(row.participant_share)),
     }));
     const key = keyOf(Number(config.MIN_PARTICIPANTS), Number(config.MAX_PARTICIPANTS), {
       groupKey: pointOf(name, hex(inputs.group_secret_key)),
       commitments: [inputs.group_secret_key, ...inputs.share_polynomial_coefficients].map((c) =>
         pointOf(name, hex(c)),
       ),
-      verifyingShares: shares.map(({ signingShare }) => pointOf(name, reveal(signingShare))),
+      verifyingShares: shares.map(({ signingShare }) => pointOf(name, fresh.reveal(signingShare))),
     });
     const rows = vector.round_one_outputs.outputs;
     const commits = rows.map((row) => {

@@ -39,7 +39,7 @@ export interface Machine {
 
 /** One process of the code under test, from startup until the next restart. */
 export interface Program {
-  readonly keystore: Keystore;
+  readonly keystore: Pick<Keystore, 'putPending' | 'pending' | 'share'>;
   readonly shares: ShareStore;
   entry(): Entry | undefined;
   changeCount(): number;
@@ -77,7 +77,7 @@ export async function openShares(
   modules: ShareModules,
   { self, kv, clock, random }: Machine,
   keyring: ConstructorParameters<typeof ShareStore>[0]['keyring'],
-): Promise<Pick<Program, 'keystore' | 'shares'>> {
+): Promise<{ readonly keystore: Keystore; readonly shares: ShareStore }> {
   const keystore = await modules.Keystore.open({
     kv: kv.sub('shares'),
     clusterId,

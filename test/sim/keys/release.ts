@@ -8,6 +8,8 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import type { Keystore, StoredShare } from '../../../src/mpc/keys/keystore.ts';
+import { reveal, Secret } from '../../../src/mpc/secret.ts';
 import { quietLogger } from '../../support/world.ts';
 import { clusterId } from './ledger.ts';
 import { type Machine, openShares, type Program, TOYS, type Version } from './program.ts';
@@ -42,6 +44,21 @@ async function importRelease() {
 
 const modules = await importRelease();
 
+/** Converts shares to and from the release's keystore, in which they are plain bytes. */
+function withSecrets(keystore: Keystore): Program['keystore'] {
+  const convert = (stored: StoredShare, change: (value: never) => unknown): StoredShare => {
+    const signingShare = change(stored.share.signingShare as never) as Secret;
+    return { ...stored, share: { ...stored.share, signingShare } };
+  };
+  const wrap = (stored: StoredShare | undefined): StoredShare | undefined =>
+    stored && convert(stored, (bytes) => new Secret(bytes));
+  return {
+    putPending: (sid, stored, verify) => keystore.putPending(sid, convert(stored, reveal), verify),
+    pending: (sid) => keystore.pending(sid).then(wrap),
+    share: (keyId) => keystore.share(keyId).then(wrap),
+  };
+}
+
 async function start(machine: Machine): Promise<Program> {
   const { self, keyId, kv, clock } = machine;
   const keyring = await modules.Keyring.open({
@@ -57,7 +74,7 @@ async function start(machine: Machine): Promise<Program> {
     keyring,
   );
   return {
-    keystore,
+    keystore: withSecrets(keystore),
     shares,
     entry: () => keyring.byId(keyId),
     changeCount: () => keyring.byId(keyId)?.changes ?? 0,
