@@ -2,7 +2,7 @@
  * Signs and verifies the *origin* of a session that needs approval: who made the request, and how
  * long the client waits. A request can span many sessions, so its deadline is not that of a session.
  *
- * Older releases reject proposals with unknown fields, so the origin travels next to the proposal,
+ * Proposals with unknown fields are rejected, so the origin travels next to the proposal,
  * like the note in meta.ts. A host that relays the proposal can drop the origin, but cannot alter it.
  * @module
  */

@@ -4,6 +4,7 @@
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { encode } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { createChange } from '../../../src/mpc/certificate/consents.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
@@ -339,6 +340,34 @@ describe('a change that the holders agree to', () => {
 });
 
 describe('key retirement', () => {
+  it.each([
+    ['a holder that was offline', 2],
+    ['a new member', 3],
+  ])('stored by version 0.1 is proposed to %s', async (_, index) => {
+    const nodes = await startWithKey(
+      { count: 4, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
+    const [a, late] = [cluster.node(0), cluster.node(index)];
+    const entry = a.deps.keyring.get('release');
+    const { certificate, key } = entry;
+    for (const node of nodes) await cluster.kill(node);
+    cluster.node(3).disk.clear();
+    for (const row of a.disk.keys()) if (row.startsWith('keys!')) a.disk.delete(row);
+    const retirement = signRetirement(entry, 2, clusterId, a.signer);
+    a.disk.set(
+      `keys!c/${key.keyId}`,
+      encode({ v: 1, certificate, createdAtMs: 1, sinceMs: 1, retirement }),
+    );
+    await cluster.boot(a);
+    expect(a.party.key('release').status).toBe('retired');
+    await cluster.boot(late);
+    await until('the proposal', () => late.party.keys()[0]?.changes !== undefined);
+    expect(late.party.key('release').changes).toMatchObject([
+      { retires: true, initiator: a.peerId },
+    ]);
+  });
+
   it("does not take a replay of the host's own statement as consent", async () => {
     const nodes = await startWithKey(
       { count: 3, holders: 3, threshold: 2 },

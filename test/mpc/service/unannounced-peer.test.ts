@@ -1,0 +1,164 @@
+/**
+ * Tests that no safety check depends on announcements, which can be late after a restart. No host
+ * here ever receives one. Version 0.3 then omits fields from its proposals.
+ */
+import { afterEach, describe, expect, it } from 'vitest';
+import type { SessionId } from '../../../src/base/brands.ts';
+import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { tagSupport } from '../../../src/base/tags.ts';
+import { type KeyState, keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.stop());
+
+async function start(
+  policy: 'auto' | 'approve',
+  threshold = 2,
+): Promise<readonly [TestNode, TestNode, TestNode]> {
+  cluster = await TestCluster.start(3, {
+    patchDeps: (_, deps) => ({
+      ...deps,
+      tags: tagSupport({
+        self: deps.signer.peerId,
+        announced: () => undefined,
+        isCurrent: () => false,
+      }),
+    }),
+  });
+  const key = { name: 'pay', suite: 'ed25519', threshold, parties: 3, policy };
+  await cluster.node(0).party.createKey(key, forever());
+  await keyEverywhere(cluster);
+  return [cluster.node(0), cluster.node(1), cluster.node(2)];
+}
+
+const sign = ({ party }: TestNode, requestedBy = 'token ci', signal = forever()) =>
+  party.sign(
+    { key: 'pay', message: utf8Bytes('m'), fresh: false, meta: 'ticket 7', requestedBy },
+    signal,
+  );
+
+async function pendingOn({ party }: TestNode): Promise<string> {
+  await until('a request', () => party.sessions.waiting().length > 0);
+  return party.sessions.waiting()[0]!.sessionId;
+}
+
+const approve = async (node: TestNode, by: string) =>
+  node.party.sessions.approve(await pendingOn(node), { by, reason: '' });
+
+/** Removes a field from all proposals, whether sent or fetched, until the result is called. */
+function omit(field: 'origin' | 'link'): () => void {
+  let isOmitted = true;
+  const strip = (bytes: Uint8Array): Uint8Array => {
+    const { first, [field]: _, ...body } = wire.readPropose(bytes);
+    return isOmitted ? wire.propose(body, first) : bytes;
+  };
+  for (const { deps } of cluster.nodes) {
+    const request = deps.direct.request.bind(deps.direct);
+    deps.direct.request = async (to, topic, body, ...rest) => {
+      const response = await request(
+        to,
+        topic,
+        topic === TOPICS.propose ? strip(body) : body,
+        ...rest,
+      );
+      return topic === TOPICS.fetch ? strip(response) : response;
+    };
+  }
+  return () => {
+    isOmitted = false;
+  };
+}
+
+/** Makes a host report another state of the key, or none. */
+function report({ deps }: TestNode, change: Partial<KeyState> | null): void {
+  deps.direct.handle(TOPICS.keyState, async (_, body) =>
+    keyStateWire.response({
+      state: change && { ...keyStateWire.readRequest(body).state, ...change },
+    }),
+  );
+}
+
+const OWN_REQUEST = { code: 'REFUSED_BY_POLICY', details: { rule: 'approver' } };
+const OTHER_HASH = 'ef'.repeat(32) as SessionId;
+
+it('the approver sees the requester and the note, and cannot be the requester', async () => {
+  const [a, b] = await start('approve');
+  const signing = sign(a);
+  expect(b.party.sessions.get(await pendingOn(b))).toMatchObject({
+    requestedBy: 'token ci',
+    meta: 'ticket 7',
+  });
+  await expect(approve(b, 'token ci')).rejects.toMatchObject(OWN_REQUEST);
+  await approve(b, 'token alice');
+  expect((await signing).decisions).toMatchObject([{ by: 'token alice' }]);
+});
+
+it('a refresh compares the configurations of the holders', async () => {
+  const [a, b] = await start('auto');
+  report(b, { config: OTHER_HASH });
+  await expect(a.party.changeKey({ key: 'pay' }, forever())).rejects.toThrow(
+    'different configuration',
+  );
+});
+
+describe('a proposal without an origin', () => {
+  it('cannot be approved by a token until the requester is known', async () => {
+    const [a, b] = await start('approve');
+    const restore = omit('origin');
+    const signing = sign(a);
+    await expect(approve(b, 'token ci')).rejects.toMatchObject({ code: 'BUSY' });
+    restore();
+    await expect(approve(b, 'token ci')).rejects.toMatchObject(OWN_REQUEST);
+    await approve(b, 'token alice');
+    await signing;
+  });
+
+  it("does not inherit a token's earlier approval", async () => {
+    const [a, b, c] = await start('approve', 3);
+    const client = new AbortController();
+    const first = sign(a, 'token ci', client.signal);
+    await pendingOn(c);
+    await approve(b, 'token alice');
+    client.abort();
+    await expect(first).rejects.toMatchObject({ code: 'INTERRUPTED' });
+    await until('the end', () => cluster.nodes.every(({ party }) => party.runningSessions === 0));
+    const restore = omit('origin');
+    const second = sign(a, 'token alice');
+    await pendingOn(b);
+    restore();
+    await approve(b, 'token bob');
+    await approve(c, 'token carol');
+    await second;
+  });
+});
+
+describe('a proposal without a link', () => {
+  async function refreshed(): Promise<TestNode> {
+    const [a] = await start('auto');
+    await a.party.changeKey({ key: 'pay' }, forever());
+    await until('epoch 1', () => cluster.nodes.every(({ party }) => party.key('pay').epoch === 1));
+    omit('link');
+    return a;
+  }
+
+  it('is accepted if the sender has the same shares', async () => {
+    expect((await sign(await refreshed())).signers).toHaveLength(2);
+  });
+
+  it.each([
+    ['other shares', { link: OTHER_HASH }, 'conflicting sets of shares'],
+    ['nothing', null, 'has not reported which shares'],
+  ])('is refused if the sender reports %s', async (_, state, reason) => {
+    const a = await refreshed();
+    report(a, state);
+    const client = new AbortController();
+    const signing = expect(sign(a, 'owner', client.signal)).rejects.toThrow();
+    await until('both refusals', () =>
+      cluster.nodes.slice(1).every(({ log }) => log.some((line) => line.includes(reason))),
+    );
+    client.abort();
+    await signing;
+  });
+});
