@@ -65,6 +65,11 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const key = await whileRunning(context, client, `key ${name}`, made, (session) => {
     return session.kind === 'keygen' && session.key === name;
   });
+  if (key.commitmentRound === false && !context.json) {
+    context.io.err.write(
+      `warning: key ${name} was generated without a commitment round, because a holder runs bzzz 0.3\ntry: upgrade all holders, then create a new key\n`,
+    );
+  }
   for (const note of notesOn(key)) context.inform(`note: ${note}`);
   context.result(
     key,

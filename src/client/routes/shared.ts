@@ -110,6 +110,7 @@ export type Key = {
   }[];
   restored?: true;
   shadowed?: true;
+  commitmentRound?: boolean;
   purpose: string;
   requesters: string[];
   policy: 'auto' | 'approve';

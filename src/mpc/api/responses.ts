@@ -121,6 +121,8 @@ export const key = z.strictObject({
   restored: z.literal(true).optional(),
   /** Another key had this name first, so this key can be addressed only by id. */
   shadowed: z.literal(true).optional(),
+  /** Whether a decryption key was generated with a commitment round. Absent for signing keys. */
+  commitmentRound: z.boolean().optional(),
   purpose: z.string(),
   requesters: z.array(peerId),
   policy: z.enum(POLICIES),

@@ -19,7 +19,7 @@ import { openRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { openJoinToken, signJoinToken } from '../../../src/mpc/join-token.ts';
-import { openProposal, signProposal } from '../../../src/mpc/proposal.ts';
+import { openProposal, signProposal, withFlag } from '../../../src/mpc/proposal.ts';
 import { decryptRpc } from '../../../src/mpc/protocols/decrypt/wire.ts';
 import {
   openEnrollmentToken,
@@ -459,6 +459,7 @@ export const payloads: Record<string, Samples> = {
   proposal: {
     keygen: proposal({ ...creation, limits: rules.limits, ephemeral: true }),
     'keygen, version 2': proposal({ ...creation, ...rules, v: 2, meta: 'team=web' }),
+    'keygen, commitment round': proposal(withFlag({ ...creation, suite: 'tdh2' }, 'commit')),
     import: proposal({
       ...creation,
       imported: { groupKey, verifyingShares: dealing(2n).verifyingShares },

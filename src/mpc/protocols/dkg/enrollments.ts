@@ -155,7 +155,7 @@ export class Enrollments {
 
   /**
    * Opens an enrollment and waits for it to complete.
-   * @param make is called synchronously on completion, so that nothing else can take the key name.
+   * @param make is called on completion, when the enrollment has released the key name.
    * @throws the request's `shortage` at the deadline; INTERRUPTED if the signal aborts; DRAINING;
    * BUSY if too many enrollments are open; the errors of `make`.
    */
@@ -270,8 +270,8 @@ export class Enrollments {
   }
 
   /**
-   * Closes the enrollment, which releases the key name. `complete` then starts the key generation
-   * synchronously, which reserves the name again.
+   * Closes the enrollment, which releases the key name. `complete` then starts the key generation,
+   * which checks and reserves the name again.
    */
   #createKey(waiting: Waiting, parties: ReadonlySet<PeerId>): void {
     this.#close(waiting);

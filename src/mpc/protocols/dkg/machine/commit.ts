@@ -1,13 +1,16 @@
 /**
- * The commitment round that precedes round 1 when an ECDSA key is generated. Each dealer first
- * broadcasts a hash of its round 1 message, and reveals the message only once it has the hashes of
- * all dealers.
+ * The commitment round that precedes round 1 when an ECDSA key or a decryption key is generated.
+ * Each dealer first broadcasts a hash of its round 1 message, and reveals the message only once it
+ * has the hashes of all dealers.
  *
  * Without this round, the last dealer could choose its contribution after seeing the sum P of the
  * others. It would pick a and b, set r = x(aG + bP) and s = r/b, and deal the secret (as - h)/r.
  * Then (r, s) is a valid signature of a digest h of its choice, which no holder agreed to. A
  * Schnorr challenge includes the public key, so FROST keys do not need the round. Neither does a
  * reshare, which cannot change the key.
+ *
+ * No such attack on a decryption key is known, but the proof of TDH2 assumes a key that no dealer
+ * has influenced. ../commit-support.ts decides whether the round runs for such a key.
  *
  * The hashes need no echo broadcast of their own. The first honest participant to reveal its
  * message already has every dealer's hash, and the echo of round 1 ensures that all participants

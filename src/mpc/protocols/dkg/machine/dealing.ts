@@ -13,6 +13,7 @@
 import type { KeyId, PeerId, SessionId } from '../../../../base/brands.ts';
 import type { Random } from '../../../../base/ports.ts';
 import { keyIdOf, verifyCertificate } from '../../../certificate/certificate.ts';
+import { hasFlag } from '../../../proposal.ts';
 import type { Secret } from '../../../secret.ts';
 import type { DkgPublic, DkgRound1, DkgSecret, Suite } from '../../../suites/types.ts';
 import type {
@@ -22,6 +23,7 @@ import type {
   MachineDeps,
   SignedProposal,
 } from '../../../types.ts';
+import { isDecryptionSuite } from '../../../types.ts';
 
 /** Round 1 messages keyed by the dealer's index. */
 export type Rounds = ReadonlyMap<number, DkgRound1>;
@@ -109,7 +111,8 @@ export function keygenDealing(
     participants: parties.map(({ peerId }) => peerId),
     receivers: parties.length,
     dealers,
-    commitsFirst: suite.use === 'ecdsa',
+    commitsFirst:
+      suite.use === 'ecdsa' || (isDecryptionSuite(suite.name) && hasFlag(proposal, 'commit')),
     begin(participant, random) {
       const begun = suite.dkgRound1(participant, threshold, parties.length, random);
       ownerOf.set(begun.secret, participant);

@@ -21,7 +21,7 @@
  * | watching   | a Certificate or a Refusal    | (only for a proposer that is no participant)   |
  * | over       | nothing; answers inquiries    | a late certificate still completes the session |
  *
- * For a new ECDSA key, `accepting` sends Commit and leads to `commit` instead (commit.ts).
+ * With a commitment round, `accepting` sends Commit and leads to `commit` instead (commit.ts).
  *
  * Before `attested`, every failure leads to `refusing`. A participant that has attested never
  * refuses. If its session fails, the session ends with `pending: true`, and the participant keeps
