@@ -35,14 +35,12 @@ describe.each(['generate', 'sim', 'bench'])('npm run %s', { timeout: 60_000 }, (
   });
 });
 
-it('offers every program in bench/ that is not part of another one', async () => {
+it('offers every program in bench/ that takes options, and none that is missing', async () => {
   const names = await namesOf('bench');
-  const programs = files('bench/*.ts').map((file) => basename(file, '.ts'));
-  const source = textOf('bench/**/*.ts');
-  expect(programs).toEqual(expect.arrayContaining([...names]));
-  expect(
-    programs.filter((name) => !names.includes(name) && !source.includes(`${name}.ts'`)),
-  ).toEqual([]);
+  const all = files('bench/*.ts').map((file) => basename(file, '.ts'));
+  const programs = all.filter((name) => textOf(`bench/${name}.ts`).includes('parseArgs('));
+  expect(names.filter((name) => !all.includes(name))).toEqual([]);
+  expect(programs.filter((name) => !names.includes(name))).toEqual([]);
 });
 
 it("prints a benchmark's options without running it", async () => {
