@@ -12,7 +12,7 @@ const REVEALERS: Readonly<Record<string, string>> = {
   'src/mpc/protocols/dkg/machine/messages.ts': 'encodes a subshare for its receiver',
   'src/mpc/protocols/dkg/machine/round2.ts': 'publishes an invalid subshare as evidence',
   'src/mpc/protocols/repair/machine/messages.ts': 'encodes a delta or sigma for its receiver',
-  'src/mpc/protocols/sign/machine/ecdsa-signer.ts': 'passes the share to the ECDSA arithmetic',
+  'src/mpc/protocols/sign/dkls/signer.ts': 'computes ECDSA nonces and fragments',
   'src/mpc/suites/dkg.ts': 'verifies and adds subshares, and computes a verifying share',
   'src/mpc/suites/repairing.ts': 'splits a share into deltas, and adds deltas and sigmas',
   'src/mpc/suites/resharing.ts': 'splits a share into subshares, and adds subshares',

@@ -10,9 +10,10 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import { sha512, toHex } from '../../base/bytes.ts';
 import { createSuite } from './create-suite.ts';
 import { encodedEd25519 } from './encoded-sodium.ts';
-import { decodePoint, type Group } from './group.ts';
+import { decodePoint, type Group, taggedSha512 } from './group.ts';
 import { memoiseDecoding } from './memo.ts';
 import { H4_TAG, rfcChallenge } from './package-values.ts';
+import { sodiumField } from './sodium-field.ts';
 import type { FrostSuite } from './types.ts';
 import { verifyDigest } from './verifier-digest.ts';
 
@@ -43,7 +44,9 @@ const group: Group<EdwardsPoint> = {
   Point,
   pointBytes: 32,
   hash: sha512,
-  hashToScalar: (tag, bytes) => toScalar(sha512(Buffer.concat([Buffer.from(tag), bytes]))),
+  wideHash: taggedSha512,
+  scalars: sodiumField,
+  multiplyBase: encodedEd25519.multiplyBase,
   proofPointBytes: 32,
   decodeProofPoint: (bytes) => decodePoint(group, 'proof', bytes),
   encoded: encodedEd25519,

@@ -2,15 +2,19 @@
  * Group operations that the noble-curves library does not export: validating points and scalars
  * from other parties, evaluating Feldman commitments, and verifying proofs of knowledge.
  *
- * The arithmetic runs in variable time, so never pass it secrets. It is tested against the vectors
- * of RFC 9591 and the Zcash Foundation.
+ * The functions use BigInts and run in variable time, so signing must never pass them a secret.
+ * They are tested against the vectors of RFC 9591 and the Zcash Foundation.
  * @module
  */
+import { createHash } from 'node:crypto';
 import { mulAddUnsafe } from '@noble/curves/abstract/curve.js';
 import type { FROSTPoint, FROSTPointConstructor } from '@noble/curves/abstract/frost.js';
+import { expand_message_xmd } from '@noble/curves/abstract/hash-to-curve.js';
+import { sha256 } from '@noble/hashes/sha2.js';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { EncodedGroup } from './encoded.ts';
+import type { Scalar, ScalarField } from './scalar-field.ts';
 import type { DkgRound1 } from './types.ts';
 
 /** A prime-order group and the hash functions of its ciphersuite (RFC 9591 §6). */
@@ -22,10 +26,14 @@ export interface Group<P extends FROSTPoint<P>> {
   /** The hash function that H4 and H5 are built on. */
   hash(bytes: Uint8Array): Uint8Array;
   /**
-   * The function that H1 and the proof challenge are built on.
+   * The hash function of H1, H2, H3 and the proof challenge, before its reduction to a scalar.
    * @param tag the full domain separation tag.
    */
-  hashToScalar(tag: string, bytes: Uint8Array): bigint;
+  wideHash(tag: string, bytes: Uint8Array): Uint8Array;
+  /** Arithmetic for secret scalars. */
+  readonly scalars: ScalarField;
+  /** Multiplies the generator by a secret, non-zero scalar, in constant time. */
+  multiplyBase(scalar: Scalar): Uint8Array;
   /** Length of the nonce point that starts a proof. The response scalar follows it. */
   readonly proofPointBytes: number;
   decodeProofPoint(bytes: Uint8Array): P;
@@ -36,6 +44,21 @@ export interface Group<P extends FROSTPoint<P>> {
   /** True if `normalise` would leave this encoded element unchanged. */
   isNormal(element: Uint8Array): boolean;
 }
+
+/** `wideHash` for the 25519 groups (RFC 9591 §6.1 and §6.2). */
+export const taggedSha512 = (tag: string, bytes: Uint8Array): Uint8Array =>
+  createHash('sha512').update(tag).update(bytes).digest();
+
+/** `wideHash` for P-256 and secp256k1 (RFC 9591 §6.4 and §6.5, RFC 9380 §5.3.1). */
+export const expandSha256 = (tag: string, bytes: Uint8Array): Uint8Array =>
+  expand_message_xmd(bytes, tag, 48, sha256);
+
+/** Hashes public bytes to a scalar. */
+export const hashToScalar = <P extends FROSTPoint<P>>(
+  group: Group<P>,
+  tag: string,
+  bytes: Uint8Array,
+): bigint => group.Point.Fn.fromBytes(group.scalars.reduce(group.wideHash(tag, bytes)));
 
 const bad = (message: string, cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, cause === undefined ? {} : { cause });
@@ -162,7 +185,8 @@ export function checkRound1<P extends FROSTPoint<P>>(
   if (response === undefined) throw bad('DKG proof contains an out-of-range scalar');
   const [first] = points;
   if (first === undefined) throw bad('DKG contribution has no commitments');
-  const challenge = group.hashToScalar(
+  const challenge = hashToScalar(
+    group,
     `${group.context}dkg`,
     Buffer.concat([Point.Fn.toBytes(BigInt(index)), first.toBytes(), nonce.toBytes()]),
   );

@@ -11,7 +11,7 @@ import type { FROSTPoint } from '@noble/curves/abstract/frost.js';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { toHex } from '../../base/bytes.ts';
 import { memoize } from '../../base/memoize.ts';
-import { checkElement, decodePoint, type Group } from './group.ts';
+import { checkElement, decodePoint, type Group, hashToScalar } from './group.ts';
 import type { Message, NonceCommitment, SigningKey } from './types.ts';
 
 export interface PackageValues {
@@ -28,8 +28,8 @@ export interface PackageValues {
  */
 interface OwnNonces {
   readonly index: number;
-  /** Returns the secret value `hiding + binding * factor`. */
-  readonly combined: (factor: bigint) => bigint;
+  /** Returns the public point (hiding + binding * factor)G. */
+  readonly term: (factor: bigint) => Uint8Array;
 }
 
 /** Suffix of H4's domain separation tag. */
@@ -149,14 +149,8 @@ function computeGroupCommitment<P extends FROSTPoint<P>>(
       checkElement(group, 'hiding commitment', hiding);
       checkElement(group, 'binding commitment', binding);
     }
-    const ownPart = ({ combined }: OwnNonces, commitment: NonceCommitment): Uint8Array => {
-      const secret = Point.Fn.toBytes(combined(factorOf(commitment)));
-      const part = encoded.multiplyBase(secret);
-      secret.fill(0);
-      return part;
-    };
     const parts = sorted.map((commitment) =>
-      commitment.index === own?.index ? ownPart(own, commitment) : commitment.hiding,
+      commitment.index === own?.index ? own.term(factorOf(commitment)) : commitment.hiding,
     );
     const products = sorted
       .filter(({ index }) => index !== own?.index)
@@ -178,7 +172,7 @@ const bindingFactor = <P extends FROSTPoint<P>>(
   group: Group<P>,
   prefix: Uint8Array,
   identifier: Uint8Array,
-): bigint => group.hashToScalar(`${group.context}rho`, Buffer.concat([prefix, identifier]));
+): bigint => hashToScalar(group, `${group.context}rho`, Buffer.concat([prefix, identifier]));
 
 /**
  * The challenge H2(R, group key, message) of RFC 9591 §4.6.
@@ -187,4 +181,4 @@ const bindingFactor = <P extends FROSTPoint<P>>(
 export const rfcChallenge =
   <P extends FROSTPoint<P>>(group: Group<P>, tag = `${group.context}chal`) =>
   (groupCommitment: Uint8Array, groupKey: P, message: Uint8Array): bigint =>
-    group.hashToScalar(tag, Buffer.concat([groupCommitment, groupKey.toBytes(), message]));
+    hashToScalar(group, tag, Buffer.concat([groupCommitment, groupKey.toBytes(), message]));

@@ -8,10 +8,10 @@ import { sha512 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { createSuite } from './create-suite.ts';
 import { encodedRistretto255 } from './encoded-sodium.ts';
-import { decodePoint, type Group } from './group.ts';
+import { decodePoint, type Group, taggedSha512 } from './group.ts';
 import { rfcChallenge } from './package-values.ts';
+import { sodiumField } from './sodium-field.ts';
 import type { FrostSuite } from './types.ts';
-import { littleEndian } from './verifier-field.ts';
 import { ristrettoVerifier } from './verifier-ristretto.ts';
 
 const CONTEXT = 'FROST-RISTRETTO255-SHA512-v1';
@@ -24,8 +24,9 @@ const group: Group<Element> = {
   Point: ristretto255.Point,
   pointBytes: ELEMENT_BYTES,
   hash: sha512,
-  hashToScalar: (tag, bytes) =>
-    ristretto255.Point.Fn.create(littleEndian(sha512(Buffer.concat([Buffer.from(tag), bytes])))),
+  wideHash: taggedSha512,
+  scalars: sodiumField,
+  multiplyBase: encodedRistretto255.multiplyBase,
   proofPointBytes: ELEMENT_BYTES,
   decodeProofPoint: (bytes) => decodePoint(group, 'proof', bytes),
   encoded: encodedRistretto255,

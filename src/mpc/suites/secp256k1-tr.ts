@@ -10,11 +10,12 @@
  */
 import { createHash } from 'node:crypto';
 import type { WeierstrassPoint } from '@noble/curves/abstract/weierstrass.js';
-import { schnorr, schnorr_FROST, secp256k1, secp256k1_hasher } from '@noble/curves/secp256k1.js';
+import { schnorr, schnorr_FROST, secp256k1 } from '@noble/curves/secp256k1.js';
 import { assert, BzzzError } from '../../base/errors.ts';
 import { createSuite } from './create-suite.ts';
 import { encodedSecp256k1, verifyBip340 } from './encoded-secp256k1.ts';
-import { decodePoint, type Group } from './group.ts';
+import { decodePoint, expandSha256, type Group } from './group.ts';
+import { limbField } from './limb-field.ts';
 import { memoiseDecoding } from './memo.ts';
 import type { FrostSuite } from './types.ts';
 
@@ -42,8 +43,9 @@ const group: Group<KoblitzPoint> = {
   Point,
   pointBytes: 33,
   hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
-  hashToScalar: (tag, bytes) =>
-    secp256k1_hasher.hashToScalar(new Uint8Array(bytes), { DST: new TextEncoder().encode(tag) }),
+  wideHash: expandSha256,
+  scalars: limbField(Point.Fn.ORDER),
+  multiplyBase: encodedSecp256k1.multiplyBase,
   // A proof's nonce point is x-only and denotes the point with even y.
   proofPointBytes: 32,
   decodeProofPoint: (bytes) =>

@@ -7,15 +7,17 @@
 import { createHash } from 'node:crypto';
 import type { FROST } from '@noble/curves/abstract/frost.js';
 import type { WeierstrassPoint, WeierstrassPointCons } from '@noble/curves/abstract/weierstrass.js';
-import { p256, p256_FROST, p256_hasher } from '@noble/curves/nist.js';
-import { secp256k1, secp256k1_FROST, secp256k1_hasher } from '@noble/curves/secp256k1.js';
+import { p256, p256_FROST } from '@noble/curves/nist.js';
+import { secp256k1, secp256k1_FROST } from '@noble/curves/secp256k1.js';
 import { BzzzError } from '../../base/errors.ts';
 import type { FrostSuiteName } from '../types.ts';
 import { createSuite } from './create-suite.ts';
 import type { EncodedGroup } from './encoded.ts';
 import { encodedSecp256k1 } from './encoded-secp256k1.ts';
-import { decodePoint, type Group } from './group.ts';
+import { decodePoint, expandSha256, type Group } from './group.ts';
+import { limbField } from './limb-field.ts';
 import { memoiseDecoding } from './memo.ts';
+import { multiplyBaseP256 } from './openssl-p256.ts';
 import { rfcChallenge } from './package-values.ts';
 import type { FrostSuite } from './types.ts';
 import { type WeierstrassCurve, weierstrassVerifier } from './verifier-weierstrass.ts';
@@ -27,7 +29,7 @@ interface Parts {
   readonly context: string;
   readonly Point: WeierstrassPointCons<bigint>;
   readonly frost: FROST;
-  readonly hasher: typeof p256_hasher;
+  readonly multiplyBase: Group<Point>['multiplyBase'];
   readonly curve: WeierstrassCurve;
   readonly encoded?: EncodedGroup;
 }
@@ -47,14 +49,15 @@ function withMemoisedDecoding(Curve: WeierstrassPointCons<bigint>): WeierstrassP
   };
 }
 
-function groupOf({ context, Point: Curve, hasher, encoded }: Parts): Group<Point> {
+function groupOf({ context, Point: Curve, multiplyBase, encoded }: Parts): Group<Point> {
   const group: Group<Point> = {
     context,
     Point: withMemoisedDecoding(Curve),
     pointBytes: POINT_BYTES,
     hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
-    hashToScalar: (tag, bytes) =>
-      hasher.hashToScalar(new Uint8Array(bytes), { DST: new TextEncoder().encode(tag) }),
+    wideHash: expandSha256,
+    scalars: limbField(Curve.Fn.ORDER),
+    multiplyBase,
     proofPointBytes: POINT_BYTES,
     decodeProofPoint: (bytes) => decodePoint(group, 'proof', bytes),
     ...(encoded && { encoded }),
@@ -91,7 +94,7 @@ export const secp256k1Suite: FrostSuite = weierstrassSuite({
   context: 'FROST-secp256k1-SHA256-v1',
   Point: secp256k1.Point,
   frost: secp256k1_FROST,
-  hasher: secp256k1_hasher,
+  multiplyBase: encodedSecp256k1.multiplyBase,
   encoded: encodedSecp256k1,
   curve: {
     p: 2n ** 256n - 2n ** 32n - 977n,
@@ -111,7 +114,7 @@ export const p256Suite: FrostSuite = weierstrassSuite({
   context: 'FROST-P256-SHA256-v1',
   Point: p256.Point,
   frost: p256_FROST,
-  hasher: p256_hasher,
+  multiplyBase: (scalar) => new Uint8Array(multiplyBaseP256(scalar, 'compressed')),
   curve: {
     p: 2n ** 256n - 2n ** 224n + 2n ** 192n + 2n ** 96n - 1n,
     a: -3n,

@@ -5,9 +5,10 @@
  * The `tdh2` ciphertext format contains such a proof, so the tags and the encoding must not change.
  * @module
  */
-import sodium from 'libsodium-wrappers-sumo';
+
 import { equalBytes } from '../../../base/bytes.ts';
 import type { Random } from '../../../base/ports.ts';
+import { sodiumField } from '../../suites/sodium-field.ts';
 import { type DhGroup, hashToScalar, isScalar, SCALAR_BYTES } from './groups.ts';
 
 /** The challenge, followed by the response. */
@@ -39,8 +40,8 @@ export function prove(
   // which would reveal x.
   const k = hashToScalar('bzzz/dleq/1/nonce', random.bytes(32), x, context, xG, P, xP);
   const c = challengeOf(group, statement, group.multiplyBase(k), group.multiply(k, P));
-  const cx = sodium.crypto_core_ed25519_scalar_mul(c, x);
-  const z = sodium.crypto_core_ed25519_scalar_sub(k, cx);
+  const cx = sodiumField.mul(c, x);
+  const z = sodiumField.sub(k, cx);
   k.fill(0);
   cx.fill(0);
   return new Uint8Array([...c, ...z]);

@@ -11,7 +11,8 @@
  */
 import { createHash } from 'node:crypto';
 import sodium from 'libsodium-wrappers-sumo';
-import { equalBytes } from '../../../base/bytes.ts';
+import { isNonzeroScalar } from '../../suites/scalar-field.ts';
+import { sodiumField } from '../../suites/sodium-field.ts';
 import type { DecryptionSuiteName } from '../../types.ts';
 
 await sodium.ready;
@@ -70,15 +71,10 @@ export function hashParts(...parts: readonly (Uint8Array | string)[]): Uint8Arra
 /** Reduces the hash of `parts`, read as a big-endian number, modulo the order of both groups. */
 export function hashToScalar(...parts: readonly (Uint8Array | string)[]): Uint8Array {
   const digest = hashParts(...parts).reverse();
-  const scalar = sodium.crypto_core_ed25519_scalar_reduce(digest);
+  const scalar = sodiumField.reduce(digest);
   digest.fill(0);
   return scalar;
 }
 
-/** True for the canonical encoding of a non-zero scalar. The input must be public. */
-export function isScalar(bytes: Uint8Array): boolean {
-  if (bytes.length !== SCALAR_BYTES || sodium.is_zero(bytes)) return false;
-  const wide = new Uint8Array(HASH_BYTES);
-  wide.set(bytes);
-  return equalBytes(sodium.crypto_core_ed25519_scalar_reduce(wide), bytes);
-}
+/** True for the canonical encoding of a non-zero scalar. */
+export const isScalar = (bytes: Uint8Array): boolean => isNonzeroScalar(sodiumField, bytes);

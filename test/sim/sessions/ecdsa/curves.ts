@@ -5,6 +5,7 @@
 import { Field } from '@noble/curves/abstract/modular.js';
 import { scalarBytes, sha256 } from '../../../../src/base/bytes.ts';
 import { toBigInt } from '../../../../src/mpc/protocols/sign/dkls/bytes.ts';
+import { bigintField } from '../../../support/bigint-field.ts';
 
 export const Fn = Field((1n << 127n) - 1n);
 
@@ -39,12 +40,14 @@ export const pointBytes = (point: Point): Uint8Array => scalarBytes(point.log);
 const curve = {
   name: 'p256',
   Fn,
+  scalars: bigintField(Fn.ORDER),
   decode(bytes: Uint8Array): Point {
     if (!Fn.isValidNot0(toBigInt(bytes))) throw new Error('invalid toy point');
     return new Point(toBigInt(bytes));
   },
-  base: (k: bigint) => new Point(k),
-  multiply: (k: bigint, point: Point) => new Point(k * point.log),
+  base: (k: Uint8Array) => new Point(toBigInt(k)),
+  isProduct: (k: Uint8Array, P: Point, Q: Point, d: Uint8Array) =>
+    Fn.create(toBigInt(k) * P.log - toBigInt(d)) === Q.log,
 };
 
 export const CURVES = { secp256k1: curve, p256: curve };

@@ -19,8 +19,8 @@ const mutant = (
 export const ECDSA_MUTANTS: readonly SessionMutant[] = [
   mutant('the nonce depends only on the share and the digest', ['N1'], 5, [
     'dkls/signer.ts',
-    'const nonce = reduceWide(random.bytes(WIDE_BYTES), curve.Fn.ORDER);',
-    'const nonce = curve.Fn.create(share * toBigInt(this.#parameters.digest));',
+    'const nonce = arena.reduce(arena.own(random.bytes(WIDE_BYTES)));',
+    'const nonce = arena.mul(share, arena.reduce(this.#parameters.digest));',
   ]),
   mutant('a repeated list of signers starts the rounds again', ['N2'], 1, [
     'machine/ecdsa-signer.ts',

@@ -66,19 +66,20 @@ export function extendAsSender(
 export const VOLE = { first: 32, second: 32, checkHash: 32 } as const;
 
 const vole = {
-  factorOf: ({ choices }: ReceiverOts): bigint => toBigInt(choices),
+  factorOf: ({ choices }: ReceiverOts): Uint8Array => scalarBytes(toBigInt(choices)),
 
   send(context: Uint8Array, [factor]: SenderOts, inputs: ScalarPair, random: Random) {
     const shares = [toBigInt(random.bytes(15)), toBigInt(random.bytes(15))] as const;
-    const rest = (k: 0 | 1) => scalarBytes(Fn.create(toBigInt(factor) * inputs[k] - shares[k]));
+    const rest = (k: 0 | 1) =>
+      scalarBytes(Fn.create(toBigInt(factor) * toBigInt(inputs[k]) - shares[k]));
     const [first, second] = [rest(0), rest(1)];
     const checkHash = digest('toy vole', context, first, second);
-    return { shares, message: { first, second, checkHash } };
+    return { shares: shares.map(scalarBytes), message: { first, second, checkHash } };
   },
 
   receive(context: Uint8Array, _: ReceiverOts, { first, second, checkHash }: Fields<typeof VOLE>) {
     const isValid = equalBytes(checkHash, digest('toy vole', context, first, second));
-    return isValid ? [toBigInt(first), toBigInt(second)] : undefined;
+    return isValid ? [first, second] : undefined;
   },
 };
 

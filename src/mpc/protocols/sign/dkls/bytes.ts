@@ -6,7 +6,7 @@
  */
 import { Abort } from './abort.ts';
 
-/** Reads a big-endian integer. */
+/** Reads a public big-endian integer. */
 export const toBigInt = (bytes: Uint8Array): bigint =>
   BigInt(`0x${Buffer.from(bytes).toString('hex')}`);
 
@@ -54,6 +54,3 @@ export function unpack<L extends Layout>(
 
 /** The length of a string that is reduced to a scalar. With 32 bytes, P-256 has a bias of 2^-32. */
 export const WIDE_BYTES = 48;
-
-/** Reduces {@link WIDE_BYTES} uniform bytes to a uniform scalar. */
-export const reduceWide = (wide: Uint8Array, order: bigint): bigint => toBigInt(wide) % order;

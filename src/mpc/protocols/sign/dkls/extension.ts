@@ -126,7 +126,10 @@ export function extendAsReceiver(
 ): { readonly ots: ReceiverOts; readonly message: ExtensionMessage } {
   const { seeds } = setup.secrets();
   const salt = random.bytes(EXTENSION.salt);
-  const choices = new Uint8Array(random.bytes(COLUMN * 4));
+  const drawn = random.bytes(COLUMN * 4);
+  // The copy is aligned for `asWords`.
+  const choices = new Uint8Array(drawn);
+  drawn.fill(0);
   const choiceWords = asWords(choices);
   const columns = expandSeeds(context, salt, seeds[0]);
   const masked = expandSeeds(context, salt, seeds[1]);

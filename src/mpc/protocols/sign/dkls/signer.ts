@@ -3,13 +3,15 @@
  * attempt, and the aggregation of the signature. README.md lists the steps and the notation.
  *
  * Messages of rounds 1 and 2 must travel on private, authenticated channels. Maps of messages are
- * keyed by the index of the other signer.
+ * keyed by the index of the other signer. Every `bigint` in this file is public.
  * @module
  */
 import { equalBytes, scalarBytes } from '../../../../base/bytes.ts';
 import type { Random } from '../../../../base/ports.ts';
+import { reveal, type Secret } from '../../../secret.ts';
+import { type Scalar, ScalarArena, ZERO } from '../../../suites/scalar-field.ts';
 import { Abort } from './abort.ts';
-import { type Fields, pack, reduceWide, toBigInt, unpack, WIDE_BYTES } from './bytes.ts';
+import { type Fields, pack, toBigInt, unpack, WIDE_BYTES } from './bytes.ts';
 import { type Curve, POINT_BYTES, type Point, pointBytes } from './curves.ts';
 import {
   EXTENSION,
@@ -19,6 +21,7 @@ import {
   type ReceiverOts,
 } from './extension.ts';
 import { digest, expand } from './hash.ts';
+import { hedge } from './hedge.ts';
 import type { OtSetup } from './ot-setup.ts';
 import { type ScalarPair, VOLE, voleOf } from './vole.ts';
 import type { Work } from './work.ts';
@@ -75,7 +78,7 @@ interface PeerAfterRound1 extends Peer {
   readonly ots: ReceiverOts;
   readonly extension: ExtensionMessage;
   /** χ. */
-  readonly factor: bigint;
+  readonly factor: Scalar;
 }
 
 interface PeerAfterRound2 extends PeerAfterRound1 {
@@ -85,14 +88,14 @@ interface PeerAfterRound2 extends PeerAfterRound1 {
 }
 
 interface Initial {
-  readonly share: bigint;
+  readonly share: Scalar;
 }
 
 interface AfterRound1 extends Initial {
   /** rᵢ. */
-  readonly nonce: bigint;
+  readonly nonce: Scalar;
   /** φᵢ. */
-  readonly mask: bigint;
+  readonly mask: Scalar;
   readonly noncePoint: Point;
   readonly opening: Uint8Array;
   readonly commitment: Uint8Array;
@@ -102,7 +105,7 @@ interface AfterRound1 extends Initial {
 interface AfterRound2 extends Pick<AfterRound1, 'nonce' | 'mask' | 'noncePoint'> {
   readonly view: Uint8Array;
   /** kᵢ, the rerandomized additive share of the private key. */
-  readonly key: bigint;
+  readonly key: Scalar;
   readonly keyPoint: Point;
   readonly peers: readonly PeerAfterRound2[];
 }
@@ -115,7 +118,7 @@ interface NextRound {
 }
 
 const publicKeyOf = ({ curve, groupKey, tweak }: SigningParameters): Point =>
-  groupKey.add(curve.base(tweak));
+  groupKey.add(curve.base(scalarBytes(tweak)));
 
 function lagrangeCoefficient({ curve: { Fn }, signers }: SigningParameters, index: number): bigint {
   const others = signers.filter((j) => j !== index).map(BigInt);
@@ -151,20 +154,20 @@ export class EcdsaSigner {
   readonly #peers: readonly Peer[];
   readonly #random: Random;
   readonly #context: Uint8Array;
-  /** The byte arrays to erase when the attempt ends. JavaScript cannot erase a BigInt. */
-  readonly #secrets: Uint8Array[] = [];
+  /** Owns the attempt's secrets until it ends. */
+  readonly #arena: ScalarArena;
   #next: NextRound;
   #isWiped = false;
 
   /**
-   * @param share the Shamir share of party `index`.
+   * @param share the Shamir share of party `index`. The signer makes its own copy.
    * @param setups the OT setup with each other signer.
    * @throws Abort if the parameters are invalid or a setup is missing.
    */
   constructor(
     parameters: SigningParameters,
     index: number,
-    share: bigint,
+    share: Secret,
     setups: ReadonlyMap<number, OtSetup>,
     random: Random,
   ) {
@@ -178,7 +181,6 @@ export class EcdsaSigner {
       digest: Uint8Array.from(parameters.digest),
     };
     this.#index = index;
-    this.#random = random;
     this.#context = digest(
       'context',
       curve.name,
@@ -195,7 +197,10 @@ export class EcdsaSigner {
         if (setup === undefined) throw new Abort('setup');
         return { index: j, setup };
       });
-    this.#next = { round1: { share } };
+    this.#arena = new ScalarArena(curve.scalars);
+    const copy = this.#arena.reduce(reveal(share));
+    this.#random = hedge(random, copy, this.#context);
+    this.#next = { round1: { share: copy } };
   }
 
   /** Commits to a nonce share, and starts a multiplication with each peer as the receiver. */
@@ -217,7 +222,7 @@ export class EcdsaSigner {
   wipe(): void {
     this.#isWiped = true;
     this.#next = {};
-    for (const secret of this.#secrets.splice(0)) secret.fill(0);
+    this.#arena.wipe();
   }
 
   #run<S, T>(state: S | undefined, round: (state: S) => Work<T>): Work<T> {
@@ -246,10 +251,11 @@ export class EcdsaSigner {
 
   *#round1({ share }: Initial): Work<Messages> {
     const { curve } = this.#parameters;
+    const arena = this.#arena;
     const random = this.#random;
     const context = this.#context;
-    const nonce = reduceWide(random.bytes(WIDE_BYTES), curve.Fn.ORDER);
-    const mask = reduceWide(random.bytes(WIDE_BYTES), curve.Fn.ORDER);
+    const nonce = arena.reduce(arena.own(random.bytes(WIDE_BYTES)));
+    const mask = arena.reduce(arena.own(random.bytes(WIDE_BYTES)));
     const noncePoint = curve.base(nonce);
     const opening = random.bytes(32);
     const commitment = this.#commit(this.#index, pointBytes(noncePoint), opening);
@@ -260,8 +266,9 @@ export class EcdsaSigner {
       const zeroSeed = random.bytes(32);
       const pair = this.#pair(peer, peer.index, this.#index);
       const { ots, message: extension } = extendAsReceiver(peer.setup, pair, random);
-      this.#secrets.push(zeroSeed, ots.choices, ots.rows);
-      peers.push({ ...peer, zeroSeed, ots, extension, factor: voleOf(curve).factorOf(ots) });
+      const factor = voleOf(curve).factorOf(ots);
+      for (const secret of [zeroSeed, ots.choices, ots.rows, factor]) arena.own(secret);
+      peers.push({ ...peer, zeroSeed, ots, extension, factor });
       const fields = { context, setupId: peer.setup.id, commitment, zeroSeed, ...extension };
       messages.set(peer.index, pack(ROUND_1, fields));
     }
@@ -271,18 +278,20 @@ export class EcdsaSigner {
 
   *#round2(state: AfterRound1, messages: Messages): Work<Messages> {
     const { curve, signers, tweak } = this.#parameters;
+    const arena = this.#arena;
     const { nonce, mask, noncePoint, opening } = state;
     const received = state.peers.map((peer) => ({ peer, first: this.#readRound1(peer, messages) }));
     const commitments = signers.map(
       (j) => received.find(({ peer }) => peer.index === j)?.first.commitment ?? state.commitment,
     );
     const view = digest('view', this.#context, ...commitments);
-    const key = curve.Fn.create(
-      received.reduce(
-        (sum, { peer, first }) => sum + this.#zeroShare(peer, first.zeroSeed),
-        lagrangeCoefficient(this.#parameters, this.#index) * (state.share + tweak),
-      ),
+    const weight = lagrangeCoefficient(this.#parameters, this.#index);
+    const masked = received.reduce(
+      (sum, { peer, first }) => arena.add(sum, this.#zeroShare(peer, first.zeroSeed)),
+      arena.mul(scalarBytes(weight), state.share),
     );
+    // The requester influences the tweak, so it is added only after the share has been masked.
+    const key = arena.add(masked, scalarBytes(curve.Fn.mul(weight, tweak)));
     const keyPoint = curve.base(key);
     const peers: PeerAfterRound2[] = [];
     const replies = new Map<number, Uint8Array>();
@@ -294,6 +303,7 @@ export class EcdsaSigner {
       const context = voleContext(pair, view, first);
       const { shares, message } = voleOf(curve).send(context, ots, [nonce, key], this.#random);
       for (const rows of ots) rows.fill(0);
+      for (const share of shares) arena.own(share);
       peers.push({ ...peer, commitment: first.commitment, senderShares: shares });
       const fields = {
         view,
@@ -302,7 +312,7 @@ export class EcdsaSigner {
         keyPoint: pointBytes(keyPoint),
         nonceCheck: pointBytes(curve.base(shares[0])),
         keyCheck: pointBytes(curve.base(shares[1])),
-        maskShift: scalarBytes(curve.Fn.sub(mask, peer.factor)),
+        maskShift: arena.sub(mask, peer.factor),
         ...message,
       };
       replies.set(peer.index, pack(ROUND_2, fields));
@@ -314,7 +324,7 @@ export class EcdsaSigner {
   /** Honest signers can disagree on the context and the setup, so a difference names nobody. */
   #readRound1({ index, setup }: Peer, messages: Messages): Fields<typeof ROUND_1> {
     const first = unpack(ROUND_1, messages.get(index), index);
-    this.#secrets.push(first.zeroSeed);
+    this.#arena.own(first.zeroSeed);
     if (!equalBytes(first.context, this.#context)) throw new Abort('view');
     if (!equalBytes(first.setupId, setup.id)) {
       setup.onFault('mismatch');
@@ -324,16 +334,18 @@ export class EcdsaSigner {
   }
 
   /** Returns a scalar that the lower index of a pair adds and the higher index subtracts. */
-  #zeroShare({ index, zeroSeed }: PeerAfterRound1, theirSeed: Uint8Array): bigint {
+  #zeroShare({ index, zeroSeed }: PeerAfterRound1, theirSeed: Uint8Array): Scalar {
+    const arena = this.#arena;
     const isLower = this.#index < index;
     const seeds = isLower ? [zeroSeed, theirSeed] : [theirSeed, zeroSeed];
     const wide = expand(WIDE_BYTES, 'zero', this.#context, ...seeds);
-    const scalar = reduceWide(wide, this.#parameters.curve.Fn.ORDER);
-    return isLower ? scalar : -scalar;
+    const scalar = arena.reduce(arena.own(wide));
+    return isLower ? scalar : arena.sub(ZERO, scalar);
   }
 
   *#round3(state: AfterRound2, messages: Messages): Work<Uint8Array> {
     const { Fn } = this.#parameters.curve;
+    const arena = this.#arena;
     const received = state.peers.map((peer) => ({
       peer,
       second: unpack(ROUND_2, messages.get(peer.index), peer.index),
@@ -342,29 +354,27 @@ export class EcdsaSigner {
     if (received.some(({ second }) => !equalBytes(second.view, state.view)))
       throw new Abort('view');
     let { noncePoint, keyPoint, mask } = state;
-    let u = 0n;
-    let v = 0n;
+    let u = ZERO;
+    let v = ZERO;
     for (const [k, { peer, second }] of received.entries()) {
       if (k > 0) yield;
       const checked = this.#checkRound2(peer, second);
       noncePoint = noncePoint.add(checked.noncePoint);
       keyPoint = keyPoint.add(checked.keyPoint);
-      mask += checked.maskShift;
-      u += peer.senderShares[0] + checked.shares[0];
-      v += peer.senderShares[1] + checked.shares[1];
+      mask = arena.add(mask, checked.maskShift);
+      u = arena.add(u, arena.add(peer.senderShares[0], checked.shares[0]));
+      v = arena.add(v, arena.add(peer.senderShares[1], checked.shares[1]));
     }
     if (!keyPoint.equals(publicKeyOf(this.#parameters))) throw new Abort('key');
     const r = noncePoint.is0() ? 0n : Fn.create(noncePoint.toAffine().x);
     if (r === 0n) throw new Abort('nonce');
-    u += state.nonce * mask;
-    v += state.key * mask;
-    const w = toBigInt(this.#parameters.digest) * state.mask + r * v;
+    u = arena.add(u, arena.mul(state.nonce, mask));
+    v = arena.add(v, arena.mul(state.key, mask));
+    const h = arena.reduce(this.#parameters.digest);
+    const w = arena.add(arena.mul(h, state.mask), arena.mul(scalarBytes(r), v));
+    const fragment = pack(FRAGMENT, { nonce: pointBytes(noncePoint), u, w });
     this.wipe();
-    return pack(FRAGMENT, {
-      nonce: pointBytes(noncePoint),
-      u: scalarBytes(Fn.create(u)),
-      w: scalarBytes(Fn.create(w)),
-    });
+    return fragment;
   }
 
   /** Completes the multiplication in which the peer is the sender, and checks the peer's inputs. */
@@ -375,18 +385,18 @@ export class EcdsaSigner {
     const keyPoint = readPoint(curve, second.keyPoint, index);
     const nonceCheck = readPoint(curve, second.nonceCheck, index);
     const keyCheck = readPoint(curve, second.keyCheck, index);
-    const maskShift = readScalar(curve, second.maskShift, index);
+    const maskShift = this.#arena.reduce(second.maskShift);
+    if (!equalBytes(maskShift, second.maskShift)) throw new Abort('encoding', index);
     if (!equalBytes(this.#commit(index, second.noncePoint, second.opening), peer.commitment)) {
       throw new Abort('commitment', index);
     }
     const context = voleContext(this.#pair(peer, index, this.#index), second.view, peer.extension);
     const shares = voleOf(curve).receive(context, peer.ots, second);
     if (shares === undefined) throw new Abort('vole', index);
-    const matches = (input: Point, check: Point, share: bigint): boolean =>
-      curve.multiply(peer.factor, input).equals(check.add(curve.base(share)));
+    for (const share of shares) this.#arena.own(share);
     // Evaluate both, so that the running time does not show which one failed.
-    const isNonceValid = matches(noncePoint, nonceCheck, shares[0]);
-    const isKeyValid = matches(keyPoint, keyCheck, shares[1]);
+    const isNonceValid = curve.isProduct(peer.factor, noncePoint, nonceCheck, shares[0]);
+    const isKeyValid = curve.isProduct(peer.factor, keyPoint, keyCheck, shares[1]);
     if (!isNonceValid || !isKeyValid) throw new Abort('inputs', index);
     return { noncePoint, keyPoint, maskShift, shares };
   }
@@ -435,10 +445,13 @@ export function aggregateFragments(
   const r = Fn.create(x);
   if (r === 0n || u === 0n || w === 0n) throw new Abort('signature');
   const s = Fn.div(w, u);
-  // Compare whole points. With -s the signature would verify, but recover a different public key.
-  const h = Fn.create(toBigInt(parameters.digest));
-  const expected = curve.base(h).add(curve.multiply(r, publicKeyOf(parameters)));
-  if (!curve.multiply(s, nonce).equals(expected)) throw new Abort('signature');
+  // Check sR = hG + rY as (r/s)Y = R - (h/s)G. Compare whole points: with -s the signature would
+  // verify, but recover a different public key.
+  const inverse = Fn.inv(s);
+  const overS = (n: bigint): Scalar => scalarBytes(Fn.create(n * inverse));
+  const h = toBigInt(parameters.digest);
+  if (!curve.isProduct(overS(r), publicKeyOf(parameters), nonce, overS(-h)))
+    throw new Abort('signature');
   const isHigh = s > Fn.ORDER / 2n;
   const recovery = (Number(y & 1n) ^ Number(isHigh)) + (x === r ? 0 : 2);
   return { r, s: isHigh ? Fn.neg(s) : s, recovery };

@@ -9,8 +9,9 @@
  */
 import { timingSafeEqual } from 'node:crypto';
 import type { Random } from '../../../../base/ports.ts';
-import { Accumulator, innerProduct, LIMBS, limbsOf } from './accumulator.ts';
-import { asBytes, asLimbs, bit, type Fields, reduceWide, toBigInt, WIDE_BYTES } from './bytes.ts';
+import { Accumulator, LIMBS, limbsOf, writeLimbs } from '../../../suites/accumulator.ts';
+import { type Scalar, ScalarArena, type ScalarField, ZERO } from '../../../suites/scalar-field.ts';
+import { asBytes, asLimbs, bit, type Fields, toBigInt, WIDE_BYTES } from './bytes.ts';
 import type { Curve, CurveName } from './curves.ts';
 import { OTS, type ReceiverOts, ROW_BYTES, type SenderOts } from './extension.ts';
 import { digest, expand, expandEach } from './hash.ts';
@@ -23,30 +24,29 @@ export const VOLE = { corrections: OTS * ROW * 2, maskSum: LIMBS * 2, checkHash:
 export type VoleMessage = Fields<typeof VOLE>;
 
 /** One scalar for each of the sender's two inputs. */
-export type ScalarPair = readonly [bigint, bigint];
+export type ScalarPair = readonly [Scalar, Scalar];
 
+/** The caller must erase the scalars that the methods return. */
 export class Vole {
-  readonly #order: bigint;
+  readonly #scalars: ScalarField;
   readonly #orderLimbs: Float64Array;
   readonly #sum: Accumulator;
   /** The gadget vector g. It is constant, because a party could grind one that it influences. */
   readonly #gadget = new Float64Array(OTS * LIMBS);
 
-  constructor(curveName: string, order: bigint) {
-    this.#order = order;
+  constructor(curveName: string, order: bigint, scalars: ScalarField) {
+    this.#scalars = scalars;
     this.#orderLimbs = limbsOf(order);
     this.#sum = new Accumulator(order);
     for (let j = 0; j < OTS; j++) {
-      this.#gadget.set(limbsOf(this.#hashToScalar('vole/gadget', curveName, j)), j * LIMBS);
+      writeLimbs(this.#hashToScalar('vole/gadget', curveName, j), this.#gadget, j * LIMBS);
     }
   }
 
   /** Returns the receiver's factor χ = ⟨g, β⟩. */
-  factorOf({ choices }: ReceiverOts): bigint {
+  factorOf({ choices }: ReceiverOts): Scalar {
     for (let j = 0; j < OTS; j++) this.#sum.add(this.#gadget, j * LIMBS, bit(choices, j));
-    const factor = new Uint16Array(LIMBS);
-    this.#sum.store(factor, 0);
-    return toBigInt(asBytes(factor).reverse());
+    return this.#sum.takeScalar();
   }
 
   /**
@@ -60,13 +60,12 @@ export class Vole {
     random: Random,
   ): { readonly shares: ScalarPair; readonly message: VoleMessage } {
     const sum = this.#sum;
-    const order = this.#order;
+    using arena = new ScalarArena(this.#scalars);
     const zero = this.pads(context, ots[0]);
     const one = this.pads(context, ots[1]);
     const values = new Float64Array(ROW);
-    for (const [k, value] of [...inputs, reduceWide(random.bytes(WIDE_BYTES), order)].entries()) {
-      values.set(limbsOf(value), k * LIMBS);
-    }
+    const mask = arena.reduce(arena.own(random.bytes(WIDE_BYTES)));
+    for (const [k, value] of [...inputs, mask].entries()) writeLimbs(value, values, k * LIMBS);
     const corrections = new Uint16Array(OTS * ROW);
     for (let at = 0; at < corrections.length; at += LIMBS) {
       sum.add(this.#orderLimbs, 0, 1);
@@ -88,7 +87,7 @@ export class Vole {
     const [u, v] = this.#shares(zero);
     for (const secret of [zero, one, values, checks]) secret.fill(0);
     return {
-      shares: [(order - u) % order, (order - v) % order],
+      shares: [this.#scalars.sub(ZERO, arena.own(u)), this.#scalars.sub(ZERO, arena.own(v))],
       message: { corrections: asBytes(corrections), maskSum: asBytes(maskSum), checkHash },
     };
   }
@@ -133,14 +132,16 @@ export class Vole {
     for (let at = 0; at < pads.length; at += LIMBS) {
       if (this.#sum.isReduced(pads, at)) continue;
       const large = asBytes(hashed.subarray(at, at + LIMBS));
-      pads.set(limbsOf(this.#hashToScalar('vole/again', context, large)), at);
+      const pad = this.#hashToScalar('vole/again', context, large);
+      writeLimbs(pad, pads, at);
+      pad.fill(0);
     }
     hashed.fill(0);
     return pads;
   }
 
-  #hashToScalar(...input: Parameters<typeof digest>): bigint {
-    return reduceWide(expand(WIDE_BYTES, ...input), this.#order);
+  #hashToScalar(...input: Parameters<typeof digest>): Scalar {
+    return this.#scalars.reduce(expand(WIDE_BYTES, ...input));
   }
 
   /** Derives θ = (θ₀, θ₁, 1). Returns a function that adds ⟨θ, row⟩ to the accumulator. */
@@ -150,8 +151,8 @@ export class Vole {
   ): (rows: Float64Array, at: number) => void {
     const sum = this.#sum;
     const seed = digest('vole/corrections', context, corrections);
-    const first = sum.factor(this.#hashToScalar('vole/theta', seed, 0));
-    const second = sum.factor(this.#hashToScalar('vole/theta', seed, 1));
+    const first = sum.factor(toBigInt(this.#hashToScalar('vole/theta', seed, 0)));
+    const second = sum.factor(toBigInt(this.#hashToScalar('vole/theta', seed, 1)));
     return (rows, at) => {
       sum.addProduct(first, rows, at);
       sum.addProduct(second, rows, at + LIMBS);
@@ -161,7 +162,10 @@ export class Vole {
 
   /** Returns the inner products of the gadget vector with the first two columns. */
   #shares(rows: Float64Array): ScalarPair {
-    const column = (at: number) => innerProduct(this.#gadget, rows, at, ROW) % this.#order;
+    const column = (at: number): Scalar => {
+      this.#sum.addInnerProduct(this.#gadget, rows, at, ROW);
+      return this.#sum.takeScalar();
+    };
     return [column(0), column(LIMBS)];
   }
 }
@@ -170,7 +174,7 @@ const instances = new Map<CurveName, Vole>();
 
 /** Returns the instance for a curve. Its gadget vector is computed on first use. */
 export function voleOf(curve: Curve): Vole {
-  const vole = instances.get(curve.name) ?? new Vole(curve.name, curve.Fn.ORDER);
+  const vole = instances.get(curve.name) ?? new Vole(curve.name, curve.Fn.ORDER, curve.scalars);
   instances.set(curve.name, vole);
   return vole;
 }

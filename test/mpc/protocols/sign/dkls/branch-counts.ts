@@ -1,7 +1,7 @@
 /**
- * A program that runs the base OTs and a multiplication with fixed bit patterns for Δ and β. For
- * each pattern, it prints a hash of how often V8 executed each block of the protocol's code. It then
- * signs on both curves, and prints the names of the noble-curves functions that ran.
+ * A program that runs the base OTs and a multiplication with fixed bit patterns for Δ, β and the
+ * inputs. For each pattern, it prints a hash of how often V8 executed each block of the code. It
+ * then signs on both curves, and prints the names of the noble-curves functions that ran.
  */
 import { hash } from 'node:crypto';
 import { Session } from 'node:inspector/promises';
@@ -34,11 +34,15 @@ for (const pattern of [0x00, 0xff]) {
   };
   const [sender, receiver] = runBaseOts(1, 2, source);
   const { ots, message } = extendAsReceiver(receiver, context, source);
-  const sent = vole.send(context, must(extendAsSender(sender, context, message)), [1n, 2n], random);
+  const { scalars } = CURVES.secp256k1;
+  const input = scalars.reduce(new Uint8Array(64).fill(pattern));
+  const negated = scalars.sub(new Uint8Array(32), input);
+  const inputs = [scalars.add(negated, negated), scalars.mul(negated, input)] as const;
+  const sent = vole.send(context, must(extendAsSender(sender, context, message)), inputs, random);
   must(vole.receive(context, ots, sent.message));
   vole.factorOf(ots);
   const { result } = await session.post('Profiler.takePreciseCoverage');
-  const scripts = result.filter(({ url }) => url.includes('/src/mpc/protocols/sign/dkls/'));
+  const scripts = result.filter(({ url }) => url.includes('/src/mpc/'));
   const blocks = scripts.flatMap(({ functions }) => functions.flatMap(({ ranges }) => ranges));
   process.stdout.write(`${blocks.length} ${hash('sha256', JSON.stringify(blocks))}\n`);
 }

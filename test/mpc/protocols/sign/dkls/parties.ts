@@ -1,9 +1,10 @@
 /** Runs DKLs23 attempts with all signers in one process. */
 import { randomBytes } from 'node:crypto';
+import { scalarBytes } from '../../../../../src/base/bytes.ts';
 import type { Random } from '../../../../../src/base/ports.ts';
 import { BaseOt } from '../../../../../src/mpc/protocols/sign/dkls/base-ot.ts';
-import { bit, reduceWide } from '../../../../../src/mpc/protocols/sign/dkls/bytes.ts';
-import type { Curve } from '../../../../../src/mpc/protocols/sign/dkls/curves.ts';
+import { bit, toBigInt } from '../../../../../src/mpc/protocols/sign/dkls/bytes.ts';
+import type { Curve, Point } from '../../../../../src/mpc/protocols/sign/dkls/curves.ts';
 import {
   BASE_OTS,
   type OtSecrets,
@@ -17,14 +18,21 @@ import {
   type SigningParameters,
 } from '../../../../../src/mpc/protocols/sign/dkls/signer.ts';
 import type { Work } from '../../../../../src/mpc/protocols/sign/dkls/work.ts';
+import { Secret } from '../../../../../src/mpc/secret.ts';
 
 export const random: Random = { bytes: (length) => new Uint8Array(randomBytes(length)) };
-export const randomScalar = ({ Fn }: Curve): bigint => reduceWide(random.bytes(48), Fn.ORDER);
+export const randomScalar = ({ Fn }: Curve): bigint => Fn.create(toBigInt(random.bytes(48)));
+export const timesG = (curve: Curve, k: bigint): Point =>
+  curve.base(scalarBytes(curve.Fn.create(k)));
 
 export function must<T>(value: T | undefined): T {
   if (value === undefined) throw new Error('expected a value');
   return value;
 }
+
+/** Returns a copy in which one bit of the byte at `at` is flipped. */
+export const flip = (bytes: Uint8Array, at: number): Uint8Array =>
+  bytes.with(at, must(bytes.at(at)) ^ 1);
 
 export function complete<T>(work: Work<T>): T {
   for (;;) {
@@ -41,7 +49,7 @@ export interface TestKey extends Pick<SigningParameters, 'curve' | 'threshold' |
 export const keyOf = (curve: Curve, coefficients: readonly bigint[]): TestKey => ({
   curve,
   threshold: coefficients.length,
-  groupKey: curve.base(must(coefficients[0])),
+  groupKey: timesG(curve, must(coefficients[0])),
   shareOf: (index) =>
     curve.Fn.create(coefficients.reduceRight((sum, next) => sum * BigInt(index) + next, 0n)),
 });
@@ -108,8 +116,14 @@ export class Hosts {
     return must(this.setupsOf(i).get(j));
   }
 
-  signer(parameters: SigningParameters, index: number, share: bigint): EcdsaSigner {
-    return new EcdsaSigner(parameters, index, share, this.setupsOf(index), this.#random);
+  signer(
+    parameters: SigningParameters,
+    index: number,
+    share: bigint,
+    source = this.#random,
+  ): EcdsaSigner {
+    using secret = new Secret(scalarBytes(share));
+    return new EcdsaSigner(parameters, index, secret, this.setupsOf(index), source);
   }
 
   begin(key: TestKey, signers: readonly number[], digest: Uint8Array, tweak = 0n): TestAttempt {

@@ -2,13 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { toHex } from '../../../../../src/base/bytes.ts';
-import {
-  Accumulator,
-  innerProduct,
-  LIMBS,
-  limbsOf,
-} from '../../../../../src/mpc/protocols/sign/dkls/accumulator.ts';
+import { scalarBytes, toHex } from '../../../../../src/base/bytes.ts';
 import { BaseOt, OFFER } from '../../../../../src/mpc/protocols/sign/dkls/base-ot.ts';
 import {
   asBytes,
@@ -30,7 +24,9 @@ import {
 } from '../../../../../src/mpc/protocols/sign/dkls/extension.ts';
 import { BASE_OTS, SEED_BYTES } from '../../../../../src/mpc/protocols/sign/dkls/ot-setup.ts';
 import { Vole, voleOf } from '../../../../../src/mpc/protocols/sign/dkls/vole.ts';
-import { complete, dealSetups, must, random, randomScalar, runBaseOts } from './parties.ts';
+import { Accumulator, LIMBS, limbsOf } from '../../../../../src/mpc/suites/accumulator.ts';
+import { bigintField } from '../../../../support/bigint-field.ts';
+import { complete, dealSetups, must, random, randomScalar, runBaseOts, timesG } from './parties.ts';
 
 const littleEndian = (bytes: Uint8Array): bigint => toBigInt(bytes.toReversed());
 const item = (list: Uint8Array, k: number, size: number) => list.subarray(k * size, (k + 1) * size);
@@ -162,26 +158,57 @@ describe.each(Object.values(CURVES))('arithmetic on $name', (curve) => {
     }
     const largest = new Float64Array(OTS * LIMBS).fill(0xffff);
     const doubled = largest.map((limb) => 2 * limb);
-    expect(innerProduct(largest, doubled, 0, LIMBS)).toBe(1_024n * (2n ** 256n - 1n) ** 2n);
+    sum.addInnerProduct(largest, doubled, 0, LIMBS);
+    expect(toBigInt(sum.takeScalar())).toBe((1_024n * (2n ** 256n - 1n) ** 2n) % q);
   });
 
-  it('multiplies points as noble-curves does', () => {
-    const point = curve.base(randomScalar(curve));
+  it('multiplies the generator as noble-curves does', () => {
     for (const k of [...edges, ...scalars(3)]) {
-      expect(curve.base(k).equals(curve.base(1n).multiplyUnsafe(k))).toBe(true);
-      expect(curve.multiply(k, point).equals(point.multiplyUnsafe(k))).toBe(true);
+      expect(timesG(curve, k).equals(timesG(curve, 1n).multiplyUnsafe(k))).toBe(true);
     }
   });
+
+  /** Checks kP = Q + dG, given the logarithms of the points. */
+  const isProduct = (k: bigint, logP: bigint, logQ: bigint, d: bigint): boolean => {
+    const bytes = (n: bigint) => scalarBytes(curve.Fn.create(n));
+    return curve.isProduct(bytes(k), timesG(curve, logP), timesG(curve, logQ), bytes(d));
+  };
+
+  it('accepts a product, but no point that passes one comparison of x (rule 14)', () => {
+    const log = randomScalar(curve);
+    for (const k of [1n, 2n, q - 2n, ...scalars(3)]) {
+      for (const d of [0n, q - 1n, randomScalar(curve)]) {
+        expect(isProduct(k, log, k * log - d, d)).toBe(true);
+        expect(isProduct(k, log, -k * log - d, d)).toBe(false);
+        if (d !== 0n) expect(isProduct(k, log, -(k + 2n) * log - d, d)).toBe(false);
+      }
+    }
+  });
+
+  it('accepts no false product in the degenerate cases of point addition', () => {
+    const small = [-3n, -2n, -1n, 0n, 1n, 2n, 3n];
+    for (const k of small) {
+      for (const logQ of small.filter((n) => n !== 0n)) {
+        for (const d of small) {
+          const isTrue = k === logQ + d;
+          const mayFail = k === 0n || k === -1n || logQ === -1n || d === logQ || d === logQ + 1n;
+          if (isTrue && mayFail) continue;
+          expect(isProduct(k, 1n, logQ, d), `${k} = ${logQ} + ${d}`).toBe(isTrue);
+        }
+      }
+    }
+  }, 60_000);
 
   it('gives shares that add up to the products', () => {
     const [sender, receiver] = dealSetups(1, 2, random);
     const vole = voleOf(curve);
-    const inputs = [randomScalar(curve), q - 1n] as const;
+    const inputs = [scalarBytes(randomScalar(curve)), scalarBytes(q - 1n)] as const;
     const { ots, message } = extendAsReceiver(receiver, context, random);
     const sent = vole.send(context, must(extendAsSender(sender, context, message)), inputs, random);
     const received = must(vole.receive(context, ots, sent.message));
     for (const k of [0, 1] as const) {
-      expect((sent.shares[k] + received[k]) % q).toBe((inputs[k] * vole.factorOf(ots)) % q);
+      const { add, mul } = bigintField(q);
+      expect(add(sent.shares[k], received[k])).toEqual(mul(inputs[k], vole.factorOf(ots)));
     }
   });
 });
@@ -197,21 +224,22 @@ describe('the multiplication', () => {
       const at =
         ROW_BYTES * [...Array(OTS).keys()].findIndex((j) => bit(ots.choices, j) === choice);
       rows[1][at] = must(rows[1][at]) ^ 1;
-      const sent = vole.send(context, rows, [1n, 1n], random);
+      const sent = vole.send(context, rows, [scalarBytes(1n), scalarBytes(1n)], random);
       const received = vole.receive(context, ots, sent.message);
-      const product = received && CURVES.secp256k1.Fn.add(sent.shares[0], received[0]);
-      expect(product).toBe(choice === 1 ? undefined : vole.factorOf(ots));
+      const product = received && CURVES.secp256k1.scalars.add(sent.shares[0], received[0]);
+      expect(product).toEqual(choice === 1 ? undefined : vole.factorOf(ots));
     },
   );
 
   it('hashes a pad again if it exceeds the order (rule 15)', () => {
     // With this order, half of all pads are too large.
-    const pads = new Vole('half', 2n ** 255n).pads(context, random.bytes(OTS * ROW_BYTES));
+    const vole = new Vole('half', 2n ** 255n, bigintField(2n ** 255n));
+    const pads = vole.pads(context, random.bytes(OTS * ROW_BYTES));
     expect(pads.every((limb, k) => k % LIMBS !== LIMBS - 1 || limb < 0x8000)).toBe(true);
   });
 });
 
-it('never branches on Δ or β, and multiplies no point in JavaScript (rule 16)', () => {
+it('never branches on Δ, β or a scalar, and multiplies no point in JavaScript (rule 16)', () => {
   const program = new URL('./branch-counts.ts', import.meta.url).pathname;
   // V8 does not count the calls that its optimizing compilers inline.
   const output = execFileSync(process.execPath, ['--no-opt', '--no-maglev', program], {

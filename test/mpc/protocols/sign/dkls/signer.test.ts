@@ -1,18 +1,16 @@
 /** The DKLs23 signing rounds. Where a signer cheats, it is signer 1. */
 
-import { createHash, hash } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { inspect } from 'node:util';
 import { p256 } from '@noble/curves/nist.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { describe, expect, it, vi } from 'vitest';
 import { scalarBytes } from '../../../../../src/base/bytes.ts';
-import { LIMBS } from '../../../../../src/mpc/protocols/sign/dkls/accumulator.ts';
 import {
   asBytes,
   bit,
   type Layout,
   pack,
-  reduceWide,
   toBigInt,
   unpack,
 } from '../../../../../src/mpc/protocols/sign/dkls/bytes.ts';
@@ -27,10 +25,13 @@ import { digest, expand } from '../../../../../src/mpc/protocols/sign/dkls/hash.
 import { SEED_BYTES } from '../../../../../src/mpc/protocols/sign/dkls/ot-setup.ts';
 import { FRAGMENT, ROUND_1, ROUND_2 } from '../../../../../src/mpc/protocols/sign/dkls/signer.ts';
 import { voleOf } from '../../../../../src/mpc/protocols/sign/dkls/vole.ts';
+import { LIMBS } from '../../../../../src/mpc/suites/accumulator.ts';
+import { replayedRandom } from '../../../../support/replayed-random.ts';
 import {
   COORDINATOR,
   complete,
   dealSetups,
+  flip,
   Hosts,
   inbox,
   keyOf,
@@ -43,6 +44,7 @@ import {
   runBaseOts,
   runRound,
   type TestAttempt,
+  timesG,
 } from './parties.ts';
 
 const DIGEST = random.bytes(32);
@@ -52,10 +54,7 @@ const abort = (check: string, peer?: number) => expect.objectContaining({ check,
 const sentBy = (round: Round, from: number, to: number) => must(round.get(from)?.get(to));
 
 it('reproduces the frozen transcript of three OT setups and a signature on each curve', () => {
-  let counter = 0;
-  const bytes = (outputLength: number) =>
-    hash('shake128', `vector ${counter++}`, { outputLength, outputEncoding: 'buffer' });
-  const hosts = new Hosts(runBaseOts, { bytes });
+  const hosts = new Hosts(runBaseOts, replayedRandom('vector'));
   const transcript = createHash('sha256');
   for (const curve of [CURVES.secp256k1, CURVES.p256]) {
     const attempt = hosts.begin(keyOf(curve, [7n, 11n, 13n]), [1, 2, 4], Buffer.alloc(32, 1));
@@ -66,7 +65,7 @@ it('reproduces the frozen transcript of three OT setups and a signature on each 
     transcript.update(scalarBytes(r)).update(scalarBytes(s));
   }
   expect(transcript.digest('hex')).toBe(
-    'da4483bac08225d5df0c6f6cf0d9100565e9a2b7ba0d28edcfffabf0aacb507e',
+    'f472391a59a66b67ece127a25efedef7fb0f98fbe2a584f0cd6c8061d023d357',
   );
 }, 60_000);
 
@@ -95,15 +94,15 @@ const DETECTED: Readonly<Record<string, readonly [check: string, isNamed: boolea
   w: ['signature', false],
 };
 
-/** Changes one field of the message from signer 1 to signer 3 or to the coordinator. */
+/** Changes one field of a message to signer 3 or to the coordinator. */
 const changing =
-  (round: number, name: string, change: (bytes: Uint8Array) => Uint8Array) =>
+  (round: number, name: string, change: (bytes: Uint8Array) => Uint8Array, from = 1) =>
   (number: number, sent: Round): void => {
     if (number !== round) return;
     const to = round === 3 ? COORDINATOR : 3;
     const layout = must(LAYOUTS[round]);
-    const fields = unpack(layout, sentBy(sent, 1, to));
-    sent.get(1)?.set(to, pack(layout, { ...fields, [name]: change(must(fields[name])) }));
+    const fields = unpack(layout, sentBy(sent, from, to));
+    sent.get(from)?.set(to, pack(layout, { ...fields, [name]: change(must(fields[name])) }));
   };
 
 describe.each(Object.values(CURVES))('on $name', (curve) => {
@@ -146,7 +145,7 @@ describe.each(Object.values(CURVES))('on $name', (curve) => {
     const shared = randomKey(curve, signers.length);
     const { r, s, recovery } = run(hosts.begin(shared, signers, h, tweak));
     const signature = Uint8Array.of(...scalarBytes(r), ...scalarBytes(s));
-    const publicKey = shared.groupKey.add(curve.base(tweak)).toBytes();
+    const publicKey = shared.groupKey.add(timesG(curve, tweak)).toBytes();
     expect(noble.verify(signature, h, publicKey, { prehash: false, lowS: true })).toBe(true);
     const recoverable = Uint8Array.of(recovery, ...signature);
     expect(noble.recoverPublicKey(recoverable, h, { prehash: false })).toEqual(publicKey);
@@ -158,9 +157,14 @@ describe.each(Object.values(CURVES))('on $name', (curve) => {
   it.each(fields)('a changed %s in round %i ends the attempt (rules 7, 10, 12)', (name, round) => {
     const alter = (bytes: Uint8Array): Uint8Array =>
       bytes.length === 65
-        ? pointBytes(curve.decode(bytes).add(curve.base(1n)))
-        : bytes.with(-1, must(bytes.at(-1)) ^ 1);
-    expectAbort(begin(), ...must(DETECTED[name]), changing(round, name, alter));
+        ? pointBytes(curve.decode(bytes).add(timesG(curve, 1n)))
+        : flip(bytes, -1);
+    const [check, isNamed] = must(DETECTED[name]);
+    expectAbort(begin(), check, isNamed, changing(round, name, alter));
+    // The check must also cover the other peer.
+    expect(() => run(begin(), changing(round, name, alter, 2))).toThrow(
+      abort(check, isNamed ? 2 : undefined),
+    );
   });
 
   it.each<[string, number, string, (bytes: Uint8Array) => Uint8Array]>([
@@ -191,7 +195,7 @@ describe.each(Object.values(CURVES))('on $name', (curve) => {
 
   it('detects a nonce that differs from the committed one, with a matching multiplication', () => {
     const attempt = withNoncePoint((point) => {
-      const encodings = [pointBytes(curve.base(5n))];
+      const encodings = [pointBytes(timesG(curve, 5n))];
       return Object.create(point, {
         toBytes: { value: () => encodings.pop() ?? pointBytes(point) },
       });
@@ -373,7 +377,7 @@ describe('an attempt', () => {
     const [zero, one] = must(extendAsSender(stolen, pair, own));
     const wide = expand(48, 'zero', own.context, own.zeroSeed, theirs.zeroSeed);
     const theirPart = scalarAt(corrections, 32) - keyPad(zero) + keyPad(one);
-    const privateKey = 2n * key.shareOf(1) + reduceWide(wide, curve.Fn.ORDER) + theirPart;
-    expect(curve.base(curve.Fn.create(privateKey)).equals(key.groupKey)).toBe(true);
+    const privateKey = 2n * key.shareOf(1) + toBigInt(wide) + theirPart;
+    expect(timesG(curve, curve.Fn.create(privateKey)).equals(key.groupKey)).toBe(true);
   });
 });

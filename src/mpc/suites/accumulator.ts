@@ -1,33 +1,51 @@
 /**
- * Sums of products modulo the group order, for the thousands of scalars in one multiplication.
- * BigInt would be several times slower and is not constant-time.
+ * Sums of products modulo a 256-bit prime, for secrets on secp256k1 and P-256. BigInt is not
+ * constant-time, and would be several times slower for the thousands of scalars in an ECDSA attempt.
  *
  * A scalar is 16 limbs of 16 bits, least significant first. A vector is an array of such scalars,
  * and `at` is the offset of a scalar's first limb. Limbs and their sums are doubles, which are
- * exact below 2^53. No branch depends on a value.
+ * exact below 2^53. No branch or index depends on a value, but V8 does not guarantee constant time.
  * @module
  */
-import { scalarBytes } from '../../../../base/bytes.ts';
-import { asLimbs } from './bytes.ts';
+import { scalarBytes } from '../../base/bytes.ts';
+import { SCALAR_BYTES, type Scalar } from './scalar-field.ts';
 
 export const LIMBS = 16;
 const RADIX = 65_536;
 
-export const limbsOf = (n: bigint): Float64Array =>
-  new Float64Array(asLimbs(scalarBytes(n).reverse()));
+/** Writes a big-endian integer to `vector`, as one limb for every two bytes. */
+export function writeLimbs(bytes: Uint8Array, vector: Float64Array, at: number): void {
+  for (let k = bytes.length - 1, m = at; k >= 0; k -= 2, m++) {
+    vector[m] = (bytes[k] ?? 0) | ((bytes[k - 1] ?? 0) << 8);
+  }
+}
 
-/**
- * Returns the unreduced sum of left[j] right[j]. For 512 products, each limb stays below 2^46.
- * @param start the offset of the first scalar in `right`.
- * @param stride the distance between the scalars of `right`, in limbs.
- */
-export function innerProduct(
+/** Converts a public number. */
+export function limbsOf(n: bigint): Float64Array {
+  const limbs = new Float64Array(LIMBS);
+  writeLimbs(scalarBytes(n), limbs, 0);
+  return limbs;
+}
+
+/** Propagates carries, which leaves 16 bits in each limb. Returns the carry out of the last limb. */
+function propagate(limbs: Float64Array): number {
+  let carry = 0;
+  for (let m = 0; m < limbs.length; m++) {
+    const value = (limbs[m] ?? 0) + carry;
+    carry = Math.floor(value / RADIX);
+    limbs[m] = value - carry * RADIX;
+  }
+  return carry;
+}
+
+/** Schoolbook multiplication without carries. For 512 products, each sum stays below 2^46. */
+function addProducts(
+  sums: Float64Array,
   left: Float64Array,
   right: Float64Array,
   start: number,
   stride: number,
-): bigint {
-  const sums = new Float64Array(2 * LIMBS);
+): void {
   for (let from = 0, at = start; from < left.length; from += LIMBS, at += stride) {
     // Multiply by four limbs of `right` at a time, which saves three of four writes to `sums`.
     for (let k = 0; k < LIMBS; k += 4) {
@@ -48,19 +66,26 @@ export function innerProduct(
       }
     }
   }
-  return sums.reduceRight((n, sum) => (n << 16n) + BigInt(sum), 0n);
 }
 
 export class Accumulator {
   readonly #sum = new Float64Array(LIMBS);
+  readonly #products = new Float64Array(2 * LIMBS);
+  readonly #reduced = new Uint16Array(LIMBS);
   readonly #order: bigint;
   /** 2^256 minus the order. */
   readonly #excess: Float64Array;
+  /** 2^256 as a precomputed factor. */
+  readonly #shift256: Float64Array;
+  /** 2^512 modulo the order. */
+  readonly #shift512: Float64Array;
 
   /** @param order between 2^256 - 2^225 and 2^256. */
   constructor(order: bigint) {
     this.#order = order;
     this.#excess = limbsOf(2n ** 256n - order);
+    this.#shift256 = this.factor(2n ** 256n);
+    this.#shift512 = limbsOf(2n ** 512n % order);
   }
 
   /** Precomputes a public factor n for `addProduct`: n 2^(16k) modulo the order, for each limb k. */
@@ -107,16 +132,43 @@ export class Accumulator {
     }
   }
 
-  /** Writes the fully reduced sum to `output`, and resets the sum to zero. */
+  /** Adds an integer of 32 limbs. */
+  addWide(wide: Float64Array): void {
+    this.add(wide, 0, 1);
+    this.addProduct(this.#shift256, wide, LIMBS);
+  }
+
+  /**
+   * Adds the sum of left[j] right[j], for up to 512 scalars. Limbs of `right` may have 17 bits.
+   * @param start the offset of the first scalar in `right`.
+   * @param stride the distance between the scalars of `right`, in limbs.
+   */
+  addInnerProduct(left: Float64Array, right: Float64Array, start: number, stride: number): void {
+    const products = this.#products;
+    addProducts(products, left, right, start, stride);
+    this.add(this.#shift512, 0, propagate(products));
+    this.addWide(products);
+    products.fill(0);
+  }
+
+  /** Like {@link store}, but returns the sum as big-endian bytes. */
+  takeScalar(): Scalar {
+    const reduced = this.#reduced;
+    const scalar = new Uint8Array(SCALAR_BYTES);
+    this.store(reduced, 0);
+    for (let m = 0, k = SCALAR_BYTES - 1; m < LIMBS; m++, k -= 2) {
+      scalar[k] = reduced[m] ?? 0;
+      scalar[k - 1] = (reduced[m] ?? 0) >> 8;
+    }
+    reduced.fill(0);
+    return scalar;
+  }
+
+  /** Writes the fully reduced sum to `output`, and resets it to zero. It must be below 2^286. */
   store(output: Uint16Array, at: number): void {
     const sum = this.#sum;
     const excess = this.#excess;
-    let top = 0;
-    for (let m = 0; m < LIMBS; m++) {
-      const value = (sum[m] ?? 0) + top;
-      top = Math.floor(value / RADIX);
-      sum[m] = value - top * RADIX;
-    }
+    const top = propagate(sum);
     // 2^256 is congruent to the excess, so fold `top` into the low limbs. Add the excess once more:
     // if that overflows, dropping the overflow subtracts the order.
     let overflow = 0;

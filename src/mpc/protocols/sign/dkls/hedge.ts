@@ -1,0 +1,35 @@
+/**
+ * Hedged randomness, as for FROST's nonces (RFC 9591 §4.1). If the random generator is predictable
+ * or repeats, the output is still secret and differs between attempts. Two signatures with the same
+ * nonce would reveal the private key.
+ *
+ * It does not protect a signer that runs the same attempt twice with the same random bytes, which
+ * can happen after a memory snapshot is resumed.
+ * @module
+ */
+import { createHash } from 'node:crypto';
+import type { Random } from '../../../../base/ports.ts';
+import type { Scalar } from '../../../suites/scalar-field.ts';
+import { digest } from './hash.ts';
+
+/**
+ * Hashes every draw from `random` together with the share, the context and a counter.
+ * @param share must not be erased before the last draw.
+ * @param context must cover all parameters of the attempt.
+ */
+export function hedge(random: Random, share: Scalar, context: Uint8Array): Random {
+  let counter = 0;
+  return {
+    bytes(outputLength) {
+      const fresh = random.bytes(outputLength);
+      // The secrets bypass `digest`, whose result passes through a string that cannot be erased.
+      const output = createHash('shake128', { outputLength })
+        .update(digest('hedge', context, counter++))
+        .update(share)
+        .update(fresh)
+        .digest();
+      fresh.fill(0);
+      return new Uint8Array(output.buffer, output.byteOffset, outputLength);
+    },
+  };
+}
