@@ -35,7 +35,7 @@ afterAll(async () => {
 
 const create = (suite: string) =>
   upgraded.post('/v1/keys', { name: suite, suite, threshold: 2, parties: 2 });
-const sign = (key: string, message = '01') => upgraded.post('/v1/sign', { key, message });
+const sign = (key: string) => upgraded.post('/v1/sign', { key, message: '01' });
 const RESTART = expect.stringContaining('restart the daemon');
 
 it('creates and uses a key that needs no further code', async () => {
@@ -53,16 +53,17 @@ it('asks for a restart when the web UI is first requested', async () => {
 it('asks for a restart for its first secp256k1 keys, which work afterwards', async () => {
   const suites = ['secp256k1-tr', 'ecdsa-secp256k1'];
   for (const suite of suites) {
-    await create(suite);
-    await expect(sign(suite)).rejects.toMatchObject({
+    await expect(create(suite)).rejects.toMatchObject({
       message: 'failed to load libsecp256k1 from the bzzz installation',
       why: expect.stringMatching(/upgrade.*Cannot find module 'tiny-secp256k1'$/),
       hint: RESTART,
-      details: { culprits: [] },
     });
   }
   await upgraded.kill('SIGTERM');
   await upgraded.start();
   await cluster.meshed();
-  for (const suite of suites) await expect(sign(suite, '02')).resolves.toHaveProperty('signature');
+  for (const suite of suites) {
+    await create(suite);
+    await expect(sign(suite)).resolves.toHaveProperty('signature');
+  }
 });

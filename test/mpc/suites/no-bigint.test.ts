@@ -24,7 +24,7 @@ import { rng } from '../../../src/mpc/suites/ciphersuite.ts';
 import { frostSuiteOf, suiteOf } from '../../../src/mpc/suites/index.ts';
 import { isZero, ScalarArena } from '../../../src/mpc/suites/scalar-field.ts';
 import { FROST_SUITES } from '../../../src/mpc/types.ts';
-import { replayedRandom } from '../../support/replayed-random.ts';
+import { testRandom } from '../../support/world.ts';
 import { Hosts, randomKey, randomScalar, runRound } from '../protocols/sign/dkls/parties.ts';
 import { makeKey, systemRandom } from './keys.ts';
 
@@ -88,9 +88,10 @@ it.each(FROST_SUITES)(
     const { key, shares } = makeKey(suite, 2, 2);
     const message = systemRandom.bytes(32);
     const { result, converted, owned } = observe(() => {
+      expect(shares.map(suite.verifyingShareOf)).toEqual(key.verifyingShares);
       const signers = shares.map((share) => ({
         share,
-        ...suite.commit(share, replayedRandom(name)),
+        ...suite.commit(share, testRandom(name)),
       }));
       const list = signers.map(({ commitment }) => commitment);
       const parts = signers.map(
@@ -106,7 +107,7 @@ it.each(FROST_SUITES)(
       const identifier = NOBLE[name].Identifier.fromNumber(share.index);
       const { nonces, commitments } = NOBLE[name].commit(
         { identifier, signingShare },
-        rng(replayedRandom(name)),
+        rng(testRandom(name)),
       );
       expect(result[k]).toMatchObject({ hiding: commitments.hiding, binding: commitments.binding });
       return [signingShare, nonces.hiding, nonces.binding];
@@ -117,7 +118,7 @@ it.each(FROST_SUITES)(
 );
 
 it.each(Object.values(CURVES))(
-  'ECDSA converts no secret on $name, and erases its scalars',
+  'ECDSA converts no secret on $name, and erases its scalars (rule 21)',
   (real) => {
     const key = randomKey(real, 2);
     const [digest, tweak] = [systemRandom.bytes(32), randomScalar(real)];

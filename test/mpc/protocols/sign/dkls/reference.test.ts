@@ -6,7 +6,7 @@ import { scalarBytes, toHex } from '../../../../../src/base/bytes.ts';
 import { BaseOt } from '../../../../../src/mpc/protocols/sign/dkls/base-ot.ts';
 import { toBigInt } from '../../../../../src/mpc/protocols/sign/dkls/bytes.ts';
 import { CURVES } from '../../../../../src/mpc/protocols/sign/dkls/curves.ts';
-import { replayedRandom } from '../../../../support/replayed-random.ts';
+import { testRandom } from '../../../../support/world.ts';
 import { complete, Hosts, keyOf, must, random, run, timesG } from './parties.ts';
 import { modelBaseOts, modelRounds } from './reference-model.ts';
 
@@ -17,7 +17,7 @@ const SIGNERS = [1, 3, 4];
 const expectSame = (what: string, actual: Uint8Array, expected: Uint8Array): void =>
   expect(Buffer.compare(actual, expected), `${what}, seed ${SEED}`).toBe(0);
 
-const otRandom = (i: number, j: number) => replayedRandom(`${SEED} OT ${i} ${j}`);
+const otRandom = (i: number, j: number) => testRandom(`${SEED} OT ${i} ${j}`);
 const model = modelBaseOts(otRandom);
 
 function setupOf(i: number, j: number) {
@@ -33,7 +33,7 @@ it.each(Object.values(CURVES))(
   (curve) => {
     const { name } = curve;
     const { Point, verify } = { secp256k1, p256 }[name];
-    const randomOf = (i: number) => replayedRandom(`${SEED} ${name} ${i}`);
+    const randomOf = (i: number) => testRandom(`${SEED} ${name} ${i}`);
     const { bytes } = randomOf(0);
     const scalar = () => curve.Fn.create(toBigInt(bytes(48)));
     const key = keyOf(curve, SIGNERS.map(scalar));

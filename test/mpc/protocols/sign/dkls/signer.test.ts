@@ -1,6 +1,6 @@
 /** The DKLs23 signing rounds. Where a signer cheats, it is signer 1. */
 
-import { createHash } from 'node:crypto';
+import { createHash, hash } from 'node:crypto';
 import { inspect } from 'node:util';
 import { p256 } from '@noble/curves/nist.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
@@ -26,7 +26,6 @@ import { SEED_BYTES } from '../../../../../src/mpc/protocols/sign/dkls/ot-setup.
 import { FRAGMENT, ROUND_1, ROUND_2 } from '../../../../../src/mpc/protocols/sign/dkls/signer.ts';
 import { voleOf } from '../../../../../src/mpc/protocols/sign/dkls/vole.ts';
 import { LIMBS } from '../../../../../src/mpc/suites/accumulator.ts';
-import { replayedRandom } from '../../../../support/replayed-random.ts';
 import {
   COORDINATOR,
   complete,
@@ -54,7 +53,10 @@ const abort = (check: string, peer?: number) => expect.objectContaining({ check,
 const sentBy = (round: Round, from: number, to: number) => must(round.get(from)?.get(to));
 
 it('reproduces the frozen transcript of three OT setups and a signature on each curve', () => {
-  const hosts = new Hosts(runBaseOts, replayedRandom('vector'));
+  let counter = 0;
+  const bytes = (outputLength: number) =>
+    hash('shake128', `vector ${counter++}`, { outputLength, outputEncoding: 'buffer' });
+  const hosts = new Hosts(runBaseOts, { bytes });
   const transcript = createHash('sha256');
   for (const curve of [CURVES.secp256k1, CURVES.p256]) {
     const attempt = hosts.begin(keyOf(curve, [7n, 11n, 13n]), [1, 2, 4], Buffer.alloc(32, 1));
