@@ -1,6 +1,6 @@
 /**
- * Compares this version with release 7c34aee0. Two clusters of three daemons run side by side, and
- * each workload alternates between them, so that noise on the machine affects both equally.
+ * Compares this version with the previous release. Two clusters of three daemons run side by side,
+ * and each workload alternates between them, so that noise on the machine affects both equally.
  *
  * `npm run build && npm run bench -- regression [--rounds 30] [--only NAME,...] [--old PATH]`
  *
@@ -12,7 +12,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { bzzzPath, Cluster } from '../test/support/cluster.ts';
-import { openOldRelease } from '../test/support/old-release.ts';
+import { openOldRelease, PREVIOUS_RELEASE } from '../test/support/old-release.ts';
 import { interleave } from './interleave.ts';
 import { createKey, signMany } from './signing.ts';
 import { medianOf, quantiles, report, timed } from './stats.ts';
@@ -55,6 +55,8 @@ async function put(cluster: Cluster): Promise<string> {
 const WORKLOADS: Readonly<Record<string, Workload>> = {
   'sign-ed25519': signing('ed25519', 20, 1),
   'sign-secp256k1-tr': signing('secp256k1-tr', 10, 1),
+  'sign-ecdsa-secp256k1': signing('ecdsa-secp256k1', 10, 1),
+  'sign-ecdsa-p256': signing('ecdsa-p256', 10, 1),
   'sign-concurrent': signing('ed25519', 64, 32),
   keygen: async (cluster) => () => createKey(cluster.node(0), 'ed25519', 2, 3),
   put: async (cluster) => () => repeat(20, () => put(cluster)),
@@ -94,7 +96,8 @@ if (unknown !== undefined) {
 
 await using cleanup = new AsyncDisposableStack();
 const oldProgram =
-  values.old ?? cleanup.adopt(openOldRelease('7c34aee0'), (release) => release.remove()).program;
+  values.old ??
+  cleanup.adopt(openOldRelease(PREVIOUS_RELEASE), (release) => release.remove()).program;
 const start = async (program: string): Promise<Cluster> =>
   cleanup.adopt(await Cluster.start(3, {}, undefined, program), (cluster) => cluster.stop());
 const [current, old] = [await start(bzzzPath), await start(oldProgram)];
