@@ -11,7 +11,7 @@ import { mulAddUnsafe } from '@noble/curves/abstract/curve.js';
 import type { FROSTPoint, FROSTPointConstructor } from '@noble/curves/abstract/frost.js';
 import { expand_message_xmd } from '@noble/curves/abstract/hash-to-curve.js';
 import { sha256 } from '@noble/hashes/sha2.js';
-import { equalBytes } from '../../base/bytes.ts';
+import { equalBytes, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { EncodedGroup } from './encoded.ts';
 import type { Scalar, ScalarField } from './scalar-field.ts';
@@ -54,11 +54,15 @@ export const expandSha256 = (tag: string, bytes: Uint8Array): Uint8Array =>
   expand_message_xmd(bytes, tag, 48, sha256);
 
 /** Hashes public bytes to a scalar. */
-export const hashToScalar = <P extends FROSTPoint<P>>(
+export function hashToScalar<P extends FROSTPoint<P>>(
   group: Group<P>,
   tag: string,
   bytes: Uint8Array,
-): bigint => group.Point.Fn.fromBytes(group.scalars.reduce(group.wideHash(tag, bytes)));
+): bigint {
+  const { Fn } = group.Point;
+  const wide = group.wideHash(tag, bytes);
+  return Fn.create(BigInt(`0x${toHex(Fn.isLE ? wide.reverse() : wide)}`));
+}
 
 const bad = (message: string, cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, cause === undefined ? {} : { cause });

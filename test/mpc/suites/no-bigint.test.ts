@@ -112,6 +112,7 @@ it.each(FROST_SUITES)(
       expect(result[k]).toMatchObject({ hiding: commitments.hiding, binding: commitments.binding });
       return [signingShare, nonces.hiding, nonces.binding];
     });
+    expect(owned).not.toEqual([]);
     expect(leaked(converted, [...secrets, ...owned])).toEqual([]);
   },
   60_000,
