@@ -3,6 +3,7 @@
  * which all hosts run the same version, and breaks a cluster during a rolling upgrade.
  */
 import { describe, expect, it } from 'vitest';
+import { recordedReleases } from '../../scripts/release/recordings.ts';
 import { TOPIC_BUDGETS } from '../../src/base/budgets.ts';
 import { fromHex, toHex } from '../../src/base/bytes.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
@@ -41,8 +42,9 @@ describe('the wire samples', () => {
   });
 
   it('still include every recording of the releases', () => {
-    expect(RECORDED.filter(({ file }) => file === '7c34aee0.txt')).toHaveLength(192);
-    expect(RECORDED.filter(({ file }) => file === '1c1a3c75.txt')).toHaveLength(32);
+    for (const { commit, samples } of recordedReleases()) {
+      expect(RECORDED.filter(({ file }) => file === `${commit}.txt`)).toHaveLength(samples);
+    }
     expect(RECORDED.filter(({ name }) => !SAMPLES.has(name))).toEqual([]);
   });
 });

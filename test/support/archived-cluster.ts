@@ -1,11 +1,11 @@
 /**
- * Unpacks the data directories archived from a release (test/compat/) and runs the current daemons
- * on them.
+ * Packs and unpacks the data archive of a release (test/compat), and runs the current daemons on it.
  */
-import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { projectRoot, run, TestNode, until } from './cluster.ts';
+import { dirname, join } from 'node:path';
+import { bzzzPath, run, TestNode, until } from './cluster.ts';
 
 /** The archived hosts. Their address books contain these loopback ports. */
 const HOSTS = [
@@ -14,8 +14,11 @@ const HOSTS = [
   { folder: 'n2', name: 'attic', port: 21_752, httpPort: 21_852 },
 ] as const;
 
+/** The programs that an archive's scripts may use. */
+export const SCRIPT_PROGRAMS: readonly string[] = ['age', 'curl', 'jq', 'openssl'];
+
 /** A command and its expected result. `{root}` in an argument is the unpacked archive. */
-interface ExpectedCommand {
+export interface ExpectedCommand {
   readonly host: number;
   readonly args: readonly string[];
   /** The exit code; 0 if absent. */
@@ -30,6 +33,10 @@ export interface Expected {
   /** Whether the hosts served the control API over TLS. */
   readonly http?: boolean;
   readonly commands?: readonly ExpectedCommand[];
+  /** Bash scripts that must succeed in the unpacked archive. */
+  readonly scripts?: readonly { readonly host: number; readonly script: string }[];
+  /** The keys that do not sign plain text, because of their rules or their suite. */
+  readonly restricted?: readonly string[];
   readonly keys: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
   readonly signatures: readonly {
     readonly name: string;
@@ -41,33 +48,61 @@ export interface Expected {
   readonly roster: { readonly members: readonly object[] } & Readonly<Record<string, unknown>>;
 }
 
-/** Three hosts with a release's data. They are not started until `start` is called. */
-export class ArchivedCluster {
-  readonly home: string;
-  readonly nodes: readonly TestNode[];
-  readonly expected: Expected;
+/** Reads `expected.json` from the archive at a path. */
+export const expectedOf = (archive: string): Expected =>
+  JSON.parse(execFileSync('tar', ['-xzOf', archive, './expected.json'], { encoding: 'utf8' }));
 
-  private constructor(home: string) {
-    this.home = home;
-    this.expected = JSON.parse(readFileSync(join(home, 'expected.json'), 'utf8')) as Expected;
-    this.nodes = HOSTS.map(({ folder, name, port, httpPort }) => {
-      const own = join(home, name);
+/** The three hosts of an archive, in a temporary folder that `stop` deletes. */
+export class ArchivedCluster {
+  readonly home: string = mkdtempSync(join(tmpdir(), 'bzzz-kept-'));
+  readonly nodes: readonly TestNode[];
+
+  /** Creates hosts without data. They are not started until `start` is called. */
+  constructor({ http }: Pick<Expected, 'http'>) {
+    this.nodes = HOSTS.map(({ name, port, httpPort }) => {
+      const own = join(this.home, name);
       mkdirSync(own, { mode: 0o700 });
-      renameSync(join(home, folder), join(own, 'data'));
       return new TestNode(name, own, port, {
         BZZZ_KEY_PASSPHRASE_FILE: this.passphraseFile,
-        ...(this.expected.http ? { BZZZ_HTTP_LISTEN: `127.0.0.1:${httpPort}` } : {}),
+        ...(http ? { BZZZ_HTTP_LISTEN: `127.0.0.1:${httpPort}` } : {}),
       });
     });
   }
 
-  /** @param archive `kept`, `kept2` or `kept3`. */
-  static async unpack(archive: string): Promise<ArchivedCluster> {
-    const home = mkdtempSync(join(tmpdir(), 'bzzz-kept-'));
-    const file = join(projectRoot, `test/compat/${archive}.tar.gz`);
-    const { code, stderr } = await run('tar', ['-xzf', file, '-C', home]);
-    if (code !== 0) throw new Error(`tar ended with ${code}: ${stderr}`);
-    return new ArchivedCluster(home);
+  static unpack(archive: string): ArchivedCluster {
+    const cluster = new ArchivedCluster(expectedOf(archive));
+    execFileSync('tar', ['-xzf', archive, '-C', cluster.home]);
+    for (const [i, { folder }] of HOSTS.entries()) {
+      renameSync(join(cluster.home, folder), cluster.node(i).dataDir);
+    }
+    return cluster;
+  }
+
+  /** Shuts the hosts down, and archives their data directories and the files in `home`. */
+  async pack(archive: string, expected: Expected): Promise<void> {
+    for (const [i, { folder }] of HOSTS.entries()) {
+      const node = this.node(i);
+      const code = await node.kill('SIGTERM');
+      if (code !== 0) throw new Error(`${node.name} exited with ${code}\n${await node.log()}`);
+      renameSync(node.dataDir, join(this.home, folder));
+      rmSync(node.home, { recursive: true });
+    }
+    writeFileSync(join(this.home, 'expected.json'), `${JSON.stringify(expected, undefined, 2)}\n`);
+    // LevelDB's diagnostic logs can contain paths of this machine.
+    const anonymous = ['--owner=0', '--group=0', '--numeric-owner', '--exclude=db/LOG*'];
+    execFileSync('tar', ['-czf', archive, ...anonymous, '-C', this.home, '.']);
+  }
+
+  /**
+   * Runs a bash script in `home`, with the environment of a host.
+   * @throws with the output if any of its commands fails.
+   */
+  async shell(host: number, script: string): Promise<void> {
+    const env = { ...this.node(host).env, PATH: `${dirname(bzzzPath)}:${process.env.PATH}` };
+    const ran = await run('bash', ['-euo', 'pipefail', '-c', script], { env, cwd: this.home });
+    if (ran.code !== 0) {
+      throw new Error(`${script}\nexited with ${ran.code}\n${ran.stdout}${ran.stderr}`);
+    }
   }
 
   get passphraseFile(): string {
@@ -80,9 +115,9 @@ export class ArchivedCluster {
     return node;
   }
 
-  /** Starts all hosts and waits until each sees the other two as ready. */
+  /** Starts the stopped hosts and waits until each sees the other two as ready. */
   async start(): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.start()));
+    await Promise.all(this.nodes.filter(({ running }) => !running).map((node) => node.start()));
     for (const node of this.nodes) {
       await until(`${node.name} sees the others`, async () => {
         const peers = await node.get<{ connected: boolean; ready: boolean }[]>('/v1/peers');

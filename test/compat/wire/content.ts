@@ -65,6 +65,16 @@ export const topics: Record<string, Samples> = {
       wire.encodeFeedPage,
       wire.decodeFeedPage,
     ),
+    'request with a checkpoint': sample(
+      { life: incarnation, from: 3, hash: bytes(32), checkpoint: bytes(9) },
+      wire.encodeFeedRequest,
+      wire.decodeFeedRequest,
+    ),
+    'response with a checkpoint': sample(
+      { life: incarnation, from: 3, end: 4, hash: bytes(32), checkpoint: bytes(9), ids: [id] },
+      wire.encodeFeedPage,
+      wire.decodeFeedPage,
+    ),
   },
   'versions/ids': {
     request: sample(

@@ -27,7 +27,9 @@ import {
 } from '../../../src/mpc/protocols/dkg/enrollment-token.ts';
 import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
-import { OFFER_BYTES } from '../../../src/mpc/protocols/sign/dkls/base-ot.ts';
+import { OFFER, OFFER_BYTES } from '../../../src/mpc/protocols/sign/dkls/base-ot.ts';
+import type { Layout } from '../../../src/mpc/protocols/sign/dkls/bytes.ts';
+import { FRAGMENT, ROUND_1, ROUND_2 } from '../../../src/mpc/protocols/sign/dkls/signer.ts';
 import * as signing from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { openResult, signResult } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import {
@@ -189,6 +191,11 @@ export const topics: Record<string, Samples> = {
     ),
     'request with meta': sample(
       { ...proposeBody, meta: bytes(3), first: bytes(4) },
+      ({ first, ...body }) => wire.propose(body, first),
+      wire.readPropose,
+    ),
+    'request with a link and no token': sample(
+      { ...proposeBody, token: null, link: sid, first: bytes(4) },
       ({ first, ...body }) => wire.propose(body, first),
       wire.readPropose,
     ),
@@ -440,6 +447,14 @@ const blame = (evidence: signing.MessageOf<'blame'>['evidence']) =>
 const evidenceIn = (envelope: Uint8Array) =>
   signing.openKind('blame', sid, envelope, opening).message.evidence;
 
+/** Pins the order and the lengths of a message's fixed-length fields. */
+const layout = (fields: Layout) =>
+  sample(
+    Object.entries(fields),
+    (entries) => utf8Bytes(JSON.stringify(entries)),
+    (text) => JSON.parse(new TextDecoder().decode(text)),
+  );
+
 const keyIn = (certificate: Uint8Array) => verifyCertificate(certificate, clusterId).keyInfo;
 
 const head = { v: 1, sid } as const;
@@ -473,6 +488,12 @@ export const payloads: Record<string, Samples> = {
       requestId,
       fresh: false,
     }),
+    'sign, without a token': proposal(
+      withFlag<SignProposal>(
+        { ...request, ...signed, kind: 'sign', keyEpoch: 1, threshold: 2, requestId, fresh: false },
+        'noToken',
+      ),
+    ),
     'sign, ECDSA': proposal({
       ...request,
       ...signedWithEcdsa,
@@ -611,6 +632,12 @@ export const payloads: Record<string, Samples> = {
     { kind: 'fragment', attempt: bytes(32, 1), share: bytes(129, 2) },
     { kind: 'abort', attempt: bytes(32, 1), check: 'vole', peer },
   ]),
+  'ECDSA layout': {
+    'OT offer': layout(OFFER),
+    'round 1': layout(ROUND_1),
+    'round 2': layout(ROUND_2),
+    fragment: layout(FRAGMENT),
+  },
   blame: variants('fault', blame, evidenceIn, [
     { fault: 'badCommitment', commitment: bytes(9) },
     { fault: 'badPackage', package: bytes(9) },

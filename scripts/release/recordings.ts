@@ -1,0 +1,33 @@
+/**
+ * The list of recorded releases and the names of their files. See test/compat/README.md.
+ * @module
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from '../root.ts';
+
+export const COMPAT_DIR = join(root, 'test/compat');
+export const RELEASE_LIST = 'releases.json';
+
+/** The counts guard against making a test pass by deleting a line from a recording. */
+export interface Release {
+  readonly version: string;
+  readonly commit: string;
+  /** The number of names in its contract. */
+  readonly names: number;
+  /** The number of wire samples that it added. */
+  readonly samples: number;
+}
+
+/** Returns the releases that are recorded in a folder, oldest first. */
+export const recordedReleases = (dir: string = COMPAT_DIR): readonly Release[] =>
+  JSON.parse(readFileSync(join(dir, RELEASE_LIST), 'utf8'));
+
+export const recordingOf = (
+  commit: string,
+  dir: string = COMPAT_DIR,
+): Readonly<Record<'contract' | 'data' | 'wire', string>> => ({
+  contract: join(dir, `contract-${commit}.txt`),
+  data: join(dir, `data-${commit}.tar.gz`),
+  wire: join(dir, `wire/${commit}.txt`),
+});
