@@ -9,3 +9,5 @@ export function pageBundle(): Promise<RolldownBuild>;
 export const pageOutput: OutputOptions;
 export function writePage(dir: string): Promise<RolldownOutput>;
 export function programOutput(entry: string): OutputOptions;
+export function sourcesOf(outputs: readonly RolldownOutput[]): readonly string[];
+export function writeBundledList(dist: string, sources: readonly string[]): void;

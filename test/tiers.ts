@@ -98,6 +98,8 @@ export const EXTENDED: readonly string[] = [
   'cluster/read-after-write',
   'cluster/recipes',
   'cluster/records',
+  'cluster/release-build',
+  'cluster/release-record',
   'cluster/scenarios',
   'cluster/session-reports',
   'cluster/uses',

@@ -14,8 +14,15 @@ import { join, posix, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type OutputChunk, type Plugin, rolldown } from 'rolldown';
 import { CLIENT_PACKAGE } from '../../src/system/version.ts';
-import { clientBundle, clientOutput, programOutput, writePage } from '../client-bundle.mjs';
-import { licenceText, packageAt } from './packages.ts';
+import {
+  clientBundle,
+  clientOutput,
+  programOutput,
+  sourcesOf,
+  writeBundledList,
+  writePage,
+} from '../client-bundle.mjs';
+import { bundledPackages, licenceText } from './packages.ts';
 import { Stage } from './stage.ts';
 
 const root = resolve(import.meta.dirname, '../..');
@@ -120,9 +127,7 @@ async function addLibrary(stage: Stage): Promise<readonly string[]> {
     outputs.push(await bundle.write({ dir, ...clientOutput(platform) }));
     await bundle.close();
   }
-  return outputs.flatMap(({ output }) =>
-    output.flatMap((one) => (one.type === 'chunk' ? one.moduleIds : [])),
-  );
+  return sourcesOf(outputs);
 }
 
 /** Adds the library's type declarations, and only those that they import. */
@@ -143,12 +148,9 @@ function addTypes(stage: Stage, scratch: string): void {
   }
 }
 
-/** Returns the licenses of the npm packages that the sources belong to. */
-function thirdPartyLicenses(sources: readonly string[]): string {
-  const dirs = sources.flatMap((id) => /^\/.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []);
-  return [...new Set(dirs)]
-    .sort()
-    .map(packageAt)
+/** Returns the licenses of the bundled npm packages. */
+function thirdPartyLicenses(stage: Stage): string {
+  return bundledPackages(stage.dir)
     .map((one) => `${one.name} ${one.version} (${one.license})\n\n${licenceText(one)}\n`)
     .join(`\n${'-'.repeat(72)}\n`);
 }
@@ -181,7 +183,8 @@ try {
   const sources = [...(await addProgram(stage)), ...(await addLibrary(stage))];
   addTypes(stage, scratch);
   addManifest(stage);
-  stage.write('THIRD-PARTY-LICENSES', thirdPartyLicenses(sources));
+  writeBundledList(join(stage.dir, 'dist'), sources);
+  stage.write('THIRD-PARTY-LICENSES', thirdPartyLicenses(stage));
   stage.normalize();
   mkdirSync(out, { recursive: true });
   const args = ['pack', '--json', `--pack-destination=${out}`, stage.dir];

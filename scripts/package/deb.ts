@@ -13,7 +13,13 @@ import { gzipSync } from 'node:zlib';
 import { buildProgram } from '../../src/cli/run.ts';
 import { completionScript } from '../../src/cli/terminal/completion.ts';
 import { ageManualPage, gitManualPage, manualPage } from './manual.ts';
-import { type Installed, licenceText, packagesBelow, withoutApacheText } from './packages.ts';
+import {
+  bundledPackages,
+  type Installed,
+  licenceText,
+  packagesBelow,
+  withoutApacheText,
+} from './packages.ts';
 import { runtimeFor } from './runtime.ts';
 import { settingsFile } from './settings.ts';
 import { EPOCH, Stage } from './stage.ts';
@@ -89,7 +95,7 @@ async function addGenerated(stage: Stage): Promise<void> {
 /** Returns the licences of the program and of all bundled packages. */
 function copyright(): string {
   const own = `bzzz ${manifest.version}: ${manifest.license}, at your choice.`;
-  const others = packagesBelow(Object.keys(manifest.dependencies), root).map(
+  const others = [...bundledPackages(root), ...packagesBelow(manifest.unbundled, root)].map(
     (one: Installed) =>
       `${one.name} ${one.version} (${one.license})\n\n${withoutApacheText(licenceText(one))}`,
   );
@@ -99,7 +105,7 @@ function copyright(): string {
     read('LICENSE-MIT'),
     withoutApacheText(read('LICENSE-APACHE')),
     node,
-    ...others,
+    ...new Set(others),
   ];
   return `${parts.join(`\n\n${'-'.repeat(72)}\n`)}\n`;
 }

@@ -4,6 +4,7 @@
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { root } from '../root.ts';
 
 export interface Installed {
   readonly name: string;
@@ -49,6 +50,12 @@ export function packagesBelow(names: readonly string[], from: string): readonly 
   };
   for (const name of names) visit(name, from);
   return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Returns the packages whose code is bundled in the `dist` folder of a built program. */
+export function bundledPackages(program: string): readonly Installed[] {
+  const paths: string[] = JSON.parse(readFileSync(join(program, 'dist/bundled.json'), 'utf8'));
+  return paths.map((path) => packageAt(join(root, 'node_modules', path)));
 }
 
 /** Returns a package's licence text, or the licence's name if it has no licence file. */

@@ -99,7 +99,10 @@ export class ArchivedCluster {
    */
   async shell(host: number, script: string): Promise<void> {
     const env = { ...this.node(host).env, PATH: `${dirname(bzzzPath)}:${process.env.PATH}` };
-    const ran = await run('bash', ['-euo', 'pipefail', '-c', script], { env, cwd: this.home });
+    const ran = await run('bash', ['--norc', '-euo', 'pipefail', '-c', script], {
+      env,
+      cwd: this.home,
+    });
     if (ran.code !== 0) {
       throw new Error(`${script}\nexited with ${ran.code}\n${ran.stdout}${ran.stderr}`);
     }
