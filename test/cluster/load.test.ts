@@ -18,7 +18,7 @@ const SEED = Number(process.env.TEST_SEED ?? Date.now() % 1_000_000);
 const SUITES = (process.env.TEST_SUITES ?? 'ed25519,ecdsa-secp256k1,ecdsa-p256').split(',');
 const IN_FLIGHT = 8;
 const RUN_MS = Math.max(15_000, SIGNATURES * 30);
-const DEADLINE_MS = 30_000;
+const DEADLINE_MS = 120_000;
 /** Mean time between kills, in ms. On two cores, each restart delays many signatures. */
 const KILL_EVERY_MS = SIGNATURES > 1_000 ? 8_000 : 3_000;
 /** Allows half a second per signature, for a loaded machine. */

@@ -33,12 +33,12 @@ const NOT_TYPED: Readonly<Record<string, { why: string; instead: () => boolean }
   },
   'checkout:test': {
     why: 'these are the commands that run this test',
-    instead: () => /\nnpm ci\b[\s\S]* npm test\b/.test(readPage('.ci/run')),
+    instead: () => / npm ci\b[\s\S]* npm test\b/.test(readPage('.ci/run')),
   },
   'package:build': {
     why: 'the dependencies are those that run this test; packages for it are built uncompressed',
     instead: () =>
-      readPage('.ci/run').includes('\nnpm ci') &&
+      readPage('.ci/run').includes(' npm ci ') &&
       readPage('test/support/service-host.ts').includes(scripts.deb.replace('node ', '')),
   },
   'npm:install': {

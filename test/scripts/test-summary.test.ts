@@ -39,7 +39,7 @@ const summary = (env = {}, ...args: readonly string[]) =>
   run('scripts/test/summary.ts', ['report.json', ...args], env);
 
 it('fails on every kind of skip that is not listed, although Vitest passes', () => {
-  const skips = `it.skip('a', () => {}); it.todo('b'); it('c', ({ skip }) => skip());
+  const skips = `it.skip('a', () => {}); it('b'); it('c', ({ skip }) => skip());
     describe.skip('d', () => it('e', () => {}));`;
   expect(vitest(VECTOR_TESTS, skips)).toMatchObject({
     status: 0,

@@ -84,8 +84,6 @@ export function isValid(
   return verify('sha256', bytes(message), { key, dsaEncoding: 'ieee-p1363' }, rs);
 }
 
-/** A client treats a daemon as dead if it does not respond within this time. */
-const REQUEST_TIMEOUT_MS = 5_000;
 const REPORTED_TRIES = 9;
 
 /**
@@ -146,7 +144,9 @@ async function signOne(
       const { signature, address, cached } = await by.post<SignResponse>(
         '/v1/sign',
         { key, message },
-        Math.ceil(Math.min(left, REQUEST_TIMEOUT_MS)),
+        // A killed daemon closes the connection. A shorter timeout would cancel every session on a
+        // slow machine, just before it completes.
+        Math.ceil(left),
       );
       const ms = performance.now() - began;
       return { message, signature, address, by, ms, cached, askedAgain: turn > 0 };

@@ -60,7 +60,8 @@ export class Killer {
   async #work(): Promise<void> {
     const { victims, rng, everyMs, awayMs } = this.#options;
     for (;;) {
-      await this.#pause(rng.exponential(everyMs));
+      // The limit ensures that a short run has a kill.
+      await this.#pause(Math.min(rng.exponential(everyMs), 3 * everyMs));
       if (this.#stop.signal.aborted) return;
       const victim = rng.pick(victims.filter((node) => !this.#held.has(node)));
       this.#held.add(victim);
