@@ -18,14 +18,14 @@
  *   `--in-flight a,b`. The CPU time includes the work until the daemons are idle again.
  *
  * Other options: `--suite` and `--shape t/n`. `--profile DIR` writes a CPU profile of each daemon.
- * `--release` measures the release 7c34aee0 instead of this checkout.
+ * `--release` measures the previous release instead of this checkout.
  */
 import { loadavg } from 'node:os';
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Cluster } from '../test/support/cluster.ts';
-import { openOldRelease } from '../test/support/old-release.ts';
+import { openOldRelease, PREVIOUS_RELEASE } from '../test/support/old-release.ts';
 import { cpuMs, residentMb } from './cpu.ts';
 import { nobleSigner } from './noble.ts';
 import { createKey, type SignedMany, signMany } from './signing.ts';
@@ -110,9 +110,9 @@ async function waitUntilIdle({ nodes }: Cluster): Promise<number> {
 }
 
 const { profile } = values;
-const release = values.release ? openOldRelease('7c34aee0') : undefined;
+const release = values.release ? openOldRelease() : undefined;
 const subject = {
-  program: values.release ? '7c34aee0' : 'checkout',
+  program: values.release ? PREVIOUS_RELEASE : 'checkout',
   suite: values.suite,
   shape: `${t}-of-${n}`,
 };

@@ -1,6 +1,6 @@
 /**
  * Measures failover in an idle cluster of three voters with default settings. A killed leader is
- * timed until the next one accepts a roster change, and compared with release 7c34aee0 in the same
+ * timed until the next one accepts a roster change, and compared with the previous release in the same
  * run. A roster change and a job that go to a silent leader (SIGSTOP) are timed until they are
  * served, and compared with the election timeout.
  *
@@ -14,7 +14,7 @@ import { DEFAULT_TIMING } from '../src/election/machine/settings.ts';
 import bundle from '../test/support/bundle.ts';
 import type { Cluster } from '../test/support/cluster.ts';
 import { agreedLeader, untilResting } from '../test/support/election.ts';
-import { openOldRelease } from '../test/support/old-release.ts';
+import { openOldRelease, PREVIOUS_RELEASE } from '../test/support/old-release.ts';
 import { failLeader, threeVoters } from './failover-rounds.ts';
 import { call } from './http.ts';
 import { interleave } from './interleave.ts';
@@ -50,16 +50,15 @@ async function untilIdle(cluster: Cluster): Promise<void> {
  * the wait for rest, and their processes have the same ages. They take turns to go first.
  */
 async function compareKills(current: Cluster): Promise<void> {
-  const release = openOldRelease('7c34aee0');
+  const release = openOldRelease();
   let old: Cluster | undefined;
   try {
     old = await threeVoters(undefined, release.program, {});
     const restores: (() => Promise<void>)[] = [];
-    // The release never rests, so give it the time to finish starting.
-    await sleep(3 * timeoutMs);
-    const times = await interleave([current, old], kills, async (cluster) => {
+    const both = [current, old];
+    const times = await interleave(both, kills, async (cluster) => {
       const isFirst = restores.length === 0;
-      if (isFirst) await untilIdle(current);
+      if (isFirst) await Promise.all(both.map((one) => untilIdle(one)));
       await sleep(isFirst ? idleMs : AFTERMATH_MS);
       const { acceptedMs, restore } = await failLeader(cluster, 'kill');
       restores.push(restore);
@@ -70,7 +69,7 @@ async function compareKills(current: Cluster): Promise<void> {
     const { ratio, interval } = medianOf(killed.map((ms, i) => ms / (killedOld[i] ?? Number.NaN)));
     report('failover-at-rest', {
       fault: 'kill',
-      reference: '7c34aee0',
+      reference: PREVIOUS_RELEASE,
       ms: quantiles(killed),
       reference_ms: quantiles(killedOld),
       ratio,

@@ -1,5 +1,5 @@
 /**
- * Benchmarks writing and reading files against three baselines: the first release, hosts with local
+ * Benchmarks writing and reading files against three baselines: the previous release, hosts with local
  * backends, and etcd. All clusters have the same size, run on loopback at the same time, and are
  * measured alternately.
  *
@@ -48,13 +48,13 @@ if (!hasEtcd) reportSkipped('etcd', 'there is none on the path; Debian has it in
 
 async function startAll(hosts: number): Promise<Subjects> {
   const subjects = new Map<Name, Subject>();
-  const today = { hosts, program: bzzzPath, hasVersions: true };
+  const today = { hosts, program: bzzzPath };
   const profile = values.profile === undefined ? {} : { profile: values.profile };
   subjects.set('now', await Bzzz.start({ ...today, ...profile }));
   subjects.set('local', await Bzzz.start({ ...today, backend: 'local' }));
   if (releaseProgram !== undefined) {
     const program = releaseProgram;
-    subjects.set('release', await Bzzz.start({ hosts, program, hasVersions: false }));
+    subjects.set('release', await Bzzz.start({ hosts, program }));
   }
   if (hasEtcd) subjects.set('etcd', await Etcd.start(hosts));
   return subjects;

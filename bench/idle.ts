@@ -3,7 +3,7 @@
  * the duration (default 10). `--busy` keeps every core loaded.
  *
  * `--mixed` instead watches two clusters at once, each of two hosts of this version and one of
- * release 7c34aee0. The old host leads the first cluster, and a new host the second. Afterwards it
+ * the previous release. The old host leads the first cluster, and a new host the second. Afterwards it
  * checks that each replaces that leader, once when it is frozen and once when it is killed.
  */
 import { parseArgs } from 'node:util';
@@ -67,7 +67,7 @@ async function watchMixed(clusters: Cluster[], oldProgram: string): Promise<void
   }
 }
 
-const release = values.mixed ? openOldRelease('7c34aee0') : undefined;
+const release = values.mixed ? openOldRelease() : undefined;
 const clusters: Cluster[] = [];
 try {
   await (release === undefined ? watchCurrent(clusters) : watchMixed(clusters, release.program));

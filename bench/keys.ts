@@ -1,7 +1,7 @@
 /**
  * Measures how the number of keys affects signing, lookup by name, `status` and a restart. Runs
  * three daemons with 400 and then 4,000 keys (`--counts 400,4000`), with a noble baseline. With the
- * last count, one host then starts in turns with this version and with release 7c34aee0, on the
+ * last count, one host then starts in turns with this version and with the previous release, on the
  * same data.
  */
 import { parseArgs } from 'node:util';
@@ -38,7 +38,7 @@ async function addKeys(
 
 /** Times the start of a host until it is ready, with this version and with the last release. */
 async function compareStarts(node: TestNode, keys: number): Promise<void> {
-  const release = openOldRelease('7c34aee0');
+  const release = openOldRelease();
   try {
     const cpu = new Map<string, number>();
     const times = await interleave([bzzzPath, release.program], RESTARTS, async (program) => {

@@ -1,5 +1,5 @@
 /**
- * Compares this version with the first release. Both run at the same time and are measured
+ * Compares this version with the previous release. Both run at the same time and are measured
  * alternately, so that machine load affects both. `--rounds N` defaults to 6. `--old PATH` names a
  * built `bin/bzzz` of the release, which is otherwise built from the git history.
  */

@@ -10,8 +10,6 @@ export interface BzzzOptions {
   readonly program: string;
   /** With `local`, each host uses only its own disk. */
   readonly backend?: 'local';
-  /** Whether an address resolves to its latest version. If not, content must be read by its pin. */
-  readonly hasVersions: boolean;
   /** The folder for the daemons' CPU profiles. */
   readonly profile?: string;
 }
@@ -49,7 +47,7 @@ export class Bzzz implements Subject {
   }
 
   async write(at: number, name: string, content: Buffer): Promise<Written> {
-    const { backend, hasVersions } = this.#options;
+    const { backend } = this.#options;
     const { nodes } = this.#cluster;
     const json = {
       address: `ucxl://self:files@lab:bench/${name}`,
@@ -63,7 +61,7 @@ export class Bzzz implements Subject {
     const other = without === -1 ? (at + 1) % nodes.length : without;
     return {
       ms: response.at - started,
-      name: hasVersions ? address.replace(/\/\*=[^/]*/, '') : address,
+      name: address.replace(/\/\*=[^/]*/, ''),
       reader: backend === 'local' ? at : other,
       content,
     };

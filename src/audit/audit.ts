@@ -6,7 +6,6 @@
  */
 import type { ClusterId } from '../base/brands.ts';
 import type { Direct, Env, KeyValue, Signer } from '../base/ports.ts';
-import type { TagSupport } from '../base/tags.ts';
 import { AuditLog } from './audit-log.ts';
 import type { KeyDirectory } from './key-references.ts';
 import { AuditReader } from './reader.ts';
@@ -18,7 +17,6 @@ export interface AuditDeps extends Pick<Env, 'clock' | 'log'> {
   readonly clusterId: ClusterId;
   readonly signer: Signer;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
-  readonly tags: Pick<TagSupport, 'supports'>;
   readonly keys: KeyDirectory;
 }
 

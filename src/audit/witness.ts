@@ -3,9 +3,6 @@
  * hash of its log's last row. It sends these *checkpoints* to the other members, which store them
  * and return them on request. A host can thus detect that its log was truncated or rewritten, even
  * by an attacker who has its identity key.
- *
- * Checkpoints are sent directly to each member that supports them. Gossip is not used, because it
- * would also reach members whose release does not understand checkpoints.
  * @module
  */
 
@@ -19,7 +16,6 @@ import { CHECK_DISK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Direct, Env, KeyValue } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
-import type { TagSupport } from '../base/tags.ts';
 import type { Proof } from './chain.ts';
 import { CHECKPOINT_BYTES, openCheckpoint } from './checkpoint.ts';
 import { checkpointsToPrune, MAX_KEPT, type Received } from './checkpoint-retention.ts';
@@ -39,7 +35,6 @@ export interface WitnessDeps extends Pick<Env, 'clock' | 'log'> {
   readonly clusterId: ClusterId;
   readonly self: PeerId;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
-  readonly tags: Pick<TagSupport, 'supports'>;
 }
 
 interface StoredCheckpoint extends Received {
@@ -90,10 +85,10 @@ export class Witness {
    * of the rate limit.
    */
   sendLatest(peer: PeerId): void {
-    const { direct, tags, log } = this.#deps;
+    const { direct, log } = this.#deps;
     const checkpoint = this.#own;
     if (checkpoint === undefined || this.#sent.get(peer) === checkpoint) return;
-    if (!tags.supports(peer, 'audit/1') || !direct.connected().includes(peer)) return;
+    if (!direct.connected().includes(peer)) return;
     this.#sent.set(peer, checkpoint);
     direct.request(peer, PUSH_TOPIC, checkpoint).catch((thrown: unknown) => {
       if (this.#sent.get(peer) === checkpoint) this.#sent.set(peer, undefined);
@@ -139,8 +134,7 @@ export class Witness {
 
   /** Asks all connected members for their stored checkpoints of this host's log. */
   async collect(): Promise<WitnessedCheckpoints> {
-    const { direct, tags } = this.#deps;
-    const peers = direct.connected().filter((peer) => tags.supports(peer, 'audit/1'));
+    const peers = this.#deps.direct.connected();
     const responses = await Promise.all(peers.map((peer) => this.#collectFrom(peer)));
     return {
       witnesses: peers.filter((_, i) => responses[i] !== undefined),

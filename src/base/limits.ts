@@ -16,7 +16,7 @@ export const LAST_INSTANT_MS = 8.64e15;
 
 /**
  * The largest message to sign that is sent inline. The frame and body limits below are derived from
- * it. The first release of bzzz cannot sign anything larger.
+ * it.
  */
 const SIGN_MESSAGE_BYTES = 1_048_576;
 /**

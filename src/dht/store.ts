@@ -11,7 +11,6 @@
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
-import type { Tag } from '../base/tags.ts';
 import type { HealthStatus } from './health.ts';
 
 /** Rules for the keys `/ucxl/<name>/<suffix>`. All functions are pure. */
@@ -44,11 +43,6 @@ export interface Namespace {
   readonly isEvictable?: true;
   /** Set if the records count against their writers' quotas even though they are evictable. */
   readonly isCharged?: true;
-  /**
-   * Returns the feature that a host must have announced in order to store this valid value, or
-   * undefined if every release can store it. Hosts without the feature get no replica.
-   */
-  requiredTag?(value: Uint8Array): Tag | undefined;
 }
 
 export type Acknowledgement = 'local' | 'one' | 'quorum';

@@ -51,10 +51,7 @@ const certificateSchema = wireObject({
 
 export interface CertificateResponse {
   readonly certificate: Uint8Array | null;
-  /**
-   * The reason for the election. Only the leader sends it, and only to hosts that announce the
-   * feature `wire/2`.
-   */
+  /** The reason for the election. Only the leader sends it. */
   readonly trigger?: string;
 }
 

@@ -8,7 +8,6 @@
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Direct, DirectHandler } from '../base/ports.ts';
-import type { TagSupport } from '../base/tags.ts';
 import { entriesFrom } from '../roster/chain.ts';
 import type { Change } from '../roster/entry.ts';
 import type { RosterService } from '../roster/service.ts';
@@ -22,7 +21,6 @@ export interface ServeDeps {
   readonly leader: () => Leadership | undefined;
   readonly certificate: (term: Term) => Uint8Array | undefined;
   readonly history: Pick<TermHistory, 'records'>;
-  readonly tags: Pick<TagSupport, 'supports'>;
   readonly propose: (
     change: Change,
     invitationId: Uint8Array | undefined,
@@ -55,27 +53,21 @@ export function serveLeaderRequests(deps: ServeDeps): void {
     LEADER_TOPICS.stepDown,
     asVoter(() => deps.stepDown()),
   );
-  direct.handle(LEADER_TOPICS.certificate, async (from, body) => {
+  direct.handle(LEADER_TOPICS.certificate, async (_from, body) => {
     const { term } = leaderWire.term.decode(body);
     const proof = certificate(term) ?? null;
-    return leaderWire.certificate.encode({ certificate: proof, ...triggerField(deps, term, from) });
+    return leaderWire.certificate.encode({ certificate: proof, ...triggerField(deps, term) });
   });
 }
 
 /**
- * Returns the trigger (the reason) of an election that this node won. Omits it if `requester` runs
- * a release that does not support the field.
+ * Returns the trigger (the reason) of an election that this node won.
  */
-function triggerField(
-  { history, roster, tags }: ServeDeps,
-  term: Term,
-  requester: PeerId,
-): { readonly trigger?: Trigger } {
+function triggerField({ history, roster }: ServeDeps, term: Term): { readonly trigger?: Trigger } {
   const won = history.records.find(
     (record) => record.term === term && record.leader === roster.self,
   );
-  if (won === undefined || !tags.supports(requester, 'wire/2')) return {};
-  return { trigger: won.trigger };
+  return won === undefined ? {} : { trigger: won.trigger };
 }
 
 async function propose(deps: ServeDeps, from: PeerId, body: Uint8Array): Promise<Uint8Array> {

@@ -15,7 +15,6 @@ import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Direct } from '../base/ports.ts';
 import { messageCodec, rpc } from '../base/rpc.ts';
-import type { TagSupport } from '../base/tags.ts';
 import { majority } from '../roster/entry.ts';
 import type { RosterView } from '../roster/types.ts';
 import { type AnnouncementEntry, ageOf, verifyAnnouncement } from './announcement.ts';
@@ -65,7 +64,6 @@ export type LookupLevel = 'local' | 'fresh' | 'quorum';
 export interface AnnouncementLookupDeps extends NetEnv {
   readonly announcer: Pick<Announcer, 'entry'>;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
-  readonly tags: Pick<TagSupport, 'supports'>;
   readonly roster: () => RosterView;
   readonly self: PeerId;
 }
@@ -131,13 +129,11 @@ export class AnnouncementLookup {
 
   /** The members to ask, starting with the member itself. */
   #peersToAsk(peer: PeerId, level: LookupLevel): readonly PeerId[] {
-    const { direct, tags, roster } = this.#deps;
-    const capable = direct
-      .connected()
-      .filter((one) => this.#isMember(one) && tags.supports(one, 'registry/1'));
-    const others = capable.filter((one) => one !== peer);
+    const { direct, roster } = this.#deps;
+    const members = direct.connected().filter((one) => this.#isMember(one));
+    const others = members.filter((one) => one !== peer);
     const count = level === 'quorum' ? majority(roster().members.size) : FANOUT;
-    return [...capable.filter((one) => one === peer), ...others.slice(0, count)];
+    return [...members.filter((one) => one === peer), ...others.slice(0, count)];
   }
 
   /**

@@ -57,33 +57,24 @@ export interface Announcement {
   readonly load: number;
   /** The highest election term that the node has seen. */
   readonly term?: Term;
-  /**
-   * Free memory and CPU load, by which voters rank the candidates for leader. Older releases omit
-   * this field.
-   */
+  /** Free memory and CPU load, by which voters rank the candidates for leader. */
   readonly resources?: Resources;
   readonly rosterEpoch: Epoch;
   /** Hex hash of the settings that all hosts should share, or empty. */
   readonly configHash: string;
   readonly version: string;
   readonly name?: string;
-  /**
-   * The shared settings that have non-default values. Sent only if all members support the protocol
-   * feature `wire/2`, because older releases reject unknown fields.
-   */
+  /** The shared settings that have non-default values. */
   readonly settings?: readonly SharedSetting[];
-  /**
-   * The member that should acknowledge this announcement, as a test of gossip delivery. Needs
-   * `wire/2`.
-   */
+  /** The member that should acknowledge this announcement, as a test of gossip delivery. */
   readonly echo?: PeerId;
-  /** The host has key shares that are newer than its last backup. Needs `wire/2`. */
+  /** The host has key shares that are newer than its last backup. */
   readonly backupOutdated?: true;
-  /** The host has key shares but has never made a backup. Needs `wire/2`. */
+  /** The host has key shares but has never made a backup. */
   readonly backupMissing?: true;
-  /** The host abstains from elections because it was restored from a backup. Needs `wire/2`. */
+  /** The host abstains from elections because it was restored from a backup. */
   readonly restored?: RestoreStage;
-  /** Set if the host sends notifications. Needs `wire/2`. */
+  /** Set if the host sends notifications. */
   readonly notify?: NotifyState;
 }
 

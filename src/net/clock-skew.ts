@@ -1,7 +1,6 @@
 /**
  * Clock skew detection. Members send each other their wall-clock time once a minute, and a clock
- * far from the majority's is reported as wrong. Release 0.1.0 neither sends nor reads these
- * messages.
+ * far from the majority's is reported as wrong.
  *
  * Safety never depends on clocks, but a wrong clock is still harmful. Invitations to join expire
  * early, operators' approvals of key changes are rejected, and records and events get wrong

@@ -204,7 +204,13 @@ function services(options: HostOptions, deps: HostDeps): Factories {
   const { names } = options;
   const { gate } = deps;
   const factories: Factories = {
-    identify: identify({ protocolPrefix: names.prefix, timeout: 3_000, maxMessageSize: 8_192 }),
+    // `VersionCheck` runs identify on each new connection.
+    identify: identify({
+      protocolPrefix: names.prefix,
+      runOnConnectionOpen: false,
+      timeout: 3_000,
+      maxMessageSize: 8_192,
+    }),
     ping: (components) => new PingService(names.prefix, components),
     dht: (components) => {
       const connections = membersOnly(components.connectionManager, gate);

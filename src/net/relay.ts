@@ -29,7 +29,6 @@ import { z } from 'zod';
 import type { PeerId } from '../base/brands.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import type { TagSupport } from '../base/tags.ts';
 import type { Announcer } from './announcer.ts';
 import type { NetEnv } from './common/env.ts';
 import type { MemberGate, RegistrarLike } from './members/gate.ts';
@@ -75,24 +74,22 @@ const relayAddress = (relay: PeerId, target: PeerId): string =>
 /** The components needed to choose relays. */
 interface RelaySources {
   readonly announcer: Pick<Announcer, 'latest'>;
-  readonly tags: Pick<TagSupport, 'supports'>;
   /** Lists the members that this host itself reaches only through a relay. */
   readonly peering: Pick<Peering, 'relayed'>;
 }
 
 /**
  * The addresses of `target` through each possible relay. Empty unless `target` has recently
- * announced that it is online. Both the target and the relay must support the feature `relay/1`.
+ * announced that it is online.
  */
 export function relayAddressesOf(
   target: PeerId,
   connected: readonly PeerId[],
-  { announcer, tags, peering }: RelaySources,
+  { announcer, peering }: RelaySources,
 ): readonly string[] {
-  const canRelay = (peer: PeerId): boolean => tags.supports(peer, 'relay/1');
-  if (announcer.latest(target)?.fresh !== true || !canRelay(target)) return [];
+  if (announcer.latest(target)?.fresh !== true) return [];
   const relayed = new Set(peering.relayed());
-  const relays = connected.filter((p) => p !== target && canRelay(p) && !relayed.has(p));
+  const relays = connected.filter((p) => p !== target && !relayed.has(p));
   return relays.map((relay) => relayAddress(relay, target));
 }
 

@@ -33,7 +33,7 @@ import type { SettingChangeResponse } from './schemas/setting-schemas.ts';
 
 /**
  * The settings that this host announces to other members, so that they can detect configuration
- * drift. Older releases read only `configHash`, which covers three settings.
+ * drift. `configHash` covers three of them, and release 0.3 requires the field.
  */
 export const announcedSettings = (
   effective: EffectiveConfig,

@@ -1,10 +1,9 @@
 /**
  * Chooses the feature tags (base/tags.ts) that this host announces. A host withholds a tag if the
- * feature would override a setting that its operator has set explicitly. Other members then treat
- * it like a host that runs an older release.
+ * feature would override a setting that its operator has set explicitly.
  * @module
  */
-import { TAGS, type Tag } from '../base/tags.ts';
+import { BASELINE_TAGS, TAGS, type Tag } from '../base/tags.ts';
 import { type EffectiveConfig, isGiven, type SettingKey } from '../config/config.ts';
 import { ELECTION_TIMING } from '../config/shared.ts';
 
@@ -13,5 +12,7 @@ const WITHHELD_BY: Readonly<Partial<Record<Tag, readonly SettingKey[]>>> = {
   'rest/1': ELECTION_TIMING,
 };
 
-export const ownTags = (effective: Pick<EffectiveConfig, 'origins'>): readonly Tag[] =>
-  TAGS.filter((tag) => !WITHHELD_BY[tag]?.some((key) => isGiven(effective, key)));
+export const ownTags = (effective: Pick<EffectiveConfig, 'origins'>): readonly string[] => [
+  ...BASELINE_TAGS,
+  ...TAGS.filter((tag) => !WITHHELD_BY[tag]?.some((key) => isGiven(effective, key))),
+];

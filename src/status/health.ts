@@ -82,8 +82,8 @@ const MAX_UNACKNOWLEDGED = 2;
 
 /**
  * Reports the health of gossip. Every host gossips announcements of its state, and each
- * announcement names one member that must acknowledge it. Older releases send no acknowledgements,
- * so this also checks that the announcements of connected members keep arriving.
+ * announcement names one member that must acknowledge it. This also checks that the
+ * announcements of connected members keep arriving.
  */
 function announceHealth(network: AnnounceView, now: number): HealthStatus {
   const { announcer, gossip, names } = network;

@@ -41,6 +41,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     ...(disk === undefined ? {} : { disk }),
     ...(slowDisk === undefined ? {} : { slowDisk }),
     ...(electionStop === undefined ? {} : { electionStop }),
+    versionRefusals: network.versions.refusals(),
     graceMs: graceMs(deps.clock),
     restBlockers: restBlockers(node),
     members: await Promise.all(peers.map((peer) => memberFacts(node, peer))),

@@ -31,10 +31,8 @@ export function restBlockers({ leadership, network }: NodeView): readonly RestBl
     .flatMap(({ connected, announcement }) => (connected ? (announcement ?? []) : []));
   return [network.announcer.self(), ...others]
     .filter(({ capabilities }) => !capabilities.protocols.includes('rest/1'))
-    .map(({ peerId, capabilities, settings = [] }) => ({
+    .map(({ peerId, settings = [] }) => ({
       peerId,
-      // This tag came with the same release as `rest/1`, and no setting withholds it.
-      isOld: !capabilities.protocols.includes('on-change/1'),
       settings: ELECTION_TIMING.map((key) => SETTINGS[key].yaml).filter((yaml) =>
         settings.some(([name]) => name === yaml),
       ),

@@ -6,7 +6,6 @@
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
-import type { Tag } from '../base/tags.ts';
 import type { Address } from './address.ts';
 
 /** Metadata of a verified record. */
@@ -37,11 +36,6 @@ interface AnyKind {
    * @throws BAD_MESSAGE.
    */
   verify(address: Address, bytes: Uint8Array): RecordMetadata;
-  /**
-   * The feature tag (a capability that hosts announce) that a host needs to read this record. Hosts
-   * without the tag get no replica. Undefined if every release can read the record.
-   */
-  needs?(bytes: Uint8Array): Tag | undefined;
 }
 
 /** Records that never change once stored. */

@@ -19,7 +19,6 @@ import type { PeerId } from '../base/brands.ts';
 import { compareBytes, compareText, equalBytes } from '../base/bytes.ts';
 import { contentCidBytes } from '../base/codec.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Tag } from '../base/tags.ts';
 import type { Namespace } from '../dht/store.ts';
 import type { RecordKind } from './kinds.ts';
 import { parseSeries } from './parse.ts';
@@ -27,7 +26,6 @@ import {
   type Candidate,
   decodeCandidates,
   decodeOne,
-  decodeTrace,
   encodeCandidates,
   findKind,
   openCandidates,
@@ -76,8 +74,6 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
     }
   };
   const isReserved = (value: Uint8Array): boolean => kindOf(value)?.reserved === true;
-  const requiredTag = (value: Uint8Array): Tag | undefined =>
-    kindOf(value)?.needs?.(decodeOne(value).body);
   return [
     {
       name: NAMESPACES.one,
@@ -86,7 +82,6 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       merge: (_suffix, a, b) => mergeOne(a, b),
       writers,
       isReserved,
-      requiredTag,
     },
     {
       name: NAMESPACES.perAuthor,
@@ -97,11 +92,6 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       // These sets hold signatures. They may be evicted, because any host with a share of the
       // signing key can publish the same signature again.
       isEvictable: true,
-      requiredTag(value) {
-        const kind = kindOf(value);
-        const tags = decodeCandidates(value).candidates.map(({ body }) => kind?.needs?.(body));
-        return tags.find((tag) => tag !== undefined);
-      },
     },
     {
       name: NAMESPACES.content,
@@ -117,7 +107,6 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       merge: (suffix, a, b) => mergeOrdered(a, b, (value) => orderOfHead(rules, suffix, value)),
       writers,
       isReserved,
-      requiredTag,
     },
     {
       name: NAMESPACES.trace,
@@ -128,7 +117,6 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       isEvictable: true,
       // Traces count against their author's quota, because unlike signatures they can be large.
       isCharged: true,
-      requiredTag: (value) => kindOf(value)?.needs?.(decodeTrace(value).body) ?? 'sessions/1',
     },
   ];
 }

@@ -53,7 +53,6 @@ export class AuditHost {
 
       log: quietLogger,
       direct: net.join(signer.peerId).direct,
-      tags: { supports: () => true },
     });
   }
 

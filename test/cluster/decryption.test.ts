@@ -7,7 +7,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Level } from 'level';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
@@ -16,16 +16,12 @@ import { ageFile } from '../mpc/protocols/decrypt/support.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { tapped } from '../support/frames/frames.ts';
 import { freePort } from '../support/free-port.ts';
-import { oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
 const MARKER = Buffer.from('a marker that only the client may see');
 const DECRYPTIONS = 1_000;
 const CLIENTS = 4;
 const label = 'prod/db';
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
-
-const missing = oldReleaseMissing('7c34aee0');
-if (missing !== undefined) console.warn(`skipped: downgrade with a decryption token: ${missing}`);
 
 const frames = mkdtempSync(join(tmpdir(), 'bzzz-frames-'));
 let cluster: Cluster;
@@ -187,24 +183,3 @@ it('a token on a host without a share decrypts after both holders have approved'
   ]);
   expect(JSON.stringify(await c.get('/v1/status'))).toContain('decryption token unseal expires in');
 });
-
-it.skipIf(missing !== undefined)(
-  'a downgraded host starts, ignores that token and accepts its others',
-  async () => {
-    const old = openOldRelease('7c34aee0');
-    onTestFinished(() => old.remove());
-    const reader = await createToken('reader', 'read');
-    const { program } = c;
-    const restartWith = async (next: string): Promise<void> => {
-      await c.kill('SIGTERM');
-      c.program = next;
-      await c.start();
-    };
-    const encrypt = () => callWith(unseal, '/v1/keys/vault/encrypt', { plaintext: '' });
-    await restartWith(old.program);
-    expect((await callWith(reader, '/v1/status')).status).toBe(200);
-    expect((await encrypt()).status).toBe(401);
-    await restartWith(program);
-    expect((await encrypt()).status).toBe(200);
-  },
-);

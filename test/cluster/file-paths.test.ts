@@ -1,17 +1,15 @@
-/** The file commands with plain paths, on real daemons, with a token, and with an old release. */
+/** The file commands with plain paths, on real daemons and with a token. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { run as runCli } from '../../src/cli/run.ts';
 import type { HistoryEntryView } from '../../src/node/schemas/schemas.ts';
-import { addressOfPath, FILE_ROOT } from '../../src/ucxl/file-paths.ts';
+import { FILE_ROOT } from '../../src/ucxl/file-paths.ts';
 import { inProcess, type Ran, start } from '../cli/harness.ts';
 import { Cluster, type TestNode } from '../support/cluster.ts';
-import { oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
 const POLL = { timeout: 60_000, interval: 100 };
-const RELEASE = '7c34aee0';
 
 let cluster: Cluster;
 let a: TestNode;
@@ -197,23 +195,3 @@ it('all commands work with a token on a machine without a daemon', async () => {
   expect((await laptop('rm', path)).code).toBe(0);
   expect((await laptop('history', path, '-q')).stdout).toMatch(/^(?:bafkrei\w+\n){2}removed\n$/);
 });
-
-it.skipIf(oldReleaseMissing(RELEASE) !== undefined)(
-  `a host of release ${RELEASE} replicates the files, and serves them to the new commands`,
-  async () => {
-    const old = openOldRelease(RELEASE);
-    onTestFinished(() => old.remove());
-    await b.kill('SIGTERM');
-    b.program = old.program;
-    await b.start();
-    await cluster.meshed();
-    const path = `old/Büro ${'語'.repeat(80)}.md`;
-    await put(a, path, 'one\n', '--ack', 'quorum');
-    expect((await b.cli(['get', addressOfPath(path)])).stdout).toBe('one\n');
-    expect((await b.cli(['put', addressOfPath(path), '-'], 'two\n')).code).toBe(0);
-    await arrived(a, path, 'two\n');
-    expect(await output(b, 'diff', path)).toMatch(/^-one\n\+two$/m);
-    expect(await output(b, 'ls', 'old', '-q')).toBe(`${path}\n`);
-    await b.kill('SIGTERM');
-  },
-);

@@ -1,6 +1,6 @@
 /**
- * The election of three real daemons with default settings rests when idle and wakes on demand, but
- * not beside a host of release 7c34aee0. The tests are consecutive stages of one cluster.
+ * The election of three real daemons with default settings rests when idle and wakes on demand, also
+ * beside a host of the previous release. The tests are consecutive stages of one cluster.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -16,7 +16,7 @@ import {
 } from '../support/election.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
-const missing = oldReleaseMissing('7c34aee0');
+const missing = oldReleaseMissing();
 if (missing !== undefined) console.warn(`skipped: an idle cluster of mixed versions: ${missing}`);
 
 /** Longer than the time until a leader rests plus the time until its followers would miss it. */
@@ -26,7 +26,7 @@ let old: OldRelease | undefined;
 let cluster: Cluster;
 
 beforeAll(async () => {
-  old = missing === undefined ? openOldRelease('7c34aee0') : undefined;
+  old = missing === undefined ? openOldRelease() : undefined;
   // Without automatic promotion, only the tests change the roster.
   cluster = await Cluster.start(1, { BZZZ_AUTO_PROMOTE: 'false' }, undefined, old?.program);
   for (let i = 0; i < 2; i++) {
@@ -100,16 +100,12 @@ async function restartFounder(env: NodeJS.ProcessEnv = {}): Promise<void> {
 it.skipIf(missing !== undefined).each([
   ['an old', [0]],
   ['a new', [1, 2]],
-])(
-  'neither rests nor elects under %s leader in a mixed cluster, and fails over',
-  async (_, leaders) => {
-    expect(await restsUnder(leaders.map((i) => cluster.node(i)))).toBe(false);
-    await expectBlockedByFounder('old-heartbeats');
-    await replaceSilentLeader();
-  },
-);
+])('rests under %s leader in a mixed cluster, and fails over', async (_, leaders) => {
+  await until('a rest', () => restsUnder(leaders.map((i) => cluster.node(i))));
+  await replaceSilentLeader();
+});
 
-it('rests once every host supports it, and keeps its leader', async () => {
+it('rests once every host is upgraded, and keeps its leader', async () => {
   await restartFounder();
   await untilResting(cluster.nodes);
   expect(await restsUnder(cluster.nodes)).toBe(true);

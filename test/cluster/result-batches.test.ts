@@ -1,6 +1,6 @@
 /**
  * A burst of signatures is published in batches. The results must reach every replica, including a
- * host of release 7c34aee0, even if their author is killed first. Only `author` and `cosigner` hold
+ * host of the previous release, even if their author is killed first. Only `author` and `cosigner` hold
  * the key, so the other hosts get the results by publication alone.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -9,8 +9,7 @@ import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS, mapConcurrently } from '../support/records.ts';
 
-const RELEASE = '7c34aee0';
-const missing = oldReleaseMissing(RELEASE);
+const missing = oldReleaseMissing();
 if (missing !== undefined) console.warn(`skipped: result batches: ${missing}`);
 
 const TIMEOUT_MS = 120_000;
@@ -49,7 +48,7 @@ describe.skipIf(missing !== undefined)('the results of a burst of signatures', (
   }
 
   beforeAll(async () => {
-    old = openOldRelease(RELEASE);
+    old = openOldRelease();
     cluster = await Cluster.start(4, { ...LONG_TIMEOUTS, BZZZ_RESOLVER_BACKEND: 'local' });
     [author, cosigner, newHost, oldHost] = [
       cluster.node(0),

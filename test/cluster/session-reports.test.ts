@@ -1,7 +1,6 @@
 /**
- * Session reports and host registry records, as seen by members that were offline and in a cluster
- * with hosts of the first release. These tests stop most hosts, so they do not use the shared
- * cluster.
+ * Session reports and host registry records, as seen by members that were offline. These tests
+ * stop most hosts, so they do not use the shared cluster.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -9,9 +8,8 @@ import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import type { ResolveResponse } from '../../src/node/schemas/schemas.ts';
 import { series } from '../../src/ucxl/address.ts';
 import { registryAddress } from '../../src/ucxl/protocol-addresses.ts';
-import { bzzzPath, Cluster, until } from '../support/cluster.ts';
+import { Cluster, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
-import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { steps } from '../support/pages.ts';
 
 describe('with most hosts offline', () => {
@@ -69,48 +67,5 @@ describe('with most hosts offline', () => {
       return found.stale && found;
     });
     expect(last.writer).toBe(a.peerId);
-  });
-});
-
-const missing = oldReleaseMissing();
-if (missing !== undefined) console.warn(`skipped: places beside old hosts: ${missing}`);
-
-describe.skipIf(missing !== undefined)('with hosts of the first release', () => {
-  let old: OldRelease;
-  let mixed: Cluster;
-  beforeAll(async () => {
-    old = openOldRelease();
-    mixed = await Cluster.start(2, {}, undefined, old.program);
-    for (let i = 0; i < 2; i++) {
-      const node = await mixed.prepare();
-      node.program = bzzzPath;
-      await node.start();
-      node.peerId = (await node.json<{ peerId: string }>(['status'])).peerId;
-    }
-    await mixed.meshed();
-  });
-  afterAll(async () => {
-    await mixed?.stop();
-    old?.remove();
-  });
-
-  it('key generation works, and new hosts store reports without sending them to old hosts', async () => {
-    const [a, b, c, d] = [0, 1, 2, 3].map((i) => mixed.node(i));
-    if (!a || !b || !c || !d) throw new Error('four hosts');
-    const requestArgs = ['key', 'create', 'both', '--threshold', '2', '--parties', '4'];
-    const { sessionId } = await a.json<{ sessionId: string }>(requestArgs);
-    const { addresses } = await c.json<SessionResponse>(['session', 'show', sessionId]);
-    const report = addresses?.events.find((at) => at.endsWith(`/${c.peerId}`)) ?? 'none';
-    for (const at of [report, addresses?.proposal ?? 'none']) {
-      const found = await until(`${at} is there`, () => d.json<ResolveResponse>(['resolve', at]));
-      expect([c.peerId, d.peerId]).toEqual(expect.arrayContaining([...found.holders]));
-    }
-    // Old hosts appear in the registry through their announcements, like any other host.
-    const registrySeries = series(registryAddress('lab', b.peerId as PeerId));
-    expect(await d.json<ResolveResponse>(['resolve', registrySeries])).toMatchObject({
-      stale: false,
-    });
-    await b.json(['sign', 'both', '--message', 'still']);
-    for (const node of [a, b]) expect(await node.log()).not.toMatch(/"level":"?(?:error|50)/);
   });
 });

@@ -1,24 +1,28 @@
 /**
- * Rolling upgrade from release 7c34aee0, and downgrade of one host. The tests are consecutive
+ * Rolling upgrade from the previous release, and downgrade of one host. The tests are consecutive
  * stages of one cluster. They use only the control API, so they do not depend on how either version
  * stores or exchanges the state of a key.
  */
 import { createPublicKey, verify } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { secp256k1 } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import type { AuditPage } from '../../src/audit/schemas.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { withApprovals } from '../support/approvals.ts';
 import { bzzzPath, Cluster, type TestNode } from '../support/cluster.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS } from '../support/records.ts';
 
-const RELEASE = '7c34aee0';
-const missing = oldReleaseMissing(RELEASE);
+const missing = oldReleaseMissing();
 if (missing !== undefined) console.warn(`skipped: rolling upgrade: ${missing}`);
 
 /** Long enough for a busy machine. Nothing waits for it unless the test fails. */
 const TIMEOUT_MS = 120_000;
 const POLL = { timeout: TIMEOUT_MS, interval: 100 };
+
+/** The log messages for protocol violations. */
+const REJECTED =
+  /rejected a request from another host|dropped invalid gossip message|closed the message stream to host after an error/;
 
 /** The state that every host must report for a key. */
 interface KeyState {
@@ -30,7 +34,7 @@ interface KeyState {
   readonly messageBytes: number;
 }
 
-describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => {
+describe.skipIf(missing !== undefined)('a cluster of the previous release', () => {
   let old: OldRelease;
   let cluster: Cluster;
   let a: TestNode;
@@ -39,6 +43,9 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
   const keys = new Map<string, KeyState>();
   /** The latest signature of each host with each key. */
   const stored = new Map<string, { node: TestNode; request: object; signature: string }>();
+  /** A ciphertext for each decryption key, made when the key was new. Its plaintext is the name. */
+  const ciphertexts = new Map<string, string>();
+  let ecdsaKey: KeyView;
   let messages = 0;
 
   const running = () => cluster.nodes.filter((node) => node.running);
@@ -134,19 +141,65 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
     }
   }
 
+  /** Creates a 2-of-3 key, and waits until every host can use it. */
+  async function createOn(node: TestNode, name: string, suite: string): Promise<KeyView> {
+    const key = await post<KeyView>(node, '/v1/keys', { name, suite, threshold: 2, parties: 3 });
+    await vi.waitFor(async () => {
+      for (const holder of cluster.nodes) {
+        expect(await holder.get(`/v1/keys/${name}`)).toMatchObject({ status: 'active' });
+      }
+    }, POLL);
+    return key;
+  }
+
+  async function createDecryptionKey(node: TestNode, name: string): Promise<KeyView> {
+    const key = await createOn(node, name, 'tdh2');
+    const { ciphertext } = await node.post<{ ciphertext: string }>(`/v1/keys/${name}/encrypt`, {
+      plaintext: btoa(name),
+    });
+    ciphertexts.set(name, ciphertext);
+    return key;
+  }
+
+  /** Signs with FROST and ECDSA, decrypts, and shares a file, on every running host. */
+  async function works(): Promise<void> {
+    await signsWithinRules();
+    const publicKey = Buffer.from(ecdsaKey.publicKey, 'hex');
+    for (const node of running()) {
+      const request = newRequest('ecdsa', 32);
+      const { signature } = await post<{ signature: string }>(node, '/v1/sign', request);
+      const compact = Buffer.from(signature, 'hex').subarray(0, 64);
+      expect(secp256k1.verify(compact, Buffer.from(request.message), publicKey), node.name).toBe(
+        true,
+      );
+      for (const [name, ciphertext] of ciphertexts) {
+        const decrypted = await post(node, `/v1/keys/${name}/decrypt`, { ciphertext });
+        expect(decrypted, `${name} on ${node.name}`).toMatchObject({ plaintext: btoa(name) });
+      }
+      const address = `ucxl://shared:notes@lab:handbook/${messages}.md`;
+      await node.post('/v1/records/put', { address, bytes: signature, encoding: 'hex' });
+      await vi.waitFor(async () => {
+        for (const reader of running()) {
+          const file = await reader.get(`/v1/records/get?${new URLSearchParams({ address })}`);
+          expect(file).toMatchObject({ bytes: signature });
+        }
+      }, POLL);
+    }
+  }
+
   /** Restarts a host with another program. The other two must sign while it is down. */
   async function restart(node: TestNode, program: string, whileDown?: () => Promise<void>) {
     await node.kill('SIGTERM');
     await whileDown?.();
-    await signsWithinRules();
+    await works();
     node.program = program;
     await node.start();
     await cluster.meshed();
-    await signsWithinRules();
+    await works();
   }
 
   beforeAll(async () => {
-    old = openOldRelease(RELEASE);
+    old = openOldRelease();
     cluster = await Cluster.start(3, LONG_TIMEOUTS, undefined, old.program);
     [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
 
@@ -161,13 +214,27 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
     await limit(a, 'three', 900);
     await reshare(c, 'three', 3, [a, b, c]);
     await refresh(b, 'three');
+
+    ecdsaKey = await createOn(a, 'ecdsa', 'ecdsa-secp256k1');
+    await createDecryptionKey(a, 'before');
   });
   afterAll(async () => {
     await cluster?.stop();
     old?.remove();
   });
 
-  it('signs and enforces the rules with one host upgraded', () => restart(a, bzzzPath));
+  it('signs and decrypts before the upgrade', works);
+
+  it('signs and decrypts with one host upgraded', () => restart(a, bzzzPath));
+
+  it('creates decryption keys on either version, without the commitment round', async () => {
+    await createDecryptionKey(a, 'by-new');
+    await createDecryptionKey(b, 'by-old');
+    for (const name of ['by-new', 'by-old']) {
+      expect(await a.get(`/v1/keys/${name}`)).toMatchObject({ commitmentRound: false });
+    }
+    await works();
+  });
 
   it('applies changes requested on either version to all hosts', async () => {
     await limit(a, 'two', 800);
@@ -180,7 +247,7 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
   it('tells a second upgraded host of a rule change that it missed', () =>
     restart(b, bzzzPath, () => limit(c, 'two', 700)));
 
-  it('accepts meta with the old host as a participant, and shows it on the upgraded hosts', async () => {
+  it('accepts meta with the old host as a participant, and shows it on both versions', async () => {
     const meta = 'ticket 7';
     const requestArgs = { name: 'noted', suite: 'ed25519', threshold: 3, parties: 3, meta };
     const key = await post<KeyView>(a, '/v1/keys', requestArgs);
@@ -193,10 +260,8 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
     const signed = await post<{ sessionId: string }>(a, '/v1/sign', { ...request, meta });
     for (const { sessionId } of [key, signed]) {
       expect(await b.get(`/v1/sessions/${sessionId}`)).toMatchObject({ meta });
-      expect(await c.get(`/v1/sessions/${sessionId}`)).not.toHaveProperty('meta');
+      expect(await c.get(`/v1/sessions/${sessionId}`)).toMatchObject({ meta });
     }
-    // The old host records this request under the key's id.
-    await post(c, '/v1/sign', request);
   });
 
   it('reshares from the old host to the upgraded ones, and back', async () => {
@@ -206,13 +271,11 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
     await signsWithinRules();
   });
 
-  it('signs and enforces the rules with all hosts upgraded', () => restart(c, bzzzPath));
+  it('signs and decrypts with all hosts upgraded', () => restart(c, bzzzPath));
 
-  it('finds by name what the old release recorded under the id of a key', async () => {
-    const { rows } = await c.get<AuditPage>('/v1/audit?key=noted&action=key.sign');
-    expect(rows).toMatchObject([{ key: expect.stringMatching(/^[0-9a-f]{64}$/) }]);
-    // The downgrade below then starts on a store that has a note.
-    await post(c, '/v1/sign', { ...newRequest('noted', 9), meta: 'ticket 8' });
+  it('creates a decryption key with the commitment round after the upgrade', async () => {
+    expect(await createDecryptionKey(b, 'after')).toMatchObject({ commitmentRound: true });
+    await works();
   });
 
   it('creates, reshares and refreshes keys and changes rules after the upgrade', async () => {
@@ -240,12 +303,19 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
 
     await Promise.all([a.start(), b.start()]);
     await cluster.meshed();
-    await signsWithinRules();
+    await works();
   });
 
   it('keeps the changes made on the downgraded host when it is upgraded again', async () => {
     await limit(c, 'two', 500);
     await refresh(c, 'three');
     await restart(c, bzzzPath);
+  });
+
+  it('has rejected no message between its hosts', async () => {
+    const logs = await Promise.all(cluster.nodes.map(({ logFile }) => readFile(logFile, 'utf8')));
+    expect(logs.flatMap((log) => log.split('\n')).filter((line) => REJECTED.test(line))).toEqual(
+      [],
+    );
   });
 });

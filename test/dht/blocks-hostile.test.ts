@@ -3,13 +3,14 @@
  * do not respond.
  */
 import { CID } from 'multiformats/cid';
-import { afterAll, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentCid } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { BlocksOptions } from '../../src/dht/blocks/blocks.ts';
 import { holderOrder } from '../../src/dht/blocks/holder-order.ts';
 import { decodeBlockList, encodeBlockList } from '../../src/dht/blocks/list.ts';
+import { Retention } from '../../src/dht/blocks/retention.ts';
 import {
   type BlockResponse,
   type BlockStream,
@@ -237,16 +238,20 @@ describe('a member that stores large content on others', () => {
   });
 
   it('cannot use up the quota of a member that relays its unsigned content', async () => {
-    const nodes = await blockCluster(3, { replication: 3, old: 1, store: { shareBytes: MIB } });
+    const nodes = await blockCluster(3, { replication: 3, store: { shareBytes: MIB } });
     open.push(...nodes);
     const [relay, holder, author] = nodes as [BlockNode, BlockNode, BlockNode];
     // The author signs no statements, and offers its content to one member only.
     const { serve } = holder;
     holder.serve = async (peer, stream) =>
       peer === author.id ? stream.abort(new Error('not offered')) : serve(peer, stream);
+    const unsigned = vi.spyOn(Retention.prototype, 'signedStatements').mockReturnValue([]);
+    onTestFinished(() => unsigned.mockRestore());
     const { root } = await author.blocks.add([randomContent('unsigned', MIB)]);
     await author.blocks.ensure(root);
     expect((await relay.blocks.ensure(root)).holders).toContain(holder.id);
+    await author.blocks.stop();
+    unsigned.mockRestore();
     const own = await relay.blocks.add([randomContent('signed', MIB)]);
     expect((await relay.blocks.ensure(own.root)).holders).toContain(holder.id);
   });

@@ -148,20 +148,4 @@ describe('content without a keep statement from its author', () => {
     await at(2).blocks.unpin(root);
     expect(holders(root)).toEqual([]);
   });
-
-  it('is kept for a member of the first release, which may have stored it', async () => {
-    await open(2, { old: 1 });
-    const root = await put(1);
-    expect(at(0).blocks.own.listOrphaned()).toEqual([]);
-    await expect(at(0).blocks.unpin(root)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
-  });
-
-  it('is not accepted again from a holder of the first release', async () => {
-    await open(3, { old: 1 });
-    const root = await put(0);
-    remove(0);
-    expect(await at(1).blocks.unpin(root)).toMatchObject({ held: [at(2).id] });
-    await at(2).blocks.ensure(root);
-    expect(holders(root)).toEqual([2]);
-  });
 });

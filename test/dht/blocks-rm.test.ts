@@ -3,7 +3,6 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { contentCid } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import { signStatement } from '../../src/dht/blocks/keep-statement.ts';
-import { decodeBlockRequest } from '../../src/dht/blocks/wire.ts';
 import { addressOf, removeContent } from '../../src/node/records/content.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
 import {
@@ -99,33 +98,6 @@ describe('unpinned content', () => {
     await at(2).restart();
     await at(2).blocks.ensure(root);
     expect(holders(root)).toEqual([]);
-  });
-
-  it('stays on hosts of the first release, which are reported and do not spread it again', async () => {
-    await open(3, { old: 1 });
-    const seen: string[] = [];
-    const { serve } = at(2);
-    at(2).serve = (peer, stream) =>
-      serve(peer, {
-        ...stream,
-        async read() {
-          const frame = await stream.read();
-          const request = decodeBlockRequest(frame);
-          seen.push(...Object.keys(request), request.t);
-          return frame;
-        },
-      });
-    const root = await put(0);
-    const { gone, old } = await at(0).blocks.unpin(root);
-    expect([...gone].sort()).toEqual(ids(0, 1));
-    expect(old).toEqual(ids(2));
-    expect(holders(root)).toEqual([2]);
-    await at(2).blocks.ensure(root);
-    expect(holders(root)).toEqual([2]);
-    // The old host received only messages that it supports.
-    expect(seen).toContain('hold');
-    expect(seen).not.toContain('words');
-    expect(seen).not.toContain('wish');
   });
 });
 

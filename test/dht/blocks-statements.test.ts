@@ -31,7 +31,6 @@ it("limits the statements of former and fake members to one member's quota", asy
     statements,
     statusOf: (peer) => ([signer.peerId, member].includes(peer) ? 'member' : 'stranger'),
     localRemovals: new LocalRemovals({ ...common, clock: testClock() }),
-    supportsRemoval: () => true,
     client: () => ({ sendStatement: async () => true }),
     drop: (root) => store.unpin(root),
   });

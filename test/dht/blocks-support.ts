@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import type { Stream } from '@libp2p/interface';
 import type { ClusterId, PeerId } from '../../src/base/brands.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
-import type { TagSupport } from '../../src/base/tags.ts';
 import { Blocks, type BlocksOptions } from '../../src/dht/blocks/blocks.ts';
 import { BlockCounters } from '../../src/dht/blocks/counters.ts';
 import { blockFetcher, Spool } from '../../src/dht/blocks/spool.ts';
@@ -38,8 +37,6 @@ export interface BlockNode extends Node {
 
 export interface BlockClusterOptions extends BlocksOptions {
   readonly stepMs?: number;
-  /** The last `old` nodes appear to the others as hosts of the first release. */
-  readonly old?: number;
   /** Nodes that count as removed from the roster. */
   readonly removed?: ReadonlySet<PeerId>;
   /** Whether a node's journal shows that it stored content for which it has no statement. */
@@ -58,10 +55,8 @@ export async function blockCluster(
 ): Promise<readonly BlockNode[]> {
   const nodes = await cluster(n);
   const members = nodes.map(({ id }) => id);
-  const { stepMs = 60_000, old = 0, stored = () => false, ...rest } = options;
+  const { stepMs = 60_000, stored = () => false, ...rest } = options;
   const { removed = new Set(), ...own } = rest;
-  const older = new Set(members.slice(n - old));
-  const supports: TagSupport['supports'] = (peer) => !older.has(peer);
   const all: BlockNode[] = [];
   for (const node of nodes) {
     const streams = new BlockStreams(
@@ -85,7 +80,6 @@ export async function blockCluster(
           disk,
           signer: node.signer,
           clusterId: CLUSTER_ID,
-          supports: older.has(self) ? () => false : supports,
           loadFor: (peer, cid) => blockNode.spool.load(peer, cid),
           wasStoredHere: async (root) => stored(self, root),
           statusOf: (peer) => (removed.has(peer) ? 'removed' : 'member'),

@@ -7,7 +7,6 @@ import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
 import {
-  allTagsSupported,
   memoryKeyValue,
   quietLogger,
   type TestClock,
@@ -62,10 +61,7 @@ export async function hybridFixture(
     members: () => MEMBERS,
   };
   const journal = new Journal({ ...shared, disk: wrap(memoryKeyValue(map)).sub('journal') });
-  const dht = new DhtStore(
-    { repairAfterMs: 1e9 },
-    { ...shared, journal, kad: network.kad, supports: allTagsSupported.supports },
-  );
+  const dht = new DhtStore({ repairAfterMs: 1e9 }, { ...shared, journal, kad: network.kad });
   const local = new LocalRecords({ ...shared, journal });
   const store = new HybridStore(options, { dht, local, clock, log: quietLogger });
   const events: HybridEvent[] = [];

@@ -15,7 +15,7 @@ import { ValidatingDatastore } from '../../src/dht/storage/validating-datastore.
 import type { RecordStore } from '../../src/dht/store.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
-import { allTagsSupported, quietLogger } from '../support/world.ts';
+import { quietLogger } from '../support/world.ts';
 import { FakeNetwork, MEMBERS, SELF } from './fake-kad.ts';
 import { checksummed, KILL_RULES } from './kill-records.ts';
 
@@ -38,8 +38,7 @@ const local = new LocalRecords({ ...shared, journal });
 async function hybrid(): Promise<RecordStore> {
   const network = new FakeNetwork(systemClock, KILL_RULES);
   network.mode = 'gone';
-  const { supports } = allTagsSupported;
-  const dht = new DhtStore({}, { ...shared, journal, kad: network.kad, supports });
+  const dht = new DhtStore({}, { ...shared, journal, kad: network.kad });
   const store = new HybridStore({ fallbackThresholdErrors: 1 }, { ...base, dht, local });
   await dht.start();
   await store.start();

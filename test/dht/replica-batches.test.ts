@@ -7,14 +7,11 @@ import type { DirectHandler } from '../../src/base/ports.ts';
 import { BATCH_RECORDS, BATCH_VALUE_BYTES, storeRpc } from '../../src/dht/kad/replica-batches.ts';
 import { MAX_KEY_BYTES } from '../../src/dht/rules.ts';
 import { excessOf, measureMessage } from '../../src/system/limits/measure.ts';
-import { allTagsSupported } from '../support/world.ts';
 import { content, internals, mesh, type Node, RULES, stopAll, storeNode } from './support.ts';
 
 const nodes: Node[] = [];
 let [writer, other, third] = nodes as [Node, Node, Node];
 const handlers = new Map<PeerId, DirectHandler>();
-/** The hosts without the tag. */
-const old = new Set<PeerId>();
 /** The receiver of each batch, and of each kad-dht request. */
 let batches: PeerId[];
 let kadRequests: PeerId[];
@@ -32,10 +29,9 @@ const direct = (self: PeerId) => ({
 });
 
 beforeAll(async () => {
-  const tags = { ...allTagsSupported, supports: (peer: PeerId) => !old.has(peer) };
   const members = () => nodes.map(({ id }) => id);
   const refused = (by: PeerId) => void reported.push(by);
-  for (let i = 0; i < 3; i++) nodes.push(await storeNode(members, { tags, direct, refused }));
+  for (let i = 0; i < 3; i++) nodes.push(await storeNode(members, { direct, refused }));
   [writer, other, third] = nodes as [Node, Node, Node];
   await mesh(nodes);
   for (const { id, dht } of nodes) {
@@ -49,7 +45,6 @@ beforeAll(async () => {
 });
 beforeEach(() => {
   [batches, kadRequests, reported, respond] = [[], [], [], undefined];
-  old.clear();
 });
 afterAll(stopAll);
 
@@ -68,13 +63,6 @@ describe('a writer', () => {
     expect(batches.length).toBeLessThanOrEqual(6);
     for (const node of nodes)
       for (const name of names) expect(await storedOn(node, name)).toEqual(ONE);
-  });
-
-  it('uses kad-dht for a host without the tag', async () => {
-    old.add(third.id);
-    expect(await publish('mixed')).toMatchObject({ pending: 0 });
-    expect(batches).toEqual([other.id]);
-    expect(await storedOn(third, 'mixed')).toEqual(ONE);
   });
 
   it('uses kad-dht for records that are not evictable', async () => {

@@ -21,7 +21,6 @@ import { encode } from '../../src/base/codec.ts';
 import { createSigner } from '../../src/base/envelope.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Signer } from '../../src/base/ports.ts';
-import type { TagSupport } from '../../src/base/tags.ts';
 import { type DhtDeps, type DhtOptions, DhtStore } from '../../src/dht/backends/dht-store.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { kadInit } from '../../src/dht/kad/kad-init.ts';
@@ -36,7 +35,7 @@ import type { Namespace } from '../../src/dht/store.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
-import { allTagsSupported, quietLogger, testKey } from '../support/world.ts';
+import { quietLogger, testKey } from '../support/world.ts';
 
 /** Content-addressed values: the key is the hash of the value. */
 export const CONTENT: Namespace = {
@@ -97,19 +96,10 @@ export const EMPTY_DATASTORE: Pick<ValidatingDatastore, 'load' | 'onStored'> = {
   onStored: () => () => {},
 };
 
-/** Records that hosts of the first release cannot read. */
-export const TAGGED: Namespace = {
-  name: 'w',
-  maxBytes: 100,
-  validate: () => {},
-  merge: (_suffix, a) => a,
-  requiredTag: () => 'keys/2',
-};
-
 /** An evictable grow-only set, like the results of a signing request. */
 const RESULTS: Namespace = { ...EVICTABLE, ...UNION, name: 'r' };
 
-export const NAMESPACES = [CONTENT, SEQUENCE, UNION, EVICTABLE, TAGGED, RESULTS];
+export const NAMESPACES = [CONTENT, SEQUENCE, UNION, EVICTABLE, RESULTS];
 export const RULES = createRules(NAMESPACES);
 export const content = (text: string): { suffix: string; value: Uint8Array } => {
   const value = encode({ text });
@@ -269,7 +259,6 @@ export async function storeNode(
   members: () => readonly PeerId[],
   options: DhtOptions & {
     datastore?: DatastoreOptions;
-    tags?: TagSupport;
     refused?: DhtDeps['refused'];
     direct?: (self: PeerId) => NonNullable<DhtDeps['direct']>;
   } = {},
@@ -291,7 +280,6 @@ export async function storeNode(
       ...deps,
       self: bare.id,
       members,
-      supports: (options.tags ?? allTagsSupported).supports,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
       ...(options.direct === undefined ? {} : { direct: options.direct(bare.id) }),
       datastore,

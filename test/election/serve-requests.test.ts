@@ -21,7 +21,6 @@ beforeEach(() => {
     leader: () => ({ leader: self, term }) as ReturnType<ServeDeps['leader']>,
     certificate: (of) => (of === term ? Uint8Array.of(1, 2, 3) : undefined),
     history: { records: [{ term, leader: self, since: 0, until: null, trigger: 'closed' }] },
-    tags: { supports: (peer) => peer === voter },
     transfer: async () => void done.push('transfer'),
     stepDown: async () => void done.push('step down'),
   };
@@ -57,11 +56,10 @@ describe('the leader', () => {
     expect(await proofOf(8)).toBeNull();
   });
 
-  it("includes the election's trigger only for hosts whose version can read it", async () => {
+  it("includes the election's trigger", async () => {
     const question = leaderWire.term.encode({ term });
     const reported = async (from: PeerId) =>
       leaderWire.certificate.decode(await ask(from, LEADER_TOPICS.certificate, question));
-    expect(await reported(voter)).toMatchObject({ trigger: 'closed' });
-    expect(await reported(member)).not.toHaveProperty('trigger');
+    expect(await reported(member)).toMatchObject({ trigger: 'closed' });
   });
 });

@@ -10,11 +10,10 @@ import { instanceOf } from '../../src/net/mdns/packets.ts';
 import { projectRoot, until } from '../support/cluster.ts';
 import { MdnsHost } from '../support/mdns-hosts.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
-import { extractRelease, oldReleaseMissing } from '../support/old-release.ts';
+import { extractRelease, oldReleaseMissing, PREVIOUS_RELEASE } from '../support/old-release.ts';
 import { testSigner } from '../support/world.ts';
 
 const SERVICE = '_bzzz-abcdefghijklmnopqrstuvwx._udp.local';
-const RELEASE = '7c34aee0';
 
 const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: mDNS interoperability: ${missing}`);
@@ -75,10 +74,16 @@ describe.skipIf(missing !== undefined)('an mDNS host', () => {
 
   it('and @libp2p/mdns find each other', () => meet('old'));
 
-  it(`and release ${RELEASE} find each other`, async ({ skip }) => {
-    const reason = oldReleaseMissing(RELEASE);
+  it('and the previous release find each other', async ({ skip }) => {
+    const reason = oldReleaseMissing();
     if (reason !== undefined) skip(reason);
-    const root = extractRelease(RELEASE, 'package.json', 'src', 'test/support', 'test/sim');
+    const root = extractRelease(
+      PREVIOUS_RELEASE,
+      'package.json',
+      'src',
+      'test/support',
+      'test/sim',
+    );
     onTestFinished(() => rmSync(root, { recursive: true }));
     symlinkSync(join(projectRoot, 'node_modules'), join(root, 'node_modules'));
     await meet('new', root);

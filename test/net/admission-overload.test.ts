@@ -29,7 +29,8 @@ it.each([
     clock,
     log: quietLogger,
     host,
-    gate: { connected: () => {} },
+    gate: { connected: () => {}, membershipChanged: () => {} },
+    versions: { check: async () => 'accepted' },
     roster: { view: () => view, ready: () => true, onChange: () => () => {}, exchange },
   } as unknown as AdmissionDeps);
   const timeout = vi.spyOn(AbortSignal, 'timeout');
@@ -40,7 +41,7 @@ it.each([
 
   await admission.start();
   host.dispatchEvent(new CustomEvent('connection:open', { detail: connection }));
-  expect(timeout).toHaveBeenCalledWith(ms);
   await vi.waitFor(() => expect(exchange).toHaveBeenCalled());
+  expect(timeout).toHaveBeenCalledWith(ms);
   expect(exchange).toHaveBeenCalledWith(expect.anything(), ben.peerId, ms);
 });

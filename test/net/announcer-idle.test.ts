@@ -12,7 +12,6 @@ import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
 const { view } = chainWith([admit(ben), admit(cyd)]);
-const TAG = 'on-change/1';
 const MINUTE = 60_000;
 
 interface Host {
@@ -31,13 +30,12 @@ interface Host {
 /**
  * Three connected hosts that have settled, with their counters at zero. Gossip reaches every host
  * that has a link.
- * @param lastProtocols the tags of the third host.
  */
-async function cluster(lastProtocols = [TAG], clock = testClock()) {
+async function cluster(clock = testClock()) {
   const faults = { gossip: false, direct: false };
-  const roster = { view, supportsNewFields: true };
+  const roster = { view };
   const hosts = new Map<PeerId, Host>();
-  const create = (signer: Signer, protocols: readonly string[], boot = 1): Host => {
+  const create = (signer: Signer, boot = 1): Host => {
     const id = signer.peerId;
     const state = { partyReady: true, draining: false, suites: [], load: 0, configHash: '' };
     const host = {
@@ -57,7 +55,7 @@ async function cluster(lastProtocols = [TAG], clock = testClock()) {
         run: new Uint8Array(8).fill(boot),
         version: '0',
         name: undefined,
-        state: { ...state, protocols },
+        state: { ...state, protocols: [] },
       },
       {
         signer,
@@ -91,11 +89,6 @@ async function cluster(lastProtocols = [TAG], clock = testClock()) {
             host.hear = hear;
           },
         },
-        supportsNewFields: () => roster.supportsNewFields,
-        supportsProbe: () => true,
-        announcesOnChange: (peer) =>
-          protocols.includes(TAG) &&
-          announcer.latest(peer)?.announcement.capabilities.protocols.includes(TAG) === true,
         onAnnouncement: () => {},
         onDuplicateIdentity: () => {},
       },
@@ -104,7 +97,7 @@ async function cluster(lastProtocols = [TAG], clock = testClock()) {
     hosts.set(id, complete);
     return complete;
   };
-  const [a, b, c] = [create(ada, [TAG]), create(ben, [TAG]), create(cyd, lastProtocols)];
+  const [a, b, c] = [create(ada), create(ben), create(cyd)];
   const link = (one: Host, other: Host, live: boolean): void => {
     const ends = [[one, other] as const, [other, one] as const];
     for (const [host, { id }] of ends) host.links[live ? 'add' : 'delete'](id);
@@ -187,7 +180,7 @@ describe('a restarted host', () => {
     const { a, b, c, create, advance } = await cluster();
     await c.announcer.stop();
     // The new streams replace the old ones before those time out, so only one side sees a change.
-    const restarted = create(cyd, [TAG], 2);
+    const restarted = create(cyd, 2);
     await restarted.announcer.start();
     for (const { id } of [a, b]) {
       restarted.links.add(id);
@@ -205,7 +198,7 @@ it('two hosts that connect to a third at the same time learn of each other', asy
   link(b, c, false);
   for (const { announcer } of [b, c]) await announcer.stop();
   await advance(MINUTE);
-  const [first, second] = [create(ben, [TAG], 2), create(cyd, [TAG], 2)];
+  const [first, second] = [create(ben, 2), create(cyd, 2)];
   // The third host sends its announcements to both before it receives any.
   for (const { id, announcer } of [first, second]) {
     await announcer.start();
@@ -224,7 +217,7 @@ it('two hosts that connect to a third at the same time learn of each other', asy
 
 it('an announcement counts even if it arrives before the roster entry of its host', async () => {
   const { a, create, link, roster, advance } = await cluster();
-  const newcomer = create(dov, [TAG]);
+  const newcomer = create(dov);
   await newcomer.announcer.start();
   link(a, newcomer, true);
   await advance(1_000);
@@ -238,7 +231,7 @@ it('a host introduces the hosts that connected to it while it was starting', asy
   const { a, b, c, create, faults, link, advance } = await cluster();
   for (const { announcer } of [a, b, c]) await announcer.stop();
   faults.gossip = true;
-  const restart = (signer: Signer): Host => create(signer, [TAG], 2);
+  const restart = (signer: Signer): Host => create(signer, 2);
   const [starting, first, second] = [restart(ada), restart(ben), restart(cyd)];
   for (const host of [first, second]) {
     await host.announcer.start();
@@ -250,12 +243,6 @@ it('a host introduces the hosts that connected to it while it was starting', asy
 });
 
 describe('a host repeats its announcement every 10 s', () => {
-  it('while a member runs an older release', async () => {
-    const { a, advance, areAllFresh } = await cluster([]);
-    await advance(5 * MINUTE, areAllFresh);
-    expect(a.gossiped).toBe(30);
-  });
-
   it('while a member is online but not connected to it', async () => {
     const { a, b, c, link, advance, areAllFresh } = await cluster();
     link(a, c, false);
@@ -289,14 +276,15 @@ describe('a host repeats its announcement every 10 s', () => {
 });
 
 describe('an overloaded host', () => {
-  it('repeats its announcement for an older release only every 20 s', async () => {
-    const { a, advance, areAllFresh } = await cluster([], overloadedClock(350));
+  it('repeats its announcement for a member that is not connected only every 20 s', async () => {
+    const { a, c, link, advance, areAllFresh } = await cluster(overloadedClock(350));
+    link(a, c, false);
     await advance(5 * MINUTE, areAllFresh);
     expect(a.gossiped).toBe(15);
   });
 
   it('does not repeat its announcement after a failed gossip probe', async () => {
-    const { a, faults, advance } = await cluster([TAG], overloadedClock(350));
+    const { a, faults, advance } = await cluster(overloadedClock(350));
     faults.gossip = true;
     await advance(4 * MINUTE);
     expect(a.gossiped).toBe(2);
@@ -333,11 +321,7 @@ describe('a change', () => {
     await advance(1_000);
     expect([atB(), a.gossiped]).toEqual([true, 1]);
     roster.view = chainWith([ben, cyd, dov, eve, fay].map((host) => admit(host))).view;
-    roster.supportsNewFields = false;
     a.announcer.membersChanged();
-    await advance(1_000);
-    expect(atB()).toBeUndefined();
-    roster.supportsNewFields = true;
     await advance(10_000);
     expect([atB(), a.gossiped]).toEqual([true, 1]);
   });

@@ -66,7 +66,6 @@ function announcerWith(deps: Partial<AnnouncerDeps>) {
       addrs: () => [],
       onAnnouncement: () => {},
       onDuplicateIdentity: () => {},
-      supportsNewFields: () => true,
       ...deps,
     },
   );
@@ -113,40 +112,26 @@ it('omits resource usage if there is no sampler', () => {
 });
 
 it.each([{ backupOutdated: true }, { backupMissing: true }, { restored: 'voter' }] as const)(
-  'announces %o only once all members accept the field',
+  'announces %o while it applies',
   async (state) => {
-    let areAllNew = false;
-    const { announcer, published } = announcerWith({ supportsNewFields: () => areAllNew });
+    const { announcer, published } = announcerWith({});
     await announcer.flush(state);
-    areAllNew = true;
-    await announcer.flush();
     await announcer.flush({ backupOutdated: false, backupMissing: false });
     await announcer.stop();
-    const [first, second, last] = published.map((body) => verifyAnnouncement(view.clusterId, body));
-    expect(first).not.toMatchObject(state);
-    expect(second).toMatchObject(state);
+    const [first, last] = published.map((body) => verifyAnnouncement(view.clusterId, body));
+    expect(first).toMatchObject(state);
     expect(Object.keys(last ?? {}).filter((field) => field.startsWith('backup'))).toEqual([]);
   },
 );
 
-it('announces its webhook as soon as the last member turns out to accept the field', async () => {
-  const clock = testClock();
-  let areAllNew = false;
-  const host = announcerWith({ clock, supportsNewFields: () => areAllNew });
-  const other = announcerWith({ signer: ben });
-  const hearOther = async (): Promise<void> => {
-    await other.announcer.flush();
-    host.hear(ben.peerId, other.published.at(-1)!);
-    clock.advance(100);
-  };
-  const notify = { receiver: 'ab', sinceMs: 1 };
-  await host.announcer.flush({ notify });
-  await hearOther();
-  areAllNew = true;
-  await hearOther();
-  await hearOther();
-  const fields = host.published.map((body) => verifyAnnouncement(view.clusterId, body).notify);
-  expect(fields).toEqual([undefined, notify]);
+it.each([
+  ['0.2.0', 0],
+  ['0.3.0', 1],
+])('of a host that runs %s, keeps %i forwarded announcements', (version, count) => {
+  const { announcer, hear } = announcerWith({});
+  const fields = { ...announcer.self(), peerId: ben.peerId, version };
+  hear(ben.peerId, ben.seal(`bzzz/${view.clusterId}/announce/1`, encode(fields)));
+  expect(announcer.fresh()).toHaveLength(count);
 });
 
 describe('an announcement from a newer release', () => {

@@ -8,7 +8,6 @@ import { peerIdFromString } from '@libp2p/peer-id';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
-import { TAGS } from '../../src/base/tags.ts';
 import type { Announcer } from '../../src/net/announcer.ts';
 import { relayAddressesOf } from '../../src/net/relay.ts';
 import { frameStream } from '../../src/net/wire/frames.ts';
@@ -50,14 +49,13 @@ async function openCircuit(target: Node, connection: Connection): Promise<Stream
 
 describe('two members that cannot be dialled', () => {
   it('communicate through a relay, and switch to another when it stops', async () => {
-    const ada = await lab.start('ada', chain, { protocols: TAGS });
+    const ada = await lab.start('ada', chain);
     const dov = await lab.start('dov', chain, {
-      protocols: TAGS,
       bootstrapPeers: [bootstrapPeerOf(ada)],
     });
     const hidden = {
       dialOnly: true,
-      protocols: TAGS,
+
       bootstrapPeers: [bootstrapPeerOf(ada), bootstrapPeerOf(dov)],
     } as const;
     const ben = await lab.start('ben', chain, hidden);
@@ -96,7 +94,6 @@ it('uses only directly connected members as relays', async () => {
   const latest = () => ({ fresh: true }) as ReturnType<Announcer['latest']>;
   const relays = relayAddressesOf(cyd as PeerId, [ada as PeerId, ben as PeerId], {
     announcer: { latest },
-    tags: { supports: () => true },
     peering: { relayed: () => [ben as PeerId] },
   });
   expect(relays).toEqual([`/p2p/${ada}/p2p-circuit/p2p/${cyd}`]);
@@ -121,16 +118,15 @@ async function slowProxy(to: Node): Promise<Server> {
 }
 
 it('a relay buffers little for a slow receiver, and lets the sender disconnect', async () => {
-  const ada = await lab.start('ada', chain, { protocols: TAGS });
+  const ada = await lab.start('ada', chain);
   const line = await slowProxy(ada);
   const { port } = line.address() as AddressInfo;
   const ben = await lab.start('ben', chain, {
-    protocols: TAGS,
     bootstrapPeers: [bootstrapPeerOf(ada)],
   });
   const cyd = await lab.start('cyd', chain, {
     dialOnly: true,
-    protocols: TAGS,
+
     bootstrapPeers: [{ addr: `/ip4/127.0.0.1/tcp/${port}` }],
   });
   await until('cyd is there', () => meshed([ada, cyd]) && meshed([ada, ben]));

@@ -59,6 +59,7 @@ export interface NodeSettings {
   readonly protocols?: readonly string[];
   /** How far the host's wall clock is ahead, in ms. */
   readonly aheadMs?: number;
+  readonly version?: string;
 }
 
 export const sleep = steadySleep;
@@ -132,7 +133,7 @@ export class TestNetwork {
       {
         key,
         boot: s.boot ?? 1,
-        version: '0.0.0',
+        version: s.version ?? '0.0.0',
         name,
 
         bootstrapPeers: s.bootstrapPeers ?? [],

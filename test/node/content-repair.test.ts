@@ -27,7 +27,6 @@ async function contentOf(node: Node, members: readonly Node[]): Promise<Content>
       disk: node.level.root.sub('blocks'),
       signer: node.signer,
       clusterId: CLUSTER_ID,
-      supports: () => true,
       wasStoredHere: async () => false,
       openSpoolFile: () => Promise.reject(new Error('nothing is signed here')),
       statusOf: () => 'member',

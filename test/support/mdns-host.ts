@@ -1,7 +1,7 @@
 /**
  * A child process that runs mDNS discovery: `node mdns-host.ts old|new|count ADDRESS
  * NAME,OTHER,...`. It reports that it is ready, starts on the first line of input, and prints the
- * peers that it discovers. `old` uses the first release's library and query interval. `count` only
+ * peers that it discovers. `old` runs `@libp2p/mdns`, an independent implementation. `count` only
  * counts the other hosts' packets.
  */
 

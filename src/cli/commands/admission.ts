@@ -5,6 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError } from '../../base/errors.ts';
+import { UPGRADE_PATH } from '../../base/hints.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 /** Generous, because hosts on a LAN normally find each other within two seconds. */
@@ -12,12 +13,14 @@ const TIMEOUT_MS = 15_000;
 const POLL_MS = 200;
 
 /**
- * Returns true once the host is a member, or false if no member responds before the timeout.
+ * Returns true once the host is a member, or false if it is not admitted before the timeout.
+ * @param warn is called for each host that runs too old a release, which also ends the wait.
  * @throws NOT_A_MEMBER if the join was refused.
  */
 export async function waitForAdmission(
   daemon: ControlClient,
   signal: AbortSignal,
+  warn: (text: string) => void,
 ): Promise<boolean> {
   const end = performance.now() + TIMEOUT_MS;
   while (performance.now() < end) {
@@ -33,6 +36,9 @@ export async function waitForAdmission(
         },
       );
     }
+    const refusals = status.warnings.filter((warning) => warning.endsWith(UPGRADE_PATH));
+    for (const refusal of refusals) warn(refusal);
+    if (refusals.length > 0) return false;
     await sleep(POLL_MS, undefined, { signal });
   }
   return false;

@@ -139,7 +139,6 @@ const removedText = (context: Context, r: RemoveContentResponse, names: Names): 
     ['content hash', r.pin],
     ...row('deleted from', r.gone),
     ...row('kept by', r.kept, ' (other hosts also stored this content)'),
-    ...row('still on', r.old, ' (until these hosts are upgraded)'),
     ...row('offline', r.away, ' (the content will be deleted when these hosts are back online)'),
     ...row('held by', r.held, ` (also run \`bzzz rm ${r.pin}\` on these hosts)`),
   ]);

@@ -106,9 +106,11 @@ async function join(context: Context, given: string): Promise<void> {
   }
   let isAdmitted = isMember;
   if (daemon !== undefined && running === null) {
-    isAdmitted = await waitForAdmission(daemon, context.signal);
+    isAdmitted = await waitForAdmission(daemon, context.signal, (text) =>
+      context.inform(`warning: ${text}`),
+    );
     const { cluster } = joined;
-    const later = `no host in cluster ${cluster} has responded yet; the daemon will keep trying`;
+    const later = `no host in cluster ${cluster} has admitted this host yet; the daemon will keep trying`;
     context.inform(isAdmitted ? `joined cluster ${cluster}` : later);
   } else if (running === 'guest') {
     context.inform('the daemon is requesting admission with the new invitation');

@@ -13,8 +13,7 @@
  * | all say unpin          | the owner if it signed nothing, and otherwise nobody  | refuse it   |
  *
  * No member can therefore unpin content on behalf of another. Reference counting would not work,
- * because holders ask each other to hold content and the count would never reach zero. Hosts that
- * run the first release of bzzz sign no statements, so their content is always kept. The statements
+ * because holders ask each other to hold content and the count would never reach zero. The statements
  * of hosts that have left the cluster stay valid, but each operator may delete those hosts' content
  * from their own host (retention.ts).
  * @module

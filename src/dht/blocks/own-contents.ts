@@ -41,7 +41,6 @@ export interface OwnContentsDeps {
   readonly retention: Retention;
   readonly client: BlockClient;
   readonly clock: Clock;
-  readonly supportsRemoval: (peer: PeerId) => boolean;
   /**
    * Whether this node stored content for which it has no keep statement. The first release signed
    * no statements.
@@ -149,7 +148,7 @@ export class OwnContents {
     const mine = isHere ? 'kept' : 'gone';
     const all = { ...responses, [mine]: [self, ...responses[mine]] };
     if (!isOrphaned || isHere) return all;
-    return { ...all, kept: [], old: [], away: [], held: [...all.kept, ...all.old, ...all.away] };
+    return { ...all, kept: [], away: [], held: [...all.kept, ...all.away] };
   }
 
   /**

@@ -28,8 +28,6 @@ import type { BlockStore, Pin } from './store.ts';
 export interface RetentionDeps extends Pick<StatementStoreDeps, 'clusterId'> {
   readonly self: PeerId;
   readonly statusOf: (peer: PeerId) => MemberStatus;
-  /** Whether a member's release sends and accepts statements (the feature `rm/1`). */
-  readonly supportsRemoval: (peer: PeerId) => boolean;
   readonly store: BlockStore;
   readonly statements: StatementStore;
   readonly localRemovals: LocalRemovals;
@@ -51,27 +49,22 @@ export class Retention {
   }
 
   /**
-   * Whether the owner only forwarded content that another member stored. A release that supports
-   * statements signs one for all content that it stores, so a missing statement implies forwarding.
+   * Whether the owner only forwarded content that another member stored. A host signs a
+   * statement for all content that it stores, so a missing statement implies forwarding.
    */
   isRelayed({ root, owner }: Pick<Pin, 'root' | 'owner'>): boolean {
-    const { self, supportsRemoval, statements } = this.#deps;
-    if (owner === self || !supportsRemoval(owner)) return false;
+    const { self, statements } = this.#deps;
+    if (owner === self) return false;
     return !statements.about(root).some(({ by }) => by === owner);
   }
 
-  /**
-   * Returns the members that want the content kept. A member without a statement counts only if its
-   * release cannot sign statements.
-   */
+  /** Returns the members that want the content kept. */
   keepers(pin: Pick<Pin, 'root' | 'owner'>): readonly PeerId[] {
-    const { self, supportsRemoval, statements } = this.#deps;
+    const { self, statements } = this.#deps;
     const known = statements.about(pin.root);
     return this.heldFor(pin).filter((peer) => {
       if (peer === self) return true;
-      return (
-        this.#isMember(peer) && (!supportsRemoval(peer) || known.some(({ by }) => by === peer))
-      );
+      return this.#isMember(peer) && known.some(({ by }) => by === peer);
     });
   }
 
@@ -82,13 +75,6 @@ export class Retention {
     const all = this.heldFor(pin);
     if (all.length === 0 || this.keepers(pin).length > 0) return undefined;
     return all.filter((peer) => !this.#isMember(peer));
-  }
-
-  /**
-   * Returns the statements to send to a member, or undefined if the member does not support them.
-   */
-  statementsFor(peer: PeerId, root: string): readonly Uint8Array[] | undefined {
-    return this.#deps.supportsRemoval(peer) ? this.signedStatements(root) : undefined;
   }
 
   /** Returns the signed statements about the content, newest first. */
@@ -200,8 +186,8 @@ export class Retention {
     [statement]: readonly KeepStatement[],
     signal: AbortSignal,
   ): Promise<boolean> {
-    const { self, supportsRemoval, client } = this.#deps;
-    if (owner === self || statement === undefined || !supportsRemoval(owner)) return true;
+    const { self, client } = this.#deps;
+    if (owner === self || statement === undefined) return true;
     // If the owner does not respond, keep the content and ask again at the next periodic check.
     return client()
       .sendStatement(owner, statement.bytes, signal)

@@ -16,7 +16,7 @@ export interface UnpinResult {
   readonly gone: readonly PeerId[];
   /** Members that keep it because another member stored it as well. */
   readonly kept: readonly PeerId[];
-  /** Members that keep it because their release does not support removal. */
+  /** Always empty. The API keeps the field for existing clients. */
   readonly old: readonly PeerId[];
   /** Unreachable members that probably have it. They delete it when they return. */
   readonly away: readonly PeerId[];
@@ -30,7 +30,6 @@ export interface UnpinResult {
 export interface NotifyDeps {
   readonly client: Pick<BlockClient, 'sendStatement' | 'fetchBlocks'>;
   readonly clock: Clock;
-  readonly supportsRemoval: (peer: PeerId) => boolean;
   /** Reads a block from this node's disk. */
   readonly own: (cid: string) => Promise<Uint8Array | undefined>;
 }
@@ -60,12 +59,11 @@ export async function notifyMembers(
     const limit = deadline(deps.clock, NOTIFY_MS, signal);
     const presumed = (group: keyof UnpinResult) => (holders.has(peer) ? group : undefined);
     try {
-      if (request.statement === undefined || !deps.supportsRemoval(peer)) {
-        if (request.list === undefined) return presumed('old');
+      if (request.statement === undefined) {
+        if (request.list === undefined) return presumed('kept');
         const has = await holds(peer, request.list, deps, limit.signal);
         if (has === undefined) return presumed('away');
-        if (has) return deps.supportsRemoval(peer) ? 'kept' : 'old';
-        return undefined;
+        return has ? 'kept' : undefined;
       }
       return (await deps.client.sendStatement(peer, request.statement, limit.signal))
         ? 'kept'

@@ -90,7 +90,7 @@ export type BlockRequest =
   | {
       readonly t: 'hold';
       readonly list: Uint8Array;
-      /** Keep statements. Sent only to hosts that announce the feature `rm/1`. */
+      /** Keep statements. */
       readonly words?: readonly Uint8Array[];
     }
   | { readonly t: 'wish'; readonly word: Uint8Array }

@@ -103,7 +103,7 @@ export function attributeWrites(dht: KadDHT, { sentBy, refused }: WriteHooks): v
 
 /**
  * A value of the otherwise unused field `clusterLevel`, which marks a read that is not part of an
- * iterative query. Older releases ignore it.
+ * iterative query.
  */
 const RECORD_ONLY = 1;
 
@@ -195,8 +195,7 @@ export function createPeerRequests(
       return [...peers].map((peer) => peer.toString() as PeerId);
     },
     async store(peer, { key, value, ageMs }, signal) {
-      // The time field holds an age instead of a date, so clock skew does not matter. Older
-      // releases ignore the field.
+      // The time field holds an age instead of a date, so clock skew does not matter.
       const record = new Libp2pRecord(key, value, new Date(ageMs)).serialize();
       const echo = await send(peer, { type: MessageType.PUT_VALUE, key, record }, signal);
       if (echo !== undefined && equalBytes(echo.value, value)) return;

@@ -17,7 +17,6 @@ import { field, wireObject } from '../../base/codec.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Direct, Env } from '../../base/ports.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
-import type { TagSupport } from '../../base/tags.ts';
 import { MAX_KEY_BYTES, type Rules, refusalOf } from '../rules.ts';
 import type { ValidatingDatastore } from '../storage/validating-datastore.ts';
 import { MAX_AGE_MS, type OutgoingRecord } from './peer-requests.ts';
@@ -47,7 +46,6 @@ export const storeRpc = rpc(
 
 export interface ReplicaBatchesDeps extends Pick<Env, 'clock' | 'log'> {
   readonly direct: Pick<Direct, 'request' | 'handle'>;
-  readonly supports: TagSupport['supports'];
   readonly rules: Pick<Rules, 'find'>;
   readonly datastore: Pick<ValidatingDatastore, 'store' | 'stored' | 'sentBy'>;
   /** Called with the error of each record that this host rejects. */
@@ -81,8 +79,7 @@ export class ReplicaBatches {
    * sent in a batch, the member rejected it, or the request failed.
    */
   async offer(peer: PeerId, record: OutgoingRecord): Promise<Uint8Array | undefined> {
-    const { supports } = this.#deps;
-    if (record.value.length > BATCH_VALUE_BYTES || !supports(peer, 'replicas/1')) return undefined;
+    if (record.value.length > BATCH_VALUE_BYTES) return undefined;
     return new Promise((resolve) => this.#batchFor(peer).push({ record, resolve }));
   }
 

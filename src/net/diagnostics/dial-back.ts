@@ -44,7 +44,6 @@ export interface DialBackDeps {
     readonly host: Pick<Network['host'], 'getConnections'>;
     readonly direct: Pick<Network['direct'], 'handle' | 'request'>;
     readonly announcer: Pick<Network['announcer'], 'latest'>;
-    readonly tags: Network['tags'];
   };
   readonly clock: Clock;
   readonly log: Logger;
@@ -69,12 +68,10 @@ export class DialBack {
 
   /**
    * Asks a member to dial this host.
-   * @returns null if the member does not support the request, has no address to dial, or does not
-   * respond.
+   * @returns null if the member has no address to dial, or does not respond.
    */
   async request(peer: PeerId): Promise<DialResult | null> {
     const { network, log } = this.#deps;
-    if (!network.tags.supports(peer, 'dial/1')) return null;
     try {
       return (await DIAL_BACK.call(network.direct, peer, { v: 1 }, RESPONSE_MS)).dialled;
     } catch (thrown) {

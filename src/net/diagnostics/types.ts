@@ -130,8 +130,6 @@ export interface MemberFacts {
 /** A host that keeps the leader of an idle cluster from slowing its heartbeats. */
 export interface RestBlocker {
   readonly peerId: PeerId;
-  /** Whether its release predates that feature. */
-  readonly isOld: boolean;
   /** The election timing settings that it sets. Empty if it does not announce its settings. */
   readonly settings: readonly string[];
 }
@@ -156,6 +154,8 @@ export interface NodeFacts {
   readonly electionStop?: string;
   /** The grace period of base/overload.ts, which is 0 unless this host is overloaded. */
   readonly graceMs: number;
+  /** One sentence for each host that is refused because its release is too old. */
+  readonly versionRefusals?: readonly string[];
   readonly restBlockers: readonly RestBlocker[];
   readonly members: readonly MemberFacts[];
   readonly risks: readonly Risk[];

@@ -10,8 +10,7 @@
  *           A   bzzz-INSTANCE.local = 10.0.0.2          (or AAAA)
  * ```
  *
- * bzzz reads addresses from TXT only. The SRV and address records are for other DNS-SD clients, and
- * releases up to 0.2.0 neither send nor read them.
+ * bzzz reads addresses from TXT only. The SRV and address records are for other DNS-SD clients.
  *
  * Instance names derive from peer ids. They are therefore unique without probing [8.1], and a host
  * can list a member as a known answer without having seen it on mDNS. A query lists only members to
@@ -35,7 +34,7 @@ import { LIMITS } from '../../base/limits.ts';
 export const PACKET_BYTES = 1_280 - 40 - 8;
 /** The largest UDP payload that a conventional DNS client accepts (RFC 1035, section 4.2.1). */
 const UNICAST_BYTES = 512;
-/** The largest packet accepted [17]. Release 0.1.0 sends up to 3.5 KB. */
+/** The largest packet accepted [17]. */
 const MAX_RECEIVED_BYTES = 9_000;
 const TEXT_BYTES = 255;
 const TTL_S = 120;

@@ -9,6 +9,7 @@
  * | member | everything | while it is a member |
  * | non-member | identify, roster exchange, join | for `nonMemberMs`, unless evicted earlier |
  * | removed | identify, roster exchange | for `REMOVED_MS`, to learn of its removal |
+ * | old release (version-check.ts) | identify | for up to 30 s |
  *
  * The status value for a non-member is `stranger`, which is its wire name.
  * @module
@@ -32,6 +33,7 @@ import { frameStream } from '../wire/frames.ts';
 import { ConnectionLimit, hostOf } from './connection-limit.ts';
 import type { MemberGate } from './gate.ts';
 import type { MembershipCheck, RosterPort } from './ports.ts';
+import type { VersionCheck } from './version-check.ts';
 
 export interface AdmissionOptions {
   readonly self: PeerId;
@@ -47,11 +49,16 @@ export interface AdmissionDeps extends NetEnv {
   readonly host: ProtocolHost;
   readonly gate: MemberGate;
   readonly roster: RosterPort;
+  readonly versions: Pick<VersionCheck, 'check'>;
 }
 
 /** The state of a connected peer. Times are monotonic, in ms. */
 interface PeerState {
   readonly peer: PeerId;
+  /** Whether the peer has passed the version check. */
+  isSupported: boolean;
+  /** The version check of the peer's newest connection. */
+  checked: Promise<void> | undefined;
   /** The number of roster exchanges in progress, started by either side. */
   running: number;
   /** The exchange that this node started. There is at most one. */
@@ -120,9 +127,13 @@ export class Admission implements MembershipCheck {
   }
 
   async start(): Promise<void> {
-    const { host, roster } = this.#deps;
-    const serve = (stream: Stream, connection: Connection): Promise<void> =>
-      this.#serveExchange(this.#stateOf(idOf(connection.remotePeer)), stream);
+    const { host, roster, versions } = this.#deps;
+    const serve = async (stream: Stream, connection: Connection): Promise<void> => {
+      const state = this.#stateOf(idOf(connection.remotePeer));
+      if ((await versions.check(connection)) === 'accepted')
+        await this.#serveExchange(state, stream);
+      else stream.abort(new BzzzError('NOT_SUPPORTED', `${state.peer} failed the version check`));
+    };
     await host.handle(this.#options.protocol, serve, {
       maxInboundStreams: 4,
       maxOutboundStreams: 4,
@@ -149,18 +160,20 @@ export class Admission implements MembershipCheck {
     const view = roster.view();
     const status = view.statusOf(peer);
     if (status !== 'member') return status;
+    if (this.#peers.get(peer)?.isSupported === false) return 'stranger';
     const isSelfMember = roster.ready() && view.statusOf(this.#options.self) === 'member';
     return isSelfMember ? 'member' : 'stranger';
   }
 
   async settledStatus(peer: PeerId): Promise<MemberStatus> {
     const { clock } = this.#deps;
+    await this.#peers.get(peer)?.checked;
     const deadline = clock.now() + SETTLE_MS;
     for (;;) {
       const status = this.status(peer);
       const state = this.#peers.get(peer);
       const left = deadline - clock.now();
-      if (status === 'member' || state === undefined || left <= 0) return status;
+      if (status === 'member' || state?.isSupported !== true || left <= 0) return status;
       // Start an exchange, unless this node is still joining. A joining node waits instead, because
       // a member's streams may arrive before the roster entry that admits this node.
       if (state.running === 0 && !this.#awaitsAdmission(peer)) {
@@ -215,6 +228,7 @@ export class Admission implements MembershipCheck {
 
   #opened(connection: Connection): void {
     const state = this.#stateOf(idOf(connection.remotePeer));
+    state.checked = this.#checkVersion(state, connection);
     this.#deps.gate.connected(connection);
     this.#scheduleExpiry(state);
     this.#enforceLimits(connection, state.peer);
@@ -225,6 +239,13 @@ export class Admission implements MembershipCheck {
     this.#deps.clock.after(DIALLER_MS, () => {
       if (state.last === undefined && state.running === 0) void this.exchange(state.peer);
     });
+  }
+
+  async #checkVersion(state: PeerState, connection: Connection): Promise<void> {
+    const verdict = await this.#deps.versions.check(connection);
+    if (verdict === 'closed') return;
+    state.isSupported = verdict === 'accepted';
+    this.#decide(state);
   }
 
   /** Evicts the oldest connection if this peer, or all non-members together, exceed their limit. */
@@ -269,6 +290,8 @@ export class Admission implements MembershipCheck {
     if (existing !== undefined) return existing;
     const state: PeerState = {
       peer,
+      isSupported: false,
+      checked: undefined,
       running: 0,
       own: undefined,
       again: false,
@@ -291,10 +314,10 @@ export class Admission implements MembershipCheck {
   // -- roster exchange
 
   async #startExchange(state: PeerState): Promise<void> {
-    const { host } = this.#deps;
+    const { host, versions } = this.#deps;
     try {
       const [connection] = openConnections(host, state.peer);
-      if (connection === undefined) return;
+      if (connection === undefined || (await versions.check(connection)) !== 'accepted') return;
       const signal = AbortSignal.timeout(EXCHANGE_MS + graceMs(this.#deps.clock));
       const stream = await connection.newStream(this.#options.protocol, { signal });
       await this.#runExchange(state, stream);

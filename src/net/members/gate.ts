@@ -280,7 +280,7 @@ export class MemberGate {
    * Reports connected members to every topology again. Gossipsub and kad-dht ignore the report
    * if they have a working stream to the peer, and otherwise open a new one. A stream breaks, for
    * example, if the peer resets it because it does not know yet that this node is a member. The
-   * sweep also reports members whose identify never finished, which happens on busy hosts.
+   * sweep also reports members that libp2p has not reported to a topology.
    * @param isFull whether to include the members for which nothing has changed.
    */
   #sweep(isFull: boolean): void {

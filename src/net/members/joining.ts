@@ -18,10 +18,12 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Timer } from '../../base/task.ts';
 import { isFinalRefusal } from '../../roster/join.ts';
+import { encodeMembershipResponse } from '../../roster/join-wire.ts';
 import { idOf, type ProtocolHost } from '../common/connections.ts';
 import type { NetEnv } from '../common/env.ts';
 import { frameStream } from '../wire/frames.ts';
 import type { JoinPort } from './ports.ts';
+import type { VersionCheck } from './version-check.ts';
 
 export interface JoiningOptions {
   /** The protocol id. */
@@ -30,6 +32,7 @@ export interface JoiningOptions {
 
 export interface JoiningDeps extends NetEnv {
   readonly host: ProtocolHost;
+  readonly versions: Pick<VersionCheck, 'check'>;
   /** Returns a random number in [0, 1). */
   readonly jitter: () => number;
   readonly serveJoin: (request: Uint8Array, from: PeerId) => Promise<Uint8Array>;
@@ -99,7 +102,13 @@ export class Joining {
     const peer = idOf(connection.remotePeer);
     const frames = frameStream(stream, { maxBytes: REQUEST_BYTES, stepMs: LIMITS.directRequestMs });
     try {
-      const response = await this.#deps.serveJoin(await frames.read(), peer);
+      const request = await frames.read();
+      const verdict = await this.#deps.versions.check(connection);
+      if (verdict === 'closed') return;
+      const response =
+        verdict === 'accepted'
+          ? await this.#deps.serveJoin(request, peer)
+          : encodeMembershipResponse({ ok: false, error: verdict.toShape() });
       await frames.write(response);
       await frames.close();
     } catch (thrown) {
@@ -170,6 +179,7 @@ export class Joining {
     this.#lastRequest.set(peer, ++this.#requests);
     const { ticket } = own;
     try {
+      if ((await this.#deps.versions.check(connection)) !== 'accepted') return;
       const signal = AbortSignal.timeout(LIMITS.directRequestMs);
       const stream = await connection.newStream(this.#options.protocol, { signal });
       const frames = frameStream(stream, {

@@ -7,7 +7,6 @@
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import { type Backend, mainBackend } from '../../base/switch.ts';
-import type { TagSupport } from '../../base/tags.ts';
 import type { Blocks } from '../../dht/blocks/blocks.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
@@ -65,7 +64,6 @@ export interface VersionNetworkDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly direct: Direct;
-  readonly tags: TagSupport;
   readonly roundTrip: (peer: PeerId) => number | null;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly refused: (by: PeerId, why: string) => void;
@@ -78,7 +76,7 @@ export interface VersionNetworkDeps {
 
 /** Call this before the network starts, because other hosts may send requests immediately. */
 export function createVersions(deps: VersionNetworkDeps) {
-  const { storage, roster, signer, clock, log, direct, tags, roundTrip, emit, refused } = deps;
+  const { storage, roster, signer, clock, log, direct, roundTrip, emit, refused } = deps;
   const { clusterId } = roster.view;
   const consequence = {
     hybrid: 'writes will be replicated later',
@@ -100,7 +98,6 @@ export function createVersions(deps: VersionNetworkDeps) {
     ...storage,
     clusterId,
     direct,
-    tags,
     roundTrip,
     clock,
     log,

@@ -462,9 +462,7 @@ export const contentRemoved = z.strictObject({
   kept: z
     .array(peerId)
     .meta({ description: 'Hosts that keep the content because another host also stored it' }),
-  old: z
-    .array(peerId)
-    .meta({ description: 'Hosts whose version of bzzz does not support deleting content' }),
+  old: z.array(peerId).meta({ description: 'Always empty; kept for existing clients' }),
   away: z
     .array(peerId)
     .meta({ description: 'Offline hosts, which will delete the content when they reconnect' }),

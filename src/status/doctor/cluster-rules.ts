@@ -5,6 +5,7 @@
  * @module
  */
 import { clockOffsetText } from '../../base/duration-text.ts';
+import { UPGRADE_PATH } from '../../base/hints.ts';
 import { voterWarnings } from '../../election/status.ts';
 import { majorityOffset } from '../../net/clock-skew.ts';
 import type {
@@ -73,6 +74,14 @@ export const IDENTITY_RULES: readonly Rule[] = [
         'stop one of the daemons, move its data directory aside, and join that host again',
       );
     }),
+  },
+  {
+    id: 'old-release',
+    level: 'error',
+    explains: ['not-admitted', 'cut-off', 'no-majority', 'member-away', 'no-multicast'],
+    find: nodeRule(({ versionRefusals = [] }) =>
+      versionRefusals.map((text) => ({ text, remedy: UPGRADE_PATH })),
+    ),
   },
   {
     id: 'removed',

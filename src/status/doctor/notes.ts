@@ -32,14 +32,10 @@ function overloadNotes({ graceMs }: NodeFacts): readonly Note[] {
 function restNotes({ restBlockers, members }: NodeFacts): readonly Note[] {
   const nameOf = ({ peerId }: RestBlocker): string =>
     members.find((member) => member.peerId === peerId)?.name ?? 'this host';
-  const causeOf = ({ isOld, settings }: RestBlocker): string => (isOld ? 'old' : settings.join());
+  const causeOf = ({ settings }: RestBlocker): string => settings.join();
   return [...new Set(restBlockers.map(causeOf))].map((cause) => {
     const hosts = restBlockers.filter((host) => causeOf(host) === cause);
     const names = joinNames(hosts.map(nameOf));
-    if (cause === 'old') {
-      const text = `bzzz 0.2 or earlier runs on ${names}, ${NO_REST}`;
-      return { id: 'old-heartbeats', text, remedy: `upgrade ${names}` };
-    }
     const keys = hosts[0]?.settings ?? [];
     const what = joinNames(keys) || TIMING_KEYS.join(' or ');
     // `config unset` asks the daemon, so it reports a setting in the daemon's environment.

@@ -21,7 +21,6 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { TagSupport } from '../../base/tags.ts';
 import type { Admission } from './admission.ts';
 import type { ContentFetcher } from './content-fetcher.ts';
 import { differingRanges } from './range-digests.ts';
@@ -33,7 +32,6 @@ import { MAX_IDS, MAX_WANTS } from './wire.ts';
 
 export interface PullReplicatorDeps extends SyncDeps {
   readonly store: VersionStore;
-  readonly tags: Pick<TagSupport, 'supports'>;
   readonly fetcher: Pick<ContentFetcher, 'afterSync'>;
   readonly buffers: ReceiveBuffers;
   /** Verifies envelopes, and skips invalid ones. */
@@ -101,13 +99,11 @@ export class PullReplicator {
   }
 
   async #pull(client: SyncClient): Promise<boolean> {
-    const { store, tags } = this.#deps;
+    const { store } = this.#deps;
     const { peer } = client;
     for (;;) {
       const cursor = await store.cursorFor(peer);
-      const checkpoint = tags.supports(peer, 'checkpoints/1')
-        ? ((await store.checkpointOf(peer)) ?? new Uint8Array())
-        : undefined;
+      const checkpoint = (await store.checkpointOf(peer)) ?? new Uint8Array();
       const feed = await client.feed(cursor, store.hash, checkpoint);
       const { life, end, ids } = feed;
       if (equalBytes(feed.hash, store.hash)) {

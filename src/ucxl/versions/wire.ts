@@ -91,8 +91,7 @@ export interface FeedRequest {
   readonly hash: Uint8Array;
   /**
    * The last checkpoint (see {@link FeedPage}) that the requester received from the responder, or
-   * empty if there is none. If this field is absent, the response has no checkpoint. Sent only to
-   * peers that announce the feature `checkpoints/1`.
+   * empty if there is none. If this field is absent, the response has no checkpoint.
    */
   readonly checkpoint?: Uint8Array;
 }

@@ -165,7 +165,6 @@ describe('in the record store', () => {
     // Use a copy, as if the record had been read from disk.
     expect(traces()?.writers?.(suffix(), new Uint8Array(value))).toEqual([ada.peerId]);
     expect(traces()).toMatchObject({ isEvictable: true, isCharged: true });
-    expect(traces()?.requiredTag?.(value)).toBe('sessions/1');
     expect(() => stored(ben, 3)).toThrow('never a cluster member');
   });
 });

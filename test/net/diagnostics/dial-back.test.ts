@@ -8,7 +8,7 @@ import { DialBack, type DialBackDeps } from '../../../src/net/diagnostics/dial-b
 import { quietLogger, testClock, testSigner } from '../../support/world.ts';
 
 /** Two hosts whose requests go straight to each other's handler. Dials are only recorded. */
-async function pair(from: string, announced: readonly string[], supports = true) {
+async function pair(from: string, announced: readonly string[]) {
   const { peerId } = await testSigner('requester');
   const dialled: string[] = [];
   const clock = testClock();
@@ -16,7 +16,6 @@ async function pair(from: string, announced: readonly string[], supports = true)
   const network = {
     host: { getConnections: () => [{ direct: true, remoteAddr: multiaddr(from) }] },
     announcer: { latest: () => ({ announcement: { addrs: announced } }) },
-    tags: { supports: () => supports, support: () => 'yes' as const },
     direct: {
       handle: (_topic: string, handler: DirectHandler) => {
         serve = handler;
@@ -65,9 +64,7 @@ it('dials at most once in five seconds per requester', async () => {
   expect(dialled).toHaveLength(2);
 });
 
-it('skips peers on an older release, and rejects a malformed request', async () => {
-  const { ask, dialled, serve } = await pair(OWN, [OWN], false);
-  expect(await ask()).toBeNull();
-  expect(dialled).toEqual([]);
+it('rejects a malformed request', async () => {
+  const { serve } = await pair(OWN, [OWN]);
   await expect(serve(encode({ v: 9 }))).rejects.toThrow('dial-back request');
 });

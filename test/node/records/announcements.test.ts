@@ -48,10 +48,9 @@ const formatOf = (who: Signer): string => {
 };
 
 /**
- * Creates the hosts of one cluster, each with its own announcement cache. Hosts in `old` do not
- * support the lookup.
+ * Creates the hosts of one cluster, each with its own announcement cache.
  */
-function setup(old: readonly Signer[] = []) {
+function setup() {
   const net = new MemoryNet();
   const clock = testClock();
   const host = (who: Signer) => {
@@ -70,7 +69,6 @@ function setup(old: readonly Signer[] = []) {
       roster: () => view,
       direct: net.join(who.peerId).direct,
       announcer: { entry: (peer) => cache.get(peer) },
-      tags: { supports: (peer) => !old.some(({ peerId }) => peerId === peer) },
     });
     const roster = { view, self: who.peerId };
     const places = new Announcements({ kind, lookup: words, roster, clock });
@@ -155,10 +153,10 @@ describe('the latest announcement', () => {
   });
 
   it('needs a majority on the backend dht, unless the member itself responds', async () => {
-    const { host } = setup([dov, eve]);
+    const { host } = setup();
     const { open, hear: receive } = host(ada);
     receive(announcementOf(ben, 5));
-    for (const who of [cyd, dov, eve]) host(who);
+    host(cyd);
     await expect(open(ben, 'real')).rejects.toMatchObject({ code: 'NO_QUORUM' });
     host(ben).hear(announcementOf(ben, 6));
     expect(await open(ben, 'real')).toMatchObject({ holders: [ben.peerId], source: 'sync' });

@@ -10,7 +10,6 @@ import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
 import { WantList } from '../../../src/ucxl/versions/want-list.ts';
 import { VersionWriter } from '../../../src/ucxl/versions/writer.ts';
-import { allTagsSupported } from '../../support/world.ts';
 import type { DiskUser } from '../disk.ts';
 import type { Endpoint } from '../endpoint.ts';
 import type { Host } from './host.ts';
@@ -110,7 +109,6 @@ export class Process implements DiskUser {
       contents,
       wantList,
       direct,
-      tags: allTagsSupported,
       clock,
       log,
       isEnabled: () => true,

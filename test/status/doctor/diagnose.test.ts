@@ -56,6 +56,7 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
     running({ duplicateIdentities: ['peer2'], members: [away(2, 'refused'), member(3)] }),
     'identity-copied',
   ],
+  [running({ versionRefusals: ['n2 runs bzzz 0.2.0'] }), 'old-release'],
   [running({ standing: 'removed' }), 'removed'],
   [running({ ...late, refusal }), 'invitation'],
   [running({ members: [2, 3].map((i) => member(i, { aheadMs: 60_000 })) }), 'clock'],

@@ -1,7 +1,6 @@
 /** Tests the notes of `bzzz doctor`, and the search for the hosts that they name. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
-import { TAGS } from '../../../src/base/tags.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { sharedSettings } from '../../../src/config/shared.ts';
 import type { NodeFacts } from '../../../src/net/diagnostics/types.ts';
@@ -45,19 +44,16 @@ function notes(facts: Partial<NodeFacts>): readonly string[] {
 
 it('names the hosts that keep the election from resting, grouped by cause', async () => {
   const { settings, ...undisclosed } = await host(4, TIMEOUT);
-  const protocols = TAGS.slice(0, TAGS.indexOf('rest/1'));
   const restBlockers = blockers(await host(1, TIMEOUT), [
     await host(2, TIMEOUT),
     await host(3, { ...TIMEOUT, BZZZ_HEARTBEAT_INTERVAL: '50ms' }),
     undisclosed,
-    { ...(await host(5)), capabilities: { suites: [], protocols } },
     await host(6, { BZZZ_REPLICATION: '3' }),
   ]);
   expect(notes({ restBlockers })).toEqual([
     'fixed-timing: election.timeout is set on this host and n2',
     'fixed-timing: election.heartbeat_interval and election.timeout are set on n3',
     'fixed-timing: election.heartbeat_interval or election.timeout is set on n4',
-    'old-heartbeats: bzzz 0.2 or earlier runs on n5',
   ]);
 });
 

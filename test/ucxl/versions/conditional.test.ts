@@ -65,7 +65,7 @@ describe('conditional writes on the same version', () => {
   });
 
   it('write nothing without a majority of the voters', async () => {
-    const [lan, [a, b, c]] = (await start(3)) as [TestLan, [TestHost, TestHost, TestHost]];
+    const [lan, [a, b]] = (await start(3)) as [TestLan, [TestHost, TestHost, TestHost]];
     lan.cut = (from, to) => [from, to].includes(a.signer.peerId);
     await expect(putText(a, 'alone', { ifVersion: 0 })).rejects.toMatchObject({
       code: 'NO_QUORUM',
@@ -73,9 +73,6 @@ describe('conditional writes on the same version', () => {
     });
     expect(a.store.end).toBe(0);
     expect((await putText(b, 'two', { ifVersion: 0 })).version.seq).toBe(1);
-    lan.cut = () => false;
-    lan.legacy.add(b.signer.peerId).add(c.signer.peerId);
-    await expect(putText(a, 'old', { ifVersion: 0 })).rejects.toMatchObject({ code: 'NO_QUORUM' });
     const own = PAGE.replace('shared', selfAgent(a.signer.peerId));
     expect((await putText(a, 'own', { ifVersion: 0, at: own })).version.seq).toBe(1);
   });

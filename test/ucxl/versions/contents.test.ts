@@ -2,7 +2,7 @@
  * Tests how the contents of versions are replicated, deduplicated and limited by quota. Small
  * contents are stored on every host, and large ones as blocks. A *pin* is a content's CID.
  */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
 import { pause } from '../../../src/base/pause.ts';
@@ -116,15 +116,6 @@ describe('a small content', () => {
     expect(reader.store.puts).toEqual([]);
   });
 
-  it('is also stored as a DHT record while most members run a legacy release', async () => {
-    const lan = new TestLan();
-    const a = await lan.add('a');
-    for (const name of ['b', 'c']) lan.legacy.add((await lan.add(name)).signer.peerId);
-    const { store, versions, resolver } = resolverOf(lan, a);
-    await lan.runUntilSettled(versions.put(resolver, PAGE, utf8Bytes('text'), {}));
-    expect(store.puts.map(({ key }) => key)).toEqual([`m/${pinOf('text')}`]);
-  });
-
   it('is read from a peer if this host lacks it', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b', { maxContentBytes: 0 })];
@@ -202,13 +193,16 @@ describe('a retried request', () => {
   it('with different content is refused before that content is replicated', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
-    for (const name of ['b', 'c']) lan.legacy.add((await lan.add(name)).signer.peerId);
-    const { store, versions, resolver } = resolverOf(lan, a);
+    const { versions, resolver } = resolverOf(lan, a);
+    const storeContent = vi.spyOn(resolver, 'storeContent');
     const put = (text: string) =>
       lan.runUntilSettled(versions.put(resolver, PAGE, utf8Bytes(text), { request }));
     await put('text');
     expect((await errorOf(() => put('other'))).code).toBe('CONFLICT');
-    expect(store.puts.map(({ key }) => key)).toEqual([`m/${pinOf('text')}`]);
+    expect(storeContent.mock.settledResults.map(({ type }) => type)).toEqual([
+      'fulfilled',
+      'rejected',
+    ]);
   });
 });
 

@@ -148,25 +148,20 @@ it('a disconnect causes a sync with at most four hosts', async () => {
   expect(asked.size).toBe(4);
 });
 
-it.each(['requests fail', 'feature tags are missing'])(
-  'a host catches up within seconds if %s at first',
-  async (fault) => {
-    const lan = new TestLan();
-    const author = await lan.add('a');
-    await putText(author, 'text');
-    const late = await lan.add('b');
-    if (fault === 'requests fail') lan.cut = (_from, _to, topic) => topic !== undefined;
-    else lan.legacy.add(author.signer.peerId);
-    late.exchange.start();
-    await passTime(lan, 7_000);
-    expect(late.store.end).toBe(0);
-    lan.cut = () => false;
-    lan.legacy.clear();
-    await passTime(lan, 10_000);
-    await late.exchange.stop();
-    expect(late.store.end).toBe(1);
-  },
-);
+it('a host catches up within seconds if requests fail at first', async () => {
+  const lan = new TestLan();
+  const author = await lan.add('a');
+  await putText(author, 'text');
+  const late = await lan.add('b');
+  lan.cut = (_from, _to, topic) => topic !== undefined;
+  late.exchange.start();
+  await passTime(lan, 7_000);
+  expect(late.store.end).toBe(0);
+  lan.cut = () => false;
+  await passTime(lan, 10_000);
+  await late.exchange.stop();
+  expect(late.store.end).toBe(1);
+});
 
 it('versions replicate over a slow link', async () => {
   const lan = new TestLan();
@@ -244,19 +239,6 @@ describe('a host', () => {
     lan.cut = (from, to) => [from, to].includes(c.signer.peerId);
     a.exchange.start();
     await follow(a, b);
-    expect(isStale()).toBe(true);
-    lan.clock.advance(5_000);
-    expect(isStale()).toBe(false);
-    await a.exchange.stop();
-  });
-
-  it('is not stale if its peers run a legacy release', async () => {
-    const lan = new TestLan();
-    const [a, b] = [await lan.add('a'), await lan.add('b')];
-    lan.legacy.add(b.signer.peerId);
-    const isStale = staleness(lan, a);
-    a.exchange.start();
-    // The peer's feature tags may not have arrived yet.
     expect(isStale()).toBe(true);
     lan.clock.advance(5_000);
     expect(isStale()).toBe(false);

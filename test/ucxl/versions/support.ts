@@ -99,8 +99,6 @@ export class TestLan {
   voters: (self?: PeerId) => readonly PeerId[] = () => [...this.#members].sort();
   /** Delays each request and each response. */
   latency: (to: PeerId) => Promise<void> = async () => {};
-  /** Hosts that run a release without versions. */
-  readonly legacy = new Set<PeerId>();
   /** Identities that are not in the roster. */
   readonly nonMembers = new Set<PeerId>();
   #starts = 0;
@@ -151,7 +149,6 @@ export class TestLan {
       contents,
       wantList,
       clock: this.clock,
-      tags: { supports: (peer) => !this.legacy.has(peer) },
       signer,
       log: quietLogger,
       isEnabled,

@@ -119,20 +119,6 @@ describe('a new host', () => {
   });
 });
 
-it('voters reach agreement in a cluster with legacy members', async () => {
-  const lan = new TestLan();
-  for (const name of 'abcde') await lan.add(name);
-  const [a, , ...old] = lan.hosts as [TestHost, ...TestHost[]];
-  for (const { signer } of old) lan.legacy.add(signer.peerId);
-  for (const { exchange } of lan.hosts) exchange.start();
-  lan.clock.advance(5_000);
-  await expect(putText(a, 'text', { ifVersion: 0 })).rejects.toMatchObject({
-    code: 'NO_QUORUM',
-    details: { agreed: 2, need: 3 },
-  });
-  for (const { exchange } of lan.hosts) await exchange.stop();
-});
-
 it('a restored voter abstains, even on its own writes', async () => {
   const lan = new TestLan();
   const restored = await lan.add('restored', { mustAbstain: () => true });
