@@ -47,10 +47,10 @@ it('kad-dht does not refresh buckets', async () => {
   expect(refreshes).not.toHaveBeenCalled();
 });
 
-it('adds a member whose identify failed on an inbound connection', async () => {
+it('adds a member whose identify left no address in the peer store', async () => {
   const ada = await lab.start('ada', chain);
   const { dht, identify } = ada.network.host.services;
-  const identified = vi.spyOn(identify, 'identify').mockRejectedValue(new Error('timed out'));
+  const identified = vi.spyOn(identify, 'identify').mockResolvedValue({} as never);
   const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
   // A host's provider record lists its addresses, but a host that started earlier has sent it.
   vi.spyOn(ben.network.host.services.dht, 'provide').mockImplementation(async function* () {});

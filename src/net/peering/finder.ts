@@ -31,7 +31,7 @@ export const routingTableOf = (dht: KadDHT): RoutingTable =>
  * up to 64 buckets of 20.
  *
  * kad-dht itself ignores a new connection unless the peer store has an address for the peer. An
- * inbound connection leaves none there if identify times out.
+ * inbound connection leaves none there until identify has reported one.
  */
 export function addMissingContacts(dht: KadDHT, members: readonly PeerId[]): void {
   const table = routingTableOf(dht);
