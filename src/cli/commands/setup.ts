@@ -24,7 +24,7 @@ import { namesOrIds, nameWithId } from '../terminal/host-names.ts';
 import { parseInteger, readStdin } from '../terminal/input.ts';
 import { confirmOverwrite, type ExistingFile } from '../terminal/output-file.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
-import { fields, table } from '../terminal/text.ts';
+import { fields, table, visible } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
 import { printNextStep } from './next-step.ts';
 import { leavePrompt } from './prompts.ts';
@@ -107,7 +107,7 @@ async function join(context: Context, given: string): Promise<void> {
   let isAdmitted = isMember;
   if (daemon !== undefined && running === null) {
     isAdmitted = await waitForAdmission(daemon, context.signal, (text) =>
-      context.inform(`warning: ${text}`),
+      context.io.err.write(`warning: ${visible(text)}\n`),
     );
     const { cluster } = joined;
     const later = `no host in cluster ${cluster} has admitted this host yet; the daemon will keep trying`;
