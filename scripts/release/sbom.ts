@@ -18,7 +18,7 @@ import { root } from '../root.ts';
 type Delivery = 'bundled' | 'included' | 'installed-by-npm';
 type Named = Pick<Installed, 'name' | 'version'>;
 
-export interface Component extends Named {
+interface Component extends Named {
   readonly type: 'application' | 'library' | 'platform';
   readonly 'bom-ref': string;
   readonly purl: string;

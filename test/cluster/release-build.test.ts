@@ -81,12 +81,13 @@ describe.skipIf(isMissing('dpkg-deb'))('a release', () => {
   );
 
   it.each([DEBIAN, NPM])('lists the dependencies whose code is in the bundles of %s', (file) => {
-    // The bundler marks each module with a comment, except in the minified web UI.
-    const tar = file === DEBIAN ? `dpkg-deb --fsys-tarfile ${file}` : `zcat ${file}`;
-    const marked = packagesIn(shell(`${tar} | grep -a '^//#region .*node_modules/'`));
-    expect(marked).toContain('libp2p');
-    expect(listed(file, 'bundled')).toEqual(expect.arrayContaining([...marked, 'preact']));
-    expect(listed(file, 'bundled')).not.toContain('level');
+    const manifest = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8'));
+    const bundled = listed(file, 'bundled');
+    const others = Object.keys(manifest.dependencies).filter((name) => !bundled.includes(name));
+    expect(new Set(others)).toEqual(new Set(manifest.unbundled));
+    // An indirect dependency, and a development dependency that is part of the web UI.
+    expect(bundled).toEqual(expect.arrayContaining(['cborg', 'preact']));
+    expect(bundled).not.toContain('vitest');
   });
 
   it('lists the unbundled dependencies and the runtime', () => {
