@@ -92,7 +92,7 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
     snippet: '[consent.by, consent]',
     replacement: '[consent, consent]',
     expects: 'ROLLBACK',
-    seed: 14,
+    seed: 129,
   },
   {
     name: 'the authors of statements are not checked',
