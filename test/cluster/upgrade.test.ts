@@ -173,7 +173,7 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
         true,
       );
       for (const [name, ciphertext] of ciphertexts) {
-        const decrypted = await post(node, `/v1/keys/${name}/decrypt`, { ciphertext });
+        const decrypted = await post(node, '/v1/decrypt', { ciphertext });
         expect(decrypted, `${name} on ${node.name}`).toMatchObject({ plaintext: btoa(name) });
       }
       const address = `ucxl://shared:notes@lab:handbook/${messages}.md`;
