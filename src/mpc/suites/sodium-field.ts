@@ -1,6 +1,9 @@
 /**
  * The scalar field of edwards25519 and ristretto255, which have the same order. It runs in
  * libsodium's WebAssembly build, because the native addon exports no product of scalars.
+ *
+ * The wrapper copies operands and results to its WebAssembly memory and frees them without erasing
+ * them, so they remain there until later calls reuse that memory.
  * @module
  */
 import sodium from 'libsodium-wrappers-sumo';

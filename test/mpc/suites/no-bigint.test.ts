@@ -28,10 +28,14 @@ import { testRandom } from '../../support/world.ts';
 import { Hosts, randomKey, randomScalar, runRound } from '../protocols/sign/dkls/parties.ts';
 import { makeKey, systemRandom } from './keys.ts';
 
-/** Runs `work`, and records the BigInts that it creates and the bytes that it gives to an arena. */
+/**
+ * Runs `work`, and records the BigInts that it creates and the bytes that it gives to an arena.
+ * Fails unless `work` has erased those bytes when it returns.
+ */
 function observe<T>(work: () => T) {
   const converted: bigint[] = [];
   const owned: Uint8Array[] = [];
+  const buffers: Uint8Array[] = [];
   const [original, { own }] = [BigInt, ScalarArena.prototype];
   globalThis.BigInt = new Proxy(original, {
     apply(target, _, [value]) {
@@ -41,10 +45,16 @@ function observe<T>(work: () => T) {
   });
   ScalarArena.prototype.own = function (secret) {
     owned.push(new Uint8Array(secret));
+    buffers.push(secret);
     return own.call(this, secret);
   };
   try {
-    return { result: work(), converted, owned };
+    const result = work();
+    expect(
+      buffers.filter((bytes) => !isZero(bytes)),
+      'secrets that were not erased',
+    ).toEqual([]);
+    return { result, converted, owned };
   } finally {
     globalThis.BigInt = original;
     ScalarArena.prototype.own = own;

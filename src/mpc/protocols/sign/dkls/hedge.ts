@@ -1,10 +1,13 @@
 /**
- * Hedged randomness, as for FROST's nonces (RFC 9591 §4.1). If the random generator is predictable
- * or repeats, the output is still secret and differs between attempts. Two signatures with the same
- * nonce would reveal the private key.
+ * Hedged randomness, as for FROST's nonces (RFC 9591 §4.1). Even if the random generator is
+ * predictable or repeats, nonces differ between attempts and cannot be computed from public data.
+ * Published signatures therefore do not reveal the private key.
  *
- * It does not protect a signer that runs the same attempt twice with the same random bytes, which
- * can happen after a memory snapshot is resumed.
+ * It does not protect the share from another signer in these cases:
+ * - The generator was predictable when the OT setup was created. Setups are not hedged, and a peer
+ *   that knows Δ can compute both inputs of a multiplication.
+ * - The same attempt runs twice with the same random bytes, which can happen after a memory
+ *   snapshot is resumed.
  * @module
  */
 import { createHash } from 'node:crypto';

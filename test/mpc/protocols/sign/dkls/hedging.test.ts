@@ -1,4 +1,4 @@
-/** A signer's secrets must stay fresh and private if its random generator fails (rule 20). */
+/** A signer's draws must differ between attempts even if its random generator fails (rule 20). */
 import { describe, expect, it } from 'vitest';
 import { toHex } from '../../../../../src/base/bytes.ts';
 import type { Random } from '../../../../../src/base/ports.ts';
