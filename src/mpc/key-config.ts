@@ -32,7 +32,7 @@ export const limits = z.strictObject({
   messageBytes: messageBytes(LIMITS.largeMessageBytes),
   perMinute,
 });
-/** Signing limits in version 1 key generation proposals, which the first release can read. */
+/** Signing limits in version 1 key generation proposals. */
 export const limitsV1 = z.strictObject({
   messageBytes: messageBytes(LIMITS.signMessageBytes),
   perMinute,

@@ -1,4 +1,4 @@
-/** Builds certificates as self-contained chains, the way a host without the tag `keys/3` does. */
+/** Builds certificates as self-contained chains, without comparing them with a host's state. */
 import type { ClusterId } from '../../src/base/brands.ts';
 import { verifyCertificate } from '../../src/mpc/certificate/certificate.ts';
 import type { AgreedChange } from '../../src/mpc/certificate/consents.ts';

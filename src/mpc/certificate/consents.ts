@@ -12,7 +12,7 @@
  *
  * A consent refers to the configuration and not to the current shares, so a refresh does not
  * invalidate it. A dealer's signature on the result of a reshare cannot replace a consent, because
- * hosts that run the first release sign that result without asking their operator.
+ * version 0.1 signed such results without asking the operator, and those signatures remain valid.
  * @module
  */
 import { z } from 'zod';

@@ -159,7 +159,7 @@ describe('in the record store', () => {
     expect(traces()?.merge(suffix(), long, short)).toEqual(long);
   });
 
-  it('an event record is charged to its author, is evictable and needs the sessions/1 tag', () => {
+  it('an event record is charged to its author and is evictable', () => {
     const value = stored(ada, 3);
     traces()?.validate(suffix(), value);
     // Use a copy, as if the record had been read from disk.
