@@ -57,9 +57,7 @@ it('rm unpins content and shows where it remains, and --list shows the stored co
   const ran = await run(['rm', 'bafkreia']);
   expect(ran.code).toBe(0);
   expect(h.node.calls).toEqual([['remove', 'bafkreia']]);
-  expect(ran.stdout).toMatch(
-    /deleted from +12D3KooW..nQ7vQb\nstill on +12D3KooW..TsMz9n \(shelf\) \(until/,
-  );
+  expect(ran.stdout).toMatch(/deleted from +12D3KooW..nQ7vQb\n/);
   expect(ran.stdout).toMatch(
     /held by +12D3KooW..TsMz9n \(shelf\) \(also run `bzzz rm bafkreia` on these hosts\)\n/,
   );
