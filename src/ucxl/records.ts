@@ -206,8 +206,7 @@ function openSigned(
 }
 
 /** Decodes a trace without verifying it. @throws BAD_MESSAGE. */
-export const decodeTrace = (value: Uint8Array) =>
-  decode('record', traceSchema, value, STORED_BYTES.trace);
+const decodeTrace = (value: Uint8Array) => decode('record', traceSchema, value, STORED_BYTES.trace);
 
 /**
  * Returns the body of a valid head record, and the order that decides which value is newer.

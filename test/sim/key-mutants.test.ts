@@ -1,9 +1,9 @@
 /**
- * Mutation test of the key simulator. It must find the known bugs in release 7c34aee0, and every
+ * Mutation test of the key simulator. It must find the known bugs in release 0.2.0, and every
  * fault that keys/mutants.ts plants in the validation of key histories.
  */
 import { describe, expect, it } from 'vitest';
-import { oldReleaseMissing } from '../support/old-release.ts';
+import { oldReleaseMissing, RELEASES } from '../support/old-release.ts';
 import { KEY_MUTANTS } from './keys/mutants.ts';
 import { runMutant, type Search } from './mutate.ts';
 import type { Invariant } from './violation.ts';
@@ -13,10 +13,10 @@ function expectFound(expected: Invariant, search: Omit<Search, 'flags'>): void {
   expect(violation?.split(':')[0], output.slice(0, 2_000)).toBe(expected);
 }
 
-const missing = oldReleaseMissing('7c34aee0');
-if (missing !== undefined) console.warn(`skipping the flaws of release 7c34aee0: ${missing}`);
+const missing = oldReleaseMissing(RELEASES['0.2.0']);
+if (missing !== undefined) console.warn(`skipping the flaws of release 0.2.0: ${missing}`);
 
-describe.skipIf(missing !== undefined)('in release 7c34aee0, the simulator finds that', () => {
+describe.skipIf(missing !== undefined)('in release 0.2.0, the simulator finds that', () => {
   it.each<[string, Invariant, number]>([
     ['the link of a reshare alone drops agreed changes', 'ROLLBACK_IN_RESHARE', 166],
     ['links that fill the record drop agreed changes', 'ROLLBACK_WHEN_FULL', 242],

@@ -205,7 +205,7 @@ export class Checker {
     }
   }
 
-  /** Classifies the ways in which release 7c34aee0 lost agreed changes. */
+  /** Classifies the ways in which release 0.2.0 lost agreed changes. */
   #rollback(before: View | undefined, after: View, { certificate }: Evidence, isForged: boolean) {
     if (before === undefined || certificate === undefined) return 'ROLLBACK';
     const keepsHolders = sameHolders(after.link, before.link);

@@ -57,7 +57,7 @@ export const WRAPPERS = {
   },
 };
 
-/** The names that release 7c34aee0 has for some of these functions. */
+/** The names that release 0.2.0 has for some of these functions. */
 const RELEASE_NAMES: Readonly<Record<string, string>> = { decodeChange: 'openChange' };
 
 registerHooks({

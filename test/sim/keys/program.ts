@@ -1,6 +1,6 @@
 /**
  * The interface between the key simulator and the code under test: the keyring and share store of
- * either the current code or release 7c34aee0.
+ * either the current code or release 0.2.0.
  */
 import type { KeyId, PeerId } from '../../../src/base/brands.ts';
 import type { Clock, KeyValue, Random } from '../../../src/base/ports.ts';
@@ -57,7 +57,7 @@ export interface Program {
 
 export interface Version {
   /**
-   * Whether this is release 7c34aee0. That release allows one open session per epoch, and is
+   * Whether this is release 0.2.0. That release allows one open session per epoch, and is
    * checked only against the invariants that it promised.
    */
   readonly isRelease: boolean;

@@ -1,5 +1,5 @@
 /**
- * Runs the key simulator against release 7c34aee0. See `runCommand` in ../seeds.ts for the options.
+ * Runs the key simulator against release 0.2.0. See `runCommand` in ../seeds.ts for the options.
  */
 import './hooks.ts';
 import { runCommand } from '../seeds.ts';
