@@ -60,6 +60,18 @@ it.each([
   expect([refreshed.epoch, refreshed.commitmentRound, committers()]).toEqual([1, true, 0]);
 });
 
+it('is still reported after refreshes have compacted the certificate', async () => {
+  await start(() => 'yes');
+  await create();
+  await keyEverywhere(cluster);
+  const views = () => cluster.nodes.slice(0, 3).map(({ party }) => party.key('vault'));
+  for (let epoch = 1; epoch <= 3; epoch++) {
+    await cluster.node(0).party.changeKey({ key: 'vault' }, forever());
+    await until('the refresh', () => views().every((key) => key.epoch === epoch));
+  }
+  expect(views().map((key) => key.commitmentRound)).toEqual([true, true, true]);
+});
+
 it.each(['no', 'unknown'] as const)(
   'follows the proposal if the holders see support: %s',
   async (support) => {
