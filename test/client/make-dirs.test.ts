@@ -11,10 +11,13 @@ beforeAll(async () => {
 });
 afterAll(() => rm(home, { recursive: true }));
 
-it('creates a directory with its parents, and returns the topmost new one', async () => {
-  expect(await makeDirs(join(home, 'a/b/c'), 0o700)).toBe(join(home, 'a'));
-  expect((await stat(join(home, 'a/b/c'))).mode & 0o777).toBe(0o700);
-  expect(await makeDirs(join(home, 'a/b'), 0o700)).toBeUndefined();
+it('creates a directory with its parents under any umask, and leaves an existing one', async () => {
+  const before = process.umask(0o777);
+  await makeDirs(join(home, 'a/b/c'), 0o700).finally(() => process.umask(before));
+  await makeDirs(join(home, 'a/b'), 0o755);
+  for (const dir of ['a', 'a/b', 'a/b/c']) {
+    expect((await stat(join(home, dir))).mode & 0o777).toBe(0o700);
+  }
 });
 
 it('fails instead of looping under /proc, and fails on an existing file', async () => {

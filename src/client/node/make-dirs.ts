@@ -3,31 +3,38 @@
  * that report ENOENT for names that cannot be created, such as /proc and automounted directories.
  * @module
  */
-import { mkdir, stat } from 'node:fs/promises';
+import { chmod, mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { systemCode } from '../../base/errors.ts';
 
 /**
- * @param mode the mode of each new directory, before the umask.
- * @returns the topmost directory that was created, or undefined if `dir` already existed.
+ * @param mode the mode of each new directory, regardless of the umask.
  * @throws the system's error.
  */
-export async function makeDirs(dir: string, mode: number): Promise<string | undefined> {
+export async function makeDirs(dir: string, mode: number): Promise<void> {
   try {
-    await mkdir(dir, { mode });
-    return dir;
+    await makeDir(dir, mode);
   } catch (thrown) {
     const parent = dirname(dir);
-    if (systemCode(thrown) !== 'ENOENT' || parent === dir) {
-      const info = await stat(dir).catch(() => undefined);
-      if (info?.isDirectory() === true) return undefined;
-      throw thrown;
-    }
-    const first = await makeDirs(parent, mode);
+    if (systemCode(thrown) !== 'ENOENT' || parent === dir) throw thrown;
+    await makeDirs(parent, mode);
     // The parent exists now, so a second ENOENT is final.
-    await mkdir(dir, { mode }).catch((again: unknown) => {
-      if (systemCode(again) !== 'EEXIST') throw again;
-    });
-    return first ?? dir;
+    await makeDir(dir, mode);
   }
+}
+
+/** Leaves an existing directory unchanged. */
+async function makeDir(dir: string, mode: number): Promise<void> {
+  try {
+    await mkdir(dir, { mode });
+  } catch (thrown) {
+    // If the path cannot be examined either, the first error is the one to report.
+    const info = await stat(dir).catch(() => undefined);
+    if (info?.isDirectory() === true) return;
+    throw thrown;
+  }
+  await chmod(dir, mode).catch((thrown: unknown) => {
+    // Some file systems have no modes. Callers that depend on the mode check it.
+    if (!['EPERM', 'ENOTSUP'].includes(systemCode(thrown))) throw thrown;
+  });
 }

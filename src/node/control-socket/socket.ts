@@ -64,7 +64,7 @@ async function claimSocketPath(socketAddress: SocketAddress): Promise<void> {
   const { path, access } = socketAddress;
   checkLength(socketAddress);
   try {
-    await makeDir(resolve(dirname(path)), Number.parseInt(ACCESS[access].dir, 8));
+    await makeDirs(resolve(dirname(path)), Number.parseInt(ACCESS[access].dir, 8));
   } catch (thrown) {
     throw toBzzzError(thrown, 'DISK_FAILED');
   }
@@ -75,13 +75,6 @@ async function claimSocketPath(socketAddress: SocketAddress): Promise<void> {
     });
   }
   await unlink(path);
-}
-
-/** Creates a directory and any missing parents with this mode, regardless of the umask. */
-async function makeDir(dir: string, mode: number): Promise<void> {
-  const first = await makeDirs(dir, mode);
-  if (first === undefined) return;
-  for (let made = dir; made.startsWith(first); made = dirname(made)) await chmod(made, mode);
 }
 
 /**
