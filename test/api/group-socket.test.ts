@@ -77,7 +77,7 @@ it("admits members of the group, unlike the owner's socket", async ({ skip }) =>
   await chmod(join(directory, 'run'), 0o755);
   const gid = process.getgid?.() ?? 0;
   const probe = await askAs(65_534, gid, '/nowhere').catch((thrown: Error) => thrown.message);
-  if (probe !== 'ENOENT') {
+  if (process.getuid?.() !== 0 || probe !== 'ENOENT') {
     console.warn(`skipped: this user cannot run Node as another one: ${probe}`);
     skip();
   }

@@ -1,5 +1,5 @@
 /** Runs the HTTP front end on a temporary unix socket, in front of a fake node. */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { chmod, mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -37,6 +37,8 @@ export class Harness {
 
   static async start(options: Partial<ControlOptions> = {}): Promise<Harness> {
     const harness = new Harness(await mkdtemp(join(tmpdir(), 'bzzz-ctl-')), options);
+    // Some tests set a umask that would make the directory unusable for anyone but root.
+    await chmod(harness.dir, 0o700);
     await harness.server.start();
     return harness;
   }

@@ -3,14 +3,24 @@
  * unchanged, both as a YAML file and as shell exports.
  */
 import { execFileSync } from 'node:child_process';
-import { resolve } from 'node:path';
-import { expect, it } from 'vitest';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
 import { loadPeers } from '../../bootstrap/loader.ts';
 import type { EffectiveConfig } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { quietLogger } from '../support/world.ts';
 
 const documented = (name: string): string => resolve(import.meta.dirname, 'documented', name);
+
+/** A group-writable file is refused, and the modes in a checkout depend on the umask. */
+function privateCopy(name: string): string {
+  const dir = mkdtempSync(join(tmpdir(), 'bzzz-documented-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  writeFileSync(join(dir, name), readFileSync(documented(name)), { mode: 0o600 });
+  return join(dir, name);
+}
 
 /** The environment of a clean shell after it has sourced the exports. */
 function exported(): Record<string, string> {
@@ -32,7 +42,7 @@ const EVERYWHERE = {
 };
 
 it.each([
-  ['file', async () => ({ BZZZ_CONFIG: documented('hybrid.yaml') }), 'hybrid'],
+  ['file', async () => ({ BZZZ_CONFIG: privateCopy('hybrid.yaml') }), 'hybrid'],
   ['shell exports', async () => exported(), 'mock'],
 ] as const)('the documented configuration loads from %s', async (_, env, resolverBackend) => {
   const effective = await load(await env());
