@@ -27,6 +27,8 @@ jobs:
           persist-credentials: false
       - name: Let root use the checkout
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Let tests keep their files in memory
+        run: mount -o remount,exec /dev/shm
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -29,11 +29,10 @@ const { values, positionals } = parseArgs({
 });
 const reports = positionals.map(read);
 const failed: Failure[] = reports.flatMap((report) => report.failed);
-// A step can fail although its tests pass, for example on a coverage threshold.
-if (failed.length === 0) {
-  for (const title of values['failed-step']) {
-    failed.push({ file: '.ci/run', title, message: 'the step failed; see its output above' });
-  }
+for (const title of values['failed-step']) {
+  // Count a step only if no test explains its failure, as with a coverage threshold.
+  if (failed.length > 0) print(`FAIL .ci/run > ${title}`);
+  else failed.push({ file: '.ci/run', title, message: 'the step failed; see its output above' });
 }
 
 const skipped: TestName[] = [];

@@ -8,10 +8,10 @@ import { UPGRADE_PATH } from '../../src/base/hints.ts';
 import type { RosterResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import {
+  commitOf,
   type OldRelease,
   oldReleaseMissing,
   openOldRelease,
-  RELEASES,
 } from '../support/old-release.ts';
 
 const statusOf = (node: TestNode) => node.get<StatusResponse>('/v1/status');
@@ -29,7 +29,7 @@ async function upgrade(node: TestNode): Promise<void> {
 }
 
 for (const version of ['0.1.0', '0.2.0'] as const) {
-  const missing = oldReleaseMissing(RELEASES[version]);
+  const missing = oldReleaseMissing(commitOf(version));
   if (missing !== undefined) console.warn(`skipped: refusal of release ${version}: ${missing}`);
 
   describe.skipIf(missing !== undefined)(`a host of release ${version}`, () => {
@@ -40,7 +40,7 @@ for (const version of ['0.1.0', '0.2.0'] as const) {
       (await cluster.founder.get<RosterResponse>('/v1/roster')).members.length;
 
     beforeAll(async () => {
-      old = openOldRelease(RELEASES[version]);
+      old = openOldRelease(commitOf(version));
       cluster = await Cluster.start(2, { BZZZ_AUTO_PROMOTE: 'false' }, undefined, old.program);
       await cluster.founder.json(['key', 'create', 'main', '--threshold', '2', '--parties', '2']);
     });

@@ -3,7 +3,7 @@
  * fault that keys/mutants.ts plants in the validation of key histories.
  */
 import { describe, expect, it } from 'vitest';
-import { oldReleaseMissing, RELEASES } from '../support/old-release.ts';
+import { commitOf, oldReleaseMissing } from '../support/old-release.ts';
 import { KEY_MUTANTS } from './keys/mutants.ts';
 import { runMutant, type Search } from './mutate.ts';
 import type { Invariant } from './violation.ts';
@@ -13,7 +13,7 @@ function expectFound(expected: Invariant, search: Omit<Search, 'flags'>): void {
   expect(violation?.split(':')[0], output.slice(0, 2_000)).toBe(expected);
 }
 
-const missing = oldReleaseMissing(RELEASES['0.2.0']);
+const missing = oldReleaseMissing(commitOf('0.2.0'));
 if (missing !== undefined) console.warn(`skipping the flaws of release 0.2.0: ${missing}`);
 
 describe.skipIf(missing !== undefined)('in release 0.2.0, the simulator finds that', () => {

@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Keystore, StoredShare } from '../../../src/mpc/keys/keystore.ts';
 import { reveal, Secret } from '../../../src/mpc/secret.ts';
-import { RELEASES } from '../../support/old-release.ts';
+import { commitOf } from '../../support/old-release.ts';
 import { quietLogger } from '../../support/world.ts';
 import { clusterId } from './ledger.ts';
 import { type Machine, openShares, type Program, TOYS, type Version } from './program.ts';
@@ -23,7 +23,7 @@ async function importRelease() {
   const root = mkdtempSync(join(tmpdir(), 'bzzz-keys-'));
   const load = (path: string) => import(pathToFileURL(join(root, 'src', path)).href);
   try {
-    const archive = execFileSync('git', ['archive', RELEASES['0.2.0'], 'src', 'package.json'], {
+    const archive = execFileSync('git', ['archive', commitOf('0.2.0'), 'src', 'package.json'], {
       cwd: projectRoot,
       maxBuffer: 64 * 1_048_576,
     });
