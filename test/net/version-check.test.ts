@@ -60,6 +60,18 @@ it('asks again if identify fails', async () => {
   expect(await verdict).toBeInstanceOf(BzzzError);
 });
 
+it('closes the connection of a peer that never identifies itself', async () => {
+  const { clock, identify, abort, connect } = setup('0.4.0');
+  identify.mockRejectedValue(new Error('timeout'));
+  const verdict = connect('x');
+  for (let seconds = 0; seconds < 60; seconds++) {
+    await sleep(0);
+    clock.advance(1_000);
+  }
+  expect(abort).toHaveBeenCalledOnce();
+  expect(await verdict).toBe('closed');
+});
+
 async function network() {
   const lab = new TestNetwork(await genesisOf('ada'));
   onTestFinished(() => lab.close());
