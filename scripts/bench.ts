@@ -1,6 +1,7 @@
 /** `npm run bench`: runs the benchmark bench/NAME.ts. */
-import { readFileSync } from 'node:fs';
+
 import { join } from 'node:path';
+import { topComment } from './program.ts';
 import { root } from './root.ts';
 import { choose, isHelp, runProgram, type Subcommands } from './subcommands.ts';
 
@@ -48,17 +49,8 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
   },
 };
 
-/** Returns the comment at the top of a program, which serves as its help. */
-function topComment(file: string): string {
-  const source = readFileSync(join(root, file), 'utf8');
-  return source
-    .slice('/**'.length, source.indexOf('*/'))
-    .replaceAll(/^ \* ?/gm, '')
-    .trim();
-}
-
 const [name, ...args] = process.argv.slice(2);
 choose(BENCHMARKS, name);
 const file = `bench/${name}.ts`;
-if (args.some(isHelp)) console.log(topComment(file));
+if (args.some(isHelp)) console.log(topComment(join(root, file)));
 else await runProgram(file, args);

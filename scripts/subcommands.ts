@@ -38,9 +38,16 @@ export async function runProgram(file: string, args: readonly string[]): Promise
   try {
     await import(pathToFileURL(path).href);
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    if (!String(code).startsWith('ERR_PARSE_ARGS_')) throw error;
-    console.error(`error: ${message}\nhint: add --help to list the options`);
-    process.exit(2);
+    exitOnUsageError(error);
+    throw error;
   }
+}
+
+/** Exits with code 2 if `parseArgs` threw the error. */
+export function exitOnUsageError(error: unknown): void {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (!String(code).startsWith('ERR_PARSE_ARGS_')) return;
+  const [problem] = message.split('. To specify a positional');
+  console.error(`error: ${problem}\nhint: add --help to list the options`);
+  process.exit(2);
 }

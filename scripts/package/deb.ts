@@ -12,6 +12,7 @@ import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { buildProgram } from '../../src/cli/run.ts';
 import { completionScript } from '../../src/cli/terminal/completion.ts';
+import { runMain } from '../program.ts';
 import { ageManualPage, gitManualPage, manualPage } from './manual.ts';
 import {
   bundledPackages,
@@ -30,15 +31,13 @@ const root = resolve(import.meta.dirname, '../..');
 const { values: options, positionals: wanted } = parseArgs({
   allowPositionals: true,
   options: {
+    help: { type: 'boolean', short: 'h' },
     all: { type: 'boolean', default: false },
     out: { type: 'string', default: join(root, 'build') },
     maintainer: { type: 'string', default: 'bzzz maintainers <root@localhost>' },
     uncompressed: { type: 'boolean', default: false },
   },
 });
-if (!/^[^<>\n]+ <[^<>@\s]+@[^<>@\s]+>$/.test(options.maintainer)) {
-  throw new Error(`--maintainer is "${options.maintainer}", but must be 'NAME <ADDRESS>'`);
-}
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const read = (name: string): string => readFileSync(join(root, name), 'utf8');
 const PROGRAM = 'usr/lib/bzzz';
@@ -189,16 +188,21 @@ async function build(architecture: string, cpu: string, scratch: string): Promis
   return file;
 }
 
-const chosen = targets();
-const scratch = mkdtempSync(join(tmpdir(), 'bzzz-deb-'));
-try {
-  progress('bundling the program');
-  execFileSync(process.execPath, [join(root, 'scripts/build.mjs')], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-  });
-  for (const [architecture, cpu] of chosen) {
-    process.stdout.write(`${await build(architecture, cpu, scratch)}\n`);
+await runMain(import.meta, async () => {
+  if (!/^[^<>\n]+ <[^<>@\s]+@[^<>@\s]+>$/.test(options.maintainer)) {
+    throw new Error(`--maintainer is "${options.maintainer}", but must be 'NAME <ADDRESS>'`);
   }
-} finally {
-  rmSync(scratch, { recursive: true, force: true });
-}
+  const chosen = targets();
+  const scratch = mkdtempSync(join(tmpdir(), 'bzzz-deb-'));
+  try {
+    progress('bundling the program');
+    execFileSync(process.execPath, [join(root, 'scripts/build.mjs')], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
+    for (const [architecture, cpu] of chosen) {
+      process.stdout.write(`${await build(architecture, cpu, scratch)}\n`);
+    }
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+});

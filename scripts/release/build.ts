@@ -20,8 +20,8 @@ import {
 import { dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { programVersion } from '../../src/system/version.ts';
+import { progress, runMain } from '../program.ts';
 import { root } from '../root.ts';
-import { progress, runMain } from './program.ts';
 import { sbomOf } from './sbom.ts';
 
 function build(name: string, program: string, args: readonly string[]): void {
@@ -59,7 +59,7 @@ function buildRelease(dir: string, debianOptions: readonly string[]): void {
   writeFileSync(join(dir, 'SHA256SUMS'), sums.join(''));
 }
 
-await runMain(() => {
+await runMain(import.meta, () => {
   const { values, positionals: architectures } = parseArgs({
     allowPositionals: true,
     options: {

@@ -15,7 +15,7 @@ import {
   SCRIPT_PROGRAMS,
 } from '../../test/support/archived-cluster.ts';
 import { until } from '../../test/support/cluster.ts';
-import { progress } from './program.ts';
+import { progress } from '../program.ts';
 
 /** The keys with signing rules, and their options for `bzzz key create`. */
 const RULED_KEYS: Readonly<Record<string, string>> = {

@@ -14,10 +14,10 @@ import { parseArgs } from 'node:util';
 import { toHex } from '../../src/base/bytes.ts';
 import { programVersion } from '../../src/system/version.ts';
 import { RECORDED, SAMPLES } from '../../test/compat/wire/samples.ts';
+import { progress, runMain } from '../program.ts';
 import { root } from '../root.ts';
 import { publicNames } from './contract.ts';
 import { recordData } from './data-archive.ts';
-import { progress, runMain } from './program.ts';
 import {
   COMPAT_DIR,
   RELEASE_LIST,
@@ -79,7 +79,7 @@ async function record(commit: string, dir: string, earlier: readonly Release[]):
   }
 }
 
-await runMain(() => {
+await runMain(import.meta, () => {
   const { out } = parseArgs({ options: { out: { type: 'string' } } }).values;
   if (out === undefined) return record(cleanCommit(), COMPAT_DIR, recordedReleases());
   if (out === '' || existsSync(out)) throw new Error(`--out must be a new folder, not "${out}"`);

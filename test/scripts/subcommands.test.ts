@@ -60,3 +60,17 @@ it('passes the options to a simulator, and rejects unknown ones', { timeout: 60_
     stderr: expect.stringMatching(/^error: .*--sedes/m),
   });
 });
+
+it('rejects an unknown invariant, which would hide every violation', async () => {
+  expect(await script('sim', 'election', '--seeds', '1', '--only', 'E1,NOPE')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('invalid --only "NOPE"'),
+  });
+});
+
+it('prints the help of the release script without building', async () => {
+  expect(await script('release/build', '--help')).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('--out DIR'),
+  });
+});

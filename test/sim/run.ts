@@ -9,6 +9,7 @@
  */
 import { parseArgs } from 'node:util';
 import { describeFailure, runSeeds, summary } from './campaign.ts';
+import { seedOptions } from './options.ts';
 import { runSeed } from './run-seed.ts';
 
 const { values } = parseArgs({
@@ -22,12 +23,7 @@ const { values } = parseArgs({
   },
 });
 
-const from = Number(values.from);
-const seeds = Number(values.seeds);
-if (!Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || seeds < 1) {
-  console.error('expected integers: --seeds N --from S');
-  process.exit(2);
-}
+const { from, seeds, only } = seedOptions(values);
 
 if (values.trace) {
   const result = runSeed(from, { trace: true, outcomes: values.outcomes });
@@ -37,7 +33,7 @@ const campaign = runSeeds({
   from,
   seeds,
   outcomes: values.outcomes,
-  only: values.only?.split(','),
+  only,
   keepGoing: values['keep-going'],
 });
 console.log(summary(campaign));

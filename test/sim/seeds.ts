@@ -1,5 +1,6 @@
 /** The seed loop and command line shared by the simulators that run whole services. */
 import { parseArgs } from 'node:util';
+import { seedOptions } from './options.ts';
 import type { Violation } from './violation.ts';
 
 /** The result of one seed. */
@@ -114,14 +115,8 @@ export async function runCommand<Stats extends Readonly<Record<keyof Stats, numb
       'keep-going': { type: 'boolean', default: false },
     },
   });
-  const from = Number(values.from);
-  const seeds = Number(values.seeds);
-  if (!Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || seeds < 1) {
-    console.error('expected integers: --seeds N --from S');
-    process.exit(2);
-  }
+  const { from, seeds, only } = seedOptions(values);
   if (values.trace) console.log((await simulator.runSeed(from, true)).lines.join('\n'));
-  const only = values.only?.split(',');
   const campaign = await runSeeds(simulator, {
     from,
     seeds,

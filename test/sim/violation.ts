@@ -2,52 +2,55 @@
  * The invariant violations that the simulators report. docs/reference/invariants.md defines the numbered ids.
  */
 
-export type Invariant =
-  | 'E1'
-  | 'E2'
-  | 'E3'
-  | 'E4'
-  | 'E5'
-  | 'E6'
-  | 'E7'
-  | 'E8'
+export const INVARIANTS = [
+  'E1',
+  'E2',
+  'E3',
+  'E4',
+  'E5',
+  'E6',
+  'E7',
+  'E8',
   /** The rules for a resting election, which rest-checker.ts lists. */
-  | 'REST'
-  | 'S1'
-  | 'S2'
-  | 'S3'
-  | 'S4'
-  | 'S5'
-  | 'S6'
-  | 'N1'
-  | 'N2'
+  'REST',
+  'S1',
+  'S2',
+  'S3',
+  'S4',
+  'S5',
+  'S6',
+  'N1',
+  'N2',
   /** The rules for the OT setups of ECDSA, which sessions/ecdsa/observer.ts lists. */
-  | 'OT'
-  | 'K1'
-  | 'K2'
-  | 'K4'
-  | 'A1'
-  | 'A2'
-  | 'A5'
-  | 'A8'
-  | 'A9'
+  'OT',
+  'K1',
+  'K2',
+  'K4',
+  'A1',
+  'A2',
+  'A5',
+  'A8',
+  'A9',
   /** Properties of a key's history, which the simulator in keys/ defines. */
-  | 'ROLLBACK'
-  | 'ROLLBACK_IN_RESHARE'
-  | 'ROLLBACK_WHEN_FULL'
-  | 'ROLLBACK_BY_REWRITE'
-  | 'EPOCH'
-  | 'FORGED'
-  | 'EXPIRY'
-  | 'GROWTH'
-  | 'DURABLE'
-  | 'ERASURE'
-  | 'SPLIT'
-  | 'DEALING'
-  | 'LIVENESS'
+  'ROLLBACK',
+  'ROLLBACK_IN_RESHARE',
+  'ROLLBACK_WHEN_FULL',
+  'ROLLBACK_BY_REWRITE',
+  'EPOCH',
+  'FORGED',
+  'EXPIRY',
+  'GROWTH',
+  'DURABLE',
+  'ERASURE',
+  'SPLIT',
+  'DEALING',
+  'LIVENESS',
   /** Every request gets exactly one response, and nothing throws. */
-  | 'ANSWER'
-  | 'LOOP';
+  'ANSWER',
+  'LOOP',
+] as const;
+
+export type Invariant = (typeof INVARIANTS)[number];
 
 /** Thrown at the first violation, because the rest of the run would be meaningless. */
 export class Violation extends Error {
