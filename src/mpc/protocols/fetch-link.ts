@@ -5,14 +5,14 @@
  */
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { ensureKey } from '../runtime/admit.ts';
+import { checkSender, ensureKey } from '../runtime/admit.ts';
 import type { RepairProposal, SignProposal } from '../types.ts';
 import type { ProtocolContext } from './context.ts';
 
 /**
  * Asks the sender of a proposal for its link.
  * @returns undefined for epoch 0, which has only one set of shares.
- * @throws BUSY if the sender does not report it; the errors of `ensureKey`.
+ * @throws BUSY if the sender does not report it; the errors of `ensureKey` and `checkSender`.
  */
 export async function fetchLink(
   from: PeerId,
@@ -21,6 +21,7 @@ export async function fetchLink(
 ): Promise<SessionId | undefined> {
   if (proposal.keyEpoch === 0) return undefined;
   const { key } = await ensureKey(from, proposal, context);
+  checkSender(from, proposal.proposer, key.parties);
   try {
     return await context.states.linkOf(key.keyId, from);
   } catch (thrown) {
