@@ -21,7 +21,7 @@ interface Shortage {
 }
 
 const START_HOLDERS_HINT =
-  'start the offline holders; `bzzz peers` shows which hosts are connected';
+  'start the offline holders, or run `bzzz doctor` to find out why they are not connected';
 const REINVITE_HOLDERS_HINT =
   'invite the removed hosts again and rejoin them with their original data directories, which contain the shares';
 

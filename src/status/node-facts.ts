@@ -66,6 +66,7 @@ async function memberFacts(node: Node, peer: PeerStatus): Promise<MemberFacts> {
     ...(name === undefined ? {} : { givenName: name }),
     isVoter: roster.view.voters.includes(peerId),
     isConnected: connected,
+    ...(network.versions.isRefused(peerId) && { isTooOld: true }),
     isDetour: network.peering.relayed().includes(peerId),
     version: announcement?.version ?? null,
     aheadMs: network.clockSkew.offsetsMs().get(peerId) ?? null,

@@ -28,6 +28,7 @@ export function riskFacts(node: Node): RiskFacts {
     name: shortNameOf(names, peerId),
     isSelf: peerId === roster.self,
     isVoter: roster.view.voters.includes(peerId),
+    isTooOld: network.versions.isRefused(peerId),
     hasOlderDisk: olderDisks.includes(peerId),
   });
   const self: RiskHost = {

@@ -23,6 +23,8 @@ export interface RiskHost {
   readonly isSelf: boolean;
   readonly isVoter: boolean;
   readonly isDown: boolean;
+  /** Whether the host is refused because its release is too old, which has its own warning. */
+  readonly isTooOld: boolean;
   /** Set while the host abstains from elections after a restore. */
   readonly restored: RestoreStage | undefined;
   /**
@@ -64,7 +66,7 @@ const ignoreCommand = ({ ignored }: RiskFacts, id: IgnorableWarning): string =>
   `\`bzzz config set node.ignore_warnings ${[...ignored, id].join(',')}\``;
 
 function downHosts({ hosts }: RiskFacts): readonly Risk[] {
-  const down = hosts.filter(({ isDown }) => isDown);
+  const down = hosts.filter(({ isDown, isTooOld }) => isDown && !isTooOld);
   if (down.length === 0) return [];
   const [verb, daemon] = down.length === 1 ? ['is', 'its daemon'] : ['are', 'their daemons'];
   return [
@@ -166,8 +168,11 @@ function restoreHolders(keys: readonly KeyAvailability[], { hosts }: RiskFacts):
     return hosts.filter(({ peerId }) => ids.has(peerId));
   };
   const members = new Set(hosts.map(({ peerId }) => peerId));
-  const [away, unready] = [hostsThatAre('away'), hostsThatAre('not ready')];
+  const away = hostsThatAre('away').filter(({ isTooOld }) => !isTooOld);
+  const tooOld = hostsThatAre('away').filter(({ isTooOld }) => isTooOld);
+  const unready = hostsThatAre('not ready');
   const steps: string[] = [];
+  if (tooOld.length > 0) steps.push(`upgrade ${listNames(tooOld)}`);
   if (away.length > 0) steps.push(`bring ${listNames(away)} back online`);
   if (unready.length > 0) steps.push(`run \`bzzz doctor\` on ${listNames(unready)} (not ready)`);
   if (hostsThatAre('no share').length > 0) steps.push('repair the key share on this host');

@@ -66,6 +66,12 @@ for (const version of ['0.1.0', '0.2.0'] as const) {
       await upgrade(founder);
       const warning = await until('a warning', async () => (await refusalsOn(founder))[0]);
       expect(warning).toContain(`n2 ${refusal}`);
+      const status = await until('the key is reported', async () => {
+        const now = await statusOf(founder);
+        return now.warnings.includes('key main cannot sign: upgrade n2') && now;
+      });
+      expect(status.warnings.join()).not.toContain('n2 is offline');
+      expect(status.versions).toEqual({ [version]: 1, [status.version]: 1 });
       const { stdout } = await founder.cli(['doctor', '--json']);
       const { findings } = JSON.parse(stdout);
       expect(findings).toContainEqual(expect.objectContaining({ id: 'old-release' }));

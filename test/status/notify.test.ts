@@ -30,6 +30,7 @@ describe('outages', () => {
       const facts = {
         hosts: NAMES.map((name) => ({
           ...{ peerId: name, name, isSelf: name === self, isDown: down.includes(name) },
+          isTooOld: false,
           ...{ isVoter: true, restored: undefined, hasOlderDisk: false, backup: undefined },
         })),
         keys: availability(keys, self, new Map(up.map((name) => [name, 'signs']))).keys,

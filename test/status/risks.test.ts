@@ -38,6 +38,7 @@ function risks({ hosts: changes = {}, notReady = [], keys = [], ...rest }: Situa
       isVoter: true,
       isDown: false,
       restored: undefined,
+      isTooOld: false,
       hasOlderDisk: false,
       backup: undefined,
       ...changes[name],

@@ -93,12 +93,13 @@ function nodeStatus(context: NodeContext): s.StatusResponse {
   };
 }
 
-/** Counts hosts by software version. Hosts that have not announced their version are left out. */
+/** Counts hosts by software version. Hosts whose version is unknown are left out. */
 function countVersions({ network, roster, deps }: Node): Readonly<Record<string, number>> {
   const counts = new Map([[deps.version, 1]]);
   for (const { peerId, announcement } of network.peers()) {
-    if (announcement === undefined || !roster.view.members.has(peerId)) continue;
-    counts.set(announcement.version, (counts.get(announcement.version) ?? 0) + 1);
+    const version = network.versions.refusedVersion(peerId) ?? announcement?.version;
+    if (version === undefined || !roster.view.members.has(peerId)) continue;
+    counts.set(version, (counts.get(version) ?? 0) + 1);
   }
   return Object.fromEntries([...counts].sort(([a], [b]) => compareText(a, b)));
 }

@@ -115,6 +115,8 @@ export interface MemberFacts {
   readonly peerId: string;
   readonly isVoter: boolean;
   readonly isConnected: boolean;
+  /** Set if the member is refused because its release is too old. */
+  readonly isTooOld?: true;
   /** Whether all connections to the member are relayed through a third member. */
   readonly isDetour: boolean;
   readonly rttMs: number | null;

@@ -78,7 +78,7 @@ export const IDENTITY_RULES: readonly Rule[] = [
   {
     id: 'old-release',
     level: 'error',
-    explains: ['not-admitted', 'cut-off', 'no-majority', 'member-away', 'no-multicast'],
+    explains: ['not-admitted', 'cut-off', 'no-multicast'],
     find: nodeRule(({ versionRefusals = [] }) =>
       versionRefusals.map((text) => ({ text, remedy: UPGRADE_PATH })),
     ),

@@ -239,7 +239,10 @@ export const NETWORK_RULES: readonly Rule[] = [
     find: nodeRule((node) => {
       if (!lacksMajority(node)) return NONE;
       const { count, away } = votersOf(node);
-      const each = away.map(({ name, there }) => `${name} (${reasonOf(there)})`);
+      const each = away.map(
+        ({ name, there, isTooOld }) =>
+          `${name} (${isTooOld ? 'must be upgraded' : reasonOf(there)})`,
+      );
       const text = `${away.length} of ${count} voters are offline, so hosts cannot join or leave`;
       const remedy = 'start the daemons on the offline voters (see `bzzz roster`)';
       return advise(`${text}: ${listOf(each)}`, remedy);
@@ -278,10 +281,12 @@ export const NETWORK_RULES: readonly Rule[] = [
     id: 'member-away',
     level: 'warning',
     find: nodeRule((node) =>
-      disconnectedMembers(node).map(({ name, there }) => ({
-        text: `${name} is offline: ${reasonOf(there)}`,
-        remedy: helpFor(there),
-      })),
+      disconnectedMembers(node)
+        .filter(({ isTooOld }) => !isTooOld)
+        .map(({ name, there }) => ({
+          text: `${name} is offline: ${reasonOf(there)}`,
+          remedy: helpFor(there),
+        })),
     ),
   },
   {

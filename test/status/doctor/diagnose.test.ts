@@ -147,6 +147,15 @@ describe('a diagnosis', () => {
     ]);
   });
 
+  it('reports an unrelated outage beside a host that is too old', () => {
+    const old = { ...away(2, 'refused'), isTooOld: true } as const;
+    const members = [old, away(3, 'refused'), member(4), member(5)];
+    expect(diagnose(running({ versionRefusals: ['n2 runs bzzz 0.2.0'], members }))).toMatchObject([
+      { id: 'old-release' },
+      { id: 'member-away', text: expect.stringContaining('n3 is offline') },
+    ]);
+  });
+
   it('reports a settings error with its hint', () => {
     const [found] = badSettings({ code: 'BAD_CONFIG', message: 'node.listn', try: 'correct it' });
     expect(found).toEqual({
