@@ -1,7 +1,8 @@
 /**
  * Vitest configuration of `npm run coverage:election`, which fails unless the election's own tests
- * cover every line of `src/election` outside `jobs`. These tests run in virtual time, and the
- * setup file fixes the seed of the property tests, so the result does not depend on chance.
+ * cover every line of `src/election` outside `jobs`, and every branch of the state machine. These
+ * tests run in virtual time, and the setup file fixes the seed of the property tests, so the result
+ * does not depend on chance.
  */
 import { resolve } from 'node:path';
 import { defineConfig } from 'vitest/config';
@@ -21,7 +22,7 @@ export default defineConfig({
       include: ['src/election/**/*.ts'],
       exclude: ['src/election/jobs/**'],
       reporter: [['text', { skipFull: true }]],
-      thresholds: { lines: 100 },
+      thresholds: { lines: 100, 'src/election/machine/**': { branches: 100 } },
     },
   },
 });

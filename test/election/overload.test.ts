@@ -54,3 +54,14 @@ it('replaces a killed leader at once', () => {
   cluster.run(timeoutMs / 2);
   expect(cluster.leaders()).toBe('B:B2 C:B2');
 });
+
+it('adds the grace period to the three timeouts that a non-voter waits', () => {
+  const cluster = new Cluster({ voters: 'A', others: 'D' });
+  cluster.host('D').override = { graceMs: 4 * timeoutMs };
+  cluster.elect('A');
+  cluster.pause('A');
+  cluster.run(6 * timeoutMs);
+  expect(cluster.leaders()).toBe('A:A1 D:A1');
+  cluster.run(2 * timeoutMs);
+  expect(cluster.leaders()).toBe('A:A1 D:-');
+});
