@@ -241,6 +241,11 @@ export class AuditLog {
     };
   }
 
+  /** Writes the queued rows now. If that fails, they stay queued and {@link state} reports them. */
+  async flush(): Promise<void> {
+    await this.#writeUpTo(this.#head.seq);
+  }
+
   /**
    * Writes the queued rows and signs a checkpoint that covers them.
    * @throws DISK_FAILED.

@@ -68,7 +68,9 @@ export class AuditReader {
    */
   async page(query: AuditQuery): Promise<AuditPage> {
     const { since, until, limit = DEFAULT_PAGE_SIZE, after, before, key, ...fields } = query;
-    const { keys } = this.#deps;
+    const { keys, log } = this.#deps;
+    // Read-your-writes: the row of a signature that the client has just received may be queued.
+    await log.flush();
     const filter: AuditFilter = {
       ...fields,
       before,

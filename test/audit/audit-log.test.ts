@@ -77,6 +77,14 @@ describe('the audit log', () => {
     expect(rows()).toBe(4);
   });
 
+  it('includes a batched row in the next query', async () => {
+    const host = new AuditHost(ann);
+    const log = await host.open();
+    log.append(event('key.sign'));
+    const { rows } = await host.reader(log).page({});
+    expect(actionsOf(rows)).toEqual(['node.started', 'key.sign']);
+  });
+
   it('signs a checkpoint once a minute, not for each event', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
