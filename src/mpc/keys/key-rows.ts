@@ -5,6 +5,7 @@
  * | row            | content                                                               |
  * | -------------- | --------------------------------------------------------------------- |
  * | `h/<key id>`   | this host's state of the key, with a checksum                         |
+ * | `o/<id>/<sid>` | a former state, which describes a retained share                      |
  * | `c/`, `d/<id>` | the key's certificate, for earlier releases; `d/` if it has version 3 |
  * | `f/<id>`       | a key or key creator that the operator blocked with `key forget`      |
  * | `restored`     | set by a restore; the next startup marks the held keys and clears it  |
@@ -43,6 +44,7 @@ import { isFrostSuite } from '../types.ts';
 import { createEntry, isHolder, type KeyEntry, nextMetadata } from './key-entry.ts';
 
 const STATE = 'h/';
+const FORMER = 'o/';
 /**
  * Certificates of format version 3 have their own prefix, because the first release would treat
  * such a row as corrupt.
@@ -90,26 +92,43 @@ export interface RowDeps extends HistoryDeps {
 export const markKeysRestored = (kv: KeyValue): Promise<void> =>
   kv.put(RESTORED, new Uint8Array(1));
 
-/**
- * Returns the writes that store an entry. Omits the certificate row if older releases would misread
- * the certificate, or do not know its suite.
- */
-export function putEntry(entry: KeyEntry): Writes {
-  const { key, state, certificate, createdAtMs, sinceMs } = entry;
-  const { knownSinceMs, isShadowed, isRestored, isPortable } = entry;
-  const retirement = entry.retirement?.envelope ?? null;
-  const common = { v: 1, certificate, createdAtMs, sinceMs, retirement };
+const certificateFields = (entry: KeyEntry): object => ({
+  v: 1,
+  certificate: entry.certificate,
+  createdAtMs: entry.createdAtMs,
+  sinceMs: entry.sinceMs,
+  retirement: entry.retirement?.envelope ?? null,
+});
+
+function encodeState(entry: KeyEntry): Uint8Array {
+  const { state, reshareEpoch, knownSinceMs, isShadowed, isRestored, isPortable } = entry;
   const body = encode({
-    ...common,
+    ...certificateFields(entry),
     terms: state.config,
-    reshareEpoch: entry.reshareEpoch,
+    reshareEpoch,
     knownSinceMs,
     isShadowed,
     isRestored,
     isPortable,
   });
-  const value = encode({ body, sha256: sha256(body) });
-  const put = { type: 'put', key: STATE + key.keyId, value } as const;
+  return encode({ body, sha256: sha256(body) });
+}
+
+const formerRow = ({ key }: KeyEntry): string => `${FORMER}${key.keyId}/${key.sid}`;
+
+export const putFormer = (entry: KeyEntry): Writes => [
+  { type: 'put', key: formerRow(entry), value: encodeState(entry) },
+];
+
+export const deleteFormer = (entry: KeyEntry): Writes => [{ type: 'del', key: formerRow(entry) }];
+
+/**
+ * Returns the writes that store an entry. Omits the certificate row if older releases would misread
+ * the certificate, or do not know its suite.
+ */
+export function putEntry(entry: KeyEntry): Writes {
+  const { key, isPortable } = entry;
+  const put = { type: 'put', key: STATE + key.keyId, value: encodeState(entry) } as const;
   const { first, version3 } = CERTIFICATE;
   // Delete the previous certificate row too, or a downgrade would bring back the key's earlier
   // rules.
@@ -123,7 +142,7 @@ export function putEntry(entry: KeyEntry): Writes {
   const [row, other] = entry.isVersion3 ? [version3, first] : [first, version3];
   return [
     put,
-    { type: 'put', key: row + key.keyId, value: encode(common) },
+    { type: 'put', key: row + key.keyId, value: encode(certificateFields(entry)) },
     { type: 'del', key: other + key.keyId },
   ];
 }
@@ -140,6 +159,8 @@ export const setForgotten = (id: string, isForgotten: boolean): Writes => [
 
 export interface StoredKeys {
   readonly entries: readonly KeyEntry[];
+  /** The former states of all keys. See `Keyring.formerStates`. */
+  readonly former: readonly KeyEntry[];
   /** Blocked key ids and creators' peer ids. */
   readonly forgotten: Set<string>;
   /** Ids of the keys whose state row is corrupt. */
@@ -189,7 +210,13 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   }
   const forgotten = new Set<string>();
   for await (const [row] of kv.entries(FORGOTTEN)) forgotten.add(row.slice(FORGOTTEN.length));
-  return { entries: all, forgotten, damaged };
+  const former: KeyEntry[] = [];
+  for await (const [row, bytes] of kv.entries(FORMER)) {
+    // These rows are rare, so they are verified at every startup.
+    const entry = skipIfCorrupt(row, log, () => readState(bytes, deps));
+    if (entry !== undefined) former.push(entry);
+  }
+  return { entries: all, former, forgotten, damaged };
 }
 
 function skipIfCorrupt(row: string, log: Logger, read: () => KeyEntry): KeyEntry | undefined {

@@ -4,7 +4,7 @@
  * own.
  * @module
  */
-import type { PeerId } from '../../base/brands.ts';
+import type { KeyId, PeerId } from '../../base/brands.ts';
 import type { Clock, Direct, Gossip, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import type { RosterView } from '../../roster/types.ts';
@@ -14,6 +14,7 @@ import type { Keystore } from '../keys/keystore.ts';
 import type { StoppedKeys } from '../keys/stopped-keys.ts';
 import type { PolicyHook } from '../policy/policy-program.ts';
 import type { PartyPool } from '../pool.ts';
+import type { BackupFacts } from '../redundancy/types.ts';
 import type { SessionStore } from '../sessions/store.ts';
 import type { PartySettings } from '../settings.ts';
 import type { Suites } from '../suites/types.ts';
@@ -101,6 +102,8 @@ export interface PartyDeps {
   readonly suites: Suites;
   /** The operator's external program that allows or denies each signing request, if configured. */
   readonly policyProgram?: PolicyHook;
+  /** Describes this host's newest backup. Returns undefined if there is none. */
+  readonly lastBackup?: (keyId: KeyId) => BackupFacts | undefined;
   /** Emits an event on this host's event stream. */
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   /** Yields to the event loop, so that pending writes are sent before a long computation. */
