@@ -110,6 +110,15 @@ export const key = z.strictObject({
   configHash: hex.optional(),
   /** Number of changes to the holders or rules so far. */
   configNumber: count.optional(),
+  /** Present if the latest change is a rule change or the retirement. */
+  lastChange: z
+    .strictObject({
+      /** Whether a threshold of holders have confirmed the change, so that it cannot expire. */
+      confirmed: z.boolean(),
+      /** Holders that have not confirmed it, and may still enforce the previous rules. */
+      waitingFor: z.array(peerId),
+    })
+    .optional(),
   /** The member that proposed the key. */
   creator: peerId.optional(),
   /** Absent if no holder has reported a different configuration. */

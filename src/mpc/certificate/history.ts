@@ -110,6 +110,10 @@ const RETIRED_HASH = taggedHashHex('bzzz/key/retired/1');
 export const configHash = ({ changes, config, retired }: KeyHistory): string =>
   retired === undefined ? toHex(keyConfigHash(changes.length + 1, config)) : RETIRED_HASH;
 
+/** The {@link configHash} of a key right after this change. */
+export const configHashAfter = ({ number, terms }: DecodedChange): string =>
+  terms === null ? RETIRED_HASH : toHex(keyConfigHash(number + 1, terms));
+
 /** Whether an earlier configuration in the history had this hash. */
 export const hasPassed = ({ changes }: KeyHistory, hash: string): boolean =>
   changes.some(({ body }) => toHex(decodeChange(body).before) === hash);

@@ -3,10 +3,12 @@
  * the states differ, the hosts exchange certificates (their signed records of the key's history).
  * @module
  */
+
 import { z } from 'zod';
 import type { KeyId, SessionId } from '../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { confirmationList } from '../certificate/confirmation.ts';
 import { MAX_VOTE_BYTES } from '../certificate/consents.ts';
 import { MAX_CHANGES } from '../certificate/encoding.ts';
 
@@ -22,6 +24,8 @@ export type KeyState = z.infer<typeof stateSchema>;
 
 const bytesUpTo = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 const certificate = bytesUpTo(LIMITS.recordBytes).exactOptional();
+/** The confirmations of the sender's state. Version 0.3 ignores them. */
+const confirmations = confirmationList.exactOptional();
 
 const requestSchema = wireObject({
   v: z.literal(1),
@@ -29,6 +33,7 @@ const requestSchema = wireObject({
   state: stateSchema,
   /** The sender's certificate, which the receiver applies before it responds. */
   certificate,
+  confirmations,
   /** Requests the receiver's consents for resolving a fork. */
   wantsConsents: z.literal(true).exactOptional(),
 });
@@ -40,6 +45,7 @@ const responseSchema = wireObject({
   state: stateSchema.nullable(),
   /** Present if the state differs from the requester's. */
   certificate,
+  confirmations,
   consents: z.array(bytesUpTo(MAX_VOTE_BYTES)).max(RESOLUTION_CONSENTS).readonly().exactOptional(),
 });
 export type KeyStateResponse = z.infer<typeof responseSchema>;

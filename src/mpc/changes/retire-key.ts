@@ -72,7 +72,7 @@ export async function startKey(
  */
 export async function retireKey(
   { key: name, wipe = false }: RetireKeyRequest,
-  services: Pick<KeyServices, 'deps' | 'shares' | 'changes'>,
+  services: Pick<KeyServices, 'deps' | 'shares' | 'changes' | 'states'>,
   kinds: readonly SessionKind[],
 ): Promise<void> {
   const entry = services.deps.keyring.get(name);
@@ -80,7 +80,11 @@ export async function retireKey(
     await services.changes.propose(entry, null);
     await stopKey(entry, 'retired', services, kinds);
   }
-  if (!wipe) return;
-  for (const kind of kinds) kind.onErasingShares?.(entry.key.keyId);
-  await services.shares.wipe(entry);
+  const { keyId } = entry.key;
+  if (wipe) {
+    for (const kind of kinds) kind.onErasingShares?.(keyId);
+    await services.shares.wipe(entry);
+  }
+  if (services.deps.keyring.get(keyId).retirement !== undefined)
+    await services.states.collectConfirmations(keyId);
 }

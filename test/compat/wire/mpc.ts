@@ -291,8 +291,23 @@ export const topics: Record<string, Samples> = {
       wire.certsResponse,
       wire.readCertsResponse,
     ),
+    'response with confirmations': sample(
+      { certificates: [bytes(9)], confirmations: [[bytes(8)]], retirements: [], more: false },
+      wire.certsResponse,
+      wire.readCertsResponse,
+    ),
   },
   'mpc/key-state': {
+    'request with confirmations': sample(
+      { keyId, state: { config: 'ab'.repeat(32), link: sid }, confirmations: [bytes(8)] },
+      keyStateWire.request,
+      keyStateWire.readRequest,
+    ),
+    'response with confirmations': sample(
+      { state: { config: 'ab'.repeat(32), link: sid }, confirmations: [bytes(8)] },
+      keyStateWire.response,
+      keyStateWire.readResponse,
+    ),
     request: sample(
       {
         keyId,

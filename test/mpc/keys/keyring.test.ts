@@ -40,13 +40,17 @@ function certificate(name: string, holders = [a, b, c]): Uint8Array {
   return made!.certificate;
 }
 
-const open = (kv: KeyValue, { self = c, wallMs = (): number => 1_000 } = {}, local?: KeyValue) =>
+const open = (
+  kv: KeyValue,
+  { self = c, view = roster, wallMs = (): number => 1_000 } = {},
+  local?: KeyValue,
+) =>
   Keyring.open({
     kv,
     ...(local === undefined ? {} : { local }),
     self: self.peerId,
     clusterId,
-    roster: () => roster,
+    roster: () => view,
     wallMs,
     log: quietLogger,
   });
@@ -274,11 +278,21 @@ describe('a change whose consents have expired', () => {
     expect(ring.get('release').changeCount).toBe(0);
   });
 
-  it('is accepted for a previously unknown key, unless this host is a holder', async () => {
+  it('is accepted by a new member only if too few holders remain to confirm it', async () => {
     const { newer } = await changed();
-    const policyAt = async (self: Signer) =>
-      (await (await open(memoryKeyValue(), { ...later, self })).add(newer)).entry.key.policy;
-    expect([await policyAt(observer), await policyAt(c)]).toEqual(['approve', 'auto']);
+    const policyAt = async (self: Signer, removed: readonly Signer[]) => {
+      const members = new Map(roster.members);
+      for (const { peerId } of removed) members.delete(peerId);
+      const view: Membership = {
+        members,
+        statusOf: (peer) => (members.has(peer) ? 'member' : 'removed'),
+      };
+      const ring = await open(memoryKeyValue(), { ...later, self, view });
+      return (await ring.add(newer, { from: a.peerId })).entry.key.policy;
+    };
+    expect(await policyAt(observer, [b])).toBe('auto');
+    expect(await policyAt(observer, [a, b])).toBe('approve');
+    expect(await policyAt(c, [a, b])).toBe('auto');
   });
 });
 
