@@ -15,6 +15,7 @@
  * | known epoch, different hash, not certified            | BAD_MESSAGE: anyone can forge this    |
  * | the checkpoint's epoch, different hash                | ROSTER_FORK                           |
  * | a recovery without the local operator's consent       | RECOVERY_UNCONFIRMED                  |
+ * | after a rollback, anything but the agreed recovery    | ROSTER_FORK                           |
  *
  * An entry's hash covers only its body, not its signatures. The checkpoint is the entry named in
  * the invitation with which this host joined. A recovery is an entry by which operators replace the
@@ -28,6 +29,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { SETTLE_FORK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Entry, type EntryBody, verifyCertified } from './entry.ts';
+import { applyExclusions, type Exclusions } from './exclusions.ts';
 import type { Genesis } from './genesis.ts';
 import {
   applyChange,
@@ -39,7 +41,7 @@ import {
   mutableCopy,
 } from './membership.ts';
 import { assertRecoveryFollows, unconfirmed } from './recovery-rules.ts';
-import type { RosterView } from './types.ts';
+import type { Member, RosterView } from './types.ts';
 
 /** An entry, together with the voters that were entitled to sign it. */
 interface Link {
@@ -57,13 +59,30 @@ export interface Checkpoint {
   readonly head: Uint8Array;
 }
 
+/** A rollback that this host's owner requested (rollback.ts). It is local, and never sent. */
+export interface Rollback extends Exclusions {
+  /** The voters of the recovery that must follow `epoch`. Distinct and sorted. */
+  readonly voters: readonly PeerId[];
+  /** The argument `--readmit`, for display. */
+  readonly readmit: readonly PeerId[];
+  /** The number of rollbacks on this host, including this one. */
+  readonly serial: number;
+  /** Hashes of the recoveries that this host has undone. */
+  readonly retracted: readonly Uint8Array[];
+}
+
 export interface Chain {
   readonly genesis: Genesis;
   /** `links[i]` has epoch i + 1. */
   readonly links: readonly Link[];
+  /** The result of the entries alone. Use `view` to decide on access, since it has the exclusions. */
   readonly membership: Membership;
   readonly view: RosterView;
   readonly checkpoint: Checkpoint | undefined;
+  /** The latest rollback. */
+  readonly rollback?: Rollback | undefined;
+  /** The roster before that rollback. It is set only while the rollback is pending. */
+  readonly abandoned?: Chain;
 }
 
 /**
@@ -73,6 +92,32 @@ export interface Chain {
 export function createChain(genesis: Genesis, checkpoint?: Checkpoint): Chain {
   if (checkpoint?.epoch === 0) assertCheckpoint(checkpoint, genesis.hash);
   return chainOf(genesis, [], membershipOf(genesis), checkpoint);
+}
+
+/** Returns the chain of the first `epoch` entries, without any rollback. */
+export function truncate({ genesis, links, checkpoint }: Chain, epoch: number): Chain {
+  const kept = links.slice(0, epoch);
+  const membership = mutableCopy(membershipOf(genesis));
+  for (const { entry } of kept) {
+    applyChange(membership, entry.body.epoch, entry.body.change, entry.body.invitationId);
+  }
+  return chainOf(genesis, kept, membership, checkpoint);
+}
+
+export const withRollback = (chain: Chain, rollback: Rollback | undefined): Chain =>
+  chainOf(chain.genesis, chain.links, chain.membership, chain.checkpoint, rollback);
+
+/**
+ * Returns the chain of a pending rollback. The owner vouches for its head, which therefore replaces
+ * the checkpoint. It has no voters, because the old ones must not elect a leader or sign again.
+ */
+export function rollBack(abandoned: Chain, rollback: Rollback): Chain {
+  const chain = withRollback(truncate(abandoned, rollback.epoch), rollback);
+  const { epoch, head } = chain.view;
+  const members = new Map<PeerId, Member>();
+  for (const [peer, member] of chain.view.members) members.set(peer, { ...member, voter: false });
+  const view: RosterView = { ...chain.view, members, voters: [] };
+  return { ...chain, view, checkpoint: { epoch, head }, abandoned };
 }
 
 /** Returns the hash of the entry at `epoch`, or undefined if the chain is shorter. */
@@ -131,7 +176,7 @@ export function extendChain(
   entries: readonly Entry[],
   consented: ConsentCheck = () => false,
 ): Extended {
-  const { genesis, checkpoint } = chain;
+  const { genesis, checkpoint, rollback } = chain;
   const { clusterId } = genesis;
   const sorted = [...entries].sort((a, b) => a.body.epoch - b.body.epoch);
   const fresh = sorted.filter((entry) => entry.body.epoch > chain.links.length);
@@ -157,14 +202,28 @@ export function extendChain(
     // that names only itself. A recovery therefore needs the local operator's consent, unless this
     // host's invitation was issued after it.
     const pinned = checkpoint !== undefined && epoch <= checkpoint.epoch;
-    if (change.kind === 'recover' && !pinned && !consented(entry.body)) {
+    if (rollback?.epoch === epoch - 1) assertAgreed(rollback, entry.body);
+    else if (change.kind === 'recover' && !pinned && !consented(entry.body)) {
       throw unconfirmed(epoch, change);
     }
     links.push({ entry, voters: membership.voters });
     applyChange(membership, epoch, change, invitationId);
     added.push(entry);
   }
-  return { chain: chainOf(genesis, links, membership, checkpoint), added };
+  return { chain: chainOf(genesis, links, membership, checkpoint, rollback), added };
+}
+
+/** Checks the first entry after a rollback. */
+function assertAgreed(rollback: Rollback, { epoch, change }: EntryBody): void {
+  const { voters, without, readmit, epoch: fromEpoch } = rollback;
+  if (change.kind === 'recover' && !change.voters.some((peer) => without.includes(peer))) {
+    if (change.voters.join() === voters.join()) return;
+    throw unconfirmed(epoch, change, { fromEpoch, without, readmit });
+  }
+  throw new BzzzError('ROSTER_FORK', `roster entry ${epoch} was rolled back on this host`, {
+    hint: SETTLE_FORK,
+    details: { epoch },
+  });
 }
 
 export interface ExtendedWithRollback extends Extended {
@@ -188,11 +247,12 @@ export function extendWithRollback(
   try {
     return { ...extendChain(chain, entries, consented), dropped: [] };
   } catch (thrown) {
-    const first = chain.view.recoveries[0];
+    // The owner has vouched for the recovery that follows a rollback, and for all before it.
+    const vouched = chain.rollback === undefined ? 0 : chain.rollback.epoch + 1;
+    const first = chain.view.recoveries.find((epoch) => epoch > vouched);
     const isFork = thrown instanceof BzzzError && thrown.code === 'ROSTER_FORK';
     if (!isFork || first === undefined || isCheckpointReached(chain)) throw thrown;
-    const kept = chain.links.slice(0, first - 1).map((link) => link.entry);
-    const base = extendChain(createChain(chain.genesis, chain.checkpoint), kept).chain;
+    const base = withRollback(truncate(chain, first - 1), chain.rollback);
     const extended = extendChain(base, entries, consented);
     const dropped = chain.links.slice(first - 1).map((link) => link.entry.body.epoch);
     return { ...extended, dropped };
@@ -316,9 +376,11 @@ function chainOf(
   links: readonly Link[],
   membership: Membership,
   checkpoint: Checkpoint | undefined,
+  rollback?: Rollback,
 ): Chain {
   const last = links.at(-1)?.entry;
-  const { members, formerMembers, voters, removed, recoveries } = membership;
+  const { voters, recoveries } = membership;
+  const { members, formerMembers } = applyExclusions(membership, rollback);
   const view: RosterView = {
     clusterId: genesis.clusterId,
     clusterName: genesis.name,
@@ -331,7 +393,8 @@ function chainOf(
     formerMembers,
     voters,
     recoveries,
-    statusOf: (peer) => (members.has(peer) ? 'member' : removed.has(peer) ? 'removed' : 'stranger'),
+    statusOf: (peer) =>
+      members.has(peer) ? 'member' : formerMembers.has(peer) ? 'removed' : 'stranger',
   };
-  return { genesis, links, membership, view, checkpoint };
+  return { genesis, links, membership, view, checkpoint, rollback };
 }

@@ -18,7 +18,7 @@
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
-import { compareText, toHex } from '../base/bytes.ts';
+import { compareText, equalBytes, taggedHash, toHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Change, RecoverChange } from './entry.ts';
 import type { Genesis, Policy } from './genesis.ts';
@@ -142,6 +142,10 @@ export function checkRecover(state: Membership, policy: Policy, change: RecoverC
   }
 }
 
+/** The invitation ID that marks an admission as a placeholder (exclusions.ts). */
+export const placeholderId = (peer: PeerId): Uint8Array =>
+  taggedHash('bzzz/roster-placeholder/1', peer).slice(0, 16);
+
 /** Applies a change. {@link checkChange} or {@link checkRecover} must have accepted it. */
 export function applyChange(
   membership: MutableMembership,
@@ -156,7 +160,15 @@ export function applyChange(
   const { peer } = change;
   if (change.kind === 'admit') {
     const { role, noVoter, name } = change;
-    const member: Member = { peerId: peer, role, voter: false, noVoter, since: epoch };
+    const isPlaceholder = invitationId && equalBytes(invitationId, placeholderId(peer));
+    const member: Member = {
+      peerId: peer,
+      role,
+      voter: false,
+      noVoter,
+      since: epoch,
+      ...(isPlaceholder ? { isPlaceholder } : {}),
+    };
     membership.members.set(peer, name === undefined ? member : { ...member, name });
     membership.removed.delete(peer);
     membership.formerMembers.delete(peer);

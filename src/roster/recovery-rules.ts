@@ -20,6 +20,7 @@ import type { Epoch, PeerId, Term } from '../base/brands.ts';
 import { compareText, equalBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { EntryBody, RecoverChange } from './entry.ts';
+import { type RecoverArguments, recoverCommand } from './recover-command.ts';
 import type { RosterView } from './types.ts';
 
 /** The recovery to which this node's operator has consented. It is stored on disk. */
@@ -28,6 +29,8 @@ export interface Consent {
   readonly voters: readonly PeerId[];
   /** Hash of the entry that the recovery follows. */
   readonly prev: Uint8Array;
+  /** The hosts that a rollback excludes, sorted. The new voters must agree on them too. */
+  readonly without?: readonly PeerId[];
 }
 
 /**
@@ -71,14 +74,18 @@ export const isConsented = (consent: Consent | undefined, body: EntryBody): bool
   consent.voters.join() === body.change.voters.join();
 
 /** Returns the error for a recovery without consent, including the command that gives consent. */
-export function unconfirmed(epoch: Epoch, change: RecoverChange): BzzzError {
-  const voters = change.voters.join(',');
+export function unconfirmed(
+  epoch: Epoch,
+  change: RecoverChange,
+  rollback: Omit<RecoverArguments, 'voters'> = {},
+): BzzzError {
+  const command = recoverCommand({ ...rollback, voters: change.voters });
   return new BzzzError(
     'RECOVERY_UNCONFIRMED',
     `roster entry ${epoch} is a recovery that has not been confirmed on this host`,
     {
       why: `the recovery replaces the voters with ${change.voters.join(', ')} without a quorum of the previous voters`,
-      hint: `to accept the recovery, run \`bzzz roster recover --voters ${voters}\` on this host`,
+      hint: `to accept the recovery, run \`${command}\` on this host`,
       details: { epoch, voters: change.voters },
     },
   );

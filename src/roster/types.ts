@@ -25,6 +25,8 @@ export interface Member {
   readonly noVoter: boolean;
   /** True if the member was demoted and has not become a voter again. */
   readonly wasDemoted?: boolean;
+  /** True if the host was admitted only to be recorded as a former member (exclusions.ts). */
+  readonly isPlaceholder?: boolean;
   readonly name?: string;
   /** The epoch that admitted the member, or 0 for the founder. */
   readonly since: Epoch;
@@ -48,8 +50,9 @@ export interface RosterView {
   /** Hash of the latest entry, or of the genesis at epoch 0. */
   readonly head: Uint8Array;
   readonly members: ReadonlyMap<PeerId, Member>;
-  /** Hosts that were removed or have left. The most recent is last. */
+  /** Hosts that were removed, have left or are excluded by a rollback. The most recent is last. */
   readonly formerMembers: ReadonlyMap<PeerId, Member>;
+  /** Empty while a rollback is pending (rollback.ts). */
   readonly voters: readonly PeerId[];
   /** Epochs at which an operator replaced the voters (`roster recover`), oldest first. */
   readonly recoveries: readonly Epoch[];

@@ -1,0 +1,73 @@
+/**
+ * The hosts that a roster rollback (rollback.ts) excludes, as pure functions. They count as removed
+ * on this host at once. The new voters then record them with ordinary entries, which every release
+ * can read:
+ *
+ * | host                              | entries                                   |
+ * | --------------------------------- | ----------------------------------------- |
+ * | named in `--without`              | a removal                                 |
+ * | admitted only by an undone entry  | a placeholder admission, then a removal   |
+ *
+ * Hosts reject keys and records that name a host which their roster has never listed. The
+ * placeholder keeps those valid for all hosts, including future ones, and grants no access.
+ * @module
+ */
+import type { Epoch, PeerId } from '../base/brands.ts';
+import type { Change } from './entry.ts';
+import { type Membership, placeholderId } from './membership.ts';
+import type { Member } from './types.ts';
+
+export interface Exclusions {
+  /** The last epoch that the rollback kept. */
+  readonly epoch: Epoch;
+  /** The members of that epoch that the operator excluded. Distinct and sorted. */
+  readonly without: readonly PeerId[];
+  /** The hosts that only the undone entries admitted. */
+  readonly dropped: readonly Pick<Member, 'peerId' | 'name'>[];
+}
+
+/** The members that wait for their removal. A later admission is not affected. */
+export const blockedMembers = ({ members }: Membership, by?: Exclusions): readonly Member[] =>
+  [...members.values()].filter(
+    ({ peerId, since, isPlaceholder }) =>
+      isPlaceholder || (by !== undefined && since <= by.epoch && by.without.includes(peerId)),
+  );
+
+const unlistedHosts = ({ members, removed }: Membership, by?: Exclusions): readonly Member[] =>
+  by?.dropped
+    .filter(({ peerId }) => !members.has(peerId) && !removed.has(peerId))
+    .map((host) => ({ ...host, role: 'observer', voter: false, noVoter: true, since: by.epoch })) ??
+  [];
+
+/** Returns the members and former members, with the excluded hosts among the latter. */
+export function applyExclusions(
+  membership: Membership,
+  by: Exclusions | undefined,
+): Pick<Membership, 'members' | 'formerMembers'> {
+  const excluded = [...unlistedHosts(membership, by), ...blockedMembers(membership, by)];
+  if (excluded.length === 0) return membership;
+  const members = new Map(membership.members);
+  const formerMembers = new Map(membership.formerMembers);
+  for (const host of excluded) {
+    members.delete(host.peerId);
+    formerMembers.set(host.peerId, host);
+  }
+  return { members, formerMembers };
+}
+
+/** Returns the next change from the table above, or undefined if the roster has them all. */
+export function nextExclusion(
+  membership: Membership,
+  by: Exclusions | undefined,
+): { readonly change: Change; readonly invitationId?: Uint8Array } | undefined {
+  const [blocked] = blockedMembers(membership, by);
+  if (blocked !== undefined)
+    return { change: { kind: 'remove', peer: blocked.peerId, reason: 'removed' } };
+  const [unlisted] = unlistedHosts(membership, by);
+  if (unlisted === undefined) return undefined;
+  const { peerId: peer, role, noVoter, name } = unlisted;
+  return {
+    change: { kind: 'admit', peer, role, noVoter, ...(name === undefined ? {} : { name }) },
+    invitationId: placeholderId(peer),
+  };
+}

@@ -1,0 +1,186 @@
+/**
+ * The rules of `bzzz roster recover --from-epoch`, as pure functions. A rollback undoes the roster's
+ * entries after an epoch, and continues from there with a recovery (recovery-rules.ts). Only the
+ * host's owner can start one.
+ *
+ * | state   | input                    | result                                                   |
+ * | ------- | ------------------------ | -------------------------------------------------------- |
+ * | any     | {@link planRollback}     | pending: the chain ends at the epoch, and has no voters  |
+ * | pending | the agreed recovery      | complete: the undone entries are deleted                 |
+ * | pending | any other next entry     | rejected (chain.ts)                                      |
+ * | pending | the owner cancels        | `chain.abandoned` is the roster again                    |
+ *
+ * A chain never replaces an entry with a peer's, so the undone branch cannot return, whatever its
+ * length. Each plan starts from the roster before any pending rollback, so running the command again
+ * corrects its arguments.
+ * @module
+ */
+import type { Epoch, PeerId } from '../base/brands.ts';
+import { compareText, equalBytes } from '../base/bytes.ts';
+import { BzzzError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import { type Chain, type Rollback, rollBack, truncate, withRollback } from './chain.ts';
+import { type Entry, hashBody } from './entry.ts';
+import { checkRecover } from './membership.ts';
+import { recoveryBody } from './recovery-rules.ts';
+
+export interface RollbackRequest {
+  /** The last epoch to keep. */
+  readonly fromEpoch: number;
+  readonly voters: readonly PeerId[];
+  /** Hosts to block, and to remove after the recovery. */
+  readonly without: readonly PeerId[];
+  /** Removed hosts that become members again, in addition to the voters. */
+  readonly readmit: readonly PeerId[];
+}
+
+export interface RollbackPlan {
+  /** The roster after the rollback. It is pending unless it already contains the recovery. */
+  readonly chain: Chain;
+  readonly rollback: Rollback;
+  /** Oldest first. */
+  readonly undone: readonly Entry[];
+}
+
+/** The number of undone recoveries that a host remembers. */
+export const MAX_RETRACTED = 64;
+
+/** The roster without the effect of a pending rollback. */
+export const storedChain = (chain: Chain): Chain => chain.abandoned ?? chain;
+
+/**
+ * Returns the roster as it was in `epoch`.
+ * @throws NOT_FOUND if this host has not reached that epoch.
+ */
+export function chainAt(chain: Chain, epoch: number): Chain {
+  const stored = storedChain(chain);
+  if (epoch <= stored.view.epoch) return truncate(stored, epoch);
+  throw new BzzzError('NOT_FOUND', `roster epoch ${epoch} not found on this host`, {
+    why: `its roster ends at epoch ${stored.view.epoch}`,
+    hint: 'choose an epoch from `bzzz roster history`. If this host is behind, run the command on the other hosts first',
+  });
+}
+
+/**
+ * Checks a request of the owner of `self`, and returns its effect.
+ * @throws NOT_FOUND for an unknown epoch or host; BAD_REQUEST if a host is both kept and excluded,
+ * or a removed host is neither; CONFLICT if the recovery cannot be repeated; the errors of
+ * {@link checkRecover}.
+ */
+export function planRollback(chain: Chain, self: PeerId, request: RollbackRequest): RollbackPlan {
+  const stored = storedChain(chain);
+  const base = chainAt(stored, request.fromEpoch);
+  const { epoch, members, clusterId } = base.view;
+  const body = recoveryBody(base.view, base.links.at(-1)?.entry.body.time ?? 0, request.voters);
+  checkHosts(stored, base, request);
+  checkRecover(base.membership, base.genesis.policy, body.change);
+  const hash = hashBody(clusterId, body);
+  const later = stored.links.slice(epoch).map(({ entry }) => entry);
+  const { serial = 0, retracted = [], dropped = [] } = stored.rollback ?? {};
+  const without = [...new Set(request.without)].filter((peer) => members.has(peer));
+  const readmit = [...new Set(request.readmit)];
+  const agreed = { epoch, voters: body.change.voters, without: without.sort(compareText), readmit };
+  const removed = [...members.keys()].filter((peer) => !stored.view.members.has(peer));
+
+  if (later[0] !== undefined && equalBytes(later[0].hash, hash)) {
+    // The command was repeated. It can still change which hosts are blocked.
+    checkStillInEffect(stored, request);
+    const blocked = removed.filter((peer) => stored.membership.members.has(peer));
+    checkDecided(blocked, request);
+    const rollback: Rollback = { ...agreed, dropped, serial, retracted };
+    return { chain: withRollback(stored, rollback), rollback, undone: [] };
+  }
+  if (retracted.some((one) => equalBytes(one, hash))) {
+    throw new BzzzError('CONFLICT', `this recovery from epoch ${epoch} was undone on this host`, {
+      why: 'repeating it would make the undone entries valid again',
+      hint: 'specify different voters or a different epoch on every host',
+    });
+  }
+  checkDecided(removed, request);
+  const recoveries = later.flatMap((one) => (one.body.change.kind === 'recover' ? [one.hash] : []));
+  const rollback: Rollback = {
+    ...agreed,
+    dropped: droppedHosts(stored, base, self),
+    serial: serial + 1,
+    retracted: [...retracted, ...recoveries].slice(-MAX_RETRACTED),
+  };
+  return { chain: rollBack(stored, rollback), rollback, undone: later };
+}
+
+function checkHosts(stored: Chain, base: Chain, request: RollbackRequest): void {
+  const { fromEpoch, voters, readmit, without } = request;
+  for (const peer of [...voters, ...readmit]) {
+    if (without.includes(peer)) {
+      throw new BzzzError('BAD_REQUEST', `${peer} cannot be both kept and excluded`, {
+        hint: 'remove the host from --without, or from --voters and --readmit',
+      });
+    }
+    if (base.view.members.has(peer)) continue;
+    throw new BzzzError('NOT_FOUND', `${peer} was not a member in roster epoch ${fromEpoch}`, {
+      hint: 'choose another epoch from `bzzz roster history`, or invite the host after the recovery',
+    });
+  }
+  const unknown = without.find((peer) => stored.view.statusOf(peer) === 'stranger');
+  if (unknown === undefined) return;
+  throw new BzzzError('NOT_FOUND', `${unknown} is not in this host's roster`, {
+    hint: 'check --without. It need not list hosts that joined after the epoch',
+  });
+}
+
+/** An entry does not show whether a removal was legitimate, so the operator must decide. */
+function checkDecided(removed: readonly PeerId[], request: RollbackRequest): void {
+  const decided = new Set([...request.voters, ...request.readmit, ...request.without]);
+  const undecided = removed.filter((peer) => !decided.has(peer));
+  if (undecided.length === 0) return;
+  throw new BzzzError(
+    'BAD_REQUEST',
+    `the rollback would undo the removal of ${undecided.join(', ')}`,
+    {
+      why: 'a host that was stolen or lost must not become a member again',
+      hint: 'add each host to --without to keep it out, or to --readmit to let it back in',
+      details: { undecided },
+    },
+  );
+}
+
+function checkStillInEffect({ membership, rollback }: Chain, request: RollbackRequest): void {
+  const { fromEpoch, voters, readmit } = request;
+  const gone = [...voters, ...readmit].find((peer) => !membership.members.has(peer));
+  if (gone === undefined && (rollback?.epoch ?? 0) <= fromEpoch) return;
+  throw new BzzzError('CONFLICT', `the recovery from epoch ${fromEpoch} is already complete`, {
+    why: gone === undefined ? 'another rollback followed it' : `${gone} was removed afterwards`,
+    hint: 'to undo later entries, choose a later epoch from `bzzz roster history`',
+  });
+}
+
+/** A faulty voter can admit any number of hosts. Keeps this host and the earliest ones. */
+function droppedHosts({ view }: Chain, base: Chain, self: PeerId): Rollback['dropped'] {
+  return [...view.members.values(), ...view.formerMembers.values()]
+    .filter(({ peerId }) => base.view.statusOf(peerId) === 'stranger')
+    .sort((a, b) => Number(b.peerId === self) - Number(a.peerId === self) || a.since - b.since)
+    .slice(0, LIMITS.rosterMembers)
+    .map(({ peerId, name }) => (name === undefined ? { peerId } : { peerId, name }));
+}
+
+/**
+ * Suggests `--from-epoch` to a removed host: the last epoch in which it and the other holders of its
+ * keys were members together. Holders of the same keys get the same result, although each may have
+ * stopped receiving entries at its own removal.
+ * @returns undefined if there is no removal to undo.
+ */
+export function suggestedEpoch(
+  { membership }: Chain,
+  self: PeerId,
+  holders: Iterable<PeerId>,
+): Epoch | undefined {
+  const { members, formerMembers, removed } = membership;
+  const own = removed.get(self);
+  if (own === undefined || formerMembers.get(self)?.isPlaceholder) return undefined;
+  const hosts = [...new Set([self, ...holders])];
+  const admissions = hosts.map(
+    (peer) => (members.get(peer) ?? formerMembers.get(peer))?.since ?? 0,
+  );
+  const allJoined = Math.max(...admissions.filter((epoch) => epoch < own));
+  const removals = hosts.flatMap((peer) => removed.get(peer) ?? []);
+  return (Math.min(...removals.filter((epoch) => epoch > allJoined)) - 1) as Epoch;
+}
