@@ -95,7 +95,7 @@ export async function readBackupKeys(
     for (const current of keyring.list()) {
       const { keyId } = current.key;
       const suite = suiteOf(current.key.suite, certificates.suites);
-      const states = [current].map((entry) => ({
+      const states = [current, ...keyring.formerStates(keyId)].map((entry) => ({
         entry,
         share: byKey.get(keyId)?.find((saved) => isShareOf(saved, entry.key, suite))?.share,
       }));
