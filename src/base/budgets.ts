@@ -97,6 +97,8 @@ export const TOPIC_BUDGETS = {
   'mpc/decision': row(SMALL, NONE, STEADY),
   'mpc/certs': row(size(FRAME, 16_384), size(FRAME, 16_384), BULK),
   'mpc/key-state': row(size(192 * KIB, 128), size(512 * KIB, 512), STEADY),
+  'mpc/receipts': row(size(8 * KIB, 128), size(512 * KIB, 256), RARE),
+  'mpc/recheck': row(size(8 * KIB, 128), NONE, RARE),
   'mpc/nonces': row(SMALL, opaque(64 * KIB), STEADY),
   'mpc/decrypt': row(SMALL, size(8 * KIB, 128), BULK),
   'mpc/ot-setup': row(size(16 * KIB, 128), size(16 * KIB, 128), RARE),

@@ -24,6 +24,7 @@ import { decryptRpc } from '../../src/mpc/protocols/decrypt/wire.ts';
 import { OFFER_BYTES } from '../../src/mpc/protocols/sign/dkls/base-ot.ts';
 import { encodeNonceRequest, signBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { offerRpc } from '../../src/mpc/protocols/sign/ot-setups.ts';
+import { receiptsRpc, recheckMessage } from '../../src/mpc/redundancy/receipt.ts';
 import { replacementMessage } from '../../src/mpc/replacement/wire.ts';
 import { requestIdOf } from '../../src/mpc/request-id.ts';
 import { decisionMessage } from '../../src/mpc/runtime/decisions.ts';
@@ -350,6 +351,28 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
         consents: junk(16, 512),
       }),
   ),
+  'mpc/receipts': ask(
+    (n, world) =>
+      receiptsRpc.request.encode({
+        v: 1,
+        nonce: hash(n),
+        keyIds: [keyOf(world).keyId, ...many(63, (i) => hex<KeyId>(n + i))],
+      }),
+    (n, world) =>
+      receiptsRpc.response.encode({
+        v: 1,
+        receipts: junk(64, 512).map((claim) => ({
+          keyId: keyOf(world).keyId,
+          claim,
+          proof: hash(n),
+        })),
+      }),
+  ),
+  'mpc/recheck': {
+    via: 'send',
+    request: (n, world) =>
+      recheckMessage.encode({ v: 1, keyIds: n % 2 ? null : [keyOf(world).keyId, hex<KeyId>(n)] }),
+  },
   'mpc/nonces': ask(
     (n, world) =>
       encodeNonceRequest({ keyId: keyOf(world).keyId, epoch: 0, driverBoot: n, count: 4 }),

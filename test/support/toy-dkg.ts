@@ -8,7 +8,7 @@ import { BzzzError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/ports.ts';
 import { reveal, Secret } from '../../src/mpc/secret.ts';
 import type { DkgRound1, DkgSecret, FrostSuite } from '../../src/mpc/suites/types.ts';
-import { scalarBytes } from './toy-suite.ts';
+import { scalarBytes, toyShareProofs } from './toy-suite.ts';
 
 /** 2^127 - 1. */
 const Q = (1n << 127n) - 1n;
@@ -132,6 +132,7 @@ export function toyDkg(): FrostSuite {
         if (!equalBytes(share, scalarBytes(evaluate(points, i + 1)))) throw bad('toy share');
       });
     },
+    ...toyShareProofs,
     verifyingShareOf: ({ signingShare }) => reveal(signingShare).slice(),
     commit: never,
     checkCommitment: never,

@@ -184,6 +184,7 @@ export function toySuite(): ToySuite {
     dkgPublic: unsupported,
     wipeDkg: unsupported,
     checkPublic: unsupported,
+    ...toyShareProofs,
     verifyingShareOf: ({ signingShare }) => reveal(signingShare).slice(),
     commit(share, random) {
       const nonces: SigningNonces = { secret: 'nonces' };
@@ -248,3 +249,10 @@ export function toySuite(): ToySuite {
     publicOfShares: unsupported,
   };
 }
+
+/** A toy share equals its verifying share, so a hash of the share can stand in for a proof. */
+export const toyShareProofs: Pick<FrostSuite, 'proveShare' | 'verifyShareProof'> = {
+  proveShare: ({ signingShare }, message) => taggedHash('toy proof', reveal(signingShare), message),
+  verifyShareProof: (point, message, proof) =>
+    toHex(proof) === toHex(taggedHash('toy proof', point, message)),
+};

@@ -1,9 +1,9 @@
 /**
  * Manages pending shares: the shares on disk that are not in use. Each key generation, refresh or
  * reshare is a session that deals a new epoch (generation) of shares, and its signed result is
- * called a link. A pending share comes from an unfinished session, or was displaced when a
- * competing session for the same epoch won. Its link may still become current, so the share is
- * erased only when the key reaches a later epoch, or on `key retire --wipe`.
+ * called a link. A pending share comes from an unfinished session, or is a retained share: one that
+ * was active until the key moved to another link. It is erased only when every holder has confirmed
+ * a later epoch, or on `key retire --wipe`.
  *
  * Imports of an existing key are an exception. Every attempt has its own key id but the same
  * private key, so an attempt that completed late would create a second key that bypasses the rules
@@ -14,15 +14,12 @@
 import { z } from 'zod';
 import type { KeyId, SessionId } from '../../base/brands.ts';
 import { equalBytes, taggedHashHex } from '../../base/bytes.ts';
-import { decode, encode, field } from '../../base/codec.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { decode, field } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { isImportTranscript } from '../certificate/statement.ts';
 import { ELEMENT_BYTES } from '../suite-sizes.ts';
-import { suiteOf } from '../suites/index.ts';
-import type { Suites } from '../suites/types.ts';
-import type { KeyInfo } from '../types.ts';
-import type { Keystore, StoredShare } from './keystore.ts';
+import { type Keystore, unlessCorrupt } from './keystore.ts';
 
 /**
  * The keystore stores public data with each pending share. These are the fields that identify the
@@ -38,6 +35,8 @@ export interface PendingShare {
   readonly id: SessionId;
   readonly keyId: KeyId;
   readonly epoch: number;
+  /** Whether the share has been active, so that no session waits for it. */
+  readonly isRetained: boolean;
   /** The public key, if the session is an import. */
   readonly imported: Uint8Array | undefined;
 }
@@ -49,49 +48,36 @@ export interface PendingShare {
 export const displacedId = (keyId: KeyId, verifyingShare: Uint8Array): SessionId =>
   taggedHashHex('bzzz/key/displaced/1', keyId, verifyingShare) as SessionId;
 
-/** Treats a corrupt share as absent. It cannot be identified or used, and is reported as lost. */
-async function unlessCorrupt(
-  read: Promise<StoredShare | undefined>,
-): Promise<StoredShare | undefined> {
-  try {
-    return await read;
-  } catch (error) {
-    if (error instanceof BzzzError && error.code === 'SHARE_CORRUPT') return undefined;
-    throw error;
-  }
-}
-
+/** An index of the pending shares by key. Each row is decrypted once, after it is written. */
 export class PendingShares {
   readonly #keystore: Keystore;
-  readonly #suites: Suites;
-  /** Cache, so that each pending share is decrypted only once. */
-  #cache = new Map<SessionId, PendingShare>();
+  readonly #byId = new Map<SessionId, PendingShare>();
+  readonly #byKey = new Map<KeyId, Set<PendingShare>>();
+  /** The rows that have changed since they were indexed. */
+  readonly #dirty = new Set<SessionId>();
+  readonly #queue = new SerialQueue();
+  #isListed = false;
 
-  constructor(keystore: Keystore, suites: Suites) {
+  constructor(keystore: Keystore) {
     this.#keystore = keystore;
-    this.#suites = suites;
+    keystore.onPendingChange((id) => this.#dirty.add(id));
   }
 
   /** Lists all readable pending shares. */
   async list(): Promise<readonly PendingShare[]> {
-    const found = new Map<SessionId, PendingShare>();
-    for (const id of await this.#keystore.pendingSessions()) {
-      const pending = this.#cache.get(id) ?? (await this.#identify(id));
-      if (pending !== undefined) found.set(id, pending);
-    }
-    this.#cache = found;
-    return [...found.values()];
+    await this.#queue.run(() => this.#reindex());
+    return [...this.#byId.values()];
   }
 
-  /**
-   * Erases a key's pending shares from epochs before `epoch`.
-   * @returns the key's remaining pending shares. For epoch 0 it reads nothing and returns none.
-   */
-  async eraseBefore(keyId: KeyId, epoch: number): Promise<readonly PendingShare[]> {
-    const all = epoch === 0 ? [] : (await this.list()).filter((pending) => pending.keyId === keyId);
-    const erased = all.filter((pending) => pending.epoch < epoch);
-    for (const { id } of erased) await this.#keystore.dropPending(id);
-    return all.filter((pending) => !erased.includes(pending));
+  /** Lists a key's readable pending shares. */
+  async of(keyId: KeyId): Promise<readonly PendingShare[]> {
+    await this.#queue.run(() => this.#reindex());
+    return [...(this.#byKey.get(keyId) ?? [])];
+  }
+
+  /** Returns the ids of a key's pending shares from epochs before `epoch`. */
+  async before(keyId: KeyId, epoch: number): Promise<readonly SessionId[]> {
+    return (await this.of(keyId)).flatMap((pending) => (pending.epoch < epoch ? pending.id : []));
   }
 
   /** Erases the shares of unfinished imports of a public key. */
@@ -101,28 +87,39 @@ export class PendingShares {
     }
   }
 
-  /**
-   * Demotes the key's share to pending if it has the current epoch but belongs to a competing link.
-   */
-  async displaceRival({ keyId, epoch, suite, verifyingShares }: KeyInfo): Promise<void> {
-    // Epoch 0 has no competing links: each key generation yields its own key id.
-    if (epoch === 0) return;
-    const keystore = this.#keystore;
-    const stored =
-      (await unlessCorrupt(keystore.share(keyId))) ??
-      (await unlessCorrupt(keystore.disabledShare(keyId)));
-    if (stored === undefined) return;
-    using _owned = stored.share.signingShare;
-    if (stored.epoch !== epoch) return;
-    const point = suiteOf(suite, this.#suites).verifyingShareOf(stored.share);
-    const expected = verifyingShares[stored.share.index - 1];
-    if (expected !== undefined && equalBytes(point, expected)) return;
-    const attached = encode({ keyId });
-    await keystore.displace(keyId, displacedId(keyId, point), { ...stored, attached });
+  async #reindex(): Promise<void> {
+    if (!this.#isListed) {
+      for (const id of await this.#keystore.pendingSessions()) this.#dirty.add(id);
+      this.#isListed = true;
+    }
+    for (const id of [...this.#dirty]) {
+      // Cleared first, so that a write during the read marks the row again.
+      this.#dirty.delete(id);
+      const found = await this.#identify(id).catch((error: unknown) => {
+        this.#dirty.add(id);
+        throw error;
+      });
+      this.#unindex(id);
+      if (found === undefined) continue;
+      this.#byId.set(id, found);
+      this.#byKey.set(
+        found.keyId,
+        (this.#byKey.get(found.keyId) ?? new Set<PendingShare>()).add(found),
+      );
+    }
+  }
+
+  #unindex(id: SessionId): void {
+    const known = this.#byId.get(id);
+    if (known === undefined) return;
+    this.#byId.delete(id);
+    const ofKey = this.#byKey.get(known.keyId);
+    ofKey?.delete(known);
+    if (ofKey?.size === 0) this.#byKey.delete(known.keyId);
   }
 
   async #identify(id: SessionId): Promise<PendingShare | undefined> {
-    const stored = await unlessCorrupt(this.#keystore.pending(id));
+    const stored = await unlessCorrupt(() => this.#keystore.pending(id));
     if (stored === undefined) return undefined;
     stored.share.signingShare.wipe();
     const { keyId, groupKey, transcript } = decode(
@@ -132,6 +129,6 @@ export class PendingShares {
       LIMITS.recordBytes,
     );
     const imported = transcript && isImportTranscript(id, transcript) ? groupKey : undefined;
-    return { id, keyId, imported, epoch: stored.epoch };
+    return { id, keyId, imported, epoch: stored.epoch, isRetained: transcript === undefined };
   }
 }

@@ -4,20 +4,20 @@
  * or reshare). Each link starts an epoch (generation) of shares, and its parties are the hosts that
  * hold them.
  *
- * A share is erased only after the link of a later epoch is on disk (invariant K2 in
- * docs/reference/invariants.md). Two links can compete for the same epoch. The share of the losing link is
- * kept as a pending share, one that is on disk but not in use (pending-shares.ts).
+ * A share counts only if it decrypts and matches its verifying share. When the key moves to another
+ * link, the old share is retained as a pending share, which never signs (pending-shares.ts), until
+ * {@link ShareStore.eraseRetained} (invariants K2 and K9 in docs/reference/invariants.md).
  *
  * | this host is a party | share on disk                | status  | consequence            |
  * | -------------------- | ---------------------------- | ------- | ---------------------- |
- * | yes                  | pending, of the current link | active  | replaces the old share |
+ * | yes                  | pending, of the current link | active  | retains the old share  |
  * | yes                  | active, of the current link  | active  | signs                  |
  * | yes                  | of an older epoch            | stale   | never signs            |
  * | yes                  | missing or corrupt           | lost    | needs `key repair`     |
  * | yes, key retired     | wiped                        | none    |                        |
  * | yes                  | disabled by `key stop`       | stopped | needs `key start`      |
  * | yes, from a backup   | any                          | stopped | waits for confirmation |
- * | no                   | of an older epoch            | none    | the share is wiped     |
+ * | no                   | of an older epoch            | none    | the share is retained  |
  *
  * Parties with the role `delegate` or `temporary` keep their shares in memory instead
  * (memory-shares.ts). A delegate keeps its share only briefly, so that its operator can export it.
@@ -27,15 +27,17 @@ import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
+import { Listeners } from '../../base/listeners.ts';
 import { CountingMap } from '../../base/memoize.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
+import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { Role } from '../../roster/types.ts';
 import { firstLink } from '../certificate/history.ts';
+import { suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
 import type { KeyInfo, KeyShare } from '../types.ts';
 import { isHolder } from './key-entry.ts';
 import type { KeyEntry, Keyring } from './keyring.ts';
-import type { Keystore } from './keystore.ts';
+import { type Keystore, type RetainAs, type StoredShare, unlessCorrupt } from './keystore.ts';
 import { isInMemoryOnly, MemoryShares } from './memory-shares.ts';
 import { displacedId, PendingShares } from './pending-shares.ts';
 import { copyShare } from './sharefile.ts';
@@ -46,7 +48,7 @@ export type ShareStatus = 'active' | 'stale' | 'lost' | 'stopped' | 'none';
 
 export interface ShareStoreDeps {
   readonly self: PeerId;
-  readonly keyring: Pick<Keyring, 'byId' | 'list'>;
+  readonly keyring: Pick<Keyring, 'byId' | 'list' | 'formerStates' | 'dropFormerStates'>;
   readonly keystore: Keystore;
   readonly stops: StoppedKeys;
   readonly suites: Suites;
@@ -55,6 +57,24 @@ export interface ShareStoreDeps {
   readonly delegateMs: number;
   readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
+}
+
+/** The condition of this host's share of one link. `outdated` is a share of another link. */
+type Condition = 'verified' | 'outdated' | 'damaged' | 'missing';
+
+/** The contents of a key's active or disabled row. */
+interface Reading {
+  readonly condition: Condition;
+  readonly epoch?: number;
+  /** Present if verified. The caller wipes it. */
+  readonly share?: KeyShare;
+}
+
+export interface Inspection extends Reading {
+  /** The state of the key against which the share was checked. */
+  readonly entry: KeyEntry;
+  /** All links of which this host has a verified share, newest first. */
+  readonly links: readonly KeyInfo[];
 }
 
 interface CachedShare {
@@ -78,13 +98,15 @@ export class ShareStore {
   readonly #linkOnDisk = new Map<KeyId, SessionId>();
   /** Keys that have a pending share for their current epoch. */
   readonly #rivals = new Set<KeyId>();
+  readonly #conditions = new Map<KeyId, Condition>();
+  readonly #listeners = new Listeners<KeyId>();
   readonly #cache = new Map<KeyId, CachedShare>();
   /** Serializes operations on the shares of each key. */
   readonly #queue = new KeyQueue();
 
   constructor(deps: ShareStoreDeps) {
     this.#deps = deps;
-    this.pending = new PendingShares(deps.keystore, deps.suites);
+    this.pending = new PendingShares(deps.keystore);
     this.memory = new MemoryShares(deps.clock, deps.delegateMs);
   }
 
@@ -144,15 +166,98 @@ export class ShareStore {
    */
   update(entry: KeyEntry): Promise<ShareStatus> {
     const { keyId } = entry.key;
+    // Look the key up again: another epoch may have been added while this call was queued.
+    return this.#queue.run(keyId, () => this.#update(this.#deps.keyring.byId(keyId) ?? entry));
+  }
+
+  /** Calls `listener` when a share's status or condition changes, or retained shares are erased. */
+  onChange(listener: (keyId: KeyId) => void): Cancel {
+    return this.#listeners.add(listener);
+  }
+
+  /**
+   * Reads a key's shares from disk, bypassing the cache, verifies them and corrects the status.
+   * @throws DISK_FAILED.
+   */
+  inspect(known: KeyEntry): Promise<Inspection> {
+    const { keyring } = this.#deps;
+    const { keyId } = known.key;
     return this.#queue.run(keyId, async () => {
-      try {
-        // Look the key up again: another epoch may have been added while this call was queued.
-        return await this.#update(this.#deps.keyring.byId(keyId) ?? entry);
-      } finally {
-        // The cached share may belong to the old epoch.
-        this.#evict(keyId);
+      const entry = keyring.byId(keyId) ?? known;
+      const { key } = entry;
+      const links: KeyInfo[] = [];
+      // A share that became stale under an earlier release has no former state.
+      const unrecorded = this.status(keyId) === 'stale' ? entry.earlierEpochs : [];
+      for (const link of [...keyring.formerStates(keyId).map((one) => one.key), ...unrecorded]) {
+        using secret = (await this.#openAny(link))?.signingShare;
+        if (secret !== undefined && !links.some(({ sid }) => sid === link.sid)) links.push(link);
       }
+      let reading = await this.#read(key);
+      const isExpected = reading.condition === this.#conditions.get(keyId);
+      if (!isExpected || this.#linkOnDisk.get(keyId) !== key.sid) {
+        reading.share?.signingShare.wipe();
+        await this.#update(entry);
+        reading = await this.#read(key);
+      }
+      if (reading.share !== undefined) links.unshift(key);
+      return { ...reading, entry, links: links.sort((a, b) => b.epoch - a.epoch) };
     });
+  }
+
+  /**
+   * Erases the shares of the epochs before `link`, in one synced write. Call it only with fresh
+   * confirmations from every holder of that link.
+   * @returns false if the key has left the link, or this holder has lost its share of it.
+   * @throws DISK_FAILED.
+   */
+  eraseRetained(keyId: KeyId, link: SessionId): Promise<boolean> {
+    const { keyring, self } = this.#deps;
+    return this.#queue.run(keyId, async () => {
+      const entry = keyring.byId(keyId);
+      if (entry?.key.sid !== link) return false;
+      const { key } = entry;
+      if (key.epoch === 0) return true;
+      const retains = keyring.formerStates(keyId).length > 0;
+      if (retains || this.#linkOnDisk.get(keyId) !== link) await this.#update(entry);
+      if (isHolder(key, self) && this.#conditions.get(keyId) !== 'verified') return false;
+      // Only a key's first link has shares in memory.
+      this.memory.take(keyId)?.signingShare.wipe();
+      await this.#eraseBefore(key, key.epoch);
+      return true;
+    });
+  }
+
+  async #eraseBefore({ keyId, sid }: KeyInfo, epoch: number): Promise<void> {
+    const { keyring, keystore } = this.#deps;
+    const isObsolete = ({ key }: KeyEntry): boolean => key.epoch < epoch;
+    // The index lacks corrupt rows, so also delete the rows in which these shares would be.
+    const expected = keyring
+      .formerStates(keyId)
+      .filter(isObsolete)
+      .flatMap(({ key }) => [key.sid, ...key.verifyingShares.map((y) => displacedId(keyId, y))]);
+    const ids = [...(await this.pending.before(keyId, epoch)), ...expected];
+    if (ids.length === 0) return;
+    await keystore.dropPending(...new Set([...ids, sid]));
+    await keyring.dropFormerStates(keyId, isObsolete);
+    this.#listeners.emit(keyId);
+  }
+
+  /**
+   * Returns this host's verified share of any link, even if it is retained or the key is stopped.
+   * It is for recovery, and must not sign or decrypt. The caller wipes it.
+   * @throws DISK_FAILED.
+   */
+  openAny(key: KeyInfo): Promise<KeyShare | undefined> {
+    return this.#queue.run(key.keyId, () => this.#openAny(key));
+  }
+
+  async #openAny(key: KeyInfo): Promise<KeyShare | undefined> {
+    return (await this.#findPending(key))?.share ?? (await this.#read(key)).share;
+  }
+
+  /** Names a key's retained shares after their verifying shares, as version 0.3 expects. */
+  retainAs({ keyId, suite }: KeyInfo): RetainAs {
+    return (share) => displacedId(keyId, suiteOf(suite, this.#deps.suites).verifyingShareOf(share));
   }
 
   /**
@@ -203,8 +308,9 @@ export class ShareStore {
 
   /**
    * Returns this host's share for the link that `key` describes. The caller wipes it.
-   * @returns undefined if this host has no usable share of that link.
-   * @throws SHARE_CORRUPT.
+   * @returns undefined if this host has no usable share of that link. A share that turns out to be
+   * corrupt or missing is marked as lost.
+   * @throws DISK_FAILED.
    */
   open(key: KeyInfo): Promise<KeyShare | undefined> {
     // Queued, so that the share cannot switch to a competing link between the check and the read.
@@ -214,18 +320,20 @@ export class ShareStore {
   async #openNow({ keyId, epoch, sid }: KeyInfo): Promise<KeyShare | undefined> {
     const entry = this.#deps.keyring.byId(keyId);
     if (this.isStopped(keyId) || entry?.isRestored === true) return undefined;
-    if (epoch > 0 && this.#linkOnDisk.get(keyId) !== sid) return undefined;
+    if (this.#linkOnDisk.get(keyId) !== sid && (epoch > 0 || entry?.key.sid !== sid))
+      return undefined;
     const memory = this.memory.open(keyId, epoch);
     if (memory !== undefined) return memory;
     const known = this.#cache.get(keyId);
     if (known?.epoch === epoch) return copyShare(known.share);
-    const stored = await this.#deps.keystore.share(keyId);
-    if (stored === undefined) return undefined;
-    if (stored.epoch === epoch) {
+    if (this.#conditions.get(keyId) === 'damaged') return undefined;
+    const stored = await unlessCorrupt(() => this.#deps.keystore.share(keyId));
+    if (stored?.epoch === epoch) {
       this.#addToCache(keyId, { epoch, share: stored.share });
       return copyShare(stored.share);
     }
-    stored.share.signingShare.wipe();
+    stored?.share.signingShare.wipe();
+    if (entry !== undefined && this.status(keyId) === 'active') await this.#update(entry);
     return undefined;
   }
 
@@ -256,7 +364,8 @@ export class ShareStore {
    * with the share until {@link endLoan}. The caller wipes the copy.
    * @throws NOT_FOUND if the share is gone; REFUSED_BY_POLICY if this host is not a delegate.
    */
-  lend({ keyId, name, parties }: KeyInfo, receipt: string): KeyShare {
+  lend(key: KeyInfo, receipt: string): KeyShare {
+    const { keyId, name, parties } = key;
     const role = parties.find(({ peerId }) => peerId === this.#deps.self)?.role;
     if (role === 'persistent' || role === 'temporary') {
       throw new BzzzError('REFUSED_BY_POLICY', `this host is a ${role} holder of key ${name}`, {
@@ -271,7 +380,7 @@ export class ShareStore {
         hint: 'use the previously exported file; if that file is lost, create a new key',
       });
     }
-    this.#statuses.set(keyId, 'none');
+    this.#setStatus(key, 'none', 'missing');
     return share;
   }
 
@@ -279,7 +388,8 @@ export class ShareStore {
    * @param written whether the operator's file is complete.
    * @throws CONFLICT if a later loan has replaced this one.
    */
-  endLoan({ keyId, name }: KeyInfo, receipt: string, written: boolean): void {
+  endLoan(key: KeyInfo, receipt: string, written: boolean): void {
+    const { keyId, name } = key;
     const isUsable = this.memory.endLoan(keyId, receipt, written);
     if (isUsable === undefined) {
       throw new BzzzError(
@@ -290,7 +400,7 @@ export class ShareStore {
         },
       );
     }
-    if (isUsable) this.#statuses.set(keyId, 'active');
+    if (isUsable) this.#setStatus(key, 'active', 'verified');
   }
 
   /**
@@ -304,7 +414,7 @@ export class ShareStore {
     taken?.signingShare.wipe();
     const { keystore, stops } = this.#deps;
     await this.#queue.run(entry.key.keyId, async () => {
-      await this.pending.eraseBefore(entry.key.keyId, Infinity);
+      await this.#eraseBefore(entry.key, Infinity);
       await keystore.dropActive(entry.key.keyId);
       await stops.wipe(entry.key.keyId);
     });
@@ -331,77 +441,112 @@ export class ShareStore {
   }
 
   async #update({ key, retirement, isRestored }: KeyEntry): Promise<ShareStatus> {
-    const { self, keystore } = this.#deps;
     const { keyId, sid, epoch, parties } = key;
-    const party = parties.find(({ peerId }) => peerId === self);
-    const isParty = party !== undefined;
+    const party = parties.find(({ peerId }) => peerId === this.#deps.self);
     this.#linkOnDisk.delete(keyId);
-    if (isParty && isInMemoryOnly(party.role)) return this.#updateInMemory(key, party.role);
+    this.#evict(keyId);
+    if (party && isInMemoryOnly(party.role)) return this.#updateInMemory(key, party.role);
+    const condition = await this.#switchTo(key).catch((thrown: unknown) => {
+      throw toBzzzError(thrown, 'DISK_FAILED');
+    });
     let status: ShareStatus;
-    try {
-      await this.pending.displaceRival(key);
-      const point = party && key.verifyingShares[party.index - 1];
-      const isActive =
-        (await this.#activate(sid, keyId)) ||
-        (point !== undefined &&
-          epoch > 0 &&
-          (await this.#activate(displacedId(keyId, point), keyId)));
-      const activeEpoch = isActive ? await keystore.activeEpoch(keyId) : undefined;
-      if (activeEpoch !== undefined && !isParty && activeEpoch < epoch)
-        await keystore.dropActive(keyId);
-      if (!isParty) await this.#deps.stops.wipe(keyId);
-      if (isParty && this.isStopped(keyId)) {
-        // A reshare that was running when the key was stopped may have stored a new share.
-        await keystore.disable(keyId);
-        status = 'stopped';
-      } else if (!isParty || (activeEpoch === undefined && retirement !== undefined))
-        status = 'none';
-      else if (activeEpoch === undefined) status = 'lost';
-      else if (activeEpoch !== epoch) status = 'stale';
-      else status = isRestored ? 'stopped' : 'active';
-    } catch (thrown) {
-      const error = toBzzzError(thrown, 'DISK_FAILED');
-      if (error.code !== 'SHARE_CORRUPT') throw error;
-      status = isParty ? 'lost' : 'none';
-    }
+    if (party === undefined) status = 'none';
+    else if (this.isStopped(keyId)) status = 'stopped';
+    else if (condition === 'verified') status = isRestored ? 'stopped' : 'active';
+    else if (condition === 'outdated') status = 'stale';
+    else status = condition === 'missing' && retirement !== undefined ? 'none' : 'lost';
     this.#linkOnDisk.set(keyId, sid);
-    this.#setStatus(key, status);
-    const left = await this.pending.eraseBefore(keyId, epoch);
+    this.#setStatus(key, status, condition);
+    const left = epoch === 0 ? [] : await this.pending.of(keyId);
     if (left.some((pending) => pending.epoch === epoch)) this.#rivals.add(keyId);
     else this.#rivals.delete(keyId);
     return status;
+  }
+
+  /** Activates this host's share of a link, and retains the share that the link replaces. */
+  async #switchTo(key: KeyInfo): Promise<Condition> {
+    const { self, keystore } = this.#deps;
+    const { keyId } = key;
+    const pending = await this.#findPending(key);
+    pending?.share.signingShare.wipe();
+    if (pending !== undefined) await keystore.activate(pending.id, keyId, this.retainAs(key));
+    // A reshare that was running when the key was stopped may have stored a new share.
+    if (this.isStopped(keyId)) await keystore.disable(keyId);
+    const { condition, epoch, share } = await this.#read(key);
+    share?.signingShare.wipe();
+    const isRival = condition === 'outdated' && epoch === key.epoch;
+    if (condition === 'missing' || (isHolder(key, self) && !isRival)) return condition;
+    await keystore.displace(keyId, this.retainAs(key));
+    return 'missing';
+  }
+
+  /** Reads the active, disabled or in-memory share, and checks it against a link. */
+  async #read(key: KeyInfo): Promise<Reading> {
+    const { keystore } = this.#deps;
+    const { keyId } = key;
+    const inMemory = this.memory.open(keyId, key.epoch);
+    if (inMemory !== undefined) return { condition: 'verified', share: inMemory };
+    const reading = await unlessCorrupt(async (): Promise<Reading> => {
+      const stored = await (this.isStopped(keyId)
+        ? keystore.disabledShare(keyId)
+        : keystore.share(keyId));
+      if (stored === undefined) return { condition: 'missing' };
+      const share = this.#takeIfValid(stored, key);
+      if (share !== undefined) return { condition: 'verified', share };
+      // Epoch 0 has no competing links, because each key generation yields its own key id.
+      const { epoch } = stored;
+      return { condition: epoch === 0 && key.epoch === 0 ? 'damaged' : 'outdated', epoch };
+    });
+    return reading ?? { condition: 'damaged' };
+  }
+
+  /** Finds the pending share of a link. The caller wipes it. */
+  async #findPending(key: KeyInfo): Promise<{ id: SessionId; share: KeyShare } | undefined> {
+    for (const { id, epoch } of await this.pending.of(key.keyId)) {
+      if (epoch !== key.epoch) continue;
+      const share = await unlessCorrupt(async () => {
+        const stored = await this.#deps.keystore.pending(id);
+        return stored && this.#takeIfValid(stored, key);
+      });
+      if (share !== undefined) return { id, share };
+    }
+    return undefined;
+  }
+
+  /**
+   * Wipes a share, and returns a copy if it is this host's share of the link.
+   * @throws SHARE_CORRUPT.
+   */
+  #takeIfValid({ share, epoch }: StoredShare, key: KeyInfo): KeyShare | undefined {
+    const { self, suites } = this.#deps;
+    using _owned = share.signingShare;
+    const expected = key.verifyingShares[share.index - 1];
+    const isValid =
+      epoch === key.epoch &&
+      key.parties[share.index - 1]?.peerId === self &&
+      expected !== undefined &&
+      equalBytes(suiteOf(key.suite, suites).verifyingShareOf(share), expected);
+    return isValid ? copyShare(share) : undefined;
   }
 
   #updateInMemory(key: KeyInfo, role: Role): ShareStatus {
     const { emit } = this.#deps;
     const { keyId, name } = key;
     const onExpired = (): void => {
-      this.#statuses.set(keyId, 'none');
+      this.#setStatus(key, 'none', 'missing');
       emit('key.share-expired', { keyId, name });
     };
     const status = this.memory.activate(key, role, onExpired) ? 'active' : 'none';
-    this.#statuses.set(keyId, status);
+    this.#setStatus(key, status, status === 'active' ? 'verified' : 'missing');
     return status;
   }
 
-  /**
-   * Activates a session's pending share, if any.
-   * @returns whether the key has an active share.
-   */
-  async #activate(sid: SessionId, keyId: KeyId): Promise<boolean> {
-    try {
-      await this.#deps.keystore.activate(sid, keyId);
-      return true;
-    } catch (error) {
-      // There is neither a pending nor an active share.
-      if (error instanceof BzzzError && error.code === 'NOT_FOUND') return false;
-      throw error;
-    }
-  }
-
-  #setStatus({ keyId, name, epoch }: KeyEntry['key'], status: ShareStatus): void {
-    const before = this.#statuses.get(keyId);
+  #setStatus({ keyId, name, epoch }: KeyInfo, status: ShareStatus, found: Condition): void {
+    const before = this.status(keyId);
+    const hasChanged = before !== status || (this.#conditions.get(keyId) ?? 'missing') !== found;
     this.#statuses.set(keyId, status);
+    this.#conditions.set(keyId, found);
+    if (hasChanged) this.#listeners.emit(keyId);
     if (before === status || (status !== 'stale' && status !== 'lost')) return;
     const { log, emit, self } = this.#deps;
     const condition =

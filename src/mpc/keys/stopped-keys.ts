@@ -7,7 +7,7 @@
  * | ------- | ------------------------------ | ---------- |
  * | in use  | `key stop` or `key retire`     | stopped    |
  * | stopped | `key start`                    | in use     |
- * | stopped | the key moves to other holders | wiped      |
+ * | stopped | `key retire --wipe`            | wiped      |
  *
  * The row written by this class is the commit point. If the host crashes before the share is moved,
  * the next startup completes the move.

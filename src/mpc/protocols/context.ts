@@ -9,6 +9,6 @@ import type { SessionContext } from '../runtime/session.ts';
 
 export interface ProtocolContext
   extends SessionContext,
-    Pick<KeyServices, 'states' | 'changes' | 'publish'> {
+    Pick<KeyServices, 'states' | 'changes' | 'publish' | 'redundancy'> {
   readonly decisions: Decisions;
 }

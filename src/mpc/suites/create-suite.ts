@@ -14,6 +14,7 @@ import { interpolating } from './interpolating.ts';
 import { memoiseVerify } from './memo.ts';
 import { repairing } from './repairing.ts';
 import { resharing } from './resharing.ts';
+import { shareProofs } from './share-proof.ts';
 import { signing } from './signing.ts';
 import type { FrostSuite, Sharing } from './types.ts';
 
@@ -26,6 +27,7 @@ export function createSuite<P extends FROSTPoint<P>>(given: Ciphersuite<P>): Fro
     pointBytes: group.pointBytes,
     ...keyGeneration(parts),
     ...signing(parts),
+    ...shareProofs(parts),
     ...resharing(parts),
     ...repairing(parts),
     ...interpolating(parts),
@@ -50,6 +52,8 @@ export function sharingOf(suite: FrostSuite): Omit<Sharing, 'name'> {
     wipeDkg: suite.wipeDkg,
     checkPublic: suite.checkPublic,
     verifyingShareOf: suite.verifyingShareOf,
+    proveShare: suite.proveShare,
+    verifyShareProof: suite.verifyShareProof,
     deal: suite.deal,
     checkDeal: suite.checkDeal,
     reshareFinish: suite.reshareFinish,

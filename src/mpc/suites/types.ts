@@ -192,6 +192,13 @@ export interface Sharing {
   /** Returns a share's public point, which should equal `verifyingShares[share.index - 1]`. */
   verifyingShareOf(share: KeyShare): Uint8Array;
 
+  // Share proofs (share-proof.ts)
+
+  /** Proves knowledge of a share. `message` must identify the key, the link and the purpose. */
+  proveShare(share: KeyShare, message: Uint8Array, random: Random): Uint8Array;
+  /** Returns false for malformed input. */
+  verifyShareProof(verifyingShare: Uint8Array, message: Uint8Array, proof: Uint8Array): boolean;
+
   // Refresh and reshare (resharing.ts)
 
   /**

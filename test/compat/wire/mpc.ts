@@ -39,6 +39,12 @@ import {
   signBatch,
 } from '../../../src/mpc/protocols/sign/nonces/batch.ts';
 import { offerRpc } from '../../../src/mpc/protocols/sign/ot-setups.ts';
+import {
+  type Claim,
+  claimCodec,
+  receiptsRpc,
+  recheckMessage,
+} from '../../../src/mpc/redundancy/receipt.ts';
 import { type ReplacementMessage, replacementMessage } from '../../../src/mpc/replacement/wire.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { decisionMessage } from '../../../src/mpc/runtime/decisions.ts';
@@ -249,6 +255,36 @@ export const topics: Record<string, Samples> = {
       { v: 1, id: sid, state: 'approved', by: 'token alice', reason: 'reviewed' } as const,
       decisionMessage.encode,
       decisionMessage.decode,
+    ),
+  },
+  'mpc/receipts': {
+    request: sample(
+      { v: 1 as const, nonce: bytes(32), keyIds: [keyId] },
+      receiptsRpc.request.encode,
+      receiptsRpc.request.decode,
+    ),
+    response: sample(
+      { v: 1 as const, receipts: [{ keyId, claim: bytes(9), proof: bytes(64) }] },
+      receiptsRpc.response.encode,
+      receiptsRpc.response.decode,
+    ),
+    claim: sample<Claim>(
+      {
+        state: { link: sid, config: 'ab'.repeat(32) },
+        share: 'verified',
+        isStopped: false,
+        links: [{ sid, epoch: 3, threshold: 2 }],
+        backup: { createdAtMs: 1_000, links: [{ sid, epoch: 3, threshold: 2 }], configHash: null },
+      },
+      claimCodec.encode,
+      claimCodec.decode,
+    ),
+  },
+  'mpc/recheck': {
+    message: sample(
+      { v: 1 as const, keyIds: [keyId] },
+      recheckMessage.encode,
+      recheckMessage.decode,
     ),
   },
   'mpc/replace': {

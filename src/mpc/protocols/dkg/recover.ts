@@ -185,12 +185,13 @@ export async function recoverSessions(context: DkgContext): Promise<void> {
     if (isDkg(signed) && participating && !isTerminal(view.state))
       await resumeDkgSession(signed, context);
   }
-  // If a competing session created the current epoch, the share from the losing session stays on
-  // disk, but there is no certificate to wait for.
-  const rivals = (await shares.pending.list())
-    .filter(({ keyId, epoch }) => keyring.byId(keyId)?.key.epoch === epoch)
-    .map(({ id }) => id);
-  const awaited = (await keystore.pendingSessions()).filter((sid) => !rivals.includes(sid));
+  // Retained shares and those of superseded sessions stay on disk, but wait for no certificate.
+  const idle = new Set(
+    (await shares.pending.list())
+      .filter((one) => one.isRetained || one.epoch <= (keyring.byId(one.keyId)?.key.epoch ?? -1))
+      .map(({ id }) => id),
+  );
+  const awaited = (await keystore.pendingSessions()).filter((sid) => !idle.has(sid));
   for (const sid of [...awaited, ...(await sessions.attestedSessions())]) {
     const signed = sessions.get(sid)?.signed;
     if (signed !== undefined && isDkg(signed)) await resumeDkgSession(signed, context);

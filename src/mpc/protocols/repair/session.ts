@@ -81,10 +81,12 @@ export class RepairSession extends Session<Repair> {
         // A refresh may have replaced the shares since the session started.
         const now = keyring.byId(keyId);
         if (now !== undefined) checkEpoch(now.key, epoch, key.sid);
-        await keystore.restore(keyId, { share, epoch, attached: new Uint8Array() }, (back) => {
+        const verify = (back: KeyShare): boolean => {
           const point = suiteOf(key.suite, suites).verifyingShareOf(back);
           return expected !== undefined && equalBytes(point, expected);
-        });
+        };
+        const stored = { share, epoch, attached: new Uint8Array() };
+        await keystore.restore(keyId, stored, verify, shares.retainAs(key));
       });
       const entry = keyring.byId(keyId);
       if (entry !== undefined) await shares.update(entry);

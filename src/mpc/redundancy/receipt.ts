@@ -1,0 +1,108 @@
+/**
+ * Receipts and their wire format. A receipt is a host's response to a challenge about one key. If
+ * the host has its share, the receipt carries a share proof over the challenger's nonce.
+ * @module
+ */
+import { z } from 'zod';
+import type { ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
+import { TOPIC_BUDGETS } from '../../base/budgets.ts';
+import { taggedHash } from '../../base/bytes.ts';
+import { field, wireObject } from '../../base/codec.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { messageCodec, rpc } from '../../base/rpc.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
+
+export const KEYS_PER_REQUEST = 64;
+export const NONCE_BYTES = 32;
+/** The most links in each list of a receipt. */
+export const MAX_LISTED_LINKS = 16;
+const CLAIM_BYTES = 6_144;
+/** The latest time that a `Date` can represent. */
+const MAX_TIME_MS = 8.64e15;
+
+const links = z
+  .array(
+    wireObject({
+      sid: field.hash<SessionId>(),
+      epoch: field.uint,
+      threshold: z.int().min(2).max(LIMITS.parties),
+    }),
+  )
+  .max(MAX_LISTED_LINKS)
+  .readonly();
+
+const claimSchema = wireObject({
+  /** The responder's current link and configuration hash. Null if it does not know the key. */
+  state: wireObject({ link: field.hash<SessionId>(), config: field.hash<string>() }).nullable(),
+  /** The responder's share of that link. `unreadable` is an I/O error, which may be temporary. */
+  share: z.enum(['verified', 'missing', 'damaged', 'outdated', 'unreadable']),
+  isStopped: z.boolean(),
+  /** All links of which the responder has a share, newest first. */
+  links,
+  backup: wireObject({
+    createdAtMs: z.int().min(0).max(MAX_TIME_MS),
+    links,
+    configHash: field.hash<string>().nullable(),
+  }).nullable(),
+});
+
+/** A host's statement about its shares of one key. */
+export type Claim = z.infer<typeof claimSchema>;
+export const claimCodec = messageCodec('receipt', claimSchema, CLAIM_BYTES);
+
+const receiptSchema = wireObject({
+  keyId: field.hash<KeyId>(),
+  /** Stays encoded, so that the proof also covers the fields that later releases add. */
+  claim: field.bytesUpTo(CLAIM_BYTES) as z.ZodType<Uint8Array>,
+  proof: (field.bytesUpTo(128) as z.ZodType<Uint8Array>).nullable(),
+});
+export type Receipt = z.infer<typeof receiptSchema>;
+
+const v = z.literal(1);
+const keyIds = z.array(field.hash<KeyId>()).max(KEYS_PER_REQUEST).readonly();
+
+export const receiptsRpc = rpc(
+  'mpc/receipts',
+  messageCodec(
+    'receipt request',
+    wireObject({ v, nonce: field.bytes(NONCE_BYTES) as z.ZodType<Uint8Array>, keyIds }),
+    TOPIC_BUDGETS['mpc/receipts'].request.bytes,
+  ),
+  messageCodec(
+    'receipt response',
+    wireObject({ v, receipts: z.array(receiptSchema).max(KEYS_PER_REQUEST).readonly() }),
+    TOPIC_BUDGETS['mpc/receipts'].response.bytes,
+  ),
+);
+
+/** A one-way hint that the sender's receipts are out of date. Null stands for all keys. */
+export const RECHECK_TOPIC = 'mpc/recheck';
+export const recheckMessage = messageCodec(
+  'receipt hint',
+  wireObject({ v, keyIds: keyIds.nullable() }),
+  TOPIC_BUDGETS[RECHECK_TOPIC].request.bytes,
+);
+
+export interface Challenge {
+  readonly clusterId: ClusterId;
+  readonly asker: PeerId;
+  readonly nonce: Uint8Array;
+}
+
+/** Returns the message that a receipt's share proof signs. Its tag states the proof's purpose. */
+export const receiptDigest = (
+  { clusterId, asker, nonce }: Challenge,
+  { key, linkHash }: Pick<KeyEntry, 'key' | 'linkHash'>,
+  index: number,
+  claim: Uint8Array,
+): Uint8Array =>
+  taggedHash(
+    'bzzz/key/receipt/1',
+    clusterId,
+    key.keyId,
+    linkHash,
+    String(index),
+    asker,
+    nonce,
+    claim,
+  );
