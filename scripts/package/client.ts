@@ -35,6 +35,8 @@ const DAEMON_SOURCES = [
   'src/storage/setup.ts',
   'src/cli/demo/demo.ts',
   'src/cli/doctor/examine.ts',
+  // Offline use of backups needs the daemon's protocols, and the Argon2 of its Node runtime.
+  'src/cli/offline/share-set.ts',
 ].map((name) => join(root, name));
 const STUB = 'needs-daemon';
 const AGE_PLUGIN = 'age-plugin/main';

@@ -4,19 +4,20 @@
  * @module
  */
 
-/** @returns the text without its byte order mark. */
-export function fileText(bytes: Uint8Array): string {
-  const [first, second] = bytes;
-  if (first === 0xff && second === 0xfe) return new TextDecoder('utf-16le').decode(bytes);
-  if (first === 0xfe && second === 0xff) return new TextDecoder('utf-16be').decode(bytes);
+/** Returns the byte order of UTF-16 text from its first two bytes, or undefined for other text. */
+export function utf16Of([first, second]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
+  if (first === 0xff && second === 0xfe) return 'utf-16le';
+  if (first === 0xfe && second === 0xff) return 'utf-16be';
   // Without a byte order mark, a zero byte indicates UTF-16, which encodes every ASCII character
   // with one zero byte.
-  if (bytes.length > 1 && first !== 0 && second === 0) {
-    return new TextDecoder('utf-16le').decode(bytes);
-  }
-  if (bytes.length > 1 && first === 0 && second !== 0) {
-    return new TextDecoder('utf-16be').decode(bytes);
-  }
+  if (second === undefined || (first === 0) === (second === 0)) return undefined;
+  return second === 0 ? 'utf-16le' : 'utf-16be';
+}
+
+/** @returns the text without its byte order mark. */
+export function fileText(bytes: Uint8Array): string {
+  const utf16 = utf16Of(bytes);
+  if (utf16 !== undefined) return new TextDecoder(utf16).decode(bytes);
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch {

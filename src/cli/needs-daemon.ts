@@ -6,6 +6,6 @@
 import { BzzzError } from '../base/errors.ts';
 
 throw new BzzzError('BAD_USAGE', 'this command is not available in bzzz-client', {
-  why: 'it needs a local daemon or its data directory, and this package includes only the client',
+  why: "it needs the daemon's code or data directory, and this package includes only the client",
   hint: 'run the command on a cluster host, or install the full bzzz package',
 });

@@ -22,7 +22,17 @@ const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'edit']);
 
 const GROUPS: HelpGroups = {
   'Get started': ['demo', 'init', 'invite', 'join', 'daemon', 'status'],
-  'Keys and signing': ['key', 'sign', 'verify', 'cert', 'approve', 'deny', 'session', 'agent'],
+  'Keys and signing': [
+    'key',
+    'sign',
+    'verify',
+    'cert',
+    'approve',
+    'deny',
+    'session',
+    'agent',
+    'offline',
+  ],
   'Manage the cluster': ['roster', 'peers', 'leader', 'leave', 'config', 'backup', 'restore'],
   'Monitor and troubleshoot': [
     'top',

@@ -17,6 +17,7 @@ import type { RouteInput } from '../terminal/routes.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { fields } from '../terminal/text.ts';
 import { ownSettings } from './local-node.ts';
+import { addBackupVerify } from './offline.ts';
 import { restorePrompt } from './prompts.ts';
 
 interface Options {
@@ -171,13 +172,14 @@ async function restore(context: Context, file: string, options: Options): Promis
 }
 
 export function addBackup(program: Command, act: Act): void {
-  program
+  const creating = program
     .command('backup')
     .description("Write this host's identity, key shares and certificates to an encrypted file")
     .examples('bzzz backup cellar.backup --passphrase-file pass')
     .argument('<file>', 'Backup file to create (mode 0600)')
     .requiredOption('--passphrase-file <file>', 'File containing the backup passphrase')
     .action(act<Options>((context, options, [file = '']) => backup(context, file, options)));
+  addBackupVerify(creating, act, backup);
   const restoring = program
     .command('restore')
     .description('Restore the data directory from a backup (the daemon must be stopped)')

@@ -42,6 +42,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['job'], async () => (await import('./jobs.ts')).addJobs],
   [['backend', 'isolate', 'metrics'], async () => (await import('./backends.ts')).addBackends],
   [['backup', 'restore'], async () => (await import('./backup.ts')).addBackup],
+  [['offline'], async () => (await import('./offline.ts')).addOffline],
   [['audit'], async () => (await import('./audit.ts')).addAudit],
   [['token'], async () => (await import('./tokens.ts')).addTokens],
   [['queue'], async () => (await import('./queue.ts')).addQueue],

@@ -9,7 +9,7 @@ import { createHash, type Hash } from 'node:crypto';
 import { basename } from 'node:path';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { KeyView, SignResponse } from '../../../mpc/api/responses.ts';
+import type { SignResponse } from '../../../mpc/api/responses.ts';
 import { CanonicalText, inlineSigned } from '../../../mpc/formats/files/canonical-text.ts';
 import { fileKind } from '../../../mpc/formats/files/file-kind.ts';
 import {
@@ -36,7 +36,13 @@ import {
 } from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
 import { requestSignature, type SignRequest, signTimeouts } from './request-signature.ts';
-import { checkOptions, type FileOptions } from './sign-options.ts';
+import {
+  checkOptions,
+  type FileOptions,
+  type FormatKey,
+  type PreparedSignature,
+  type SignMessage,
+} from './sign-options.ts';
 
 type Format = Exclude<FileFormat, 'raw'>;
 
@@ -56,13 +62,9 @@ interface Content {
 /** The inputs for writing a signature file. */
 interface SignFileJob extends Content {
   readonly options: SignFileOptions;
-  readonly key: KeyView;
+  readonly key: FormatKey;
   readonly publicKey: Uint8Array;
-  /**
-   * Requests a threshold signature.
-   * @param preimage the input of the hash in `message`.
-   */
-  readonly sign: (message: Uint8Array, preimage?: Uint8Array) => Promise<Uint8Array>;
+  readonly sign: SignMessage;
 }
 
 /** Describes how to produce one format. */
@@ -181,6 +183,25 @@ function defaultComment(file: string | undefined): string {
   return `timestamp:${Math.floor(Date.now() / 1_000)}${name}\thashed`;
 }
 
+/** Returns the name that the format's own tool gives to the signature of a file. */
+export const defaultOutOf = (format: Format, file: string | undefined): string | undefined =>
+  file === undefined || file === '-' ? undefined : file + WRITERS[format].suffix;
+
+/** Reads and hashes the input of a signature file. */
+export async function prepareSignatureFile(
+  context: Context,
+  dash: string | undefined,
+  options: SignFileOptions,
+): Promise<PreparedSignature> {
+  const writer = WRITERS[options.format];
+  const content = await contentOf(context, dash, options, writer);
+  return async (key, sign) => {
+    requireSuite(key, options.format);
+    const publicKey = Buffer.from(key.publicKey, 'hex');
+    return Buffer.from(await writer.write({ ...content, options, key, publicKey, sign }));
+  };
+}
+
 /** Signs the input and writes the signature next to the input file. Without a file, prints it. */
 export async function signFile(
   context: Context,
@@ -191,22 +212,19 @@ export async function signFile(
   checkOptions(options.format, options);
   signTimeouts(context);
   const writer = WRITERS[options.format];
-  const defaultOut =
-    options.file === undefined || options.file === '-' ? undefined : options.file + writer.suffix;
+  const defaultOut = defaultOutOf(options.format, options.file);
   const out = options.out === '-' ? undefined : (options.out ?? defaultOut);
   if (out !== undefined) await requireSafeOverwrite(context, out, isSignatureOf(writer));
-  const content = await contentOf(context, dash, options, writer);
+  const create = await prepareSignatureFile(context, dash, options);
   const client = await context.client({ waitForStart: true });
   const key = await client.invoke('GET /v1/keys/:name', { params: { name: signer.key } });
-  requireSuite(key, options.format);
   const responses: SignResponse[] = [];
   const sign = async (message: Uint8Array, preimage?: Uint8Array): Promise<Uint8Array> => {
     const response = await requestSignature(context, client, signer, message, preimage);
     responses.push(response);
     return Buffer.from(response.signature, 'hex');
   };
-  const publicKey = Buffer.from(key.publicKey, 'hex');
-  const file = Buffer.from(await writer.write({ ...content, options, key, publicKey, sign }));
+  const file = await create(key, sign);
   const [response] = responses;
   if (out === undefined) {
     if (!context.json) return context.data(file);
@@ -244,7 +262,7 @@ async function contentOf(
   return { hash, bytes: size > maxBytes ? undefined : Buffer.concat(chunks) };
 }
 
-function requireSuite({ name, suite }: KeyView, format: Format): void {
+function requireSuite({ name, suite }: FormatKey, format: Format): void {
   if (format === 'ssh' ? isSshSuite(suite) : suite === 'ed25519') return;
   const types = format === 'ssh' ? 'Ed25519 or ECDSA P-256' : 'Ed25519';
   throw new BzzzError('NOT_SUPPORTED', `key ${name} cannot create ${format} signatures`, {

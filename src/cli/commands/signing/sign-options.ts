@@ -3,8 +3,10 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import type { KeyView } from '../../../mpc/api/responses.ts';
 import type { FileFormat } from '../../../mpc/formats/files/types.ts';
 import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
+import { isEcdsaSuite } from '../../../mpc/types.ts';
 
 /**
  * `der` is the raw signature of an ECDSA key in the encoding that OpenSSL reads. `jws` is a token,
@@ -21,6 +23,18 @@ export interface FileOptions extends EcdsaFields {
   readonly ttl?: string;
   readonly alg?: string;
 }
+
+/** The facts about a key that the signature formats need. */
+export type FormatKey = Pick<KeyView, 'name' | 'suite' | 'publicKey' | 'allow'>;
+
+/**
+ * Creates a raw threshold signature.
+ * @param preimage the input of the hash in `message`.
+ */
+export type SignMessage = (message: Uint8Array, preimage?: Uint8Array) => Promise<Uint8Array>;
+
+/** Signs an input that has already been read, and returns the contents of the signature file. */
+export type PreparedSignature = (key: FormatKey, sign: SignMessage) => Promise<Buffer>;
 
 /** The formats that accept each option. */
 const FORMATS_BY_OPTION: Readonly<Record<keyof FileOptions, readonly SignFormat[]>> = {
@@ -52,6 +66,15 @@ export function checkOptions(format: SignFormat, options: FileOptions): void {
       hint: 'shorten the comment and remove any line breaks',
     });
   }
+}
+
+/** @throws NOT_SUPPORTED unless the key is an ECDSA key. */
+export function checkDerSuite(key: string, suite: string): void {
+  if (isEcdsaSuite(suite)) return;
+  throw new BzzzError('NOT_SUPPORTED', `key ${key} cannot create der signatures`, {
+    why: `the der format requires an ECDSA key, and this key uses ${suite}`,
+    hint: 'use --format raw',
+  });
 }
 
 /**

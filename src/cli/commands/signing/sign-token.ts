@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
-import type { KeyView } from '../../../mpc/api/responses.ts';
+import type { SignResponse } from '../../../mpc/api/responses.ts';
 import { jwkThumbprint } from '../../../mpc/formats/jwks.ts';
 import { encodeJws, JWS_ALGORITHMS, parseJws, parseObject } from '../../../mpc/formats/jws.ts';
 import { isStandardSuite, type SigningKey } from '../../../mpc/formats/types.ts';
@@ -16,7 +16,12 @@ import { type MessageOptions, readMessage } from '../../terminal/input.ts';
 import { requireSafeOverwrite, writeOutputFile } from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
 import { requestSignature, type SignRequest, signTimeouts } from './request-signature.ts';
-import { checkOptions, type FileOptions } from './sign-options.ts';
+import {
+  checkOptions,
+  type FileOptions,
+  type FormatKey,
+  type PreparedSignature,
+} from './sign-options.ts';
 
 interface TokenOptions extends MessageOptions, FileOptions {
   readonly out?: string;
@@ -74,7 +79,7 @@ function payloadOf(text: string, ttl: string | undefined): string {
   });
 }
 
-function signingKeyOf({ name, suite, publicKey }: KeyView): Required<SigningKey> {
+function signingKeyOf({ name, suite, publicKey }: FormatKey): Required<SigningKey> {
   if (isStandardSuite(suite)) return { suite, groupKey: Buffer.from(publicKey, 'hex') };
   throw new BzzzError('NOT_SUPPORTED', `key ${name} cannot sign tokens`, {
     why: `JWS has no algorithm for ${suite} keys`,
@@ -92,6 +97,26 @@ function headerOf(key: Required<SigningKey>, requested: string | undefined): str
   return JSON.stringify({ alg: requested ?? algorithms[0], kid: jwkThumbprint(key), typ: 'JWT' });
 }
 
+/** Reads and validates the claims. The signed token ends with a newline. */
+export async function prepareToken(
+  context: Context,
+  dash: string | undefined,
+  options: TokenOptions,
+): Promise<PreparedSignature> {
+  const input = await readMessage(options, dash, context.io.stdin);
+  const payload = payloadOf(fileText(input), options.ttl);
+  return async (view, sign) => {
+    const key = signingKeyOf(view);
+    const message = encodeJws(headerOf(key, options.alg), payload);
+    if (parseJws({ ...key, message }) === undefined) {
+      throw invalidClaims('aud has the wrong type', 'set aud to a string or an array of strings');
+    }
+    // JWS has no place for the recovery id of secp256k1.
+    const signature = Buffer.from(await sign(message)).subarray(0, 64);
+    return Buffer.from(`${Buffer.from(message)}.${signature.toString('base64url')}\n`);
+  };
+}
+
 /** Signs the claims, and prints the token or writes it to `--out`. */
 export async function signToken(
   context: Context,
@@ -107,20 +132,15 @@ export async function signToken(
       /^eyJ[\w-]+\./.test(Buffer.from(head).toString()),
     );
   }
-  const input = await readMessage(options, dash, context.io.stdin);
-  const payload = payloadOf(fileText(input), options.ttl);
+  const create = await prepareToken(context, dash, options);
   const client = await context.client({ waitForStart: true });
-  const key = signingKeyOf(
-    await client.invoke('GET /v1/keys/:name', { params: { name: signer.key } }),
-  );
-  const message = encodeJws(headerOf(key, options.alg), payload);
-  if (parseJws({ ...key, message }) === undefined) {
-    throw invalidClaims('aud has the wrong type', 'set aud to a string or an array of strings');
-  }
-  const response = await requestSignature(context, client, signer, message);
-  // JWS has no place for the recovery id of secp256k1.
-  const signature = Buffer.from(response.signature, 'hex').subarray(0, 64);
-  const token = `${Buffer.from(message)}.${signature.toString('base64url')}`;
+  const key = await client.invoke('GET /v1/keys/:name', { params: { name: signer.key } });
+  let response: SignResponse | undefined;
+  const line = await create(key, async (message) => {
+    response = await requestSignature(context, client, signer, message);
+    return Buffer.from(response.signature, 'hex');
+  });
+  const token = line.toString().trimEnd();
   if (out === undefined) {
     return context.result(
       { ...response, format: 'jws', text: token },
@@ -129,7 +149,7 @@ export async function signToken(
     );
   }
   const hint = 'check the path, or specify another file with --out';
-  await writeOutputFile(out, Buffer.from(`${token}\n`), hint, TOKEN_MODE);
+  await writeOutputFile(out, line, hint, TOKEN_MODE);
   context.result(
     { ...response, format: 'jws', file: out },
     ({ file }) => `written to ${visible(file)}\n`,

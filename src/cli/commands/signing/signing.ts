@@ -30,6 +30,7 @@ import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
 import { requestSignature, signTimeouts } from './request-signature.ts';
 import {
+  checkDerSuite,
   checkOptions,
   type FileOptions,
   type SignFormat,
@@ -117,12 +118,7 @@ async function sign(
  */
 async function derEncoder(client: ControlClient, key: string): Promise<(raw: string) => string> {
   const { suite } = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
-  if (!isEcdsaSuite(suite)) {
-    throw new BzzzError('NOT_SUPPORTED', `key ${key} cannot create der signatures`, {
-      why: `the der format requires an ECDSA key, and this key uses ${suite}`,
-      hint: 'use --format raw',
-    });
-  }
+  checkDerSuite(key, suite);
   // Import lazily, so that other commands start faster.
   const { signatureToDer } = await import('../../../mpc/suites/ecdsa-encoding.ts');
   return (raw) => Buffer.from(signatureToDer(Buffer.from(raw, 'hex'))).toString('hex');
@@ -265,7 +261,7 @@ async function likelyCause(
   return length === right ? '' : `: expected a signature of ${right} bytes, got ${length}`;
 }
 
-const addMessage = (command: Command): Command =>
+export const addMessage = (command: Command): Command =>
   command
     .argument('[-]', 'Read the message from stdin')
     .option('--file <file>', 'Read the message from a file')
@@ -277,6 +273,24 @@ const addMessage = (command: Command): Command =>
       oneOf('--hash', ECDSA_HASHES),
     )
     .option('--path <path>', 'Use the ecdsa-secp256k1 key derived at a path such as m/0/7');
+
+export const addFormats = (command: Command): Command =>
+  command
+    .option(
+      '--format <format>',
+      `Signature format: ${SIGN_FORMATS.join(', ')}`,
+      oneOf('--format', SIGN_FORMATS),
+      'raw',
+    )
+    .option('--out <file>', 'Write the signature to a file (in binary for raw and der)')
+    .option('--namespace <name>', 'Signature namespace for the ssh format (default: file)')
+    .option(
+      '--comment <text>',
+      'Comment in the signature file; signed for minisign, unsigned for signify and openpgp',
+    )
+    .option('--clearsign', 'Write the text and its signature to one file (openpgp format only)')
+    .option('--ttl <duration>', 'Lifetime of the token; sets iat and exp (jws format only)')
+    .option('--alg <name>', 'Algorithm name in the token header, such as EdDSA (jws format only)');
 
 export function addSigning(program: Command, act: Act): void {
   const signing = program
@@ -290,23 +304,8 @@ export function addSigning(program: Command, act: Act): void {
       'bzzz sign tokens --file claims.json --format jws --ttl 15m',
       'bzzz sign treasury --file tx.bin --hash keccak256 --path m/0/7',
     );
-  addMessage(signing.argument('<key>', 'Key name or ID'))
-    .option(
-      '--format <format>',
-      `Signature format: ${SIGN_FORMATS.join(', ')}`,
-      oneOf('--format', SIGN_FORMATS),
-      'raw',
-    )
-    .option('--out <file>', 'Write the signature to a file (in binary for raw and der)')
+  addFormats(addMessage(signing.argument('<key>', 'Key name or ID')))
     .option('--shown <file>', 'Attach the content whose hash is in the message, for review')
-    .option('--namespace <name>', 'Signature namespace for the ssh format (default: file)')
-    .option(
-      '--comment <text>',
-      'Comment in the signature file; signed for minisign, unsigned for signify and openpgp',
-    )
-    .option('--clearsign', 'Write the text and its signature to one file (openpgp format only)')
-    .option('--ttl <duration>', 'Lifetime of the token; sets iat and exp (jws format only)')
-    .option('--alg <name>', 'Algorithm name in the token header, such as EdDSA (jws format only)')
     .option('--share <file>', 'Sign with a delegated key share from this file')
     .option('--fresh', 'Create a new signature even if a cached one exists')
     .option('--meta <text>', 'Unsigned note for approvers and policy programs')

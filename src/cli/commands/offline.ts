@@ -1,0 +1,104 @@
+/**
+ * Defines `offline` and `backup verify`, the commands that work on a set of backup files. They use
+ * no daemon, data directory or network. Their code is loaded on demand, because it includes every
+ * ciphersuite.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import type { OfflineDecryptOptions } from '../offline/decrypt.ts';
+import type { VerifyOptions } from '../offline/verify.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
+import { commaList } from '../terminal/input.ts';
+import type { OfflineSignOptions } from './signing/sign-offline.ts';
+import { addFormats, addMessage } from './signing/signing.ts';
+
+const repeated = (value: string, before: readonly string[] = []): readonly string[] => [
+  ...before,
+  value,
+];
+
+const PASSPHRASE_FILES = [
+  '--passphrase-file <file>',
+  'Passphrase of all backups, or repeat it for each (default: ask on the terminal)',
+  repeated,
+] as const;
+
+const addSources = (command: Command): Command =>
+  command
+    .argument('<key>', 'Key name or ID')
+    .requiredOption('--from <file>', 'Backup of a holder; repeat it for each holder', repeated)
+    .option(...PASSPHRASE_FILES);
+
+export function addOffline(program: Command, act: Act): void {
+  const offline = program
+    .command('offline')
+    .description('Sign or decrypt with the shares in backup files, without a daemon');
+  const signing = offline
+    .command('sign')
+    .description("Sign with the shares in backups, ignoring the key's rules")
+    .examples(
+      'bzzz offline sign release --from a.backup --from b.backup --file app.tar.gz --out app.sig',
+    );
+  addFormats(addMessage(addSources(signing))).action(
+    act<OfflineSignOptions>(async (context, options, [key = '', dash]) => {
+      const { signOffline } = await import('./signing/sign-offline.ts');
+      return signOffline(context, key, dash, options);
+    }),
+  );
+  addSources(offline.command('decrypt'))
+    .description("Decrypt with the shares in backups, ignoring the key's rules")
+    .examples('bzzz offline decrypt box --from a.backup --from b.backup --file db.age --out db.tar')
+    .argument('[-]', 'Read the input from stdin')
+    .option('--file <file>', 'An age file, or a file with a ciphertext such as vault:v1:...')
+    .option('--out <file>', 'Write the plaintext to a file with mode 0600 (default: stdout)')
+    .option('--associated-data <base64>', 'Associated data with which the ciphertext was created')
+    .option('--label <label>', 'Fail unless the ciphertext has this label')
+    .action(
+      act<OfflineDecryptOptions>(async (context, options, [key = '', dash]) => {
+        const { decryptOffline } = await import('../offline/decrypt.ts');
+        return decryptOffline(context, key, dash, options);
+      }),
+    );
+}
+
+/**
+ * Adds `verify` to the command `backup`.
+ * @param create creates a backup. In releases up to 0.3, `backup verify --passphrase-file F` wrote a
+ * file named `verify`, so it still does.
+ */
+export function addBackupVerify(
+  backup: Command,
+  act: Act,
+  create: (context: Context, file: string, options: { passphraseFile: string }) => Promise<unknown>,
+): void {
+  // Commander gives an option to the first command that has it, and also requires a parent's
+  // mandatory options of its subcommands.
+  const passphraseFile: string[] = [];
+  backup.on('option:passphrase-file', (file: string) => passphraseFile.push(file));
+  backup.hook('preSubcommand', () => {
+    for (const option of backup.options) option.makeOptionMandatory(false).hideHelp();
+  });
+  const verify = backup
+    .command('verify')
+    .description('Check that a set of backups has enough shares of every key; needs no daemon')
+    .examples('bzzz backup verify attic.backup cellar.backup --passphrase-file pass')
+    .argument('[files...]', 'Backup files of the hosts of one cluster')
+    .option(...PASSPHRASE_FILES)
+    .option('--key <keys>', 'Check only these keys (comma-separated names or IDs)', commaList);
+  verify.action(
+    act<VerifyOptions>(async (context, options) => {
+      if (verify.args.length > 0) {
+        const { verifyBackups } = await import('../offline/verify.ts');
+        return verifyBackups(context, verify.args, { ...options, passphraseFile });
+      }
+      const last = passphraseFile.at(-1);
+      if (last === undefined || options.key !== undefined) {
+        throw new BzzzError('BAD_USAGE', "missing required argument 'files'");
+      }
+      context.io.err.write('warning: no files to verify; creating a backup named "verify"\n');
+      return create(context, 'verify', { passphraseFile: last });
+    }),
+  );
+}

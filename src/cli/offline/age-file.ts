@@ -1,0 +1,164 @@
+/**
+ * Reads age v1 files (https://c2sp.org/age) as a stream, in binary or ASCII armor. The header lists
+ * the file key, encrypted to each recipient. The payload uses the STREAM construction, and no chunk
+ * is released before it has been authenticated.
+ * @module
+ */
+import { createDecipheriv, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto';
+import { ChunkReader } from '../../base/chunk-reader.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { fileText, utf16Of } from '../../base/file-text.ts';
+import { TAG_BYTES } from '../../mpc/protocols/decrypt/aead.ts';
+import type { Stanza } from '../../mpc/protocols/decrypt/age.ts';
+
+const MAGIC = 'age-encryption.org/';
+const BEGIN = '-----BEGIN AGE ENCRYPTED FILE-----';
+const END = '-----END AGE ENCRYPTED FILE-----';
+/** How much other text may precede or follow the armor. */
+const MARGIN_BYTES = 4_096;
+/** Enough for 10,000 X25519 recipients. */
+const MAX_HEADER_BYTES = 1_048_576;
+const NONCE_BYTES = 16;
+const CHUNK_BYTES = 65_536;
+
+export interface AgeFile {
+  /** The stanzas of the X25519 recipients. */
+  readonly stanzas: readonly Stanza[];
+  /**
+   * Authenticates the header, and reads the rest of the input. Call it only once.
+   * @throws NOT_DECRYPTABLE during iteration.
+   */
+  decrypt(fileKey: Uint8Array): AsyncGenerator<Uint8Array>;
+}
+
+const damaged = (name: string, why: string): BzzzError =>
+  new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
+    why,
+    hint: 'use another copy of the file',
+  });
+
+const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
+
+/**
+ * Reads the header of an age file.
+ * @param name names the input in errors.
+ * @returns undefined, without consuming anything, if the input is not an age file.
+ * @throws NOT_DECRYPTABLE if the header is malformed.
+ */
+export async function readAgeFile(input: ChunkReader, name: string): Promise<AgeFile | undefined> {
+  const start = await input.peek(MARGIN_BYTES);
+  const isBinary = latin1(start).startsWith(MAGIC);
+  if (!isBinary && !fileText(start).includes(BEGIN)) return undefined;
+  const reader = isBinary ? input : new ChunkReader(dearmor(input, name));
+  const text = latin1(await reader.peek(MAX_HEADER_BYTES));
+  if (text.startsWith(`${MAGIC}v1\r`)) {
+    throw damaged(name, 'it is a binary age file whose line endings were converted');
+  }
+  const footer = /\n--- ([A-Za-z0-9+/]{43})\n/.exec(text);
+  if (footer === null || !text.startsWith(`${MAGIC}v1\n`)) {
+    throw damaged(name, 'its age header is truncated, malformed or not of version 1');
+  }
+  const header = await reader.take(footer.index + footer[0].length);
+  // Other stanzas need no parsing, because the MAC covers them.
+  const stanzas = [
+    ...latin1(header).matchAll(/^-> X25519 ([A-Za-z0-9+/]{43})\n([A-Za-z0-9+/]{43})$/gm),
+  ].map(([, share = '', body = '']) => ({
+    share: Buffer.from(share, 'base64'),
+    body: Buffer.from(body, 'base64'),
+  }));
+  return {
+    stanzas,
+    async *decrypt(fileKey) {
+      const mac = createHmac('sha256', derive(fileKey, '', 'header'))
+        .update(header.subarray(0, footer.index + '\n---'.length))
+        .digest();
+      if (!timingSafeEqual(mac, Buffer.from(footer[1] ?? '', 'base64'))) {
+        throw damaged(name, 'its age header was modified');
+      }
+      const key = derive(fileKey, await reader.take(NONCE_BYTES), 'payload');
+      try {
+        yield* decryptPayload(reader, key, name);
+      } finally {
+        key.fill(0);
+      }
+    },
+  };
+}
+
+const derive = (fileKey: Uint8Array, salt: Uint8Array | string, info: string): Uint8Array =>
+  new Uint8Array(hkdfSync('sha256', fileKey, salt, info, 32));
+
+async function* decryptPayload(
+  reader: ChunkReader,
+  key: Uint8Array,
+  name: string,
+): AsyncGenerator<Uint8Array> {
+  for (let index = 0, isLast = false; !isLast; index++) {
+    const chunk = await reader.take(CHUNK_BYTES + TAG_BYTES);
+    isLast = await reader.isAtEnd();
+    const plain = decryptChunk(key, chunk, index, isLast);
+    if (plain === undefined) {
+      const where = index === 0 ? '' : ` after ${index * CHUNK_BYTES} bytes of plaintext`;
+      throw damaged(name, `it is truncated or was modified${where}`);
+    }
+    yield plain;
+  }
+}
+
+function decryptChunk(
+  key: Uint8Array,
+  chunk: Uint8Array,
+  index: number,
+  isLast: boolean,
+): Uint8Array | undefined {
+  // Only an empty file has an empty chunk.
+  if (chunk.length < TAG_BYTES + (index === 0 ? 0 : 1)) return undefined;
+  const nonce = Buffer.alloc(12);
+  nonce.writeBigUInt64BE(BigInt(index), 3);
+  nonce[11] = isLast ? 1 : 0;
+  const cipher = createDecipheriv('chacha20-poly1305', key, nonce);
+  cipher.setAuthTag(chunk.subarray(-TAG_BYTES));
+  const plain = cipher.update(chunk.subarray(0, -TAG_BYTES));
+  try {
+    cipher.final();
+    return plain;
+  } catch {
+    // `final` throws only if the tag is wrong.
+    plain.fill(0);
+    return undefined;
+  }
+}
+
+/**
+ * Decodes the armor. Unlike age, it accepts UTF-16, indentation, email quoting and any line length.
+ * That is safe, because every decoded byte is authenticated.
+ */
+async function* dearmor(input: ChunkReader, name: string): AsyncGenerator<Uint8Array> {
+  const decoder = new TextDecoder(utf16Of(await input.peek(2)) ?? 'utf-8');
+  const read = async (): Promise<string> =>
+    decoder.decode(await input.take(CHUNK_BYTES), { stream: true });
+  let text = await read();
+  text = text.slice(text.indexOf(BEGIN) + BEGIN.length);
+  for (;;) {
+    const end = text.indexOf('-');
+    const digits = (end < 0 ? text : text.slice(0, end)).replaceAll(/[\s>]+/g, '');
+    if (/[^A-Za-z0-9+/=]/.test(digits)) throw damaged(name, 'its armor is not valid base64');
+    if (end >= 0) {
+      const rest = text.slice(end) + (await read());
+      if (!rest.startsWith(END)) break;
+      if (rest.includes(BEGIN) || rest.length > MARGIN_BYTES) {
+        throw new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
+          why: 'more data follows the first age file in it',
+          hint: 'save each age file separately',
+        });
+      }
+      yield Buffer.from(digits, 'base64');
+      return;
+    }
+    if (await input.isAtEnd()) break;
+    const whole = digits.length - (digits.length % 4);
+    yield Buffer.from(digits.slice(0, whole), 'base64');
+    text = digits.slice(whole) + (await read());
+  }
+  throw damaged(name, `it is truncated or damaged: the armor does not end with ${END}`);
+}

@@ -1,0 +1,34 @@
+/**
+ * Reads a passphrase from the terminal without echoing it.
+ * @module
+ */
+import { createInterface } from 'node:readline';
+import { Readable } from 'node:stream';
+import { utf8Bytes } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Context } from './context.ts';
+import { visible } from './text.ts';
+
+/**
+ * Asks for the passphrase of `file`. The caller wipes the result.
+ * @throws BAD_USAGE without a terminal; INTERRUPTED on Ctrl-C or Ctrl-D.
+ */
+export async function askPassphrase(context: Context, file: string): Promise<Uint8Array> {
+  const { stdin, err } = context.io;
+  if (!context.interactive || !(stdin instanceof Readable)) {
+    throw new BzzzError('BAD_USAGE', `a passphrase is required for ${file}`, {
+      why: 'there is no terminal on which to ask for it',
+      hint: 'specify --passphrase-file FILE',
+    });
+  }
+  // Without an output stream, readline edits the line but does not display it.
+  const lines = createInterface({ input: stdin, terminal: true, historySize: 0 });
+  try {
+    err.write(`Passphrase for ${visible(file)}: `);
+    for await (const line of lines) return utf8Bytes(line);
+    throw new BzzzError('INTERRUPTED', 'interrupted');
+  } finally {
+    lines.close();
+    err.write('\n');
+  }
+}
