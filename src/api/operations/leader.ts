@@ -7,7 +7,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import type { TermRecord } from '../../election/history.ts';
 import { jobViewSchema } from '../../election/jobs/types.ts';
-import { checkRefresher } from '../../node/leader-tasks/refreshes.ts';
+import { checkRefreshJob } from '../../node/leader-tasks/refreshes.ts';
 import * as s from '../../node/schemas/schemas.ts';
 import { leaderOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
@@ -81,7 +81,7 @@ const submitJob = operation({
   response: jobViewSchema,
   run: ({ node }, { body: { kind, subject, id } }) => {
     // The leader runs this check only on jobs from other hosts, which would miss its own jobs.
-    if (kind === 'refresh') checkRefresher(node.party, node.roster.self, subject);
+    if (kind === 'refresh') checkRefreshJob(node.party, node.roster.self, subject);
     return node.leadership.jobs.submit(kind, subject, id);
   },
 });

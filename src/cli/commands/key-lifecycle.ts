@@ -17,7 +17,7 @@ import { commaList, parseInteger } from '../terminal/input.ts';
 import { ALLOW, ruleList, warnAboutRules } from './key-options.ts';
 import { resharePrompt, retirePrompt } from './prompts.ts';
 import { whileRunning } from './signing/session-progress.ts';
-import { waitingText, whileAwaitingConsent } from './texts/key-changes.ts';
+import { unconfirmedText, waitingText, whileAwaitingConsent } from './texts/key-changes.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';
 
 async function show(context: Context, client: ControlClient, key: KeyView): Promise<void> {
@@ -45,6 +45,8 @@ async function change(
     const isForKey = session.key === name || session.keyId === name;
     return isForKey && session.kind !== 'sign' && session.change === undefined;
   });
+  if (key.unconfirmedBy !== undefined && !context.json)
+    context.io.err.write(unconfirmedText(key.unconfirmedBy, await fetchNames(context, client)));
   await show(context, client, key);
 }
 

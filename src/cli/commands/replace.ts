@@ -14,6 +14,7 @@ import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fetchMembers, fetchNames, type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { allHosts, askAll } from './approval-hosts.ts';
+import { unconfirmedText } from './texts/key-changes.ts';
 import { commandText, planText, progressText, resultText } from './texts/replacement-text.ts';
 
 export interface ReplaceOptions {
@@ -30,6 +31,8 @@ type Hosts = { readonly old: string; readonly new: string };
 const IDLE_MS = { terminal: 3_600_000, script: 300_000 } as const;
 /** The command pauses 20 times as long as a poll took, so that long lists do not slow the daemon. */
 const POLL = { minMs: 1_000, maxMs: 15_000, factor: 20 } as const;
+/** How often, and how many times, the command checks whether the holders have confirmed. */
+const CONFIRMATION = { everyMs: 500, polls: 10 } as const;
 
 /** While waiting, the command tolerates these errors for this long, as during a restart. */
 const OUTAGE = { ms: 120_000, codes: ['DAEMON_UNREACHABLE', 'TIMEOUT', 'BUSY', 'DRAINING'] };
@@ -70,7 +73,10 @@ export async function replace(
     return 0;
   }
   let view = needsApproval(plan) ? await approve(context, client, plan, hosts, options) : plan;
-  if (options.wait) view = await waitForKeys(context, client, view);
+  if (options.wait) {
+    view = await waitForKeys(context, client, view);
+    view = await waitForConfirmation(context, client, view);
+  }
   await show(context, client, view, resultText);
   const failure = failureOf(view, options.wait);
   // With --json, the result must be the only document on stdout.
@@ -162,6 +168,23 @@ async function waitForKeys(
     const tookMs = respondedMs - startMs;
     pauseMs = Math.min(POLL.maxMs, Math.max(POLL.minMs, POLL.factor * tookMs));
   }
+  return view;
+}
+
+/** Waits briefly until the holders of the moved keys have confirmed, and warns if some have not. */
+async function waitForConfirmation(
+  context: Context,
+  client: ControlClient,
+  first: ReplacementView,
+): Promise<ReplacementView> {
+  let view = first;
+  const missing = (): string[] => [...new Set(view.keys.flatMap((key) => key.unconfirmedBy ?? []))];
+  for (let poll = 0; poll < CONFIRMATION.polls && missing().length > 0; poll++) {
+    await sleep(CONFIRMATION.everyMs);
+    view = await fetchPlan(client, hostsOf(first));
+  }
+  if (missing().length > 0 && !context.json)
+    context.io.err.write(unconfirmedText(missing(), await fetchNames(context, client)));
   return view;
 }
 

@@ -310,6 +310,7 @@ export class JobLeader {
       },
       isReady: (peer) => this.#deps.isReady(peer),
       isUnsupported: (peer, kind) => this.#unsupported.has(unsupportedKey(peer, kind)),
+      suitedOwners: this.#deps.suitedOwners,
       submitter: (id) => this.#submitters.of(id),
       orphanMs: this.#options.orphanMs,
     };

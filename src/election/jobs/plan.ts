@@ -33,6 +33,8 @@ export interface PlanFacts {
   readonly isReady: (peer: PeerId) => boolean;
   /** Whether the peer reported that it cannot run this kind of job. */
   readonly isUnsupported: (peer: PeerId, kind: JobKind) => boolean;
+  /** Returns those of `members` that can run a job. By default, all can. */
+  readonly suitedOwners?: ((job: Job, members: readonly PeerId[]) => readonly PeerId[]) | undefined;
   readonly submitter: (id: string) => Submitter;
   /** An owner that stays disconnected for this many ms loses the jobs that it has begun. */
   readonly orphanMs: number;
@@ -78,7 +80,10 @@ function isLost(job: Job, owner: PeerId, facts: PlanFacts): boolean {
 }
 
 function chooseOwner(job: Job, facts: PlanFacts, load: Loads): PeerId | undefined {
-  const eligible = [...facts.present].filter(
+  const present = [...facts.present];
+  const suited = facts.suitedOwners?.(job, present) ?? [];
+  // If no suited member is online, another one runs the job and reports why it fails.
+  const eligible = (suited.length > 0 ? suited : present).filter(
     (peer) =>
       facts.members.has(peer) &&
       !facts.isUnsupported(peer, job.kind) &&

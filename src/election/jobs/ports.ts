@@ -8,7 +8,7 @@ import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Direct, Env, KeyValue, Signer } from '../../base/ports.ts';
 import type { Submission } from './table.ts';
-import type { JobKind } from './types.ts';
+import type { Job, JobKind } from './types.ts';
 
 /** Tells an executor which attempt it is running. */
 interface JobContext {
@@ -58,6 +58,8 @@ export interface JobDeps extends Env {
   fence(from: PeerId, term: Term): Promise<void>;
   /** Authorizes a job that another member submits. Called on the leader, and throws to refuse. */
   admit(from: PeerId, job: Submission): void;
+  /** Returns those of `members` that can run a job. By default, all can. */
+  readonly suitedOwners?: (job: Job, members: readonly PeerId[]) => readonly PeerId[];
   readonly direct: Pick<Direct, 'request' | 'handle' | 'connected'>;
   /** A namespace dedicated to jobs. */
   readonly store: KeyValue;

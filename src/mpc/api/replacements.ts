@@ -44,6 +44,9 @@ const key = z.strictObject({
   threshold: count,
   holders: z.array(peerId).meta({ description: 'The holders after these changes' }),
   requesters: z.array(peerId).meta({ description: 'The requesters after these changes' }),
+  unconfirmedBy: z.array(peerId).exactOptional().meta({
+    description: 'For a moved key, the holders that have not confirmed their new shares',
+  }),
   losesHolder: z.boolean().meta({ description: 'The new host is a holder already' }),
 });
 export type ReplacementKeyView = ViewOf<typeof key>;

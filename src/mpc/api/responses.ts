@@ -123,6 +123,9 @@ export const key = z.strictObject({
   creator: peerId.optional(),
   /** Absent if no holder has reported a different configuration. */
   conflicts: z.array(conflict).optional(),
+  unconfirmedBy: z.array(peerId).optional().meta({
+    description: 'After a refresh or reshare, the holders that have not confirmed their new shares',
+  }),
   /**
    * The key was restored from a backup. It is unusable until other holders confirm that its
    * configuration is current, or until `key start` is run.

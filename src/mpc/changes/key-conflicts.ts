@@ -84,7 +84,8 @@ export async function trustKey(
 
 /**
  * Deletes one key or all keys of one creator, and blocks them from being learned from peers again.
- * Keys of which this host holds a share are kept.
+ * Keys of which this host holds a share are kept, but naming a key that has moved to other holders
+ * also erases its retained shares.
  * @throws NOT_FOUND; BAD_REQUEST; REFUSED_BY_POLICY if the request names one key and this host
  * holds a share of it; DISK_FAILED.
  */
@@ -104,8 +105,9 @@ export async function forgetKeys(
     key === undefined
       ? keyring.list().filter((entry) => entry.creator === creator)
       : [keyring.get(key)];
-  const held = await shares.heldAmong(all);
   const [single] = key === undefined ? [] : all;
+  if (single !== undefined && (await shares.hasOnlyRetained(single))) await shares.wipe(single);
+  const held = await shares.heldAmong(all);
   if (single !== undefined && held.has(single.key.keyId)) {
     throw new BzzzError('REFUSED_BY_POLICY', `this host holds a share of key ${single.key.name}`, {
       hint: `if the key is no longer needed, retire it and erase the local share with \`bzzz key retire ${single.key.keyId} --wipe\``,

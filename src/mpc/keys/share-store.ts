@@ -422,6 +422,13 @@ export class ShareStore {
     await keystore.erasure.swept();
   }
 
+  /** Whether this host holds the key no longer, and has shares only of earlier epochs. */
+  async hasOnlyRetained({ key }: KeyEntry): Promise<boolean> {
+    const all = await this.pending.of(key.keyId);
+    const areEarlier = all.length > 0 && all.every(({ epoch }) => epoch < key.epoch);
+    return areEarlier && !isHolder(key, this.#deps.self);
+  }
+
   /**
    * Returns the ids of the keys in `entries` that this host holds. A key counts if this host has a
    * share of it on disk. A key in use (neither retired nor stopped) also counts if this host is one

@@ -22,6 +22,7 @@ import type { Submission } from '../../election/jobs/table.ts';
 import { type LeaderTask, sleepInTask } from '../../election/leader-task.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
+import { checkRefresher, mayRefresh } from '../../mpc/protocols/dkg/machine/reshare-rules.ts';
 import type { Party } from '../../mpc/service/party.ts';
 
 export interface RefreshDeps extends Pick<Env, 'clock' | 'log'> {
@@ -63,10 +64,10 @@ const SCHEDULED_JOB_ID = /^refresh-[0-9a-f]{16}-\d+-\d+$/;
 /**
  * Authorizes a job that another member submits to the leader.
  * @throws REFUSED_BY_POLICY for an id reserved for scheduled refreshes, since a member could block
- * a refresh by taking its id first; the errors of {@link checkRefresher}.
+ * a refresh by taking its id first; the errors of {@link checkRefreshJob}.
  */
 export function checkSubmission(
-  party: Parameters<typeof checkRefresher>[0],
+  party: KeyLookup,
   from: PeerId,
   { id, kind, subject }: Submission,
 ): void {
@@ -79,7 +80,7 @@ export function checkSubmission(
       },
     );
   }
-  if (kind === 'refresh') checkRefresher(party, from, subject);
+  if (kind === 'refresh') checkRefreshJob(party, from, subject);
 }
 
 async function submitRefresh(key: KeyAge, everyMs: number, deps: RefreshDeps): Promise<void> {
@@ -94,22 +95,31 @@ async function submitRefresh(key: KeyAge, everyMs: number, deps: RefreshDeps): P
   }
 }
 
+type KeyLookup = { key(name: string): Pick<KeyView, 'name' | 'parties' | 'requesters'> };
+
 /**
- * Checks that `requester` may ask for a refresh. A refresh puts load on all hosts that hold a share
- * of the key, so only those hosts, and the members that may sign with the key, can ask for one.
+ * Checks that `requester` may submit a refresh job.
  * @throws REFUSED_BY_POLICY; NOT_FOUND or CONFLICT if the subject names no single key.
  */
-export function checkRefresher(
-  party: { key(name: string): Pick<KeyView, 'name' | 'parties' | 'requesters'> },
-  requester: PeerId,
-  subject: string,
-): void {
-  const { name, parties, requesters } = party.key(parseSubject(subject).name);
-  if (requesters.includes(requester) || parties.some(({ peerId }) => peerId === requester)) return;
-  throw new BzzzError('REFUSED_BY_POLICY', `${requester} is not allowed to refresh key ${name}`, {
-    why: 'only holders and requesters of a key can request a refresh',
-    details: { rule: 'requester' },
-  });
+export function checkRefreshJob(party: KeyLookup, requester: PeerId, subject: string): void {
+  checkRefresher(party.key(parseSubject(subject).name), requester);
+}
+
+/** Returns the members that can run a job. Holders reject a refresh that any other proposes. */
+export function suitedOwners(
+  party: KeyLookup,
+  { kind, subject }: Pick<Submission, 'kind' | 'subject'>,
+  members: readonly PeerId[],
+): readonly PeerId[] {
+  if (kind !== 'refresh') return members;
+  try {
+    const key = party.key(parseSubject(subject).name);
+    return members.filter((peer) => mayRefresh(key, peer));
+  } catch (thrown) {
+    // The job's owner reports an unknown or ambiguous key.
+    if (thrown instanceof BzzzError) return members;
+    throw thrown;
+  }
 }
 
 function parseSubject(subject: string): {

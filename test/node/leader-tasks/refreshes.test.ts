@@ -5,7 +5,7 @@ import { millis } from '../../../src/base/brands.ts';
 import type { Clock } from '../../../src/base/ports.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
 import {
-  checkRefresher,
+  checkRefreshJob,
   checkSubmission,
   refreshTask,
 } from '../../../src/node/leader-tasks/refreshes.ts';
@@ -89,8 +89,8 @@ describe('a refresh job', () => {
   it.each(['release', `${'ab'.repeat(32)}@3`])(
     "for %s can be requested only by the key's holders and requesters",
     (key) => {
-      for (const peer of [holder, requester]) checkRefresher(party, peer, key);
-      expect(() => checkRefresher(party, observer, key)).toThrow(
+      for (const peer of [holder, requester]) checkRefreshJob(party, peer, key);
+      expect(() => checkRefreshJob(party, observer, key)).toThrow(
         expect.objectContaining({
           code: 'REFUSED_BY_POLICY',
           message: `o is not allowed to refresh key ${key.split('@')[0]}`,

@@ -92,3 +92,8 @@ export function whileAwaitingConsent(
     return false;
   });
 }
+
+/** The warning after a refresh or reshare whose new shares some holders have not confirmed. */
+export const unconfirmedText = (holders: readonly string[], nameOf: NameLookup): string =>
+  `warning: the new shares are not confirmed by ${holders.map((peer) => nameOf(peer)).join(', ')}; ` +
+  'the old shares stay on disk until every holder has confirmed\n';

@@ -5,7 +5,7 @@
  *
  * - Consent: a reshare requires the operators of `threshold` persistent holders (those that store
  *   their shares on disk) to consent to exactly the new key configuration. A refresh changes no
- *   rights, so any member may start one without consent.
+ *   rights, so any holder or requester may start one without consent.
  * - Majority: all old holders take part except those listed as removed. Those that take part must
  *   be a majority of the old holders that are still members. Any two reshares of one epoch then
  *   have a holder in common, even during a partition, and that holder normally joins only one of
@@ -84,7 +84,29 @@ export function checkReshare(
   }
   checkQuorum(key, removed, roster);
   for (const party of parties) checkParty(party, roster);
-  if (isRefresh(proposal, key)) checkNotOvertaking({ key, reshareEpoch });
+  if (!isRefresh(proposal, key)) return;
+  checkRefresher(key, proposal.proposer);
+  checkNotOvertaking({ key, reshareEpoch });
+}
+
+interface KeyUsers {
+  readonly name: string;
+  readonly parties: readonly { readonly peerId: string }[];
+  readonly requesters: readonly string[];
+}
+
+/** A refresh loads all holders and outdates their backups, so only a key's users may start one. */
+export const mayRefresh = ({ parties, requesters }: KeyUsers, peer: PeerId): boolean =>
+  requesters.includes(peer) || parties.some(({ peerId }) => peerId === peer);
+
+/** @throws REFUSED_BY_POLICY unless {@link mayRefresh}. */
+export function checkRefresher(key: KeyUsers, peer: PeerId): void {
+  if (mayRefresh(key, peer)) return;
+  throw new BzzzError('REFUSED_BY_POLICY', `${peer} is not allowed to refresh key ${key.name}`, {
+    why: 'only holders and requesters of a key can request a refresh',
+    hint: 'run the command on a holder or requester of the key; `bzzz key show` lists them',
+    details: { rule: 'requester' },
+  });
 }
 
 /** Builds the error for a reshare whose key configuration changed while it ran. */
