@@ -15,6 +15,9 @@ export interface DiskUser {
   lives(): Promise<void>;
 }
 
+/** A user that never crashes, such as a command that runs while the daemon is down. */
+export const STEADY_USER: DiskUser = { passes: async () => {}, lives: async () => {} };
+
 interface Undo {
   readonly key: string;
   readonly before: Uint8Array | undefined;
@@ -51,6 +54,17 @@ export class Disk {
   lose(key: string): void {
     this.#tail = this.#tail.filter((undo) => undo.key !== key);
     this.#now.delete(key);
+  }
+
+  /** Changes one byte in the middle of a value, without a write. */
+  damage(key: string): void {
+    const value = this.#now.get(key);
+    if (value === undefined) return;
+    this.lose(key);
+    this.#now.set(
+      key,
+      value.map((byte, i) => (i === value.length >> 1 ? byte + 1 : byte)),
+    );
   }
 
   /**

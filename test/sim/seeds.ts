@@ -1,6 +1,6 @@
 /** The seed loop and command line shared by the simulators that run whole services. */
 import { parseArgs } from 'node:util';
-import { seedOptions } from './options.ts';
+import { positiveOption, seedOptions } from './options.ts';
 import type { Violation } from './violation.ts';
 
 /** The result of one seed. */
@@ -35,6 +35,8 @@ export interface Simulator<Stats> {
   readonly none: Stats;
   /** Failures of the code under test are returned as violations rather than thrown. */
   runSeed(seed: number, trace: boolean): Promise<SeedResult<Stats>>;
+  /** Returns the trace of a failing seed. By default, that is the end of its full trace. */
+  explain?(seed: number): Promise<readonly string[]>;
   /** Formats the statistics for the summary line. */
   summarize(campaign: Campaign<Stats>): string;
 }
@@ -45,6 +47,8 @@ const TAIL = 80;
 interface Options {
   readonly from: number;
   readonly seeds: number;
+  /** The distance between seeds. */
+  readonly stride: number;
   /** If set, violations of other invariants end their run but are not counted. */
   readonly only: readonly string[] | undefined;
   /** Continue after a violation, in order to count them all. */
@@ -53,7 +57,7 @@ interface Options {
 
 async function runSeeds<Stats extends Readonly<Record<keyof Stats, number>>>(
   { none, runSeed }: Simulator<Stats>,
-  { from, seeds, only, keepGoing }: Options,
+  { from, seeds, stride, only, keepGoing }: Options,
 ): Promise<Campaign<Stats>> {
   const began = performance.now();
   const failures: SeedResult<Stats>[] = [];
@@ -62,7 +66,7 @@ async function runSeeds<Stats extends Readonly<Record<keyof Stats, number>>>(
   // Refusals create many errors. Their stack traces matter only when a failing seed is rerun.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
-  for (let seed = from; seed < from + seeds; seed++) {
+  for (let seed = from; ran < seeds; seed += stride) {
     const result = await runSeed(seed, false);
     ran++;
     events += result.events;
@@ -80,22 +84,23 @@ async function runSeeds<Stats extends Readonly<Record<keyof Stats, number>>>(
 
 /** Formats the violation, the command that reproduces it, and the end of its trace. */
 async function describeFailure<Stats>(
-  { name, flags = [], runSeed }: Simulator<Stats>,
+  { name, flags = [], runSeed, explain }: Simulator<Stats>,
   { seed, violation }: SeedResult<Stats>,
 ): Promise<string> {
-  const again = await runSeed(seed, true);
+  const lines = (await explain?.(seed)) ?? (await runSeed(seed, true)).lines.slice(-TAIL);
   return [
     `seed ${seed}: ${violation?.message}`,
     `npm run sim -- ${name} --seeds 1 --from ${seed}${flags.map((flag) => ` --${flag}`).join('')}`,
-    ...again.lines.slice(-TAIL),
+    ...lines,
   ].join('\n');
 }
 
 /**
  * Runs the seeds given on the command line:
  *
- *   --seeds N --from S [--trace] [--keep-going] [--only N1,K4]
+ *   --seeds N --from S [--stride N] [--trace] [--keep-going] [--only N1,K4]
  *
+ * `--stride` runs only every Nth seed.
  * `--trace` prints the full trace of the first seed. `--keep-going` continues after a violation.
  * `--only` counts only the listed invariants. On a violation it prints the command to reproduce it
  * and the end of the trace, and exits with code 1.
@@ -110,6 +115,7 @@ export async function runCommand<Stats extends Readonly<Record<keyof Stats, numb
       ),
       seeds: { type: 'string', default: '2000' },
       from: { type: 'string', default: '1' },
+      stride: { type: 'string', default: '1' },
       trace: { type: 'boolean', default: false },
       only: { type: 'string' },
       'keep-going': { type: 'boolean', default: false },
@@ -120,6 +126,7 @@ export async function runCommand<Stats extends Readonly<Record<keyof Stats, numb
   const campaign = await runSeeds(simulator, {
     from,
     seeds,
+    stride: positiveOption('stride', values.stride),
     only,
     keepGoing: values['keep-going'],
   });

@@ -49,7 +49,7 @@ export class VirtualTime {
       return false;
     }
     this.#queue.pop();
-    this.now = next.at;
+    this.now = Math.max(this.now, next.at);
     if (this.events++ === this.#limit) throw new Violation('LOOP', `livelock after ${this.now} ms`);
     next.callback();
     return true;

@@ -45,6 +45,11 @@ export const INVARIANTS = [
   'SPLIT',
   'DEALING',
   'LIVENESS',
+  /** The outcomes that the simulator in lifecycle/ checks. */
+  'RECOVERABLE',
+  'SECRET',
+  'AUTHORIZED',
+  'TRUTHFUL',
   /** Every request gets exactly one response, and nothing throws. */
   'ANSWER',
   'LOOP',

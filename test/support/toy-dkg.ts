@@ -8,11 +8,11 @@ import { BzzzError } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/ports.ts';
 import { reveal, Secret } from '../../src/mpc/secret.ts';
 import type { DkgRound1, DkgSecret, FrostSuite } from '../../src/mpc/suites/types.ts';
-import { scalarBytes, toyShareProofs } from './toy-suite.ts';
+import { inverse, scalarBytes, toyShareProofs } from './toy-suite.ts';
 
 /** 2^127 - 1. */
 const Q = (1n << 127n) - 1n;
-const mod = (a: bigint): bigint => ((a % Q) + Q) % Q;
+export const mod = (a: bigint): bigint => ((a % Q) + Q) % Q;
 const bad = (why: string): BzzzError => new BzzzError('BAD_MESSAGE', why);
 
 function numberOf(bytes: Uint8Array): bigint {
@@ -32,17 +32,8 @@ const randomScalar = (random: Random): bigint => mod(BigInt(`0x${toHex(random.by
 const evaluate = (coefficients: readonly bigint[], x: number): bigint =>
   coefficients.reduceRight((sum, c) => mod(sum * BigInt(x) + c), 0n);
 
-function inverse(a: bigint): bigint {
-  let [result, base, power] = [1n, mod(a), Q - 2n];
-  for (; power > 0n; power >>= 1n) {
-    if (power & 1n) result = mod(result * base);
-    base = mod(base * base);
-  }
-  return result;
-}
-
 /** Returns the Lagrange coefficient of `index` among `indices`, evaluated at `x`. */
-const weight = (index: number, indices: readonly number[], x: number): bigint =>
+export const weight = (index: number, indices: readonly number[], x: number): bigint =>
   indices
     .filter((other) => other !== index)
     .reduce((l, other) => mod(l * BigInt(other - x) * inverse(BigInt(other - index))), 1n);
@@ -195,6 +186,16 @@ export function toyDkg(): FrostSuite {
       if (!equalBytes(signingShare, key.verifyingShares[lost - 1]!)) throw bad('toy repair');
       return { index: lost, signingShare: new Secret(signingShare) };
     },
-    publicOfShares: never,
+    publicOfShares(threshold, verifyingShares) {
+      // Interpolate the constant term, subtract it, divide by x, and repeat.
+      let values = verifyingShares.slice(0, threshold).map(elementOf);
+      const indices = values.map((_, i) => i + 1);
+      const commitments = indices.map(() => {
+        const constant = mod(values.reduce((sum, y, i) => sum + y * lambda(i + 1, indices), 0n));
+        values = values.map((y, i) => mod((y - constant) * inverse(BigInt(i + 1))));
+        return scalarBytes(constant);
+      });
+      return { groupKey: commitments[0]!, commitments, verifyingShares };
+    },
   };
 }

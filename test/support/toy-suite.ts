@@ -40,13 +40,14 @@ function elementOf(bytes: Uint8Array): bigint {
   return n;
 }
 
-function inverse(a: bigint): bigint {
-  let [result, base, power] = [1n, mod(a), Q - 2n];
-  for (; power > 0n; power >>= 1n) {
-    if (power & 1n) result = mod(result * base);
-    base = mod(base * base);
+/** The modular inverse, by Euclid's algorithm. It takes few steps for differences of indices. */
+export function inverse(a: bigint): bigint {
+  let [r, nextR, t, nextT] = [Q, mod(a), 0n, 1n];
+  while (nextR !== 0n) {
+    const quotient = r / nextR;
+    [r, nextR, t, nextT] = [nextR, r - quotient * nextR, nextT, t - quotient * nextT];
   }
-  return result;
+  return mod(t);
 }
 
 const hashScalar = (tag: string, ...parts: readonly Uint8Array[]): bigint =>

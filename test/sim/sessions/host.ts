@@ -3,11 +3,11 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { Signer } from '../../../src/base/ports.ts';
 import type { Disk } from '../disk.ts';
+import type { Cluster } from './cluster.ts';
 import { Process } from './process.ts';
-import type { World } from './world.ts';
 
 export class Host {
-  readonly world: World;
+  readonly world: Cluster;
   readonly index: number;
   readonly signer: Signer;
   disk: Disk;
@@ -17,7 +17,7 @@ export class Host {
   readonly rate: number;
   readonly wallOffset: number;
 
-  constructor(world: World, index: number, signer: Signer, disk: Disk) {
+  constructor(world: Cluster, index: number, signer: Signer, disk: Disk) {
     this.world = world;
     this.index = index;
     this.signer = signer;

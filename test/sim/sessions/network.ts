@@ -9,9 +9,9 @@ import { openProposal } from '../../../src/mpc/proposal.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { type Carrier, Endpoint, type Frame } from '../endpoint.ts';
 import { LinkModel } from '../link-model.ts';
+import type { Cluster } from './cluster.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
-import type { World } from './world.ts';
 
 export interface Sent extends Frame {
   readonly to: PeerId;
@@ -35,11 +35,11 @@ const REPLAY_BUFFER = 150;
 export class Network extends LinkModel<Host> {
   /** Recently sent frames, oldest first, for replay faults. */
   readonly frames: Sent[] = [];
-  readonly #world: World;
+  readonly #world: Cluster;
   /** Unacknowledged messages. They are retransmitted whenever a stream opens. */
   #inFlight: InFlight[] = [];
 
-  constructor(world: World) {
+  constructor(world: Cluster) {
     super(world);
     this.#world = world;
   }
@@ -118,7 +118,7 @@ export class Network extends LinkModel<Host> {
     const world = this.#world;
     const send = (to: PeerId, topic: string, body: Uint8Array): Sent => {
       const frame = { from: host.id, to, topic, body: body.slice() };
-      world.checker.onSend(process, frame);
+      world.onSend(process, frame);
       return frame;
     };
     const deliver: Carrier['deliver'] = async (to, topic, body, ttlMs) => {
@@ -126,10 +126,10 @@ export class Network extends LinkModel<Host> {
       if (topic === TOPICS.nonces && !world.plan.pools) {
         throw new BzzzError('PEER_UNREACHABLE', 'this seed disables preprocessing');
       }
-      const { body: sent, round } = world.ecdsa.onSend(process, to, topic, body);
+      const { body: sent, round } = world.tamper(process, to, topic, body);
       const diesInRound = (): boolean => {
         if (round === undefined || !process.dies(round)) return false;
-        world.checker.stats[round]++;
+        world.onRoundCrash(round);
         return true;
       };
       if (sent === undefined || diesInRound()) return process.lives().then(() => undefined);
@@ -239,7 +239,7 @@ export class Network extends LinkModel<Host> {
   }
 
   #receive(message: InFlight, target: Process): void {
-    target.endpoint.handleRequest(message.frame).then(
+    this.#world.deliver(target, message.frame).then(
       (response) => {
         if (target.dies('answer')) return;
         this.#noteRefusal(message, response);

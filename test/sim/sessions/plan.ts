@@ -40,7 +40,23 @@ export type Fault =
   /** A clone with the same identity runs on a copy of the disk. */
   | 'clone';
 
-export interface Plan extends NetworkConditions {
+/** The behaviour of network, disks and clocks. */
+export interface Conditions extends NetworkConditions {
+  readonly ttlMs: number;
+  /** Maximum deviation of a clock's rate from 1. */
+  readonly skew: number;
+  /** If true, hosts preprocess nonce commitments. Otherwise every signature takes two rounds. */
+  readonly pools: boolean;
+  /** If true, other events can interleave whenever the service yields to the event loop. */
+  readonly interleaves: boolean;
+  /** Fraction of gossip that is delivered. The protocols must not depend on it. */
+  readonly gossip: number;
+  /** Fraction of writes that are slow. They take up to `diskMs`. */
+  readonly disk: number;
+  readonly diskMs: number;
+}
+
+export interface Plan extends Conditions {
   readonly hosts: number;
   readonly threshold: number;
   /** The first `holders` hosts hold the initial key. */
@@ -64,18 +80,6 @@ export interface Plan extends NetworkConditions {
   readonly requests: number;
   /** Number of distinct messages. Fewer messages mean more duplicate requests. */
   readonly messages: number;
-  readonly ttlMs: number;
-  /** Maximum deviation of a clock's rate from 1. */
-  readonly skew: number;
-  /** If true, hosts preprocess nonce commitments. Otherwise every signature takes two rounds. */
-  readonly pools: boolean;
-  /** If true, other events can interleave whenever the service yields to the event loop. */
-  readonly interleaves: boolean;
-  /** Fraction of gossip that is delivered. The protocols must not depend on it. */
-  readonly gossip: number;
-  /** Fraction of writes that are slow. They take up to `diskMs`. */
-  readonly disk: number;
-  readonly diskMs: number;
   /** Fraction of crashes and partitions that peers detect immediately. */
   readonly notice: number;
   /** Mean time until a crashed process restarts. */

@@ -6,6 +6,7 @@
 
 import { type Millis, millis } from '../../../src/base/brands.ts';
 import type { Cancel, Clock, Logger } from '../../../src/base/ports.ts';
+import type { KeySource } from '../../../src/mpc/keys/keyfile.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
@@ -18,9 +19,9 @@ import { testSettings } from '../../support/settings.ts';
 import { staticPool } from '../../support/static-pool.ts';
 import { allTagsSupported } from '../../support/world.ts';
 import type { Endpoint } from '../endpoint.ts';
+import type { Cluster } from './cluster.ts';
 import type { Host } from './host.ts';
 import type { CrashPoint } from './plan.ts';
-import type { World } from './world.ts';
 
 const NEVER = new Promise<never>(() => {});
 /** The base wall-clock time. Hosts' offsets from it differ by up to ten minutes. */
@@ -28,7 +29,7 @@ const WALL = Date.UTC(2026, 0, 1);
 
 export class Process {
   readonly host: Host;
-  readonly world: World;
+  readonly world: Cluster;
   readonly boot: number;
   readonly endpoint: Endpoint;
   /** Set once the service has started. */
@@ -98,7 +99,7 @@ export class Process {
 
   /** Possibly crashes the process at this point. Returns true if it is dead. */
   dies(moment: CrashPoint): boolean {
-    if (!this.dead && this.world.crashesAt(moment)) {
+    if (!this.dead && this.world.crashesAt(moment, this.host)) {
       this.world.trace(this.host, `crashes at: ${moment}`);
       this.host.kill(this.world.rng.chance(0.5));
     }
@@ -131,14 +132,13 @@ export class Process {
     const { clusterId } = world;
     const kv = host.disk.port(this);
     const random = world.randomOf(this);
-    const source = { kind: 'file' as const, path: 'key', read: async () => [KEY.slice()] };
     const self = host.id;
     const keystore = await Keystore.open({
       kv: kv.sub('shares'),
       clusterId,
       self,
       random,
-      source,
+      source: KEY_SOURCE,
     });
     const deps: PartyServiceDeps = {
       roster: () => world.roster,
@@ -183,28 +183,17 @@ export class Process {
       records: world.records.port(this),
       suites: world.suitesOf(host),
       emit: (kind, data) => {
-        if (this.dead) return;
-        world.checker.onEvent(this, kind, data);
-        if (kind === 'key.change' && data.answer === 'waiting') this.#consent(data);
+        if (!this.dead) world.onEvent(this, kind, data);
       },
       nextTurn: () => this.#yield(),
     };
     const settings = testSettings({ sessionTimeout: world.plan.ttlMs });
-    const party = new Party({ settings, boot: this.boot }, deps);
+    const party = new Party({ settings, boot: this.boot }, world.depsOf(this, deps));
     this.deps = deps;
     await party.start();
     await this.lives();
     this.party = party;
     for (const peer of deps.direct.connected()) party.peerConnected(peer);
-  }
-
-  /** Approves a key change after a short delay, as an operator would. */
-  #consent({ sessionId, state }: Readonly<Record<string, unknown>>): void {
-    if (state !== 'open') return;
-    this.later(5, () => {
-      // The change may have ended by then.
-      this.party?.sessions.approve(String(sessionId)).catch(() => {});
-    });
   }
 
   /** Yields to the event loop. Other events run in between if the plan enables that. */
@@ -221,11 +210,11 @@ export class Process {
     const logger: Logger = {
       error: (fields, message) => {
         quiet(fields, message);
-        if (!this.dead) world.checker.onErrorLog(this, message, fields);
+        if (!this.dead) world.onLog(this, 'error', message, fields);
       },
       warn: (fields, message) => {
         quiet(fields, message);
-        if (!this.dead) world.ecdsa.onWarning(this, message, fields);
+        if (!this.dead) world.onLog(this, 'warn', message, fields);
       },
       info: quiet,
       debug: quiet,
@@ -235,4 +224,9 @@ export class Process {
   }
 }
 
-const KEY = new Uint8Array(32).fill(7);
+/** The key file that encrypts every host's shares. */
+export const KEY_SOURCE: KeySource = {
+  kind: 'file',
+  path: 'key',
+  read: async () => [new Uint8Array(32).fill(7)],
+};

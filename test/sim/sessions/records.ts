@@ -3,15 +3,15 @@
  * published or received, and can read those of reachable hosts. The real DHT has its own tests.
  */
 import type { RecordsPort } from '../../../src/mpc/runtime/ports.ts';
+import type { Cluster } from './cluster.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
-import type { World } from './world.ts';
 
 export class Records {
-  readonly #world: World;
+  readonly #world: Cluster;
   readonly #stores = new Map<Host, Map<string, Set<string>>>();
 
-  constructor(world: World) {
+  constructor(world: Cluster) {
     this.#world = world;
   }
 

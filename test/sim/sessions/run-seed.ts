@@ -14,6 +14,7 @@ import { Disk } from '../disk.ts';
 import type { SeedResult } from '../seeds.ts';
 import type { Violation } from '../violation.ts';
 import type { Stats } from './checker.ts';
+import { asViolation } from './cluster.ts';
 import { scheduleChaos } from './faults.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
@@ -24,7 +25,7 @@ import {
   requestRepair,
   requestSignature,
 } from './requests.ts';
-import { asViolation, World } from './world.ts';
+import { World } from './world.ts';
 
 /** After the faults have ended, a request must complete within this time. */
 const RESPONSE_TIMEOUT_MS = 1_500;

@@ -52,6 +52,7 @@ export function ledgerSuite(fail: Spend): FrostSuite {
     repairDeltas: dkg.repairDeltas,
     repairSigma: dkg.repairSigma,
     repairFinish: dkg.repairFinish,
+    publicOfShares: dkg.publicOfShares,
     commit(share, random) {
       const made = signing.commit(share, random);
       commitments.set(made.nonces, made.commitment);
