@@ -62,6 +62,8 @@ export const CI: readonly string[] = [
   'cli/daemonless',
   'cli/installed',
   'cli/mistakes',
+  'cli/offline/commands',
+  'cli/offline/releases',
   'cli/waiting',
   'net/admission',
   'net/direct-note',

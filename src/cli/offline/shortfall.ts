@@ -37,7 +37,9 @@ function contribution(set: ShareSet, found: KeyShares, source: ShareSource): str
 }
 
 function remedy(set: ShareSet, link: LinkShares, isRetired: boolean): string {
-  const names = missingHolders(link).map((host) => set.nameOf(host));
+  const names = missingHolders(link)
+    .map((host) => set.nameOf(host))
+    .sort();
   const count = deficit(link);
   if (names.length < count) {
     return 'backups cannot restore this key, because too few of its holders are persistent';

@@ -1,0 +1,127 @@
+/** The inputs of `offline decrypt`. age files are written by the independent typage library. */
+import { randomBytes } from 'node:crypto';
+import {
+  armor,
+  Encrypter,
+  generateX25519Identity,
+  identityToRecipient,
+  Stanza,
+} from 'age-encryption';
+import { describe, expect, it } from 'vitest';
+import { ChunkReader } from '../../../src/base/chunk-reader.ts';
+import { readAgeFile } from '../../../src/cli/offline/age-file.ts';
+import { readSavedCiphertext } from '../../../src/cli/offline/saved-ciphertext.ts';
+import { encrypt, isValidHeader } from '../../../src/mpc/protocols/decrypt/tdh2.ts';
+import { suiteOf } from '../../../src/mpc/suites/index.ts';
+import { systemRandom } from '../../../src/system/system.ts';
+import { makeKey } from '../../mpc/suites/keys.ts';
+import { all, sourceOf, stream } from '../../node/backup/contents.ts';
+
+const SAVED: Readonly<Record<string, (text: string) => Buffer>> = {
+  unchanged: (text) => Buffer.from(text),
+  'with a BOM and CRLF': (text) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}\r\n`),
+  'in UTF-16': (text) => Buffer.from(`\ufeff${text}`, 'utf16le'),
+  'quoted in an email': (text) => Buffer.from(`\n${text}\n`.replaceAll(/^/gm, '> ')),
+};
+
+async function ageFile(size: number) {
+  const plain = randomBytes(size);
+  let fileKey: Uint8Array = new Uint8Array();
+  const encrypter = new Encrypter();
+  encrypter.addRecipient({
+    wrapFileKey(key) {
+      fileKey = key.slice();
+      return [new Stanza(['other', 'X25519'], randomBytes(96))];
+    },
+  });
+  encrypter.addRecipient(await identityToRecipient(await generateX25519Identity()));
+  const file = Buffer.from(await encrypter.encrypt(plain));
+  const open = async (bytes: Uint8Array): Promise<Buffer> => {
+    const age = await readAgeFile(new ChunkReader(sourceOf(bytes, 4_099)()), 'x.age');
+    expect(age?.stanzas).toHaveLength(1);
+    return Buffer.concat(await all(age?.decrypt(fileKey) ?? stream([])));
+  };
+  return { plain, file, open };
+}
+
+describe('an age file', () => {
+  it.each([0, 1, 65_535, 65_536, 65_537, 131_072, 1_200_000])(
+    'of %i bytes decrypts',
+    async (size) => {
+      const { plain, file, open } = await ageFile(size);
+      expect((await open(file)).equals(plain)).toBe(true);
+      const text = armor.encode(file);
+      for (const [name, save] of Object.entries(SAVED)) {
+        expect((await open(save(text))).equals(plain), name).toBe(true);
+      }
+    },
+  );
+
+  it('is rejected with the cause if it is damaged', async () => {
+    const { file, open } = await ageFile(131_072);
+    const text = armor.encode(file);
+    const edit = (from: string, to: string) =>
+      Buffer.from(file.toString('latin1').replace(from, to), 'latin1');
+    const cases: readonly (readonly [Uint8Array, string])[] = [
+      [file.subarray(0, 60), 'header is truncated'],
+      [file.subarray(0, -1), 'truncated or was modified after 65536'],
+      [file.subarray(0, -65_552), 'truncated'],
+      [file.subarray(0, -2 * 65_552), 'truncated'],
+      [Buffer.concat([file, Buffer.of(0)]), 'modified'],
+      [edit('other', 'otter'), 'header was modified'],
+      [edit('\n', '\r\n'), 'line endings'],
+      [Buffer.from(text.slice(0, -100)), 'truncated'],
+      [Buffer.from(text.replace('\n', '\n!')), 'base64'],
+      [Buffer.from(text + text), 'more data follows'],
+    ];
+    for (const [bytes, why] of cases) {
+      await expect(open(bytes)).rejects.toMatchObject({
+        message: 'cannot decrypt x.age',
+        why: expect.stringContaining(why),
+      });
+    }
+  });
+});
+
+describe('a saved ciphertext', () => {
+  const { groupKey } = makeKey(suiteOf('tdh2'), 2, 2).key;
+  const message = { label: 'db', plaintext: randomBytes(40), associatedData: Buffer.from('row') };
+  const binary = Buffer.from(encrypt(groupKey, message, systemRandom));
+  const base64 = binary.toString('base64');
+  const ciphertext = `vault:v1:${base64}`;
+  const isIntact = (bytes: Uint8Array, data?: string): boolean =>
+    isValidHeader(groupKey, readSavedCiphertext(bytes, 'x', data).header);
+
+  it.each([
+    ['transit text', ciphertext],
+    ['wrapped text', ciphertext.replaceAll(/.{64}/g, '$&\n')],
+    ['a JSON string', JSON.stringify(ciphertext).replaceAll('/', '\\/')],
+    ['a transit response', JSON.stringify({ data: { ciphertext } }, null, 2)],
+    ["Vault's table", `Key  Value\n---  -----\nciphertext  ${ciphertext}\nkey_version  1\n`],
+    ['YAML', `sops:\n  enc: ${ciphertext}\n  version: 3\n`],
+    ['a native response', JSON.stringify({ ciphertext: base64, label: 'db' })],
+    ['base64', base64.replaceAll(/.{76}/g, '$&\n')],
+  ])('is read from %s', (_, text) => {
+    for (const [name, save] of Object.entries(SAVED)) {
+      expect(isIntact(save(text), 'cm93'), name).toBe(true);
+    }
+  });
+
+  it('gets its associated data from the option, or else from a saved request', () => {
+    const request = Buffer.from(JSON.stringify({ ciphertext, associated_data: 'cm93' }));
+    expect([isIntact(binary, 'cm93'), isIntact(binary)]).toEqual([true, false]);
+    expect([isIntact(request), isIntact(request, '')]).toEqual([true, false]);
+    expect(() => isIntact(binary, 'row 7')).toThrow('not valid base64');
+  });
+
+  it.each([
+    ['it is empty', ''],
+    ['not an age file or a ciphertext', 'hello'],
+    ['truncated', ciphertext.slice(0, 80)],
+    ['2 ciphertexts', `${ciphertext}\nvault:v1:AQID`],
+  ])('is rejected with "%s"', (why, text) => {
+    expect(() => isIntact(Buffer.from(text))).toThrow(
+      expect.objectContaining({ why: expect.stringContaining(why) }),
+    );
+  });
+});
