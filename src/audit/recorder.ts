@@ -73,6 +73,7 @@ const AGREED: ReadonlySet<string> = new Set([
   'key.decrypted',
   'key.created',
   'key.refreshed',
+  'key.recovered',
   'key.repaired',
   'key.retired',
   ...SESSION_AUDIT_ACTIONS,

@@ -283,6 +283,8 @@ type FakeParty = Pick<
   | 'repairKey'
   | 'retireKey'
   | 'resolveKey'
+  | 'reviewRecovery'
+  | 'recoverKey'
   | 'trustKey'
   | 'changeRules'
   | 'importKey'
@@ -480,6 +482,19 @@ export function fakeNode(): FakeNode {
     changeRules: async (request) => note('changeRules', [request], KEY),
     resolveKey: async (request) =>
       note('resolveKey', [request], { state: 'done', waitingFor: [], key: KEY }),
+    reviewRecovery: async (request) => {
+      const { threshold, parties, requesters, policy } = KEY;
+      const config = { threshold, parties, requesters, policy };
+      const plan = { planHash: 'ab'.repeat(32), epoch: 0, sources: [PEER_B], changesRules: false };
+      return note('reviewRecovery', [request], {
+        state: 'needed',
+        ...plan,
+        config,
+        localConfig: config,
+      });
+    },
+    recoverKey: async (request) =>
+      note('recoverKey', [request], { state: 'done', waitingFor: [], key: KEY }),
     trustKey: async (request) => note('trustKey', [request], KEY),
     forgetKeys: async (request) =>
       note('forgetKeys', [request], { forgotten: [KEY.keyId], kept: [] }),

@@ -117,6 +117,14 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
     { receipt: 'ab', written: true },
   ],
   'POST /v1/keys/:name/share-export': ['/v1/keys/release/share-export'],
+  'POST /v1/keys/:name/recover/review': [
+    '/v1/keys/release/recover/review',
+    { participants: [PEER_B] },
+  ],
+  'POST /v1/keys/:name/recover': [
+    '/v1/keys/release/recover',
+    { participants: [PEER_B], planHash: 'ab'.repeat(32) },
+  ],
   'POST /v1/keys/:name/resolve': ['/v1/keys/release/resolve', { with: PEER_B }],
   'POST /v1/keys/:name/trust': ['/v1/keys/release/trust', { configHash: 'ab'.repeat(32) }],
   'POST /v1/keys/forget': ['/v1/keys/forget', { key: 'release' }],
@@ -201,6 +209,8 @@ const OWNER_ONLY = [
   'POST /v1/backup',
   'POST /v1/backup/kept',
   'POST /v1/config',
+  'POST /v1/keys/:name/recover',
+  'POST /v1/keys/:name/recover/review',
   'POST /v1/keys/:name/reshare',
   'POST /v1/keys/:name/resolve',
   'POST /v1/keys/:name/retire',

@@ -90,6 +90,11 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
     threshold: 2,
     participants: [`host-${n}`, 'honest'],
   })),
+  'POST /v1/keys/:name/recover/review': body((n) => ({ participants: [`host-${n}`] })),
+  'POST /v1/keys/:name/recover': body((n) => ({
+    participants: [`host-${n}`],
+    planHash: 'ab'.repeat(32),
+  })),
   'POST /v1/keys/:name/resolve': body((n) => ({ with: `host-${n}` })),
   'POST /v1/keys/:name/retire': body(() => ({ wipe: true })),
   'POST /v1/keys/:name/rules': body(() => ({ policy: 'auto' })),

@@ -21,6 +21,7 @@ import { signJoinToken } from '../../src/mpc/join-token.ts';
 import { signProposal } from '../../src/mpc/proposal.ts';
 import { EDWARDS, hashToScalar } from '../../src/mpc/protocols/decrypt/groups.ts';
 import { decryptRpc } from '../../src/mpc/protocols/decrypt/wire.ts';
+import { inventoryRpc, keyRecoveryRpc } from '../../src/mpc/protocols/dkg/recovery-wire.ts';
 import { OFFER_BYTES } from '../../src/mpc/protocols/sign/dkls/base-ot.ts';
 import { encodeNonceRequest, signBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { offerRpc } from '../../src/mpc/protocols/sign/ot-setups.ts';
@@ -373,6 +374,30 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     request: (n, world) =>
       recheckMessage.encode({ v: 1, keyIds: n % 2 ? null : [keyOf(world).keyId, hex<KeyId>(n)] }),
   },
+  'mpc/inventory': ask(
+    (n, world) =>
+      inventoryRpc.request.encode({ keyId: keyOf(world).keyId, link: hex<SessionId>(n) }),
+    (n) =>
+      inventoryRpc.response.encode({
+        current: { certificate: new Uint8Array(512), configHash: hex(n) },
+        source: null,
+        shares: [{ sid: hex<SessionId>(n), epoch: n, threshold: 2 }],
+        highestEpoch: n,
+        isRetired: false,
+        isUsable: true,
+        consented: hex(n),
+      }),
+  ),
+  'mpc/recover': ask(
+    (n, world) =>
+      keyRecoveryRpc.request.encode({
+        type: 'start',
+        keyId: keyOf(world).keyId,
+        planHash: hex(n),
+        ttlMs: 1_000,
+      }),
+    () => keyRecoveryRpc.response.encode({ consent: new Uint8Array(512) }),
+  ),
   'mpc/nonces': ask(
     (n, world) =>
       encodeNonceRequest({ keyId: keyOf(world).keyId, epoch: 0, driverBoot: n, count: 4 }),

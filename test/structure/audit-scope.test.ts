@@ -8,6 +8,7 @@ import { describe, expect, it } from 'vitest';
 const REVEALERS: Readonly<Record<string, string>> = {
   'src/mpc/keys/key-package.ts': 'serializes a share that the operator exports',
   'src/mpc/keys/keystore.ts': 'encrypts a share for storage',
+  'src/mpc/keys/supplied-share.ts': 'passes a share from a backup file to the local daemon',
   'src/mpc/protocols/decrypt/partials.ts': 'multiplies a point by the share',
   'src/mpc/protocols/dkg/machine/messages.ts': 'encodes a subshare for its receiver',
   'src/mpc/protocols/dkg/machine/round2.ts': 'publishes an invalid subshare as evidence',

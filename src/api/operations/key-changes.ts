@@ -8,7 +8,8 @@
 import { checkOwner } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import * as s from '../../mpc/api/requests.ts';
-import { forgotten, key, resolution } from '../../mpc/api/responses.ts';
+import { forgotten, key, recoveryReview, resolution } from '../../mpc/api/responses.ts';
+import { decodeSuppliedShare, type SuppliedShare } from '../../mpc/keys/supplied-share.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
@@ -113,6 +114,39 @@ const resolveKey = operation({
     }),
 });
 
+const reviewRecovery = operation({
+  summary: 'Show which shares and rules a recovery of a key would use',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.recover-review',
+  body: s.recoveryReviewRequest,
+  response: recoveryReview,
+  run: async ({ node }, { params, body, signal }) => {
+    const participants = body.participants.map((peer) => resolvePeer(node, peer));
+    const backups: SuppliedShare[] = [];
+    try {
+      for (const text of body.backups ?? []) backups.push(decodeSuppliedShare(text));
+      const request = { key: params.name ?? '', participants, backups };
+      return await memberParty(node).reviewRecovery(request, signal);
+    } finally {
+      for (const { share } of backups) share.signingShare.wipe();
+    }
+  },
+});
+
+const recoverKey = operation({
+  summary: 'Consent to a reviewed recovery of a key, which runs once all participants consent',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.recover',
+  body: s.recoverRequest,
+  response: resolution,
+  run: ({ node }, { params, body, signal }) => {
+    const participants = body.participants.map((peer) => resolvePeer(node, peer));
+    return memberParty(node).recoverKey({ ...body, key: params.name ?? '', participants }, signal);
+  },
+});
+
 const trustKey = operation({
   summary:
     "Replace this host's key state with the state from another host that matches a given hash",
@@ -147,6 +181,8 @@ export const keyChangeRoutes = {
   'POST /v1/keys/:name/repair': { operation: repairKey },
   'POST /v1/keys/:name/retire': { operation: retireKey },
   'POST /v1/keys/:name/resolve': { operation: resolveKey },
+  'POST /v1/keys/:name/recover/review': { operation: reviewRecovery },
+  'POST /v1/keys/:name/recover': { operation: recoverKey },
   'POST /v1/keys/:name/trust': { operation: trustKey },
   'POST /v1/keys/forget': { operation: forgetKeys },
 } satisfies RouteTable;

@@ -25,6 +25,7 @@ import {
   warnAboutRules,
 } from './key-options.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
+import { addKeyRecover } from './key-recover.ts';
 import { whileRunning } from './signing/session-progress.ts';
 import { keyText, memberNames, statusText } from './texts/keys-text.ts';
 
@@ -186,6 +187,7 @@ export function addKeys(program: Command, act: Act): void {
     .action(act((context, _o, [name = '']) => showKey(context, name)));
   addKeyExchange(key, act);
   addKeyLifecycle(key, act);
+  addKeyRecover(key, act);
   addKeyConflicts(key, act);
   addKeyPassphrase(key, act);
   groupCommands(key, {

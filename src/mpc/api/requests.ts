@@ -4,9 +4,11 @@
  * names are public JSON names and must not change.
  * @module
  */
+
 import { z } from 'zod';
 import { encoding, reference, text, timeoutMs, type ViewOf } from '../../base/api-schemas.ts';
 import { LIMITS } from '../../base/limits.ts';
+import type { SuppliedShare } from '../keys/supplied-share.ts';
 import type { Content } from '../policy/request.ts';
 import { reasonSchema } from '../sessions/approver.ts';
 import { ECDSA_HASHES, POLICIES } from '../types.ts';
@@ -132,6 +134,33 @@ export const resolveRequest = z.strictObject({
   }),
 });
 export type ResolveKeyRequest = WithKey<ViewOf<typeof resolveRequest>>;
+
+export const recoveryReviewRequest = z.strictObject({
+  participants: z
+    .array(reference)
+    .max(LIMITS.parties)
+    .meta({ description: 'Hosts that take part and become the holders' }),
+  backups: z.array(z.string()).max(64).optional().meta({
+    description:
+      "This host's shares from its backup files, as `bzzz key recover --from` encodes them. The daemon keeps them in memory for an hour.",
+  }),
+});
+
+export const recoverRequest = z.strictObject({
+  participants: recoveryReviewRequest.shape.participants,
+  planHash: configHash.meta({ description: 'The `planHash` of the review' }),
+  timeoutMs: timeoutMs.optional(),
+});
+
+export interface RecoverKeyRequest {
+  readonly key: string;
+  readonly participants: readonly string[];
+  /** Without it, the consent is for whatever the plan is now. */
+  readonly planHash?: string | undefined;
+  readonly timeoutMs?: number | undefined;
+  /** The service copies these shares. */
+  readonly backups?: readonly SuppliedShare[];
+}
 
 export const trustRequest = z.strictObject({ configHash });
 export type TrustKeyRequest = WithKey<ViewOf<typeof trustRequest>>;

@@ -150,7 +150,25 @@ export const key = z.strictObject({
 });
 export type KeyView = ViewOf<typeof key>;
 
-/** The result of `key resolve` on this host. */
+/** What `key recover` would do. */
+export const recoveryReview = z.strictObject({
+  /** `done` means that the key has already been recovered with these participants. */
+  state: z.enum(['needed', 'done']),
+  /** The same on every participant. */
+  planHash: hex,
+  /** The epoch whose shares are used. */
+  epoch: count,
+  /** The participants that have a share of that epoch. */
+  sources: z.array(peerId),
+  /** The configuration after the recovery. */
+  config: keyConfig,
+  localConfig: keyConfig,
+  /** Whether the rules come from another participant and differ from those on this host. */
+  changesRules: z.boolean(),
+});
+export type RecoveryReview = ViewOf<typeof recoveryReview>;
+
+/** The result of `key resolve` or `key recover` on this host. */
 export const resolution = z.strictObject({
   /** `waiting` means that more of the holders in `waitingFor` must run the same command. */
   state: z.enum(['done', 'waiting']),

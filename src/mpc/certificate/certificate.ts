@@ -12,6 +12,7 @@
  * The record address is `ucxl://g-<base32(keyId[0..19])>:group@<cluster>:key/public`.
  * @module
  */
+
 import type { ClusterId, KeyId } from '../../base/brands.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -42,6 +43,7 @@ import {
   openEvidence,
 } from './history.ts';
 import { type CertificateDeps, canOmitLink, epochOf } from './link.ts';
+import type { RecoveryPlan } from './recovery.ts';
 
 export { encodeCertificate, keyIdOf } from './link.ts';
 
@@ -181,6 +183,25 @@ export function checkResolutionFits(branch: KeyHistory, changes: readonly Decode
   if (count >= MAX_CHANGES || totalBytes > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
     throw certificateFull(keyOf(branch));
   }
+}
+
+/**
+ * Checks that the result of `key recover` will fit. A recovery may use all the space that the key's
+ * retirement does not need, including that of intermediate links, which `advance` then drops.
+ * @throws TOO_LARGE.
+ */
+export function checkRecoveryFits({ base, change, config }: RecoveryPlan): void {
+  const { threshold, parties } = config;
+  const kept = encodeParts({ links: base.links.slice(0, 1), changes: base.changes }).length;
+  // The proposal repeats the new configuration, and lists the old holders at most twice.
+  const proposal = change.body.length + 512 + 128 * base.config.parties.length;
+  const statements =
+    parties.length * (STATEMENT_BYTES + POINT_BYTES * (threshold + parties.length));
+  const agreed = change.body.length + base.config.threshold * CONSENT_BYTES;
+  const retirement = 512 + threshold * CONSENT_BYTES;
+  const totalBytes = kept + proposal + statements + agreed + retirement;
+  if (change.number >= MAX_CHANGES || totalBytes > LIMITS.recordBytes)
+    throw certificateFull(keyOf(base));
 }
 
 interface CertifiedKey {

@@ -164,8 +164,9 @@ export function signConsent(
   timeMs: number,
   clusterId: ClusterId,
   signer: Signer,
+  untilMs: number = timeMs + CONSENT_TTL_MS,
 ): Consent {
-  const consent = { change, timeMs, untilMs: timeMs + CONSENT_TTL_MS };
+  const consent = { change, timeMs, untilMs };
   const envelope = signer.seal(consentDomain(clusterId), encode({ v: 1, ...consent }));
   return { ...consent, by: signer.peerId, envelope };
 }

@@ -265,6 +265,16 @@ function followChanges(
   return steps;
 }
 
+/**
+ * Whether `later` has the configuration of `known`, or reaches its own from there through changes
+ * that have a quorum. Unlike {@link advance}, this ignores links and the expiry of consents.
+ * @throws BAD_MESSAGE.
+ */
+export function leadsTo(known: KeyHistory, later: KeyHistory, deps: HistoryDeps): boolean {
+  const last = followChanges(known, later, deps).at(-1);
+  return (last ? configHashAfter(last.change) : configHash(known)) === configHash(later);
+}
+
 const linksOf = (config: KeyConfig, links: readonly VerifiedLink[]): readonly VerifiedLink[] =>
   links.filter(({ signed }) => sameHolders(signed.proposal, config));
 

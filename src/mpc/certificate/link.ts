@@ -16,7 +16,7 @@ import { type OpenedEnvelope, openEnvelope, readStoredEnvelope } from '../../bas
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { keyConfigOf, sameHolders } from '../key-config.ts';
-import { dkgPeers, isDkg, openProposal } from '../proposal.ts';
+import { dkgPeers, hasFlag, isDkg, openProposal } from '../proposal.ts';
 import { SUITE_TABLE, suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
 import type { DkgProposal, ImportedKey, KeyConfig, KeyInfo, SignedProposal } from '../types.ts';
@@ -176,8 +176,15 @@ export function keyOfLink(
   if (!same) rejectCertificate('a link belongs to a different key');
   const participants = dkgPeers(proposal);
   const holders = key.parties.map(({ peerId }) => peerId);
-  if (proposal.keyEpoch === key.epoch) {
-    if (!equalBytes(proposal.previous, hash))
+  const isRecovery = hasFlag(proposal, 'recover');
+  // A link that jumps follows its predecessor directly, although their epochs are far apart.
+  const jumps =
+    proposal.keyEpoch > key.epoch &&
+    (isRecovery || hasFlag(proposal, 'jump')) &&
+    proposal.removed.length > 0;
+  if (proposal.keyEpoch === key.epoch || jumps) {
+    // A recovery may have used the same holders' shares of an earlier link.
+    if (!isRecovery && !equalBytes(proposal.previous, hash))
       rejectCertificate('a link does not match the hash of the previous link');
     const accountedFor = [...participants, ...proposal.removed];
     const dealers = proposal.dealers.filter((peer) => holders.includes(peer));

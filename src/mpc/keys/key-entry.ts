@@ -7,6 +7,7 @@
  * (generation) of shares.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import type { HeadOrder } from '../../ucxl/kinds.ts';
 import { certificateRank } from '../certificate/certificate.ts';
@@ -21,6 +22,7 @@ import {
 import { keyAtLink } from '../certificate/link.ts';
 import type { Retirement } from '../certificate/retirement.ts';
 import { sameHolders } from '../key-config.ts';
+import { hasFlag } from '../proposal.ts';
 import type { KeyInfo } from '../types.ts';
 
 /** Local metadata stored with the state of a key. Times are from this host's wall clock. */
@@ -109,7 +111,12 @@ export const isHolder = ({ parties }: Pick<KeyInfo, 'parties'>, peer: PeerId): b
 
 /**
  * Returns the metadata for a key's next state. `reshareEpoch` is reset if the threshold or the
- * hosts with a share have changed.
+ * hosts with a share have changed, or if a recovery has overtaken the unfinished reshare.
  */
-export const nextMetadata = (state: KeyHistory, known: KeyEntry): KeyMetadata =>
-  sameHolders(state.config, known.key) ? known : { ...known, reshareEpoch: null };
+export function nextMetadata(state: KeyHistory, known: KeyEntry): KeyMetadata {
+  const { sid, proposal } = currentLink(state).signed;
+  const isRecovered = sid !== known.key.sid && hasFlag(proposal, 'recover');
+  return sameHolders(state.config, known.key) && !isRecovered
+    ? known
+    : { ...known, reshareEpoch: null };
+}

@@ -26,6 +26,7 @@ import {
   signEnrollmentToken,
 } from '../../../src/mpc/protocols/dkg/enrollment-token.ts';
 import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { inventoryRpc, keyRecoveryRpc } from '../../../src/mpc/protocols/dkg/recovery-wire.ts';
 import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
 import { OFFER, OFFER_BYTES } from '../../../src/mpc/protocols/sign/dkls/base-ot.ts';
 import type { Layout } from '../../../src/mpc/protocols/sign/dkls/bytes.ts';
@@ -362,6 +363,39 @@ export const topics: Record<string, Samples> = {
       },
       keyStateWire.response,
       keyStateWire.readResponse,
+    ),
+  },
+  'mpc/inventory': {
+    request: sample({ keyId, link: sid }, inventoryRpc.request.encode, inventoryRpc.request.decode),
+    response: sample(
+      {
+        current: { certificate: bytes(9), configHash: 'ab'.repeat(32) },
+        source: { certificate: bytes(8), configHash: 'cd'.repeat(32) },
+        shares: [{ sid, epoch: 1, threshold: 2 }],
+        highestEpoch: 1_800_000_000,
+        isRetired: false,
+        isUsable: true,
+        consented: 'ef'.repeat(32),
+      },
+      inventoryRpc.response.encode,
+      inventoryRpc.response.decode,
+    ),
+  },
+  'mpc/recover': {
+    'start request': sample(
+      { type: 'start' as const, keyId, planHash: 'ef'.repeat(32), ttlMs: 60_000 },
+      keyRecoveryRpc.request.encode,
+      keyRecoveryRpc.request.decode,
+    ),
+    'consent request': sample(
+      { type: 'consent' as const, sid },
+      keyRecoveryRpc.request.encode,
+      keyRecoveryRpc.request.decode,
+    ),
+    response: sample(
+      { consent: bytes(8) },
+      keyRecoveryRpc.response.encode,
+      keyRecoveryRpc.response.decode,
     ),
   },
   'mpc/ot-setup': {

@@ -13,7 +13,10 @@ import { membersToShow, nameLookup } from '../../terminal/host-names.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { conflictsText } from './key-conflicts.ts';
 
-const limitRows = ({ limits, suite }: KeyView): readonly (readonly [string, string])[] => [
+export const limitRows = ({
+  limits,
+  suite,
+}: Pick<KeyView, 'limits' | 'suite'>): readonly (readonly [string, string])[] => [
   ...(limits.messageBytes === undefined
     ? []
     : [['max message', counted(limits.messageBytes, 'byte')] as const]),

@@ -4,11 +4,15 @@
  * the change that the holders' operators consented to must still apply to that configuration.
  * @module
  */
+
+import { equalBytes } from '../../../base/bytes.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
-import { dkgPeers } from '../../proposal.ts';
-import type { ReshareProposal } from '../../types.ts';
+import type { KeyEntry } from '../../keys/key-entry.ts';
+import { dkgPeers, hasFlag, isReshare } from '../../proposal.ts';
+import type { ReshareProposal, SignedProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
+import { checkNextEpoch } from './epoch-jump.ts';
 import { changedDuringReshare, checkNotOvertaking, isRefresh } from './machine/reshare-rules.ts';
 
 export class Agreement {
@@ -43,11 +47,26 @@ export class Agreement {
     const proposal = this.#proposal;
     const agreed = await this.#early;
     if (agreed !== deps.keyring.get(proposal.keyId).configHash) await this.#compare();
+    await checkNextEpoch(proposal, deps.keyring.get(proposal.keyId).key, this.#context);
     const entry = deps.keyring.get(proposal.keyId);
+    if (hasFlag(proposal, 'jump') && this.#isOvertaken(entry))
+      throw changedDuringReshare(entry.key);
     checkInUse(entry, { isStopped: () => false });
-    if (isRefresh(proposal, entry.key)) return checkNotOvertaking(entry);
+    if (isRefresh(proposal, entry.key)) return checkNotOvertaking(entry, proposal);
     if (changes.agreed(entry, proposal, true)) return deps.keyring.recordReshare(entry);
     throw changedDuringReshare(entry.key);
+  }
+
+  /**
+   * Whether a session that jumps must give way. Its epoch would outrank a link that arrived in the
+   * meantime. A refresh would also outrank a reshare that has overridden it.
+   */
+  #isOvertaken({ key, linkHash }: KeyEntry): boolean {
+    if (!equalBytes(this.#proposal.previous, linkHash)) return true;
+    const isHandover = (signed: SignedProposal): boolean =>
+      isReshare(signed) && signed.proposal.keyId === key.keyId && !isRefresh(signed.proposal, key);
+    const running = this.#context.registry.running();
+    return isRefresh(this.#proposal, key) && running.some(({ signed }) => isHandover(signed));
   }
 
   async #compare(): Promise<string> {

@@ -7,6 +7,7 @@ import type { KeyValue } from '../../../base/ports.ts';
 import type { ProtocolContext } from '../context.ts';
 import type { Enrollments } from './enrollments.ts';
 import type { ImportManager } from './imports.ts';
+import type { Recoveries } from './recoveries.ts';
 
 export interface DkgDeps {
   /**
@@ -24,4 +25,6 @@ export interface DkgContext extends ProtocolContext {
    * failing.
    */
   readonly enrollments: Enrollments;
+  /** The owner's consents to `key recover`. */
+  readonly recoveries: Recoveries;
 }

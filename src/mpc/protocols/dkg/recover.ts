@@ -8,11 +8,13 @@
  * certificate arrives. Each certified refresh or reshare starts the key's next epoch.
  * @module
  */
+
 import type { SessionId } from '../../../base/brands.ts';
+import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { firstLink } from '../../certificate/history.ts';
 import { checkCommon } from '../../policy/policy.ts';
-import { isDkg, isKeygen, isReshare } from '../../proposal.ts';
+import { hasFlag, isDkg, isKeygen, isReshare } from '../../proposal.ts';
 import { isTerminal } from '../../sessions/fold.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { DkgProposal, SignedProposal } from '../../types.ts';
@@ -50,6 +52,7 @@ export function resumeDkgSession(
  * Reads the stored state from which the machine resumes. Returns undefined, so that this host stays
  * silent, in these cases:
  * - This host lacks the epoch that the session changes, or the key has already moved past it.
+ * - The session is a key recovery. The owner's consent to it does not survive a restart.
  * - The pending share is unreadable. The host may have attested, so it must not refuse.
  * - This host never joined the session, and {@link mayRefuse} is false.
  */
@@ -61,7 +64,17 @@ async function readPersisted(
   const { sid, proposal } = signed;
   if (proposal.kind === 'reshare') {
     const entry = keyring.byId(proposal.keyId);
-    if (entry === undefined || entry.key.epoch < proposal.keyEpoch) {
+    if (hasFlag(proposal, 'recover') && keyring.bySession(sid) === undefined) {
+      const known = sessions.get(sid);
+      if (known?.participating === true && !isTerminal(known.view.state)) {
+        const lapsed = { code: 'INTERRUPTED', message: 'this host restarted' } as const;
+        context.registry.reports.add(sid, 'failed', lapsed);
+      }
+      return undefined;
+    }
+    const jumps =
+      entry && hasFlag(proposal, 'jump') && equalBytes(proposal.previous, entry.linkHash);
+    if (entry === undefined || (entry.key.epoch < proposal.keyEpoch && !jumps)) {
       log.warn(
         { sessionId: sid, hint: 'start the other holders of the key' },
         'key change is unfinished; waiting for the result from other holders',

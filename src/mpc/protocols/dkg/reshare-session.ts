@@ -8,6 +8,7 @@
  * @module
  */
 
+import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
@@ -19,6 +20,7 @@ import { Agreement } from './agreement.ts';
 import type { DkgContext } from './context.ts';
 import { type OldEpoch, reshareDealing } from './machine/reshare-dealing.ts';
 import { isRefresh } from './machine/reshare-rules.ts';
+import { beingRecovered } from './recoveries.ts';
 import { DkgSession } from './session.ts';
 
 export class ReshareSession extends DkgSession<ReshareProposal> {
@@ -152,16 +154,22 @@ export const pruneRefusals = ({
  *   - a session whose proposer will not be a holder, if the reshare's own proposer will be
  * @throws CONFLICT while another session holds the epoch.
  */
-export function requireUnlocked(wanted: ReshareProposal, { deps, registry }: DkgContext): void {
+export function requireUnlocked(
+  wanted: ReshareProposal,
+  { deps, registry, recoveries }: DkgContext,
+): void {
   const { roster, keyring } = deps;
   const { members } = roster();
   const { key } = keyring.get(wanted.keyId);
+  if (recoveries.isRunning(key.keyId)) throw beingRecovered(key.name);
   const invited = dkgPeers(wanted);
   const overrides = !isRefresh(wanted, key);
   for (const other of registry.listOf(ReshareSession)) {
     if (other.ended && !other.pending) continue;
     const { proposal } = other.signed;
-    if (proposal.keyId !== wanted.keyId || proposal.keyEpoch !== wanted.keyEpoch) continue;
+    const competes =
+      proposal.keyEpoch === wanted.keyEpoch || equalBytes(proposal.previous, wanted.previous);
+    if (proposal.keyId !== wanted.keyId || !competes) continue;
     const remaining = other.parties.filter((peer) => members.has(peer));
     const isStuck = other.ended && remaining.length < other.parties.length;
     if (isStuck && remaining.every((peer) => invited.includes(peer))) continue;

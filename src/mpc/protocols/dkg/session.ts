@@ -19,8 +19,8 @@ import { type MachineTypesOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { DkgProposal, KeyInfo, KeyShare, SignedProposal } from '../../types.ts';
+import type { ProtocolContext } from '../context.ts';
 import { encodeAttestation } from './attestation.ts';
-import type { DkgContext } from './context.ts';
 import {
   type Attestation,
   checkPending,
@@ -83,7 +83,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
   #attestation: Attestation | undefined;
 
   constructor(
-    context: DkgContext,
+    context: ProtocolContext,
     signed: SignedProposal<P>,
     body: ProposeBody | undefined,
     kind: DkgVariant,
@@ -297,7 +297,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
 }
 
 function machineDeps(
-  context: DkgContext,
+  context: ProtocolContext,
   { suite: name }: DkgProposal,
   kind: DkgVariant,
 ): KeygenDeps {
@@ -323,7 +323,7 @@ function machineDeps(
  */
 export async function openDkgSession<S extends ActiveSession>(
   session: S,
-  { self, registry }: DkgContext,
+  { self, registry }: ProtocolContext,
 ): Promise<S> {
   // A participant's record is marked `participating` later, when its machine stores `accepted`. A
   // proposer that is not a participant never stores `accepted`, so its record is marked now.

@@ -19,12 +19,14 @@
  * for one epoch. certificate/history.ts chooses between them.
  * @module
  */
+
 import type { PeerId } from '../../../../base/brands.ts';
 import { equalBytes } from '../../../../base/bytes.ts';
 import { BzzzError } from '../../../../base/errors.ts';
 import type { RosterView } from '../../../../roster/types.ts';
 import { nextRequesters, sameHolders, samePeers } from '../../../key-config.ts';
 import { checkEpoch, rivalLink } from '../../../keys/epoch.ts';
+import { hasFlag } from '../../../proposal.ts';
 import { refusalHint } from '../../../request-errors.ts';
 import type { KeyInfo, Party, ReshareProposal } from '../../../types.ts';
 
@@ -57,7 +59,9 @@ export function checkReshare(
   roster: Pick<RosterView, 'members'>,
   isAgreed: boolean,
 ): void {
-  checkEpoch(key, proposal.keyEpoch);
+  // `checkNextEpoch` checks the target of a jump.
+  if (!hasFlag(proposal, 'jump') || proposal.keyEpoch < key.epoch)
+    checkEpoch(key, proposal.keyEpoch);
   const holders = peersOf(key.parties);
   const reject = (problem: string): never => {
     throw new BzzzError('BAD_MESSAGE', `invalid change to key ${key.name}: ${problem}`);
@@ -86,7 +90,7 @@ export function checkReshare(
   for (const party of parties) checkParty(party, roster);
   if (!isRefresh(proposal, key)) return;
   checkRefresher(key, proposal.proposer);
-  checkNotOvertaking({ key, reshareEpoch });
+  checkNotOvertaking({ key, reshareEpoch }, proposal);
 }
 
 interface KeyUsers {
@@ -123,14 +127,11 @@ export const changedDuringReshare = ({ name }: KeyInfo): BzzzError =>
  * valid for any later change that names the same holders.
  * @throws CONFLICT.
  */
-export function checkNotOvertaking({
-  key,
-  reshareEpoch,
-}: {
-  readonly key: KeyInfo;
-  readonly reshareEpoch: number | null;
-}): void {
-  if (reshareEpoch === null || key.epoch < reshareEpoch) return;
+export function checkNotOvertaking(
+  { key, reshareEpoch }: { readonly key: KeyInfo; readonly reshareEpoch: number | null },
+  { keyEpoch }: Pick<ReshareProposal, 'keyEpoch'> = { keyEpoch: key.epoch },
+): void {
+  if (reshareEpoch === null || Math.max(key.epoch, keyEpoch) < reshareEpoch) return;
   throw new BzzzError(
     'CONFLICT',
     `cannot refresh key ${key.name} again while a reshare is unfinished`,
@@ -161,7 +162,11 @@ function checkQuorum(
   );
 }
 
-function checkParty({ peerId, role }: Party, { members }: Pick<RosterView, 'members'>): void {
+/** @throws NOT_A_MEMBER, REFUSED_BY_POLICY or NOT_SUPPORTED unless the host can store a new share. */
+export function checkParty(
+  { peerId, role }: Pick<Party, 'peerId' | 'role'>,
+  { members }: Pick<RosterView, 'members'>,
+): void {
   const member = members.get(peerId);
   if (member === undefined) {
     throw new BzzzError('NOT_A_MEMBER', `holder ${peerId} is not a member of the cluster`);

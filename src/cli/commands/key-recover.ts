@@ -1,0 +1,208 @@
+/**
+ * `bzzz key recover`: reshares keys from the newest epoch of which the participants have enough
+ * shares. The owner of each participant reviews the plan and consents to it.
+ * @module
+ */
+import { counted } from '../../base/counted.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { KeyView, RecoveryReview, ResolveResponse } from '../../mpc/api/responses.ts';
+import { resolveMember } from '../../net/members/reference.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Act } from '../terminal/command.ts';
+import { confirm, YES } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
+import { fetchNames } from '../terminal/host-names.ts';
+import { commaList } from '../terminal/input.ts';
+import { visible } from '../terminal/text.ts';
+import { recoveryPlanText, recoveryResultText } from './texts/key-recovery.ts';
+
+interface Options {
+  readonly all?: boolean;
+  readonly participants: readonly string[];
+  readonly from?: readonly string[];
+  readonly passphraseFile?: readonly string[];
+  readonly plan?: readonly string[];
+  readonly yes?: string;
+}
+
+interface Failure {
+  readonly key: KeyView;
+  readonly error: BzzzError;
+}
+
+/** Errors that concern one key. With `--all`, any other error would only repeat for every key. */
+const KEY_ERRORS: ReadonlySet<string> = new Set([
+  'INSUFFICIENT_PARTIES',
+  'REFUSED_BY_POLICY',
+  'CONFLICT',
+  'NOT_FOUND',
+  'STALE_EPOCH',
+  'SESSION_FAILED',
+  'TOO_LARGE',
+]);
+
+function checkUsage(
+  name: string | undefined,
+  { all = false, from, passphraseFile }: Options,
+): void {
+  if ((name === undefined) !== all) {
+    throw new BzzzError('BAD_USAGE', 'specify either a key or --all', {
+      hint: 'for example, run `bzzz key recover release --participants attic,cellar`',
+    });
+  }
+  if (passphraseFile !== undefined && from === undefined) {
+    throw new BzzzError('BAD_USAGE', '--passphrase-file requires --from', {
+      hint: 'specify the backup file with --from FILE',
+    });
+  }
+}
+
+async function selectKeys(
+  client: ControlClient,
+  name: string | undefined,
+  participants: readonly string[],
+): Promise<readonly KeyView[]> {
+  if (name !== undefined) return [await client.invoke('GET /v1/keys/:name', { params: { name } })];
+  const keys = await client.invoke('GET /v1/keys');
+  return keys.filter(
+    ({ status, waitingFor, parties }) =>
+      status !== 'pending' &&
+      (status !== 'retired' || waitingFor !== undefined) &&
+      parties.some(({ peerId }) => participants.includes(peerId)),
+  );
+}
+
+/** A script cannot review rules, so it accepts new ones only if it names their plan. */
+function checkReviewed(
+  context: Context,
+  key: KeyView,
+  review: RecoveryReview,
+  { plan, yes }: Options,
+): void {
+  const isPrompted = yes === undefined && context.interactive && !context.json;
+  if (!review.changesRules || isPrompted || plan?.includes(review.planHash)) return;
+  throw new BzzzError(
+    'CONFLICT',
+    `the recovery would change the rules of key ${key.name} on this host`,
+    {
+      why: 'another participant reports newer rules, which this host has not accepted',
+      hint: `if those rules are correct, run the command again with --plan ${review.planHash}`,
+      details: { review },
+    },
+  );
+}
+
+async function recover(
+  context: Context,
+  name: string | undefined,
+  options: Options,
+): Promise<void> {
+  checkUsage(name, options);
+  const { client: timeoutMs, server } = context.sessionTimeouts();
+  const client = await context.client({ waitForStart: true });
+  const { members } = await client.invoke('GET /v1/roster');
+  const participants = options.participants.map((host) => resolveMember(members, host));
+  const nameOf = await fetchNames(context, client);
+  const keys = await selectKeys(client, name, participants);
+  const { from, passphraseFile = [] } = options;
+  const supplied =
+    from &&
+    (await (
+      await import('../offline/own-shares.ts')
+    ).readOwnShares(context, client, from, passphraseFile, keys));
+
+  const failures: Failure[] = [];
+  const forKey = (key: KeyView, work: () => Promise<void>): Promise<void> =>
+    work().catch((thrown: unknown) => {
+      const error = toBzzzError(thrown);
+      if (name !== undefined || !KEY_ERRORS.has(error.code)) throw thrown;
+      failures.push({ key, error });
+    });
+
+  const reviews = new Map<KeyView, RecoveryReview>();
+  for (const key of keys) {
+    await forKey(key, async () => {
+      const review = await client.invoke('POST /v1/keys/:name/recover/review', {
+        params: { name: key.keyId },
+        json: { participants, backups: supplied?.get(key.keyId) },
+        timeoutMs,
+      });
+      if (review.state === 'needed' && !context.json)
+        context.io.err.write(recoveryPlanText(context, key, review, nameOf));
+      checkReviewed(context, key, review, options);
+      reviews.set(key, review);
+    });
+  }
+  await confirm(context, options.yes, async () => {
+    const [key] = [...reviews].find(([, { state }]) => state === 'needed') ?? [];
+    if (key === undefined) return undefined;
+    return name === undefined
+      ? { text: 'These keys are the selection "all".\n', subject: 'selection', names: ['all'] }
+      : { text: '', subject: 'key', names: [key.name, key.keyId] };
+  });
+
+  const results: ResolveResponse[] = [];
+  for (const [key, { planHash, state }] of reviews) {
+    const params = { name: key.keyId };
+    const json = { participants, planHash, timeoutMs: server };
+    await forKey(key, async () => {
+      results.push(
+        state === 'done'
+          ? { state, waitingFor: [], key: await client.invoke('GET /v1/keys/:name', { params }) }
+          : await client.invoke('POST /v1/keys/:name/recover', { params, json, timeoutMs }),
+      );
+    });
+  }
+  const [first] = failures;
+  // With --json, the error is the only document, and contains the results.
+  if (first === undefined || (!context.json && results.length > 0)) {
+    const command = `bzzz key recover ${name ?? '--all'} --participants ${options.participants.join(',')}`;
+    context.result(name === undefined ? { keys: results } : results[0], () =>
+      recoveryResultText(results, visible(command), nameOf),
+    );
+  }
+  if (first === undefined) return;
+  const reasons = failures.map(
+    ({ key, error }) => `${key.name}: ${error.message}${error.reason ? ` (${error.reason})` : ''}`,
+  );
+  const failed = failures.map(({ key, error }) => ({ keyId: key.keyId, error: error.toShape() }));
+  throw new BzzzError(
+    first.error.code,
+    `cannot recover ${failures.length} of ${counted(keys.length, 'key')}`,
+    {
+      why: reasons.join('; '),
+      hint: first.error.hint,
+      details: { failed, keys: results },
+    },
+  );
+}
+
+const repeated = (value: string, before: readonly string[] = []): readonly string[] => [
+  ...before,
+  value,
+];
+
+/** Adds the subcommand to the `key` command. */
+export function addKeyRecover(key: Command, act: Act): void {
+  key
+    .command('recover')
+    .description('Make a key usable again from older shares or backups')
+    .examples(
+      'bzzz key recover release --participants attic,cellar',
+      'bzzz key recover --all --participants attic,cellar --from attic.backup',
+    )
+    .argument('[name]', 'Key name or ID')
+    .option('--all', 'Recover every key that has a participant among its holders')
+    .requiredOption(
+      '--participants <hosts>',
+      'Hosts that take part and become the holders, separated by commas',
+      commaList,
+    )
+    .option('--from <file>', 'Also use the shares in a backup of this host (repeatable)', repeated)
+    .option('--passphrase-file <file>', 'Passphrase of all backups, or repeated for each', repeated)
+    .option('--plan <hash>', 'Accept the new rules of this plan without a prompt', commaList)
+    .option(...YES)
+    .addHelpText('after', '\nRun the command on every participant, in any order, within an hour.')
+    .action(act<Options>((context, options, [name]) => recover(context, name, options)));
+}

@@ -1,0 +1,78 @@
+/**
+ * Formats the plan and the result of `key recover`.
+ * @module
+ */
+import { quoteIfOdd } from '../../../base/escape.ts';
+import type { KeyView, RecoveryReview, ResolveResponse } from '../../../mpc/api/responses.ts';
+import { ruleText } from '../../../mpc/policy/formats/rule-text.ts';
+import { changeDetails } from '../../../mpc/review/change.ts';
+import { row } from '../../../mpc/review/detail.ts';
+import type { Context } from '../../terminal/context.ts';
+import type { NameLookup } from '../../terminal/host-names.ts';
+import { visible } from '../../terminal/text.ts';
+import { detailsText } from './details-text.ts';
+import { limitRows } from './keys-text.ts';
+
+const hostList = (peers: readonly string[], nameOf: NameLookup): string =>
+  [...new Set(peers)].map(nameOf).sort().join(', ');
+
+/** Shows all rules and not only their changes, because a restored host's own may be outdated. */
+export function recoveryPlanText(
+  context: Context,
+  { name, suite }: KeyView,
+  { epoch, sources, config, localConfig, planHash }: RecoveryReview,
+  nameOf: NameLookup,
+): string {
+  const { threshold, parties, requesters, policy, limits = {}, allow = [] } = config;
+  const plan = [
+    row('shares', `epoch ${epoch}, on ${hostList(sources, nameOf)}`),
+    row(
+      'holders',
+      `${threshold} of ${hostList(
+        parties.map(({ peerId }) => peerId),
+        nameOf,
+      )}`,
+    ),
+    row('requesters', hostList(requesters, nameOf)),
+    row('policy', policy),
+    ...limitRows({ limits, suite }).map(([label, text]) => row(label, text)),
+    ...allow.map((rule) => row('may sign', ruleText(rule, quoteIfOdd))),
+    row('plan', planHash),
+  ];
+  const changes = changeDetails({ before: localConfig, after: config }, nameOf);
+  return (
+    `Key ${visible(name)} will be recovered with these holders and rules:\n${detailsText(plan, context.columns)}` +
+    `Compared with this host's configuration:\n${detailsText(changes, context.columns)}`
+  );
+}
+
+/** @param command the command that the other participants must run. */
+export function recoveryResultText(
+  results: readonly ResolveResponse[],
+  command: string,
+  nameOf: NameLookup,
+): string {
+  if (results.length === 0) return 'The participants hold no keys.\n';
+  const lines = results.map(({ state, waitingFor, key }) => {
+    const name = visible(key.name);
+    if (state === 'waiting') return `Key ${name} is waiting for ${hostList(waitingFor, nameOf)}.`;
+    const start =
+      key.status === 'active' ? '' : ` It is stopped on this host; run \`bzzz key start ${name}\`.`;
+    return `Key ${name} is recovered: ${key.threshold} of ${key.parties.length}, epoch ${key.epoch}.${start}`;
+  });
+  const missing = results.flatMap(({ waitingFor }) => waitingFor);
+  const done = results.filter(({ state }) => state === 'done');
+  if (missing.length > 0)
+    lines.push(`Within an hour, run this on ${hostList(missing, nameOf)}:`, `  ${command}`);
+  if (done.some(({ key }) => key.threshold === key.parties.length)) {
+    lines.push(
+      'A key without a spare holder stops if one host fails. Add a holder:',
+      '  bzzz key reshare NAME --threshold T --participants HOST,...',
+    );
+  }
+  if (done.length > 0)
+    lines.push(
+      'Run `bzzz backup` on every holder, and keep the old backups until you have done so.',
+    );
+  return `${lines.join('\n')}\n`;
+}

@@ -1,0 +1,47 @@
+/**
+ * The encoding in which `key recover --from` hands a share from a backup file to its own daemon,
+ * over the control socket.
+ * @module
+ */
+import { z } from 'zod';
+import { decode, encode, field } from '../../base/codec.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { index, keyConfigSchema } from '../key-config.ts';
+import { reveal, Secret } from '../secret.ts';
+import { ELEMENT_BYTES } from '../suite-sizes.ts';
+import type { KeyConfig, KeyShare } from '../types.ts';
+
+/** A share with the state of its key at the share's link. Its owner must wipe the share. */
+export interface SuppliedShare {
+  readonly certificate: Uint8Array;
+  readonly config: KeyConfig;
+  readonly share: KeyShare;
+}
+
+const schema = z.strictObject({
+  certificate: field.bytesUpTo(LIMITS.recordBytes),
+  config: keyConfigSchema,
+  index,
+  signingShare: field.bytesUpTo(ELEMENT_BYTES),
+});
+
+/** Returns base64 text, which is as secret as the share. */
+export function encodeSuppliedShare({ certificate, config, share }: SuppliedShare): string {
+  const signingShare = reveal(share.signingShare);
+  const bytes = encode({ certificate, config, index: share.index, signingShare });
+  using _owned = new Secret(bytes);
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64');
+}
+
+/** @throws BAD_MESSAGE. */
+export function decodeSuppliedShare(text: string): SuppliedShare {
+  const bytes = Buffer.from(text, 'base64');
+  using _owned = new Secret(bytes);
+  const decoded = decode('share from a backup', schema, bytes, 2 * LIMITS.recordBytes);
+  using signingShare = new Secret(decoded.signingShare);
+  return {
+    certificate: new Uint8Array(decoded.certificate),
+    config: decoded.config,
+    share: { index: decoded.index, signingShare: signingShare.copy() },
+  };
+}

@@ -1,0 +1,128 @@
+/**
+ * Epoch jumps. A refresh or reshare normally adds one to a key's epoch (generation of shares). A
+ * recovery sets it to the Unix time in seconds instead. The highest epoch wins, so no link that
+ * was signed earlier can displace the result, even if the participants never saw that link.
+ *
+ * A recovery that does not finish leaves shares with such an epoch, and its link may still appear.
+ * The next refresh or reshare therefore jumps as well, which lets the holders erase those shares.
+ *
+ * A proposal that jumps has the flag `recover` or `jump`. Its `keyEpoch` is the new epoch minus
+ * one, as in every release, and only `previous` identifies the old shares.
+ * @module
+ */
+import type { PeerId } from '../../../base/brands.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { CLOCK_TOLERANCE_MS } from '../../certificate/consents.ts';
+import { MAX_EPOCH } from '../../certificate/history.ts';
+import { isHolder } from '../../keys/key-entry.ts';
+import { hasFlag } from '../../proposal.ts';
+import type { PartyDeps } from '../../runtime/ports.ts';
+import type { Services } from '../../runtime/services.ts';
+import type { KeyInfo, ReshareProposal } from '../../types.ts';
+import { inventoryRpc } from './recovery-wire.ts';
+
+const TOLERANCE_SECONDS = CLOCK_TOLERANCE_MS / 1_000;
+/** Leaves epochs for later refreshes, even if all clocks are decades ahead. */
+const MAX_JUMP = MAX_EPOCH - 2 ** 24;
+
+const secondsOf = (wallMs: number): number => Math.floor(wallMs / 1_000);
+
+/** Returns the highest epoch that this host has applied or has a share of. */
+export async function highestEpoch(
+  { keyId, epoch }: KeyInfo,
+  { shares }: Pick<Services, 'shares'>,
+): Promise<number> {
+  const pending = (await shares.pending.list()).filter((share) => share.keyId === keyId);
+  return Math.max(epoch, ...pending.map((share) => share.epoch));
+}
+
+/**
+ * Chooses the epoch of a jump. Peers may lie, so their epochs count only up to the clock tolerance.
+ * @param own the result of {@link highestEpoch}.
+ */
+export function nextJump(own: number, reported: readonly number[], wallMs: number): number {
+  const now = secondsOf(wallMs);
+  const plausible = reported.filter((epoch) => epoch < now + TOLERANCE_SECONDS);
+  return Math.max(now - 1, own, ...plausible) + 1;
+}
+
+/**
+ * Checks the epoch of a jump. Beyond the clock tolerance it may exceed the highest known epoch only
+ * by one, so a proposer cannot use up the range of epochs.
+ * @throws STALE_EPOCH; REFUSED_BY_POLICY.
+ */
+export function checkJump(epoch: number, highest: number, wallMs: number): void {
+  if (epoch <= highest) throw epochTooLow(epoch, highest);
+  const now = secondsOf(wallMs);
+  const latest = Math.min(MAX_JUMP, Math.max(now + TOLERANCE_SECONDS, highest + 1));
+  if (epoch >= now - TOLERANCE_SECONDS && epoch <= latest) return;
+  throw new BzzzError(
+    'REFUSED_BY_POLICY',
+    `epoch ${epoch} must be within an hour of the Unix time, which is ${now} on this host's clock`,
+    { hint: 'correct the clocks of all participants', details: { rule: 'clock' } },
+  );
+}
+
+const epochTooLow = (epoch: number, highest: number): BzzzError =>
+  new BzzzError('STALE_EPOCH', `epoch ${epoch} is too low, because epoch ${highest} exists`, {
+    hint: 'run the command again',
+    details: { rule: 'jump' },
+  });
+
+/** Returns the participant that refused a proposal because its epoch was too low, if any. */
+export const whoNeedsJump = ({ details }: BzzzError): PeerId | undefined =>
+  details.rule === 'jump' ? (details.party as PeerId | undefined) : undefined;
+
+/**
+ * Checks the epoch of a refresh or reshare: it must jump if an unfinished session did.
+ * @throws the errors of {@link checkJump}.
+ */
+export async function checkNextEpoch(
+  proposal: ReshareProposal,
+  key: KeyInfo,
+  services: Services,
+): Promise<void> {
+  const epoch = proposal.keyEpoch + 1;
+  const highest = await highestEpoch(key, services);
+  // The dealers check the clock for a new holder, which does not know the unfinished sessions.
+  if (hasFlag(proposal, 'jump') && isHolder(key, services.self))
+    checkJump(epoch, highest, services.deps.clock.wallMs());
+  else if (epoch < highest) throw epochTooLow(epoch, highest);
+}
+
+/**
+ * Returns the epoch to which a refresh or reshare must jump, or undefined if it need not.
+ * @param refuser see {@link whoNeedsJump}.
+ * @throws PEER_UNREACHABLE, TIMEOUT or BAD_MESSAGE from asking `refuser`.
+ */
+export async function planJump(
+  key: KeyInfo,
+  refuser: PeerId | undefined,
+  services: Services,
+): Promise<number | undefined> {
+  const { direct, clock } = services.deps;
+  const own = await highestEpoch(key, services);
+  if (refuser === undefined)
+    return own > key.epoch + 1 ? nextJump(own, [], clock.wallMs()) : undefined;
+  const theirs = await inventoryRpc.call(direct, refuser, { keyId: key.keyId, link: null });
+  return nextJump(own, [theirs.highestEpoch], clock.wallMs());
+}
+
+/** @throws NOT_SUPPORTED if a host runs version 0.3; BUSY if its version is unknown. */
+export function requireJumpSupport(hosts: readonly PeerId[], { tags, signer }: PartyDeps): void {
+  for (const peer of hosts) {
+    const support = peer === signer.peerId ? 'yes' : tags.support(peer, 'recovery/1');
+    if (support === 'unknown') {
+      throw new BzzzError('BUSY', `the bzzz version of ${peer} is not known yet`, {
+        hint: 'retry in a few seconds',
+        details: { unannounced: [peer] },
+      });
+    }
+    if (support === 'no') {
+      throw new BzzzError('NOT_SUPPORTED', `${peer} runs a version of bzzz without key recovery`, {
+        why: 'a recovery needs version 0.4, and so does the first refresh or reshare after an unfinished one',
+        hint: 'upgrade that host',
+      });
+    }
+  }
+}

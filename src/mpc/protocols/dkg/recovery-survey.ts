@@ -1,0 +1,148 @@
+/**
+ * The first step of `key recover`: asks every participant for its inventory, chooses the link to
+ * recover from, and derives the plan (certificate/recovery.ts). It gives no consent.
+ * @module
+ */
+import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
+import { compareText, equalBytes } from '../../../base/bytes.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { checkRecoveryFits } from '../../certificate/certificate.ts';
+import { persistentHolders } from '../../certificate/consents.ts';
+import { encodeParts } from '../../certificate/encoding.ts';
+import { configHash, currentLink, type KeyHistory, keyOf } from '../../certificate/history.ts';
+import { checkPlan, planRecovery, type RecoveryPlan } from '../../certificate/recovery.ts';
+import { sameKeyConfig } from '../../key-config.ts';
+import type { KeyEntry } from '../../keys/key-entry.ts';
+import { hasFlag } from '../../proposal.ts';
+import type { KeyInfo } from '../../types.ts';
+import type { ProtocolContext } from '../context.ts';
+import type { EncodedState, HeldLink, Inventory } from './recovery-wire.ts';
+
+/** Each participant's inventory, starting with this host's. */
+export type Inventories = ReadonlyMap<PeerId, Inventory>;
+
+export interface Survey {
+  /** This host's state, against which the plan was checked. */
+  readonly entry: KeyEntry;
+  readonly plan: RecoveryPlan;
+  /** The participants that have a share of the plan's source link, sorted. */
+  readonly sources: readonly PeerId[];
+  /** Whether all participants already use the result of a recovery with this configuration. */
+  readonly isDone: boolean;
+}
+
+export interface SurveyPorts {
+  inventories(link: SessionId | null): Promise<Inventories>;
+  /** This host's states at the links of which it has a share. */
+  ownStates(): Promise<readonly KeyHistory[]>;
+}
+
+export const encodeState = (state: KeyHistory): EncodedState => ({
+  certificate: encodeParts(state),
+  configHash: configHash(state),
+});
+
+const linkId = ({ sid, epoch, threshold }: HeldLink): string => `${sid} ${epoch} ${threshold}`;
+
+const holdersOf = (link: HeldLink, inventories: Inventories): readonly PeerId[] =>
+  [...inventories]
+    .filter(([, { shares }]) => shares.some(({ sid }) => sid === link.sid))
+    .map(([peer]) => peer);
+
+/**
+ * Returns the newest link of which the participants claim a threshold of shares.
+ * @throws REFUSED_BY_POLICY if the key is retired; INSUFFICIENT_PARTIES.
+ */
+function chooseSource({ name }: KeyInfo, inventories: Inventories): HeldLink {
+  for (const [peer, { isRetired }] of inventories) if (isRetired) throw retiredOn(peer, name);
+  const claims = [...inventories.values()].flatMap(({ shares }) => [
+    ...new Map(shares.map((link) => [link.sid, link])).values(),
+  ]);
+  const groups = Map.groupBy(claims, linkId);
+  const [source] = claims
+    .filter((link) => (groups.get(linkId(link))?.length ?? 0) >= link.threshold)
+    .sort((a, b) => b.epoch - a.epoch || compareText(b.sid, a.sid));
+  if (source !== undefined) return source;
+  const shares = [...inventories].map(([peerId, inventory]) => ({
+    peerId,
+    epochs: inventory.shares.map(({ epoch }) => epoch),
+  }));
+  const held = shares.map(({ peerId, epochs }) =>
+    epochs.length === 0 ? `${peerId} has no share` : `${peerId} has epoch ${epochs.join(' and ')}`,
+  );
+  throw new BzzzError(
+    'INSUFFICIENT_PARTIES',
+    `the participants do not have enough shares of any one epoch of key ${name}`,
+    {
+      why: `shares of different epochs cannot be combined: ${held.join(', ')}`,
+      hint: 'add another holder to --participants, or run the command with --from FILE on each host that has a backup of a matching epoch and then repeat it here',
+      details: { shares },
+    },
+  );
+}
+
+const retiredOn = (peer: PeerId, name: string): BzzzError =>
+  new BzzzError('REFUSED_BY_POLICY', `key ${name} cannot be recovered, because it is retired`, {
+    why: `${peer} knows of the retirement, which is permanent`,
+    hint: 'create a new key',
+    details: { rule: 'retired' },
+  });
+
+const unverifiable = (peer: PeerId, name: string): BzzzError =>
+  new BzzzError('CONFLICT', `cannot verify what ${peer} reports about key ${name}`, {
+    hint: 'run the command again; if this persists, leave that host out of --participants',
+  });
+
+/**
+ * @throws the errors of {@link chooseSource} and `checkPlan`; CONFLICT if a participant's report
+ * does not verify; TOO_LARGE; PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE.
+ */
+export async function survey(
+  keyId: KeyId,
+  ports: SurveyPorts,
+  { deps, clusterId }: ProtocolContext,
+): Promise<Survey> {
+  const { keyring, suites } = deps;
+  const { key } = keyring.get(keyId);
+  const link = chooseSource(key, await ports.inventories(null));
+  const inventories = await ports.inventories(link.sid);
+  const own = (await ports.ownStates()).find((state) => keyOf(state).sid === link.sid);
+  const entry = keyring.get(keyId);
+
+  const open = (peer: PeerId, encoded: EncodedState | null | undefined): KeyHistory => {
+    if (!encoded) throw unverifiable(peer, key.name);
+    const state =
+      [entry.state, own].find((one) => one && equalBytes(encodeParts(one), encoded.certificate)) ??
+      keyring.claimed(encoded.certificate, encoded.configHash);
+    if (state === undefined || keyOf(state).keyId !== keyId) throw unverifiable(peer, key.name);
+    if (state.retired !== undefined) throw retiredOn(peer, key.name);
+    return state;
+  };
+  const current = [...inventories].map(([peer, inventory]) => open(peer, inventory.current));
+  const holders = holdersOf(link, inventories);
+  const sources = holders.map((peer) => {
+    const state = open(peer, inventories.get(peer)?.source);
+    const isHeld =
+      linkId(keyOf(state)) === linkId(link) && persistentHolders(state.config).includes(peer);
+    if (!isHeld) throw unverifiable(peer, key.name);
+    return state;
+  });
+  if (sources.length < link.threshold) throw changedSinceReview(key);
+
+  const historyDeps = { clusterId, suites };
+  const plan = planRecovery([...inventories.keys()], current, sources, historyDeps);
+  checkPlan(plan, entry.state, own, historyDeps);
+  const isDone =
+    hasFlag(currentLink(plan.base).signed.proposal, 'recover') &&
+    sameKeyConfig(plan.config, entry.key) &&
+    sources.length === inventories.size &&
+    current.every((one) => configHash(one) === entry.configHash && keyOf(one).sid === link.sid) &&
+    [...inventories.values()].every(({ isUsable }) => isUsable);
+  if (!isDone) checkRecoveryFits(plan);
+  return { entry, plan, sources: holders.toSorted(compareText), isDone };
+}
+
+export const changedSinceReview = ({ name }: KeyInfo): BzzzError =>
+  new BzzzError('CONFLICT', `key ${name} has changed since its recovery was reviewed`, {
+    hint: 'run `bzzz key recover` again on every participant',
+  });

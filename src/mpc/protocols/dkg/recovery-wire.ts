@@ -1,0 +1,75 @@
+/**
+ * Wire format of the requests with which the participants of `key recover` prepare their reshare.
+ * All need the tag `recovery/1`, and none carries a secret.
+ * @module
+ */
+import { z } from 'zod';
+import type { KeyId, SessionId } from '../../../base/brands.ts';
+import { field, wireObject } from '../../../base/codec.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { messageCodec, rpc } from '../../../base/rpc.ts';
+import { MAX_VOTE_BYTES } from '../../certificate/consents.ts';
+import { threshold } from '../../key-config.ts';
+
+/** A host reports its shares of at most this many links, newest first. */
+export const MAX_REPORTED_SHARES = 256;
+const SMALL_BYTES = 4_096;
+
+const bytesUpTo = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
+const keyId = field.hash<KeyId>();
+const sid = field.hash<SessionId>();
+const planHash = field.hash<string>();
+
+const state = wireObject({
+  certificate: bytesUpTo(LIMITS.recordBytes),
+  configHash: field.hash<string>(),
+});
+export type EncodedState = z.infer<typeof state>;
+
+const heldLink = wireObject({ sid, epoch: field.uint, threshold });
+export type HeldLink = z.infer<typeof heldLink>;
+
+const inventory = wireObject({
+  current: state,
+  /** The host's state at the requested link, if it has a share of that link. */
+  source: state.nullable(),
+  shares: z.array(heldLink).max(MAX_REPORTED_SHARES).readonly(),
+  /** Includes the epochs of unfinished sessions. */
+  highestEpoch: field.uint,
+  isRetired: z.boolean(),
+  /** Whether the current share is on disk, and does not wait for confirmation after a restore. */
+  isUsable: z.boolean(),
+  /** The plan to which the host's operator has given a consent that is still unused. */
+  consented: planHash.nullable(),
+});
+export type Inventory = z.infer<typeof inventory>;
+
+/** Asks a host what it has and knows of a key. */
+export const inventoryRpc = rpc(
+  'mpc/inventory',
+  messageCodec('inventory request', wireObject({ keyId, link: sid.nullable() }), SMALL_BYTES),
+  messageCodec('inventory', inventory, LIMITS.directFrameBytes),
+);
+
+const request = z.discriminatedUnion('type', [
+  /** Asks the first participant to propose the session. It responds when the session ends. */
+  wireObject({
+    type: z.literal('start'),
+    keyId,
+    planHash,
+    ttlMs: z.int().min(1).max(LIMITS.sessionTtlMs),
+  }),
+  /** Asks a dealer of a running session for its signed consent. */
+  wireObject({ type: z.literal('consent'), sid }),
+]);
+export type RecoverMessage = z.infer<typeof request>;
+
+export const keyRecoveryRpc = rpc(
+  'mpc/recover',
+  messageCodec('recovery request', request, SMALL_BYTES),
+  messageCodec(
+    'recovery response',
+    wireObject({ consent: bytesUpTo(MAX_VOTE_BYTES).nullable() }),
+    SMALL_BYTES,
+  ),
+);
