@@ -93,6 +93,48 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses to sign with keys whose shares are older than sessions.key_max_age"
           runbook: "Run `bzzz status` on the host, then `bzzz key refresh NAME`"
+      - alert: BzzzKeyUnusable
+        expr: bzzz_keys_at_risk{problem="unusable"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports keys that have too few holders to sign or decrypt"
+          runbook: "Run `bzzz doctor` on the host for the keys and the remedy"
+      - alert: BzzzShareDamaged
+        expr: bzzz_keys_at_risk{problem="bad_share"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports a damaged, missing or outdated share on a holder"
+          runbook: "Run `bzzz doctor` on the host for the keys and the remedy"
+      - alert: BzzzKeyNoSpare
+        expr: bzzz_keys_at_risk{problem="no_spare"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports keys that will be unusable if one more holder fails"
+          runbook: "Run `bzzz doctor` on the host for the keys and the remedy"
+      - alert: BzzzKeyNotRestorable
+        expr: bzzz_keys_at_risk{problem="not_restorable"} > 0
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports keys that the newest backups could not restore"
+          runbook: "Keep the previous backup files, and run `bzzz backup` on every holder"
+      - alert: BzzzBackupOutdated
+        expr: bzzz_keys_without_backup > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no backup of its current shares or rules"
+          runbook: "Run `bzzz backup` on the host. If sessions.key_refresh is set, automate the backups or unset it"
+      - alert: BzzzOldSharesRetained
+        expr: bzzz_keys_at_risk{problem="old_shares"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot erase old shares, because a holder has not confirmed its new share"
+          runbook: "Run `bzzz doctor` on the host for the keys and the remedy"
       # Both counters start at 0 and increase in turn, so their difference is the current state.
       - alert: BzzzFellBack
         expr: |

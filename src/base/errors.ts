@@ -65,7 +65,7 @@ export const ERRORS = {
   ]),
   SHARE_CORRUPT: kind(1, 500, [
     'the key share is corrupt or belongs to a different key',
-    'run `bzzz key repair NAME HOST` to rebuild the share from the other holders',
+    'run `bzzz key show NAME` to see the state of each share and the remedy',
   ]),
   BUSY: kind(1, 503, ['the host is handling too many requests', 'try again later']),
   DRAINING: kind(1, 503, [

@@ -22,6 +22,15 @@ export function memoize<K, V extends object>(compute: (key: K) => V): (key: K) =
   };
 }
 
+/** Memoizes a function of one immutable object, for as long as that object exists. */
+export function memoizeWeak<K extends object, V>(compute: (key: K) => V): (key: K) => V {
+  const known = new WeakMap<K, V>();
+  return (key) => {
+    if (!known.has(key)) known.set(key, compute(key));
+    return known.get(key) as V;
+  };
+}
+
 /**
  * A map that counts its modifications. Use `changes` as a memoization input for values derived from
  * the whole map.

@@ -10,7 +10,13 @@ import type { LogOptions } from '../system/log/log.ts';
 import * as is from './values.ts';
 
 /** The `bzzz doctor` findings that an operator may choose to ignore. */
-const IGNORABLE_WARNINGS = ['key-needs-all', 'no-backup', 'backup'] as const;
+const IGNORABLE_WARNINGS = [
+  'key-needs-all',
+  'no-backup',
+  'backup',
+  'key-backups',
+  'refresh-backups',
+] as const;
 export type IgnorableWarning = (typeof IGNORABLE_WARNINGS)[number];
 
 /** Turns the system's host name into a valid node name. */

@@ -74,6 +74,10 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ],
 ]);
 
+/** Hint for a missing share. `Party` replaces it with the remedy if it knows the cause. */
+export const shareHint = (key: string): string =>
+  `run \`bzzz key show ${key}\` to see the state of each share and the remedy`;
+
 /** Hint for a key name that is already in use, on this host or another. */
 export const NAME_TAKEN_HINT = 'choose a different name; `bzzz key ls` lists the existing keys';
 
@@ -100,8 +104,7 @@ export function proposalHint(
 ): { readonly hint?: string } {
   if (code === 'CONFLICT') return { hint: CONFLICT_HINTS[kind]?.(key) ?? 'try again' };
   if (code !== 'NOT_FOUND') return refusalHint(details.rule, key);
-  const repair = `if the share is lost, run \`bzzz key repair ${key} HOST\``;
-  return { hint: `check \`bzzz key ls\` on that host; ${repair}` };
+  return { hint: shareHint(key) };
 }
 
 /**

@@ -1,10 +1,13 @@
 /**
  * Key availability: whether each threshold key can sign with the holders (the hosts that have a
- * share of it) that are online now, and how many more failures it can tolerate. Pure.
+ * share of it) that are online now, and how many more failures it can tolerate. It adds what
+ * only the node knows to the key's assessment: which hosts are not ready or still connecting. Pure.
  * @module
  */
+
 import { memoizeLast } from '../base/memoize.ts';
-import type { KeySummary } from '../mpc/service/key-summaries.ts';
+import { lacksShare } from '../mpc/redundancy/assessment.ts';
+import type { KeyHealth, KeySummary } from '../mpc/service/key-summaries.ts';
 import { isDecryptionSuite } from '../mpc/types.ts';
 
 /** Whether a holder can contribute to a signature, or why not. */
@@ -25,6 +28,8 @@ export interface KeyAvailability {
   readonly spare: number;
   /** Why this host's own share is unusable; null if it is usable or the host is not a holder. */
   readonly own: Exclude<KeySummary['status'], 'active' | 'none'> | null;
+  /** Undefined for a pending key. */
+  readonly health: KeyHealth | undefined;
 }
 
 const ownShareProblem = ({ status: standing }: KeySummary): KeyAvailability['own'] =>
@@ -33,12 +38,18 @@ const ownShareProblem = ({ status: standing }: KeySummary): KeyAvailability['own
 function availabilityOf(summary: KeySummary, self: string, online: OnlineMembers): KeyAvailability {
   const own = ownShareProblem(summary);
   const { name, keyId, suite, threshold, parties } = summary.key;
-  const stateOf = (peerId: string): HolderState =>
-    peerId === self && own !== null ? 'no share' : (online.get(peerId) ?? 'away');
+  const { health } = summary;
+  const stateOf = (peerId: string): HolderState => {
+    const state = online.get(peerId);
+    if (state === undefined) return 'away';
+    const report = health?.holders.find((holder) => holder.peerId === peerId);
+    const isUnusable = report !== undefined && (lacksShare(report) || report.isStopped);
+    return isUnusable || (peerId === self && own !== null) ? 'no share' : state;
+  };
   const holders = parties.map(({ peerId }) => ({ peerId, state: stateOf(peerId) }));
   const spare = holders.filter(({ state }) => state === 'signs').length - threshold;
   const use = isDecryptionSuite(suite) ? ({ decrypts: true } as const) : {};
-  return { name, keyId, ...use, threshold, holders, spare, own };
+  return { name, keyId, ...use, threshold, holders, spare, own, health };
 }
 
 let collator: Intl.Collator | undefined;

@@ -2,10 +2,12 @@
  * The view of one key in the web UI: its public key, holders, rules and recent use.
  * @module
  */
+
 import type { JSX } from 'preact';
 import { counted } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
 import { exportFormatsOf } from '../mpc/keys/export-formats.ts';
+import { BACKUP_TEXTS, SHARE_CONDITIONS } from '../mpc/redundancy/health-labels.ts';
 import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
 import { RecentEvents } from './audit.tsx';
 import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
@@ -46,6 +48,8 @@ const HOLDER_STATES: Readonly<Record<KeyRow['holders'][number]['state'], Label>>
   away: { tone: 'bad', text: 'Offline' },
   'no share': { tone: 'bad', text: 'No share' },
 };
+
+const STOPPED: Label = { tone: 'warn', text: 'Key stopped' };
 
 const sortPeers = (peers: readonly string[], nameOf: NameLookup): string[] =>
   peers.toSorted((a, b) => byName.compare(nameOf(a), nameOf(b)));
@@ -167,18 +171,41 @@ function Holders({
       <ul>
         {sortPeers(peers, nameOf).map((peerId) => {
           const state = row?.holders.find((one) => one.peerId === peerId)?.state;
+          const report = key.redundancy?.holders.find((one) => one.peerId === peerId);
+          const label = report?.problem === 'stopped' ? STOPPED : state && HOLDER_STATES[state];
           return (
             <li key={peerId} class="row">
               <span class="name">
                 <HostLink peerId={peerId} />
               </span>
-              {state && <Badge {...HOLDER_STATES[state]} />}
+              {report && <span class="soft">Share {SHARE_CONDITIONS[report.share]}</span>}
+              {label && <Badge {...label} />}
             </li>
           );
         })}
       </ul>
       {row?.own && <p class="soft">{ownShareProblem(row)}.</p>}
+      {key.redundancy && <Redundancy of={key.redundancy} />}
     </Card>
+  );
+}
+
+function Redundancy({ of }: { readonly of: NonNullable<Key['redundancy']> }): JSX.Element {
+  const { nameOf } = useCluster();
+  const { backups, retainedFor, remedy } = of;
+  const list = (peers: readonly string[]): string =>
+    sortPeers(peers, nameOf).map(nameOf).join(', ');
+  return (
+    <Properties
+      of={{
+        Remedy: remedy && <Text of={remedy.text} />,
+        Command: remedy?.command && <Command text={remedy.command} />,
+        Backups: BACKUP_TEXTS[backups.state],
+        'Backup needed on': list(backups.needed),
+        'Old shares':
+          retainedFor && `Retained until the new shares are confirmed by ${list(retainedFor)}`,
+      }}
+    />
   );
 }
 

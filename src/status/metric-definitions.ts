@@ -4,13 +4,18 @@
  * labels are in metrics.ts.
  * @module
  */
+
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import { memoizeWeak } from '../base/memoize.ts';
 import { graceMs } from '../base/overload.ts';
-import { isOverdue } from '../mpc/policy/max-age.ts';
+import { type KeyAge, olderThan, oldestAgeMs } from '../mpc/keys/key-age.ts';
 import { shortNameOf } from '../net/members/reference.ts';
+import { keysWithoutBackup } from '../node/backup/last-backup.ts';
 import type { Node } from '../node/node.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
+import { keysAtRisk } from './key-risks.ts';
+import { keysOf } from './risk-facts.ts';
 import { differingSettings } from './settings-drift.ts';
 
 /** A single value, or a map from label values to values. Undefined omits the metric. */
@@ -55,6 +60,11 @@ const processGauge = (name: string, help: string, read: () => number): MetricDef
 
 const counts = (all: object): Samples => new Map(Object.entries(all));
 const seconds = (ms: number | undefined): number | undefined => ms && ms / 1_000;
+
+const countByStatus = memoizeWeak((keys: readonly KeyAge[]): Samples => {
+  const groups = Map.groupBy(keys, ({ status }) => status);
+  return new Map([...groups].map(([status, group]) => [status, group.length]));
+});
 
 const usageByKind = (
   { usage }: VersionStats,
@@ -294,26 +304,39 @@ export const METRICS: readonly MetricDefinition[] = [
   // Keys and sessions
   gauge('keys', 'Number of keys known to this host', ({ party }) => party.keyCount),
   gauge('oldest_share_age_seconds', 'Age of the oldest key share in seconds', ({ party }) =>
-    seconds(Math.max(0, ...party.keyAges().map(({ ageMs }) => ageMs))),
+    seconds(oldestAgeMs(party.keyAges())),
   ),
   gauge(
     'keys_overdue',
     'Number of keys that this host does not sign with because they exceed sessions.key_max_age',
-    (node) => {
-      const { keyMaxAge } = node.liveSettings.current;
-      return node.party.keyAges().filter(({ ageMs }) => isOverdue(ageMs, keyMaxAge)).length;
-    },
+    ({ party, liveSettings }) => olderThan(party.keyAges(), liveSettings.current.keyMaxAge).length,
   ),
   gauge(
     'key_shares',
     "Number of keys, by the state of this host's share",
-    ({ party }) => {
-      const statuses = party.keyAges().map(({ status: standing }) => standing);
-      return new Map(
-        [...new Set(statuses)].map((one) => [one, statuses.filter((s) => s === one).length]),
-      );
-    },
+    ({ party }) => countByStatus(party.keyAges()),
     'state',
+  ),
+  gauge(
+    'keys_at_risk',
+    'Number of keys with a problem on any holder or in the backups, by problem',
+    (node) => {
+      const keys = keysAtRisk(keysOf(node));
+      return counts({
+        unusable: keys.unusable.length,
+        no_spare: keys.noSpare.length,
+        bad_share: keys.badShare.length,
+        not_restorable: keys.notRestorable.length,
+        old_shares: keys.retaining.length,
+        unverified: keys.unverified.length,
+      });
+    },
+    'problem',
+  ),
+  gauge(
+    'keys_without_backup',
+    "Number of keys whose current share or rules are not in this host's last backup",
+    ({ party, backups }) => keysWithoutBackup(party.keyAges(), backups.last).length,
   ),
   counter(
     'decryptions_total',

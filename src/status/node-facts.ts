@@ -1,6 +1,7 @@
 /**
  * Collects facts about a running node for `bzzz doctor`. To test reachability in both directions,
- * it dials every member and asks every connected member to dial back.
+ * it dials every member and asks every connected member to dial back. It also challenges the
+ * holders of every key.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -17,6 +18,8 @@ import { risksOf } from './risks.ts';
 import { otherWarnings } from './warnings.ts';
 
 const DIAL_MS = 3_000;
+/** The command waits 9 s for the daemon. Keys that are not checked in time keep their last result. */
+const CHECK_MS = 5_000;
 
 /** Can take as long as a dial timeout plus the dial-back request. */
 export async function nodeFacts(node: Node): Promise<NodeFacts> {
@@ -29,6 +32,10 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
   const [disk, slowDisk] = [failures.get('disk'), failures.get('slow')];
   const peers = network.peers().filter(({ peerId }) => view.members.has(peerId));
   const givenName = network.names.of(self).name;
+  const [members] = await Promise.all([
+    Promise.all(peers.map((peer) => memberFacts(node, peer))),
+    node.party.checkHolders(CHECK_MS),
+  ]);
   return {
     peerId: self,
     version: deps.version,
@@ -44,7 +51,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     versionRefusals: network.versions.refusals(),
     graceMs: graceMs(deps.clock),
     restBlockers: restBlockers(node),
-    members: await Promise.all(peers.map((peer) => memberFacts(node, peer))),
+    members,
     risks: roster.status === 'member' ? risksOf(riskFacts(node)) : [],
     warnings: otherWarnings(node, node.liveSettings.current),
   };

@@ -6,7 +6,7 @@
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Config } from '../config/config.ts';
-import { isOverdue } from '../mpc/policy/max-age.ts';
+import { olderThan } from '../mpc/keys/key-age.ts';
 import { isReady } from '../net/peer-status.ts';
 import { memoizedAvailability } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
@@ -40,7 +40,7 @@ export function overviewProvider(
       .filter((peer) => isReady({ ...peer, clockErrorMs: 0 }))
       .map(({ peerId }) => peerId);
     const { keyMaxAge } = config();
-    const overdue = party.keyAges().filter(({ ageMs }) => isOverdue(ageMs, keyMaxAge));
+    const overdue = olderThan(party.keyAges(), keyMaxAge);
     const input: OverviewInput = {
       working: new Set(node.acceptsSessions() ? [roster.self, ...working] : working),
       self: roster.self,

@@ -3,13 +3,55 @@
  * risks.ts.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
+import { memoizeWeak } from '../base/memoize.ts';
+import type { KeyAge } from '../mpc/keys/key-age.ts';
+import type { Naming } from '../mpc/redundancy/remedy-text.ts';
+import type { RestoreStage } from '../net/announcement.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import { isReady, type PeerStatus } from '../net/peer-status.ts';
-import { keysWithoutBackup } from '../node/backup/last-backup.ts';
-import type { OnlineMembers } from '../node/key-availability.ts';
+import type { BackupGap } from '../node/backup/last-backup.ts';
+import { keysWithoutBackup, namesOfKeys } from '../node/backup/last-backup.ts';
+import type { KeyAvailability, OnlineMembers } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
-import type { RiskFacts, RiskHost } from './risks.ts';
+
+/** A member of the cluster, possibly this host. */
+export interface RiskHost {
+  readonly peerId: string;
+  /** The name in a form that commands accept. */
+  readonly name: string;
+  readonly isSelf: boolean;
+  readonly isVoter: boolean;
+  readonly isDown: boolean;
+  /** Whether the host is refused because its release is too old, which has its own warning. */
+  readonly isTooOld: boolean;
+  /** Set while the host abstains from elections after a restore. */
+  readonly restored: RestoreStage | undefined;
+  /**
+   * Whether the host's disk was rolled back while it was a voter in leader elections, and it has
+   * not been demoted since.
+   */
+  readonly hasOlderDisk: boolean;
+  /** The backup problem that another host announces, if any. */
+  readonly backup: BackupGap | undefined;
+}
+
+export interface RiskFacts extends Naming {
+  readonly wallMs: number;
+  /** Whether the daemon started too recently to have heard from the other hosts. */
+  readonly isStarting: boolean;
+  /** Whether automatic refresh is on and applies to a share on this host. */
+  readonly isRefreshScheduled: boolean;
+  readonly hosts: readonly RiskHost[];
+  readonly keys: readonly KeyAvailability[];
+  /** When this host's last backup was made; undefined if there is none. */
+  readonly backupAtMs: number | undefined;
+  /** Names of the keys whose current share or rules are not in that backup. */
+  readonly notInBackup: readonly string[];
+  /** The setting `node.ignore_warnings`. */
+  readonly ignored: readonly string[];
+}
 
 /**
  * After a daemon starts or a host joins, hosts get this long to connect and become ready before
@@ -17,7 +59,17 @@ import type { RiskFacts, RiskHost } from './risks.ts';
  */
 const SETTLE_MS = 10_000;
 
-/** Returns the current facts. The node must be a member. */
+const isStarting = ({ deps, startedAt }: Node): boolean => deps.clock.now() - startedAt < SETTLE_MS;
+
+const hasRefreshable = memoizeWeak((keys: readonly KeyAge[]): boolean =>
+  keys.some(({ stored, isRefreshable }) => stored && isRefreshable),
+);
+
+/** Returns the same array until something changes. */
+export const keysOf = (node: Node, peers = node.network.peers()): readonly KeyAvailability[] =>
+  node.keyAvailability(node.party.keySummaries(), node.roster.self, presentOf(node, peers)).keys;
+
+/** Returns the current facts. */
 export function riskFacts(node: Node): RiskFacts {
   const { roster, network, party, backups, records } = node;
   const peers = network.peers();
@@ -49,10 +101,16 @@ export function riskFacts(node: Node): RiskFacts {
     };
   });
   return {
+    self: roster.self,
+    nameOf: (peer) => network.names.reference(peer),
+    wallMs: node.deps.clock.wallMs(),
+    isStarting: isStarting(node),
+    isRefreshScheduled:
+      node.liveSettings.current.keyRefresh !== undefined && hasRefreshable(party.keyAges()),
     hosts: [self, ...others],
-    keys: node.keyAvailability(party.keySummaries(), roster.self, presentOf(node, peers)).keys,
+    keys: keysOf(node, peers),
     backupAtMs: backups.last?.createdAtMs,
-    notInBackup: keysWithoutBackup(party.keyAges(), backups.last).map(({ name }) => name),
+    notInBackup: namesOfKeys(keysWithoutBackup(party.keyAges(), backups.last)),
     ignored: node.liveSettings.current.ignoreWarnings,
   };
 }
@@ -73,8 +131,7 @@ function isSettling({ network, roster, deps }: Node, { peerId, connected }: Peer
 
 function presentOf(node: Node, peers: readonly PeerStatus[]): OnlineMembers {
   const present = new Map<string, 'signs' | 'not ready'>();
-  const isStarting = node.deps.clock.now() - node.startedAt < SETTLE_MS;
-  present.set(node.roster.self, isStarting || node.acceptsSessions() ? 'signs' : 'not ready');
+  present.set(node.roster.self, isStarting(node) || node.acceptsSessions() ? 'signs' : 'not ready');
   for (const peer of peers) {
     // A host with a wrong clock still signs.
     const signs = peer.connected && isReady({ ...peer, clockErrorMs: 0 });

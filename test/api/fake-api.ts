@@ -39,7 +39,6 @@ function contextOf(fake: FakeNode): NodeContext {
       backends: fake.backends,
       audit: { reader: fake.audit, log: { moveFloor: fake.audit.archived } },
       invitations: { revoke: fake.revokeInvitation },
-      backups: { confirm: (ms: number) => fake.keepBackup(new Date(ms).toISOString()) },
       roster: {
         self: PEER_A as PeerId,
         status: 'member',
@@ -88,6 +87,12 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'GET /v1/config': () => fake.config(),
     'GET /v1/config/diff': () => fake.settingsEverywhere(),
     'POST /v1/backup': (call) => fake.backup(passphrase(call)),
+    'POST /v1/backup/kept': async ({
+      body: { createdAt },
+    }: Call<unknown, { createdAt: string }>) => {
+      await fake.keepBackup(createdAt);
+      return { createdAt, keys: [], damaged: [], warnings: [] };
+    },
     'GET /v1/roster': () => fake.roster(),
     'GET /v1/replacements': () => [],
     'GET /v1/replacements/plan': () => replacement,

@@ -14,8 +14,14 @@ const ALL: Names = new Map([
 it('a key with too few holders in the cluster is not shown as active, and has a remedy', () => {
   const left = new Map([...ALL, [PEER_B, { peerId: PEER_B, name: 'shelf', isRemoved: true }]]);
   expect(statusText(KEY, left)).toBe('too few holders');
-  expect(keyText(context, KEY, left)).toMatch(
-    new RegExp(`^removed +${PEER_B}; invite these hosts to rejoin`, 'm'),
+  const redundancy: KeyView['redundancy'] = {
+    ...{ state: 'unusable', verified: 1, spare: -1 },
+    holders: [{ peerId: PEER_B, share: 'unknown', problem: 'removed' }],
+    backups: { state: 'none', needed: [] },
+    remedy: { action: 'recover-roster', hosts: [], on: [], text: 'invite shelf' },
+  };
+  expect(keyText(context, { ...KEY, redundancy }, left, true)).toMatch(
+    /^redundancy +1\/2 verified, unusable; shelf.*removed.*\nremedy +invite shelf$/m,
   );
   expect([statusText(KEY, ALL), statusText(KEY, new Map())]).toEqual(['active', 'active']);
 });

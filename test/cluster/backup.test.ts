@@ -72,6 +72,8 @@ describe('backup and restore', () => {
     expect(statSync(file('third.backup')).mode & 0o777).toBe(0o600);
     const again = await lost.cli(['backup', file('third.backup'), ...credentials()]);
     expect(again.code).toBe(8);
+    await reports(lost, ['key-backups'], /key main cannot be restored .* on n1, n2/);
+    await cluster.node(1).json(['backup', file('second.backup'), ...credentials()]);
     await reports(lost, []);
     await lost.kill();
     rmSync(lost.dataDir, { recursive: true });
@@ -141,7 +143,7 @@ describe('backup and restore', () => {
     });
     const { stdout } = await cluster.founder.cli(['status']);
     expect(stdout).toMatch(
-      /warning +the last backup of n3 does not contain the current key shares: .*on each affected host/,
+      /warning +the last backup of n3 does not contain the current key shares or rules: .*on each affected host/,
     );
   });
 

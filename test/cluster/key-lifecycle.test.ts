@@ -111,7 +111,7 @@ describe('five daemons', () => {
     await loseShare(c, key.keyId);
     await shows([c], 'repaired', 'lost', 0);
     const { warnings } = await c.get<{ warnings: string[] }>('/v1/status');
-    expect(warnings.join()).toMatch(/this host's share of key repaired is lost/);
+    expect(warnings.join()).toMatch(/the share of key repaired on n3 is missing/);
     await until('the others see it again', async () => {
       const ran = await a.cli(['key', 'repair', 'repaired', c.peerId]);
       return ran.code === 0 ? true : undefined;

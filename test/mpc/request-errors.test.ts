@@ -21,7 +21,7 @@ it('suggests inviting removed holders again if the remaining ones are too few', 
 
 it("adds a hint to another host's refusal, which arrives without one", () => {
   const missing = proposalHint({ code: 'NOT_FOUND', details: {} }, 'reshare', 'release');
-  expect(missing.hint).toContain('`bzzz key repair release HOST`');
+  expect(missing.hint).toContain('`bzzz key show release`');
   const unread = proposalHint({ code: 'REFUSED_BY_POLICY', details: { rule: 'form' } }, 'sign');
   expect(unread.hint).toBe('run `bzzz key show NAME` to see the signing rules');
 });

@@ -1,4 +1,5 @@
 /** Tests when notifications are due, what their text can contain, and how they are delivered. */
+
 import { afterEach, describe, expect, it } from 'vitest';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import { approvalNotification, inert } from '../../src/status/notify/messages.ts';
@@ -6,6 +7,7 @@ import { OutageTracker } from '../../src/status/notify/notifier.ts';
 import { WEBHOOK_LIMITS, Webhook } from '../../src/status/notify/webhook.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
 import { until } from '../support/cluster.ts';
+import { assessedKey, backupOf, type Hosts, link, QUIET_FACTS } from '../support/key-facts.ts';
 import { startReceiver } from '../support/webhook-receiver.ts';
 import { quietLogger } from '../support/world.ts';
 
@@ -16,14 +18,10 @@ describe('outages', () => {
    * Returns a function that lets seconds pass on one host while the named hosts are down, and
    * returns what the host sends. The order of `NAMES` is the order of precedence.
    */
-  function observer(self: string, keyCount = 0) {
+  function observer(self: string, keyCount = 0, holders: Hosts = {}) {
     const tracker = new OutageTracker();
     const availability = memoizedAvailability();
-    const parties = NAMES.map((peerId) => ({ peerId }));
-    const keys = Array.from({ length: keyCount }, (_, i) => ({
-      key: { name: `k${i}`, keyId: `k${i}`, suite: 'ed25519' as const, threshold: 2, parties },
-      status: 'active' as const,
-    }));
+    const keys = Array.from({ length: keyCount }, (_, i) => assessedKey(`k${i}`, holders));
     let nowMs = 0;
     return (seconds: number, ...down: readonly string[]) => {
       const up = NAMES.filter((name) => !down.includes(name));
@@ -34,7 +32,7 @@ describe('outages', () => {
           ...{ isVoter: true, restored: undefined, hasOlderDisk: false, backup: undefined },
         })),
         keys: availability(keys, self, new Map(up.map((name) => [name, 'signs']))).keys,
-        ...{ backupAtMs: undefined, notInBackup: [], ignored: [] },
+        ...QUIET_FACTS,
       };
       return Array.from({ length: seconds / 2 }).flatMap(() => {
         nowMs += 2_000;
@@ -62,6 +60,22 @@ describe('outages', () => {
     const [cellar, shed] = [observer('cellar'), observer('shed')];
     expect(events([...cellar(60, 'attic'), ...cellar(60)])).toEqual(['host.down', 'host.back']);
     expect([...shed(60, 'attic'), ...shed(60)]).toEqual([]);
+  });
+
+  it('a damaged share is reported with its remedy, and backups and old shares after an hour', () => {
+    const pass = observer('attic', 1, {
+      attic: { retained: [link(1)] },
+      cellar: { backup: backupOf(1) },
+      shed: { share: 'damaged', backup: null },
+    });
+    expect(pass(3_000)).toMatchObject([
+      {
+        event: 'key.bad-share',
+        keys: [{ verified: 2, remedy: 'run `bzzz key repair k0 shed` on attic' }],
+      },
+      { event: 'key.no-spare' },
+    ]);
+    expect(events(pass(6_000))).toEqual(['key.no-backup', 'key.old-shares']);
   });
 
   it('4,000 keys that lose a holder make one small notification', () => {

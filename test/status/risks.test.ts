@@ -1,12 +1,15 @@
 /** Tests the risks that `status`, `doctor` and the web UI report, and when they clear. */
+
 import { describe, expect, it } from 'vitest';
 import type { KeySummary } from '../../src/mpc/service/key-summaries.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
-import { type RiskFacts, type RiskHost, risksOf } from '../../src/status/risks.ts';
+import type { RiskFacts, RiskHost } from '../../src/status/risk-facts.ts';
+import { risksOf } from '../../src/status/risks.ts';
+import { assessedKey, backupOf, link, QUIET_FACTS } from '../support/key-facts.ts';
 
 const NAMES = ['attic', 'cellar', 'shed'];
 
-interface Situation extends Partial<Pick<RiskFacts, 'backupAtMs' | 'notInBackup' | 'ignored'>> {
+interface Situation extends Partial<Omit<RiskFacts, 'hosts' | 'keys'>> {
   /** Overrides for three healthy voters. This host is `attic`. */
   readonly hosts?: Readonly<Record<string, Partial<RiskHost>>>;
   readonly notReady?: readonly string[];
@@ -51,9 +54,7 @@ function risks({ hosts: changes = {}, notReady = [], keys = [], ...rest }: Situa
   return risksOf({
     hosts,
     keys: memoizedAvailability()(keys, 'attic', present).keys,
-    backupAtMs: undefined,
-    notInBackup: [],
-    ignored: [],
+    ...QUIET_FACTS,
     ...rest,
   });
 }
@@ -99,21 +100,47 @@ describe('holders', () => {
 
   it.each<[string, Situation, RegExp]>([
     ['is not ready', { keys: [key('ca')], notReady: ['shed'] }, /`bzzz doctor` on shed/],
-    ['lost its share', { keys: [key('ca', 2, NAMES, 'lost')] }, /repair the key share/],
-    ['was removed', { keys: [key('ca', 2, ['attic', 'cellar', 'gone'])] }, /roster replace/],
+    [
+      'stopped the key',
+      { keys: [assessedKey('ca', { shed: { isStopped: true } })] },
+      /key start ca` on shed/,
+    ],
+    [
+      'was removed',
+      { keys: [assessedKey('ca', { shed: { isFormer: true }, gone: { removedAt: 3 } })] },
+      /roster replace gone shed/,
+    ],
   ])('does not count a holder that %s as a spare', (_, situation, remedy) => {
     expect(risks(situation)).toEqual([
       { id: 'key-no-spare', text: expect.any(String), remedy: expect.stringMatching(remedy) },
     ]);
   });
 
-  it('leaves out keys that are stopped, being generated, or reported for removed holders', () => {
-    const keys = [
-      key('stopped', 2, NAMES, 'stopped'),
-      key('new', 2, NAMES, 'pending'),
-      key('orphan', 2, ['attic', 'gone', 'lost']),
-    ];
+  it('leaves out keys that are stopped or being generated', () => {
+    const keys = [key('stopped', 2, NAMES, 'stopped'), key('new', 2, NAMES, 'pending')];
     expect(risks({ keys })).toEqual([]);
+  });
+
+  it('reports the damaged shares of 1,000 keys on another host in two lines', () => {
+    const keys = Array.from({ length: 1_000 }, (_, i) =>
+      assessedKey(`k${i}`, { shed: { share: 'damaged' } }),
+    );
+    const remedy = 'run `bzzz key repair k0 shed`, and likewise for the other keys';
+    expect(lines({ keys })).toEqual([
+      `key-share | the shares of 1000 keys (k0, k1, k2 and 997 more) on shed are damaged | ${remedy}`,
+      `key-no-spare | 1000 keys (k0, k1, k2 and 997 more) have no spare holder | ${remedy}`,
+    ]);
+  });
+
+  it('names the holder that delays the erasure of old shares, after a grace period', () => {
+    const keys = [
+      assessedKey('ca', { attic: { retained: [link(1)] }, shed: { share: 'unknown' } }),
+    ];
+    expect(ids({ keys })).toEqual([]);
+    expect(ids({ keys, wallMs: 60_000, isStarting: true })).toEqual([]);
+    expect(lines({ keys, wallMs: 60_000 })).toEqual([
+      expect.stringMatching(/^key-retained .* key ca .* confirmed by shed/),
+    ]);
   });
 
   it('lets the operator accept a key that needs all holders, but still reports an outage', () => {
@@ -140,7 +167,7 @@ describe('backups', () => {
     ]);
     expect(lines({ notInBackup, backupAtMs: Date.UTC(2026, 0, 1) })).toEqual([
       expect.stringMatching(
-        /^backup .*2026-01-01.* does not contain the current shares of ca, release/,
+        /^backup .*2026-01-01.* does not contain the current shares or rules of ca, release/,
       ),
     ]);
   });
@@ -150,6 +177,15 @@ describe('backups', () => {
       expect.stringMatching(/^no-backup .* on cellar .* on each affected host$/),
       expect.stringMatching(/^backup .* of shed .* on each affected host$/),
     ]);
+  });
+
+  it('reports backups of mixed epochs, and automatic refresh', () => {
+    const keys = [assessedKey('ca', { cellar: { backup: backupOf(1) }, shed: { backup: null } })];
+    expect(lines({ keys, isRefreshScheduled: true })).toEqual([
+      expect.stringMatching(/^key-backups .* keep the previous .* on cellar, shed$/),
+      expect.stringMatching(/^refresh-backups /),
+    ]);
+    expect(ids({ keys, isRefreshScheduled: true, ignored: ['no-backup'] })).toEqual([]);
   });
 
   it('can be ignored individually', () => {

@@ -1,21 +1,23 @@
 /** Tests the warnings of `bzzz status`. */
+
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { ReplacementKeyView } from '../../src/mpc/api/replacements.ts';
-import { type KeyAge, keyReminders } from '../../src/mpc/keys/key-age.ts';
+import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import {
   approvalWarnings,
-  asIfReplaced,
   auditWarnings,
   contentWarnings,
   localWarnings,
   recordStoreWarnings,
+  removedHolderWarnings,
   replacementWarnings,
   versionWarnings,
 } from '../../src/status/warnings.ts';
 import { quotaUsage } from '../../src/ucxl/versions/quota.ts';
 import { openDisk } from '../dht/support.ts';
+import { assessedKey, QUIET_FACTS } from '../support/key-facts.ts';
 import { recordRules, resultOf, validatingStoreOn } from '../support/results.ts';
 import { testClock, testSigner } from '../support/world.ts';
 
@@ -124,8 +126,14 @@ it('a host replacement has one warning, which covers the keys that it will move'
   expect(replacementWarnings(all, (name) => name)).toEqual([
     'the replacement of office has 2 keys left to move: run `bzzz roster replace office shed`',
   ]);
-  const ages = keys.map(({ keyId }) => ({ keyId, name: keyId, removedHolders: ['office'] }));
-  expect(keyReminders(asIfReplaced(ages as unknown as KeyAge[], all), undefined, 'attic')).toEqual([
+  const summaries = keys.map(({ keyId }) => assessedKey(keyId, { shed: { removedAt: 3 } }));
+  const online = new Map(['attic', 'cellar'].map((name) => [name, 'signs'] as const));
+  const facts = {
+    ...QUIET_FACTS,
+    hosts: [],
+    ...memoizedAvailability()(summaries, 'attic', online),
+  };
+  expect(removedHolderWarnings(facts, all)).toEqual([
     expect.stringContaining('key c has holders that were removed'),
   ]);
 });

@@ -13,13 +13,20 @@ import { systemRandom } from '../../src/system/system.ts';
 import type { Cluster } from './cluster.ts';
 import { dealKey, manyKeys } from './many-keys.ts';
 
-/** Gives every host a share of the keys `device-1` to `device-COUNT`. Restarts the daemons. */
-export async function holdKeys(cluster: Cluster, count: number): Promise<void> {
+/**
+ * Creates the keys `device-1` to `device-COUNT` on every host. Restarts the daemons.
+ * @param holderCount the first this many hosts get a share.
+ */
+export async function holdKeys(
+  cluster: Cluster,
+  count: number,
+  holderCount = cluster.nodes.length,
+): Promise<void> {
   const { nodes, founder } = cluster;
   const { clusterId } = await founder.get<{ clusterId: ClusterId }>('/v1/status');
   for (const node of nodes) await node.kill('SIGTERM');
   const holders = await Promise.all(
-    nodes.map(async ({ name, dataDir }) => {
+    nodes.slice(0, holderCount).map(async ({ name, dataDir }) => {
       const identity = await loadIdentity(dataDirPaths(dataDir));
       if (identity === undefined) throw new Error(`${name} has no identity`);
       return createSigner(identity);
@@ -30,12 +37,12 @@ export async function holdKeys(cluster: Cluster, count: number): Promise<void> {
   const rows = [...manyKeys(count, clusterId, holders, systemRandom, made)];
   for (const [i, node] of nodes.entries()) {
     const [self, share] = [holders[i]?.peerId, shares[i]];
-    if (self === undefined || share === undefined) throw new Error(`${node.name} has no share`);
     const paths = dataDirPaths(node.dataDir);
     const { root, close } = await openStore(paths.db, 'existing');
     try {
       const ops = rows.map(([key, value]) => ({ type: 'put' as const, key, value }));
       await root.sub('keys').batch(ops, { sync: true });
+      if (self === undefined || share === undefined) continue;
       const source = keyFile(paths.shareKey, systemRandom);
       const kv = root.sub('shares');
       const keystore = await Keystore.open({ kv, clusterId, self, random: systemRandom, source });

@@ -37,6 +37,19 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
     ],
   ],
   [
+    'Keys',
+    [
+      {
+        title: 'Keys at risk',
+        queries: [[of('max by (problem) (bzzz_keys_at_risk$)'), '{{problem}}']],
+      },
+      {
+        title: 'Keys without a current backup',
+        queries: [[of('bzzz_keys_without_backup$'), HOST]],
+      },
+    ],
+  ],
+  [
     'Signatures',
     [
       {

@@ -2,6 +2,7 @@
  * Operations on this host: status, health, events, settings, backup and shutdown.
  * @module
  */
+
 import { z } from 'zod';
 import { text } from '../../base/api-schemas.ts';
 import type { PeerId } from '../../base/brands.ts';
@@ -16,6 +17,7 @@ import type { Node } from '../../node/node.ts';
 import { overview, overviewQuery } from '../../node/schemas/overview-schemas.ts';
 import * as s from '../../node/schemas/schemas.ts';
 import * as settingSchemas from '../../node/schemas/setting-schemas.ts';
+import { backupReport } from '../../status/backup-report.ts';
 import { diagnosisOf } from '../../status/doctor-response.ts';
 import { healthOf } from '../../status/health.ts';
 import { peersOf } from '../../status/member-views.ts';
@@ -118,10 +120,16 @@ export function filterPeers(peers: readonly s.PeerResponse[], can = ''): readonl
   );
 }
 
+/** Without `partial`, a corrupt share fails the backup, so that no client misses the damage. */
+const backupQuery = z.strictObject({ partial: flagParam });
+
 /** Makes an encrypted backup, and wipes the passphrase afterwards. */
-function makeBackup(node: Node, { bytes, body }: Call<unknown, { readonly passphrase: string }>) {
+function makeBackup(
+  node: Node,
+  { bytes, body, query }: Call<{ readonly partial: boolean }, { readonly passphrase: string }>,
+) {
   const passphrase = bytes ?? utf8Bytes(body.passphrase);
-  return node.backups.make(passphrase).finally(() => passphrase.fill(0));
+  return node.backups.make(passphrase, query.partial).finally(() => passphrase.fill(0));
 }
 
 const getStatus = operation({
@@ -210,10 +218,11 @@ const compareSettings = operation({
 
 const createBackup = operation({
   summary:
-    "Create a passphrase-encrypted backup of this host's identity, key shares and certificates",
+    "Create a passphrase-encrypted backup of this host's identity, key shares and certificates (`partial` omits corrupt shares)",
   scope: 'owner',
   budget: API_BUDGETS.admin,
   audit: 'backup.make',
+  query: backupQuery,
   body: s.backupRequest,
   binary: 'buffer',
   response: s.backup,
@@ -239,6 +248,7 @@ export const downloadBackup = operation({
   scope: 'owner',
   budget: API_BUDGETS.admin,
   audit: 'backup.make',
+  query: backupQuery,
   body: s.backupRequest,
   binary: 'buffer',
   run: async ({ node }, call): Promise<AsyncIterable<Uint8Array>> => {
@@ -254,10 +264,8 @@ const confirmBackup = operation({
   audit: 'backup.keep',
   body: s.confirmBackupRequest,
   response: s.confirmBackupResponse,
-  run: async ({ node }, { body: { createdAt } }) => {
-    await node.backups.confirm(Date.parse(createdAt));
-    return { createdAt };
-  },
+  run: async ({ node }, { body: { createdAt } }) =>
+    backupReport(node, await node.backups.confirm(Date.parse(createdAt))),
 });
 
 const shutDown = operation({

@@ -7,6 +7,7 @@
 import { BzzzError } from '../../base/errors.ts';
 import type { BackupSummary, DecryptedBackup } from '../../node/backup/contents.ts';
 import type { BackupSource } from '../../node/backup/format-v2.ts';
+import type { BackupReport } from '../../node/schemas/schemas.ts';
 import { exists, prepareDataDir } from '../../storage/datadir.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -15,10 +16,11 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import type { RouteInput } from '../terminal/routes.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
-import { fields } from '../terminal/text.ts';
+import { fields, visible } from '../terminal/text.ts';
 import { ownSettings } from './local-node.ts';
 import { addBackupVerify } from './offline.ts';
 import { restorePrompt } from './prompts.ts';
+import { incompleteBackup, keyRows } from './texts/backup-text.ts';
 
 interface Options {
   readonly passphraseFile: string;
@@ -57,7 +59,7 @@ async function backup(context: Context, file: string, options: Options): Promise
   const call = { ...bodyOf(passphrases), timeoutMs: context.timeoutMs ?? BACKUP_MS };
   const summary = await writeBackup({
     path: file,
-    parts: fileFrom(client, call),
+    parts: fileFrom(client, call, true),
     // Decrypt the file exactly as `restore` will, reading the passphrase file again.
     check: async (written) => {
       const opened = await open(written, options.passphraseFile);
@@ -65,12 +67,20 @@ async function backup(context: Context, file: string, options: Options): Promise
       return summaryOf(opened.head, opened.shares);
     },
   }).finally(() => wipe(passphrases));
-  await confirmStored(client, summary);
+  const { keys = [], damaged = [], warnings = [] } = await confirmStored(client, summary);
   context.result(
-    { ...summary, file },
-    (s) => fields(rows(s)),
+    { ...summary, file, keys, damaged, warnings },
+    (s) => fields([...rows(s), ...keyRows(keys, context.full)]),
     () => [file],
   );
+  warn(context, warnings);
+  if (damaged.length > 0) throw incompleteBackup(file, damaged);
+}
+
+/** With `--json`, the warnings are part of the result. */
+function warn(context: Context, warnings: readonly string[]): void {
+  if (context.json) return;
+  for (const warning of warnings) context.io.err.write(`warning: ${visible(warning)}\n`);
 }
 
 /**
@@ -89,26 +99,39 @@ function bodyOf([
 }
 
 /**
- * Streams the backup from the daemon. Falls back to JSON for an older daemon that is still running
- * after an upgrade.
+ * Streams the backup from the daemon. An older daemon that is still running after an upgrade
+ * rejects `partial`, and may send only JSON.
  */
 async function* fileFrom(
   client: ControlClient,
   call: RouteInput<'POST /v1/backup'>,
+  partial: boolean,
 ): AsyncGenerator<Uint8Array> {
   try {
-    yield* client.octets('POST', '/v1/backup', call);
+    yield* client.octets('POST', '/v1/backup', partial ? { ...call, query: { partial } } : call);
   } catch (thrown) {
+    if (partial && thrown instanceof BzzzError && thrown.code === 'BAD_REQUEST') {
+      return yield* fileFrom(client, call, false);
+    }
     if (!(thrown instanceof BzzzError) || thrown.code !== 'UNSUPPORTED_MEDIA') throw thrown;
     const made = await client.invoke('POST /v1/backup', call);
     yield Buffer.from(made.backup, 'base64');
   }
 }
 
-/** Tells the daemon that the backup was stored. Older daemons do not have this route. */
-async function confirmStored(client: ControlClient, { createdAt }: BackupSummary): Promise<void> {
-  await client.invoke('POST /v1/backup/kept', { json: { createdAt } }).catch((thrown) => {
-    if (!(thrown instanceof BzzzError) || thrown.code !== 'NOT_FOUND') throw thrown;
+/** Tells the daemon that the backup was stored. Older daemons lack this route, or its report. */
+function confirmStored(
+  client: ControlClient,
+  { createdAt }: BackupSummary,
+): Promise<Partial<BackupReport>> {
+  return client.invoke('POST /v1/backup/kept', { json: { createdAt } }).catch((thrown) => {
+    // If a current daemon has forgotten the backup, it is unknown whether the file has all shares.
+    const isOldDaemon =
+      thrown instanceof BzzzError &&
+      thrown.code === 'NOT_FOUND' &&
+      !('createdAt' in thrown.details);
+    if (!isOldDaemon) throw thrown;
+    return {};
   });
 }
 
@@ -153,8 +176,10 @@ async function restore(context: Context, file: string, options: Options): Promis
       force: options.force === true,
     });
     const summary = { ...summaryOf(opened.head, opened.shares), file, dataDir: paths.dir };
+    const outdated = `the rules of the restored keys date from ${summary.createdAt} and may be outdated; check them with \`bzzz key show NAME\` before you use the keys`;
+    const warnings = opened.shares > 0 ? [outdated] : [];
     context.result(
-      { ...summary, replaced: movedTo ?? null },
+      { ...summary, replaced: movedTo ?? null, warnings },
       (s) =>
         fields([
           ...rows(s),
@@ -163,6 +188,7 @@ async function restore(context: Context, file: string, options: Options): Promis
         ]),
       ({ dataDir }) => [dataDir],
     );
+    warn(context, warnings);
   } finally {
     opened.close();
   }

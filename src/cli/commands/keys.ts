@@ -27,7 +27,7 @@ import {
 import { addKeyPassphrase } from './key-passphrase.ts';
 import { addKeyRecover } from './key-recover.ts';
 import { whileRunning } from './signing/session-progress.ts';
-import { keyText, memberNames, statusText } from './texts/keys-text.ts';
+import { keyText, memberNames, redundancyText, statusText } from './texts/keys-text.ts';
 
 interface CreateOptions extends KeyConfigOptions {
   readonly suite: string;
@@ -109,13 +109,14 @@ async function listKeys(context: Context): Promise<void> {
     list,
     (all) =>
       table(
-        ['NAME', 'SUITE', 'THRESHOLD', 'STATUS', 'PUBLIC KEY'],
+        ['NAME', 'SUITE', 'THRESHOLD', 'STATUS', 'PUBLIC KEY', 'REDUNDANCY'],
         all.map((k) => [
           k.name,
           k.suite,
           `${k.threshold}/${k.parties.length}`,
           statusText(k, members),
           k.publicKey,
+          redundancyText(k),
         ]),
         context.full ? 1_000 : undefined,
       ),
@@ -129,7 +130,7 @@ async function showKey(context: Context, name: string): Promise<void> {
   const names = await memberNames(context, client);
   context.result(
     key,
-    (k) => keyText(context, k, names),
+    (k) => keyText(context, k, names, true),
     ({ keyId }) => [keyId],
   );
 }

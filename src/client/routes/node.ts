@@ -174,10 +174,19 @@ export interface NodeRoutes {
     };
   };
   'POST /v1/backup': {
+    query: { partial?: Flag };
     body: { passphrase: string };
     result: { peerId: string; cluster: string; createdAt: string; shares: number; backup: string };
   };
-  'POST /v1/backup/kept': { body: { createdAt: string }; result: { createdAt: string } };
+  'POST /v1/backup/kept': {
+    body: { createdAt: string };
+    result: {
+      createdAt: string;
+      keys: { keyId: string; name: string; epochs: number[] }[];
+      damaged: string[];
+      warnings: string[];
+    };
+  };
   'POST /v1/shutdown': { result: { stopping: true } };
   'GET /livez': { query: { verbose?: Flag }; result: { live: true } };
   'POST /v1/decrypt': {

@@ -87,6 +87,69 @@ export type Key = {
   status: 'active' | 'pending' | 'public' | 'stale' | 'lost' | 'stopped' | 'retired';
   validity?: 'active' | 'expiring' | 'expired';
   waitingFor?: string[];
+  redundancy?: {
+    state: 'healthy' | 'degraded' | 'unusable';
+    verified: number;
+    spare: number;
+    holders: {
+      peerId: string;
+      share: 'verified' | 'missing' | 'damaged' | 'outdated' | 'unverifiable' | 'unknown';
+      checkedAt?: string;
+      problem?: 'removed' | 'offline' | 'conflict' | 'no share' | 'stopped';
+    }[];
+    backups: {
+      state: 'current' | 'earlier' | 'insufficient' | 'none' | 'unknown';
+      epoch?: number;
+      needed: string[];
+    };
+    retainedFor?: string[];
+    remedy?: {
+      action:
+        | 'start-host'
+        | 'start-key'
+        | 'repair'
+        | 'reshare'
+        | 'trust'
+        | 'resolve'
+        | 'replace'
+        | 'restore'
+        | 'recover-key'
+        | 'recover-roster'
+        | 'wait'
+        | 'none';
+      hosts: string[];
+      on: string[];
+      configHash?: string;
+      fromEpoch?: number;
+      without?: string[];
+      successors?: string[];
+      command?: string;
+      text: string;
+    };
+    fallback?: {
+      action:
+        | 'start-host'
+        | 'start-key'
+        | 'repair'
+        | 'reshare'
+        | 'trust'
+        | 'resolve'
+        | 'replace'
+        | 'restore'
+        | 'recover-key'
+        | 'recover-roster'
+        | 'wait'
+        | 'none';
+      hosts: string[];
+      on: string[];
+      configHash?: string;
+      fromEpoch?: number;
+      without?: string[];
+      successors?: string[];
+      command?: string;
+      text: string;
+    };
+  };
   changes?: {
     sessionId: string;
     state: 'open' | 'agreed';
@@ -99,6 +162,7 @@ export type Key = {
   }[];
   configHash?: string;
   configNumber?: number;
+  lastChange?: { confirmed: boolean; waitingFor: string[] };
   creator?: string;
   conflicts?: {
     peerId: string;

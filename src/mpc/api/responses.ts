@@ -7,12 +7,19 @@
  * request signatures. Its epoch increases with each refresh or reshare.
  * @module
  */
+
 import { z } from 'zod';
 import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
 import { ROLES } from '../../roster/types.ts';
 import { REQUEST_FORMS } from '../formats/types.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
 import { PROPOSAL_KINDS } from '../proposal.ts';
+import {
+  BACKUP_STATES,
+  HOLDER_PROBLEMS,
+  KEY_STATES,
+  REMEDY_ACTIONS,
+} from '../redundancy/assessment.ts';
 import { ECDSA_HASHES, KEY_EXPORT_FORMATS, POLICIES, SUITES } from '../types.ts';
 
 const party = z.strictObject({ peerId, index: z.int().min(1), role: z.enum(ROLES) });
@@ -72,6 +79,50 @@ const conflict = z.strictObject({
   localTerms: keyConfig,
 });
 
+/** A step for an operator. `Remedy` in redundancy/assessment.ts describes the fields. */
+const remedy = z.strictObject({
+  action: z.enum(REMEDY_ACTIONS),
+  hosts: z.array(peerId),
+  on: z.array(peerId).meta({ description: 'The command must run on each of these hosts' }),
+  configHash: hex.optional(),
+  fromEpoch: count.optional(),
+  without: z.array(peerId).optional(),
+  successors: z.array(peerId).optional(),
+  command: z.string().optional(),
+  text: z.string(),
+});
+
+const redundancy = z.strictObject({
+  state: z.enum(KEY_STATES),
+  verified: count.meta({ description: 'Holders that proved their share when last checked' }),
+  spare: z.int().meta({
+    description:
+      'Holders that can use the key now, minus the threshold. Unchecked shares count as intact.',
+  }),
+  holders: z.array(
+    z.strictObject({
+      peerId,
+      share: z.enum(['verified', 'missing', 'damaged', 'outdated', 'unverifiable', 'unknown']),
+      checkedAt: time.optional(),
+      problem: z.enum(HOLDER_PROBLEMS).optional(),
+    }),
+  ),
+  backups: z.strictObject({
+    state: z.enum(BACKUP_STATES).meta({
+      description: 'The newest backups could restore the key if this is `current` or `earlier`',
+    }),
+    epoch: count.optional(),
+    needed: z.array(peerId).meta({ description: 'Holders that need a new backup' }),
+  }),
+  /** This host retains an old share until these holders confirm their new ones. */
+  retainedFor: z.array(peerId).optional(),
+  /** The next step. Absent if the key is healthy. */
+  remedy: remedy.optional(),
+  /** The step to take if the remedy is to start hosts that are permanently lost. */
+  fallback: remedy.optional(),
+});
+export type RedundancyView = ViewOf<typeof redundancy>;
+
 export const key = z.strictObject({
   keyId: hex,
   name: z.string(),
@@ -104,6 +155,8 @@ export const key = z.strictObject({
   validity: z.enum(VALIDITIES).optional(),
   /** Holders whose operators have not yet voted on the key's retirement. */
   waitingFor: z.array(peerId).optional(),
+  /** The state of all holders' shares and backups. Absent for a retired or pending key. */
+  redundancy: redundancy.optional(),
   /** Pending changes. Absent if there are none. */
   changes: z.array(pendingChange).optional(),
   /** Hash of the holders, the rules and the number of changes. Absent for a pending key. */

@@ -22,6 +22,8 @@ export interface Report {
 type ConflictDeps = Pick<PartyDeps, 'roster' | 'log' | 'emit'>;
 
 export class Conflicts {
+  /** A counter that increases whenever a report is stored or removed. */
+  changes = 0;
   readonly #deps: ConflictDeps;
   readonly #reports = new Map<KeyId, Map<PeerId, Report>>();
   /** For each key, this host's configuration hash when `key.conflict` was last emitted. */
@@ -56,6 +58,7 @@ export class Conflicts {
       this.clear(keyId, peer);
       return;
     }
+    this.changes++;
     this.#reports.set(
       keyId,
       (this.#reports.get(keyId) ?? new Map<PeerId, Report>()).set(peer, report),
@@ -88,6 +91,7 @@ export class Conflicts {
   /** Removes the report of one peer, or all reports about the key. */
   clear(keyId: KeyId, peer?: PeerId): void {
     const reports = this.#reports.get(keyId);
+    if (reports !== undefined) this.changes++;
     if (peer !== undefined) reports?.delete(peer);
     if (peer === undefined || reports?.size === 0) this.#reports.delete(keyId);
   }

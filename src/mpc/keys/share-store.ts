@@ -555,11 +555,11 @@ export class ShareStore {
     this.#conditions.set(keyId, found);
     if (hasChanged) this.#listeners.emit(keyId);
     if (before === status || (status !== 'stale' && status !== 'lost')) return;
-    const { log, emit, self } = this.#deps;
+    const { log, emit } = this.#deps;
     const condition =
       status === 'lost' ? 'is lost' : `is out of date (the key is at epoch ${epoch})`;
     log.error(
-      { keyId, name, epoch, hint: `run \`bzzz key repair ${name} ${self}\` to rebuild the share` },
+      { keyId, name, epoch, hint: `run \`bzzz key show ${name}\` for the remedy` },
       `the share of key ${name} ${condition}`,
     );
     emit(`key.${status}`, { keyId, name, epoch });

@@ -9,7 +9,7 @@
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { type KeyAge, reshareCommand, validityOf } from '../keys/key-age.ts';
+import { type KeyAge, oldestAgeMs, reshareCommand, validityOf } from '../keys/key-age.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import { refusalHint } from '../request-errors.ts';
 
@@ -17,7 +17,7 @@ import { refusalHint } from '../request-errors.ts';
 const NAMED_KEYS = 3;
 
 /** @param maxAgeMs undefined if the setting is off. */
-export const isOverdue = (ageMs: number, maxAgeMs: number | undefined): boolean =>
+const isOverdue = (ageMs: number, maxAgeMs: number | undefined): boolean =>
   maxAgeMs !== undefined && ageMs >= maxAgeMs;
 
 /** @throws REFUSED_BY_POLICY with the rule `age` if the key is overdue. */
@@ -46,7 +46,7 @@ export function maxAgeWarnings(
   maxAgeMs: number | undefined,
   refreshMs = 0,
 ): readonly string[] {
-  if (maxAgeMs === undefined) return [];
+  if (maxAgeMs === undefined || validityOf(oldestAgeMs(keys), maxAgeMs) === 'active') return [];
   const canRefresh = ({ isRefreshable, removedHolders }: KeyAge): boolean =>
     isRefreshable && removedHolders.length === 0;
   const affected = keys

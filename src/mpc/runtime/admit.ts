@@ -5,11 +5,13 @@
  * single-use invitation to a session. A signing proposal can serve as its own token.
  * @module
  */
+
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import { grantOf } from '../join-token.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
+import { shareHint } from '../request-errors.ts';
 import type { KeyInfo, KeyShare, Party, SignedProposal } from '../types.ts';
 import type { Services } from './services.ts';
 import type { SessionContext } from './session.ts';
@@ -33,7 +35,7 @@ export async function openOwnShare(
     `${self} has no share of key ${key.name} in epoch ${key.epoch}`,
     {
       why: 'the share is lost or stale, or the host never had a share',
-      hint: `if \`bzzz key ls\` on that host shows the share as lost or stale, run \`bzzz key repair ${key.name} ${self}\``,
+      hint: shareHint(key.name),
     },
   );
 }

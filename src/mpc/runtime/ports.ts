@@ -104,6 +104,10 @@ export interface PartyDeps {
   readonly policyProgram?: PolicyHook;
   /** Describes this host's newest backup. Returns undefined if there is none. */
   readonly lastBackup?: (keyId: KeyId) => BackupFacts | undefined;
+  /** A host's name for suggested commands. By default, they contain peer ids. */
+  readonly nameOf?: (peer: PeerId) => string;
+  /** The roster epoch that removed a host, for suggested commands. */
+  readonly removedAt?: (peer: PeerId) => number | undefined;
   /** Emits an event on this host's event stream. */
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   /** Yields to the event loop, so that pending writes are sent before a long computation. */

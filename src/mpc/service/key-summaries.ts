@@ -1,14 +1,17 @@
 /**
  * Memoized summaries of all keys. Metrics, warnings and every open web page read them often, and a
- * host can have thousands of keys. The summaries are therefore recomputed only when a key, a share
- * or the cluster's membership changes.
+ * host can have thousands of keys. The summaries are therefore recomputed only when a key, a share,
+ * a holder's report, a connection or the cluster's membership changes.
  * @module
  */
+
 import { memoizeLast } from '../../base/memoize.ts';
 import type { KeyView } from '../api/responses.ts';
+import type { KeyServices } from '../changes/services.ts';
 import { type KeyAge, keyAge } from '../keys/key-age.ts';
 import type { ShareStatus } from '../keys/share-store.ts';
-import type { Services } from '../runtime/services.ts';
+import type { Assessment } from '../redundancy/assessment.ts';
+import { assess, referenceOf } from './key-health.ts';
 
 /** The basic facts of a key, and the status of this host's share. */
 export interface KeySummary {
@@ -16,28 +19,49 @@ export interface KeySummary {
     readonly parties: readonly { readonly peerId: string }[];
   };
   readonly status: ShareStatus | 'pending';
+  /** Absent for a pending key. */
+  readonly health?: KeyHealth;
+}
+
+export interface KeyHealth extends Assessment {
+  /** The key's name, or its id if commands would not find the key by name. */
+  readonly reference: string;
+  /** Whether the key waits for confirmation after a restore of this host. */
+  readonly isRestored: boolean;
+  /** When this host stored the current link, by its wall clock. */
+  readonly sinceMs: number;
 }
 
 export class KeySummaries {
-  readonly #services: Pick<Services, 'deps' | 'shares' | 'self'>;
+  readonly #services: KeyServices;
   readonly #list = memoizeLast<readonly KeySummary[]>();
   readonly #ages = memoizeLast<readonly KeyAge[]>();
 
-  constructor(services: Pick<Services, 'deps' | 'shares' | 'self'>) {
+  constructor(services: KeyServices) {
     this.#services = services;
   }
 
   /** The keys that are not retired. Returns the same array until something changes. */
   list(): readonly KeySummary[] {
-    const { deps, shares } = this.#services;
-    const { keyring, stops } = deps;
+    const { deps, shares, redundancy, states } = this.#services;
+    const { keyring, stops, roster, direct } = deps;
     const all = keyring.list();
-    return this.#list([all, shares.changes, stops.changes], () =>
-      all.flatMap(({ key, retirement }) => {
+    const counters = [shares, stops, redundancy, states.conflicts].map(({ changes }) => changes);
+    const { epoch, members } = roster();
+    const hosts = `${epoch} ${[...members.keys()]} ${direct.connected()}`;
+    return this.#list([all, ...counters, hosts], () =>
+      all.flatMap((entry) => {
+        const { key, retirement, isRestored, sinceMs } = entry;
         if (retirement !== undefined) return [];
         return {
           key,
           status: stops.isStopped(key.keyId) ? 'stopped' : shares.status(key.keyId),
+          health: {
+            ...assess(entry, this.#services),
+            reference: referenceOf(entry, keyring),
+            isRestored,
+            sinceMs,
+          },
         };
       }),
     );

@@ -184,7 +184,14 @@ export interface Advice {
 /** A risk that both `bzzz doctor` and `bzzz status` report. */
 export interface Risk extends Advice {
   /** The id of the corresponding finding. */
-  readonly id: 'member-away' | 'key-cannot-sign' | 'key-no-spare' | 'restored' | IgnorableWarning;
+  readonly id:
+    | 'member-away'
+    | 'key-cannot-sign'
+    | 'key-share'
+    | 'key-no-spare'
+    | 'key-retained'
+    | 'restored'
+    | IgnorableWarning;
 }
 
 /** Information that does not affect the exit code. */

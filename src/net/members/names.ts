@@ -20,6 +20,7 @@ import { Timer } from '../../base/task.ts';
 import { isMemberName, rosterField } from '../../roster/fields.ts';
 import type { RosterView } from '../../roster/types.ts';
 import type { NetEnv } from '../common/env.ts';
+import { shortNameOf } from './reference.ts';
 
 /** A member and its names. */
 export interface NamedMember {
@@ -98,6 +99,12 @@ export class MemberNames {
   removed(): readonly NamedMember[] {
     const all = [...this.#deps.roster().formerMembers.keys()];
     return all.slice(-LIMITS.rosterMembers).map((peer) => this.of(peer));
+  }
+
+  /** The name of a present or former member in a form that commands accept. */
+  reference(peerId: PeerId): string {
+    const isMember = this.#deps.roster().members.has(peerId);
+    return shortNameOf(isMember ? this.list() : [...this.list(), ...this.removed()], peerId);
   }
 
   of(peerId: PeerId): NamedMember {

@@ -10,14 +10,16 @@
  *    change completes in between, the backup still has the promise or the new certificate.
  * 2. Certificates are read before shares. At worst a share is newer than its certificate, and the
  *    other holders can supply the newer certificate.
- * 3. Pending shares are read before active ones, so that a share that is activated in between is
- *    not missed.
+ * 3. Pending shares are listed before and after the active ones, so that a share that is activated
+ *    or retained in between is not missed.
  *
  * The roster is read under its write lock. A rollback during the scan would mix two forks.
  * @module
  */
+
 import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { KeyId, SessionId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
 import type { Clock, KeyValue } from '../../base/ports.ts';
 import type { Keystore, StoredShare } from '../../mpc/keys/keystore.ts';
 import { SESSION_PREFIXES } from '../../mpc/sessions/store.ts';
@@ -49,7 +51,7 @@ const ROWS: readonly (readonly [table: string, prefix: string])[] = [
   ['sessions', 'k/'],
   ['sessions', 'r/'],
   ['roster', ''],
-  // Key certificates.
+  // Key certificates, and the former states that describe retained shares.
   ['keys', ''],
   // Keys disabled on this host. Their shares are backed up as active, and the first start after a
   // restore uses these rows to disable them again.
@@ -60,12 +62,14 @@ const ROWS: readonly (readonly [table: string, prefix: string])[] = [
   ['network', ''],
 ];
 
+/** Called for each share that cannot be decrypted. It may throw to fail the backup. */
+type OnCorrupt = (share: Pick<BackupShare, 'state' | 'id'>, error: BzzzError) => void;
+
 /**
- * Returns the backup's header and a lazy stream of its items.
- * @throws SHARE_CORRUPT during iteration, because an incomplete backup would be worse than none;
- * the errors of `RosterService.exclusive`.
+ * Returns the backup's header and a lazy stream of its items, without the corrupt shares.
+ * @throws the errors of `onCorrupt` and `RosterService.exclusive`, during iteration.
  */
-export function collect(deps: CollectDeps): Backup {
+export function collect(deps: CollectDeps, onCorrupt?: OnCorrupt): Backup {
   const { roster, files, boot, clock } = deps;
   const { clusterId, clusterName } = roster.view;
   return {
@@ -78,11 +82,14 @@ export function collect(deps: CollectDeps): Backup {
       identity: new Uint8Array(privateKeyToProtobuf(files.key)),
       genesis: files.genesis.bytes,
     },
-    items: itemsOf(deps),
+    items: itemsOf(deps, onCorrupt),
   };
 }
 
-async function* itemsOf({ store, keystore, roster }: CollectDeps): AsyncGenerator<BackupItem> {
+async function* itemsOf(
+  { store, keystore, roster }: CollectDeps,
+  onCorrupt: OnCorrupt | undefined,
+): AsyncGenerator<BackupItem> {
   const sessions = store.sub('sessions');
   for (const [table, prefix] of ROWS) {
     const scan = store.sub(table).entries(prefix);
@@ -93,16 +100,23 @@ async function* itemsOf({ store, keystore, roster }: CollectDeps): AsyncGenerato
       if (table === 'sessions' && prefix === 'k/') yield* sessionOf(sessions, key.slice(2));
     }
   }
-  for (const id of await keystore.pendingSessions()) {
-    yield* shareOf('pending', id, await keystore.pending(id));
-    yield* sessionOf(sessions, id);
+  const written = new Set<SessionId>();
+  async function* pendingShares(): AsyncGenerator<BackupItem> {
+    for (const id of await keystore.pendingSessions()) {
+      if (written.has(id)) continue;
+      written.add(id);
+      yield* shareOf('pending', id, () => keystore.pending(id), onCorrupt);
+      yield* sessionOf(sessions, id);
+    }
   }
+  yield* pendingShares();
   for (const id of await keystore.activeKeys()) {
-    yield* shareOf('active', id, await keystore.share(id));
+    yield* shareOf('active', id, () => keystore.share(id), onCorrupt);
   }
   for (const id of await keystore.disabledKeys()) {
-    yield* shareOf('active', id, await keystore.disabledShare(id));
+    yield* shareOf('active', id, () => keystore.disabledShare(id), onCorrupt);
   }
+  yield* pendingShares();
 }
 
 async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -118,12 +132,18 @@ async function* sessionOf(sessions: KeyValue, sid: string): AsyncGenerator<Backu
   }
 }
 
-/** @param stored undefined if the share changed state after it was listed. */
-function* shareOf(
+/** @param read returns undefined if the share changed state after it was listed. */
+async function* shareOf(
   state: BackupShare['state'],
   id: KeyId | SessionId,
-  stored: StoredShare | undefined,
-): Generator<BackupItem> {
+  read: () => Promise<StoredShare | undefined>,
+  onCorrupt: OnCorrupt | undefined,
+): AsyncGenerator<BackupItem> {
+  const stored = await read().catch((error: unknown) => {
+    if (!(error instanceof BzzzError) || error.code !== 'SHARE_CORRUPT') throw error;
+    onCorrupt?.({ state, id }, error);
+    return undefined;
+  });
   if (stored === undefined) return;
   const { share, epoch, attached } = stored;
   yield { share: { state, id, epoch, ...share, attached } };

@@ -63,7 +63,7 @@ type Rows = Map<string, Uint8Array>;
  * @throws BAD_MESSAGE if the file changes while it is read.
  */
 export async function readBackupKeys(
-  backup: DecryptedBackup,
+  backup: Pick<DecryptedBackup, 'head' | 'items'>,
   { only, certificates = {} }: ReadOptions = {},
 ): Promise<SavedKeys> {
   const { self, clusterId, createdAtMs } = backup.head;
@@ -140,7 +140,7 @@ export async function readHostNames(backup: DecryptedBackup): Promise<Map<PeerId
 const attachedSchema = z.looseObject({ keyId: field.hash<KeyId>() });
 
 /** Copies a share. A pending share that does not name its key is useless, and is left out. */
-function savedShare(stored: BackupShare): SavedShare[] {
+export function savedShare(stored: BackupShare): SavedShare[] {
   const { state, id, epoch, index, signingShare, attached } = stored;
   const isPending = state === 'pending';
   try {

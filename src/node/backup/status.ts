@@ -7,7 +7,7 @@ import type { Party } from '../../mpc/service/party.ts';
 import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { BackupStatus } from '../schemas/schemas.ts';
-import { keysWithoutBackup, overdueBackup } from './last-backup.ts';
+import { keysWithoutBackup, namesOfKeys, overdueBackup } from './last-backup.ts';
 import type { BackupMaker } from './maker.ts';
 
 /** The node components that the status reads. */
@@ -25,7 +25,7 @@ export function backupStatus(node: Parts): BackupStatus {
   const others = node.network.peers().filter(({ announcement }) => announcement?.backupOutdated);
   return {
     createdAt: last === undefined ? null : new Date(last.createdAtMs).toISOString(),
-    missing: keysWithoutBackup(keys, last).map(({ name }) => name),
+    missing: namesOfKeys(keysWithoutBackup(keys, last)),
     outdated: [...own, ...others.map(({ peerId }) => peerId)],
   };
 }

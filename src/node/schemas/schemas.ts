@@ -39,7 +39,9 @@ const backupStatus = z.strictObject({
   createdAt: time.nullable(),
   missing: z
     .array(z.string())
-    .meta({ description: 'Keys whose share on this host has not been backed up' }),
+    .meta({
+      description: 'Keys whose current share or rules on this host have not been backed up',
+    }),
   /** Members, including this host, whose backup has been out of date for at least an hour. */
   outdated: z
     .array(peerId)
@@ -306,7 +308,13 @@ export const backup = z.strictObject({
 export type BackupResponse = ViewOf<typeof backup>;
 /** Identifies the backup to confirm by its creation time, which the file also contains. */
 export const confirmBackupRequest = z.strictObject({ createdAt: z.iso.datetime() });
-export const confirmBackupResponse = z.strictObject({ createdAt: time });
+export const confirmBackupResponse = z.strictObject({
+  createdAt: time,
+  keys: z.array(z.strictObject({ keyId: hex, name: z.string(), epochs: z.array(count) })),
+  damaged: z.array(z.string()).meta({ description: 'Keys whose corrupt share was left out' }),
+  warnings: z.array(z.string()),
+});
+export type BackupReport = ViewOf<typeof confirmBackupResponse>;
 
 export const jobRequest = z.strictObject({
   kind: jobField.kind,

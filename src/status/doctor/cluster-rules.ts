@@ -143,7 +143,9 @@ const risk = (id: Risk['id'], level: Rule['level']): Rule => ({
 /** Rules for less urgent problems and for consequences of other findings, most important first. */
 export const CLUSTER_RULES: readonly Rule[] = [
   risk('key-cannot-sign', 'error'),
+  risk('key-share', 'warning'),
   risk('key-no-spare', 'warning'),
+  risk('key-retained', 'warning'),
   risk('restored', 'warning'),
   {
     id: 'slow-disk',
@@ -206,6 +208,8 @@ export const CLUSTER_RULES: readonly Rule[] = [
   risk('key-needs-all', 'warning'),
   risk('no-backup', 'warning'),
   risk('backup', 'warning'),
+  risk('key-backups', 'warning'),
+  risk('refresh-backups', 'warning'),
   {
     id: 'status',
     level: 'warning',

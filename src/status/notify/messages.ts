@@ -4,20 +4,30 @@
  * Fields are copied by name, so that a message to sign cannot reach the receiver. Pure.
  * @module
  */
+import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
+import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
 import { redactText } from '../../system/log/redact.ts';
-import { keysPhrase, listNames, type RiskHost } from '../risks.ts';
+import { badShareText, notRestorableRisk, retainedText } from '../key-risks.ts';
+import type { RiskHost } from '../risk-facts.ts';
+import { keysPhrase, listNames } from '../risk-text.ts';
+
+const KEY_PROBLEMS = {
+  'key.bad-share': badShareText,
+  'key.no-spare': (keys) => `${keysPhrase(keys, 'has', 'have')} no spare holder`,
+  'key.cannot-sign': (keys) =>
+    `${keysPhrase(keys, 'has', 'have')} too few holders available and cannot be used`,
+  'key.no-backup': (keys, naming) => notRestorableRisk(keys, naming).text,
+  'key.old-shares': (keys, naming) =>
+    retainedText(keys, naming.nameOf(naming.self as PeerId), naming),
+} satisfies Record<string, (keys: readonly KeyAvailability[], naming: Naming) => string>;
+export type KeyEvent = keyof typeof KEY_PROBLEMS;
 
 export interface Notification {
-  readonly event:
-    | 'approval.pending'
-    | 'host.down'
-    | 'host.back'
-    | 'key.no-spare'
-    | 'key.cannot-sign';
+  readonly event: 'approval.pending' | 'host.down' | 'host.back' | KeyEvent;
   readonly text: string;
   /** The number of requests, hosts or keys. At most {@link MAX_LISTED} of them are listed. */
   readonly count: number;
@@ -119,19 +129,24 @@ export function hostNotification(
 }
 
 export function keyNotification(
-  event: 'key.no-spare' | 'key.cannot-sign',
+  event: KeyEvent,
   keys: readonly KeyAvailability[],
+  naming: Naming,
 ): Notification {
-  const problem =
-    event === 'key.no-spare'
-      ? `${keysPhrase(keys, 'has', 'have')} no spare holder`
-      : `${keysPhrase(keys, 'has', 'have')} too few holders online and cannot be used`;
+  const problem = KEY_PROBLEMS[event](keys, naming);
+  // The reader is not on this host, so a remedy must always say where to run its command.
+  const remote = { self: '', nameOf: naming.nameOf };
   return {
     event,
     text: `${inert(problem)}. For details, run \`bzzz doctor\``,
     count: keys.length,
-    keys: keys
-      .slice(0, MAX_LISTED)
-      .map(({ name, keyId, threshold, spare }) => ({ name, keyId, threshold, spare })),
+    keys: keys.slice(0, MAX_LISTED).map(({ name, keyId, threshold, spare, health }) => ({
+      name,
+      keyId,
+      threshold,
+      spare,
+      verified: health?.verified,
+      remedy: health?.remedy && remedyText(health.remedy, health.reference, remote).text,
+    })),
   };
 }

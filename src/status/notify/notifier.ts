@@ -11,20 +11,25 @@
 
 import { compareText, sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
+import { memoizeWeak } from '../../base/memoize.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { NotifyState } from '../../net/announcement.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
+import { BACKUP_GRACE_MS } from '../../node/backup/last-backup.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
 import type { Node } from '../../node/node.ts';
+import { keysAtRisk } from '../key-risks.ts';
+import type { RiskFacts } from '../risk-facts.ts';
 import { riskFacts } from '../risk-facts.ts';
-import { keysWithoutSpare, type RiskFacts } from '../risks.ts';
+import { isIgnored } from '../risks.ts';
 import { Debouncer } from './debouncer.ts';
 import {
   approvalNotification,
   hostNotification,
   inert,
+  type KeyEvent,
   keyNotification,
   MAX_LISTED,
   type Notification,
@@ -32,17 +37,23 @@ import {
 import { Webhook } from './webhook.ts';
 
 const CHECK_MS = 2_000;
+/** Old shares are reported only if a holder takes this long to confirm its new share. */
+const RETAINED_MS = 3_600_000;
 /**
  * Approval requests are collected until none has arrived for a moment, and sent together. Key
  * changes get longer, because replacing a host proposes one for each of its keys.
  */
 const BATCH = { quietMs: 200, changeQuietMs: 2_000, maxMs: 10_000, requests: 8_192 } as const;
 
+const idsOf = memoizeWeak(
+  (keys: readonly KeyAvailability[]): ReadonlySet<string> =>
+    new Set(keys.map(({ keyId }) => keyId)),
+);
+
 /** Turns successive risk facts into notifications about hosts and keys. Pure. */
 export class OutageTracker {
   readonly #down = new Debouncer();
-  readonly #noSpare = new Debouncer();
-  readonly #blocked = new Debouncer();
+  readonly #keys = new Map<KeyEvent, Debouncer>();
 
   /**
    * @param isSender whether this host is the sender, if the hosts that match `isExcluded` are left out.
@@ -58,26 +69,37 @@ export class OutageTracker {
     const down = this.#down.observe(downNow, nowMs, delayMs);
     // A host does not know that it was reported as down, so it cannot report its own return.
     const sends = isSender((peerId) => this.#down.isRaised(peerId) || down.cleared.has(peerId));
-    const atRisk = keysWithoutSpare(facts);
-    const raised = (debouncer: Debouncer, keys: readonly KeyAvailability[]) => {
-      const ids = debouncer.observe(new Set(keys.map(({ keyId }) => keyId)), nowMs, delayMs).raised;
-      // Other hosts cannot see that this host's own share is unusable.
-      return keys.filter(({ keyId, own }) => ids.has(keyId) && (sends || own !== null));
+    const { depleted, unusable, badShare, notRestorable, retaining } = keysAtRisk(facts.keys);
+    const report = (
+      event: KeyEvent,
+      keys: readonly KeyAvailability[],
+      minDelayMs = 0,
+    ): readonly Notification[] => {
+      const debouncer = this.#keys.get(event) ?? new Debouncer();
+      this.#keys.set(event, debouncer);
+      const { raised } = debouncer.observe(idsOf(keys), nowMs, Math.max(delayMs, minDelayMs));
+      // Each host reports the old shares that it retains itself.
+      if (raised.size === 0 || !(sends || event === 'key.old-shares')) return [];
+      const due = keys.filter(
+        ({ keyId, spare }) => raised.has(keyId) && (event !== 'key.no-spare' || spare === 0),
+      );
+      return [keyNotification(event, due, facts)];
     };
-    const hadSpare = atRisk.filter(({ holders, threshold }) => holders.length > threshold);
-    const noSpare = raised(this.#noSpare, hadSpare).filter(({ spare }) => spare === 0);
-    const blocked = raised(
-      this.#blocked,
-      atRisk.filter(({ spare }) => spare < 0),
-    );
     const self = hosts.find(({ isSelf }) => isSelf)?.name ?? '';
     const among = (ids: ReadonlySet<string>) =>
       hosts.filter((host) => sends && ids.has(host.peerId));
     return [
       hostNotification('host.down', among(down.raised), self),
       hostNotification('host.back', among(down.cleared), self),
-      keyNotification('key.no-spare', noSpare),
-      keyNotification('key.cannot-sign', blocked),
+      ...report('key.bad-share', badShare),
+      ...report('key.no-spare', depleted),
+      ...report('key.cannot-sign', unusable),
+      ...report(
+        'key.no-backup',
+        isIgnored('key-backups', facts) ? [] : notRestorable,
+        BACKUP_GRACE_MS,
+      ),
+      ...report('key.old-shares', retaining, RETAINED_MS),
     ].filter(({ count }) => count > 0);
   }
 }

@@ -7,6 +7,7 @@
 import type { AuditRow } from '../../audit/row.ts';
 import type { BackendMetrics } from '../../base/backend-meter.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
+import { memoizeWeak } from '../../base/memoize.ts';
 import type { HealthStatus } from '../../dht/health.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
 import { changeDetails } from '../../mpc/review/change.ts';
@@ -64,6 +65,10 @@ function presentIn({ peers, self, working }: OverviewInput): OnlineMembers {
   return new Map([self, ...others].map((id) => [id, working.has(id) ? 'signs' : 'not ready']));
 }
 
+const unusableCount = memoizeWeak(
+  (keys: Availability['keys']): number => keys.filter(({ spare }) => spare < 0).length,
+);
+
 const iso = (ms: number): string => new Date(ms).toISOString();
 
 /**
@@ -78,9 +83,12 @@ export function overviewOf(
   const isReady = unready.length === 0;
   const { keys, neededFor } = availability(input.keys, self, presentIn(input));
   const wanted = find.toLowerCase();
-  const found = keys.filter(
-    ({ name, keyId }) => name.toLowerCase().includes(wanted) || keyId.startsWith(wanted),
-  );
+  const found =
+    wanted === ''
+      ? keys
+      : keys.filter(
+          ({ name, keyId }) => name.toLowerCase().includes(wanted) || keyId.startsWith(wanted),
+        );
   return {
     at: iso(wallMs),
     cluster: roster.cluster,
@@ -90,11 +98,13 @@ export function overviewOf(
     startedAt: iso(wallMs - input.uptimeMs),
     keys: {
       total: keys.length,
-      cannot: keys.filter(({ spare }) => spare < 0).length,
+      cannot: unusableCount(keys),
       found: found.length,
       rows: found
         .slice(0, KEYS)
-        .map((row) => (input.overdue?.has(row.keyId) ? { ...row, overdue: true } : row)),
+        .map(({ health: _health, ...row }) =>
+          input.overdue?.has(row.keyId) ? { ...row, overdue: true } : row,
+        ),
     },
     questions: input.sessions.flatMap((session) => pendingApprovalOf(session, roster) ?? []),
     hosts: hostsOf(input, neededFor),

@@ -4,8 +4,8 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import {
   dueKeys,
   type KeyAge,
-  keyAge,
-  keyReminders as remind,
+  olderThan,
+  refreshReminders,
   validityOf,
 } from '../../../src/mpc/keys/key-age.ts';
 
@@ -17,13 +17,11 @@ const key = (change: Partial<KeyAge> = {}): KeyAge => ({
   status: 'active',
   stored: true,
   removedHolders: [],
-  missingHolders: 0,
-  repairable: true,
+  sid: 'link',
+  configHash: 'rules',
   isRefreshable: true,
   ...change,
 });
-const keyReminders = (keys: readonly KeyAge[], everyMs: number | undefined) =>
-  remind(keys, everyMs, 'attic');
 const removed = ['p1' as PeerId];
 
 describe('key maintenance', () => {
@@ -35,66 +33,41 @@ describe('key maintenance', () => {
 
   it('neither refreshes a key with delegates nor reminds the operator to', () => {
     expect(dueKeys([key({ isRefreshable: false })], 1_000)).toEqual([]);
-    expect(keyReminders([key({ isRefreshable: false })], 1_000)).toEqual([]);
+    expect(refreshReminders([key({ isRefreshable: false })], 1_000)).toEqual([]);
   });
 
-  it('always reports removed holders and lost shares, but old keys only if refresh is configured', () => {
-    expect(keyReminders([key()], undefined)).toEqual([]);
-    expect(keyReminders([key({ ageMs: 999 })], 1_000)).toEqual([]);
-    expect(keyReminders([key()], 1_000)).toEqual([
+  it('reports old keys only if refresh is configured', () => {
+    expect(refreshReminders([key()], undefined)).toEqual([]);
+    expect(refreshReminders([key({ ageMs: 999 })], 1_000)).toEqual([]);
+    expect(refreshReminders([key()], 1_000)).toEqual([
       expect.stringMatching(/bzzz key refresh release/),
     ]);
     const old = key({ ageMs: 40 * 24 * 3_600_000 });
-    expect(keyReminders([old], 1_000)[0]).toMatch(/40 days/);
-    expect(keyReminders([key({ removedHolders: removed })], undefined)).toEqual([
-      expect.stringMatching(/key reshare release/),
-    ]);
-    const [stranded = ''] = keyReminders(
-      [key({ removedHolders: removed, missingHolders: 1 })],
-      undefined,
-    );
-    expect(stranded).toMatch(/cannot sign.*1 of its removed holders/);
-    expect(stranded).not.toContain('reshare');
-    expect(keyReminders([key({ status: 'lost' })], undefined)[0]).toMatch(
-      /lost.*key repair release attic`/,
-    );
-    expect(keyReminders([key({ status: 'stale' })], undefined)[0]).toMatch(
-      /out of date.*key repair/,
-    );
-    expect(keyReminders([key({ status: 'none' })], undefined)).toEqual([]);
+    expect(refreshReminders([old], 1_000)[0]).toMatch(/40 days/);
   });
 
-  it('names only a few keys if many have the same problem', () => {
-    const many = Array.from({ length: 4_000 }, (_, i) =>
-      key({ name: `key-${i}`, removedHolders: removed }),
-    );
-    expect(keyReminders([...many, key({ status: 'lost' })], undefined)).toEqual([
-      ...[0, 1, 2].map((i) =>
-        expect.stringContaining(`key-${i} has holders that were removed from the cluster`),
-      ),
-      '3997 more keys have holders that were removed from the cluster; run `bzzz key ls`',
-      expect.stringContaining("this host's share of key release is lost"),
+  it('names only a few keys if many are overdue', () => {
+    const many = Array.from({ length: 4_000 }, (_, i) => key({ name: `key-${i}` }));
+    expect(refreshReminders(many, 1_000)).toEqual([
+      ...[0, 1, 2].map((i) => expect.stringContaining(`key-${i} has not been refreshed`)),
+      '3997 more keys are overdue for a refresh; run `bzzz key ls`',
     ]);
   });
 
-  it.each([
-    [2, ['a', 'b', 'c'], /key repair/],
-    [
-      2,
-      ['a', 'b'],
-      /too few holders remain to repair it; restore .* backup .* or create a new key/,
-    ],
-    [2, ['a', 'b', 'removed'], /too few holders remain to repair it/],
-  ])('suggests a repair only if it can succeed: %i of %j', (threshold, holders, advice) => {
-    const parties = holders.map((peerId, i) => ({ peerId, index: i + 1, role: 'persistent' }));
-    const entry = { key: { name: 'release', threshold, parties }, sinceMs: 0 };
-    const age = keyAge(
-      entry as unknown as Parameters<typeof keyAge>[0],
-      { self: 'a' as PeerId, status: 'lost' },
-      () => 0,
-      (peer) => peer !== 'removed',
-    );
-    expect(keyReminders([age], undefined)[0]).toMatch(advice);
+  it('reads only the oldest key until a key is due', () => {
+    let [nowMs, reads] = [0, 0];
+    const keys = [5, 9, 7].map((ageMs) => ({
+      ...key(),
+      get ageMs() {
+        reads++;
+        return nowMs + ageMs;
+      },
+    }));
+    olderThan(keys, 10);
+    reads = 0;
+    expect([olderThan(keys, 10), reads]).toEqual([[], 1]);
+    nowMs = 1;
+    expect(olderThan(keys, 10)).toEqual([keys[1]]);
   });
 });
 

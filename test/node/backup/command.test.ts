@@ -44,6 +44,7 @@ describe('bzzz backup', () => {
       cluster: 'lab',
       createdAt,
       shares: 2,
+      ...{ keys: [], damaged: [], warnings: [] },
       file: join(h.dir, 'b'),
     });
     expect((await readFile(join(h.dir, 'b'))).equals(file)).toBe(true);
@@ -94,8 +95,9 @@ describe('with an older daemon that is still running after an upgrade', () => {
       request.resume();
       response.setHeader('content-type', 'application/json');
       const isKnown = request.url === '/v1/backup';
-      response.statusCode = isKnown ? 200 : 404;
-      const error = { code: 'NOT_FOUND', message: `no route ${request.url}` };
+      const [status, code] = request.url?.includes('?') ? [400, 'BAD_REQUEST'] : [404, 'NOT_FOUND'];
+      response.statusCode = isKnown ? 200 : status;
+      const error = { code, message: `cannot serve ${request.url}` };
       response.end(JSON.stringify(isKnown ? { backup } : { error }));
     });
     await new Promise<void>((done) => server.listen(join(home, 's'), done));

@@ -1,19 +1,23 @@
 /** Tests what a backup of a running node contains, and how the last backup is tracked. */
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { KeyId } from '../../../src/base/brands.ts';
+import type { KeyId, SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { SerialQueue } from '../../../src/base/serial-queue.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
+import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { Secret } from '../../../src/mpc/secret.ts';
+import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
 import { decryptBackup } from '../../../src/node/backup/file.ts';
 import {
   type BackupGap,
   type BackupRecord,
+  backupOfKey,
   keysWithoutBackup,
   lastBackup,
   overdueBackup,
@@ -25,7 +29,6 @@ import { peerIdOf } from '../../../src/storage/identity.ts';
 import { memoryKeyValue, quietLogger, testClock, testRandom } from '../../support/world.ts';
 import {
   all,
-  canary,
   clusterId,
   exclusive,
   head,
@@ -40,11 +43,25 @@ const HOUR = 3_600_000;
 const agreed = '03'.repeat(32);
 const other = '04'.repeat(32);
 const stored = (epoch: number) => ({
-  share: { index: 1, signingShare: new Secret(canary.slice()) },
+  share: { index: 1, signingShare: new Secret(new Uint8Array(32).fill(epoch, 0, 1)) },
   epoch,
-  attached: utf8Bytes('a'),
+  attached: encode({ keyId }),
 });
 
+const link = (epoch: number) => ({
+  sid: String(epoch).repeat(64) as SessionId,
+  epoch,
+  threshold: 2,
+});
+function stateAt(epoch: number, configHash = 'rules'): KeyEntry {
+  const verifyingShares = [suiteOf('ed25519').verifyingShareOf(stored(epoch).share)];
+  const key = { keyId, suite: 'ed25519', verifyingShares, ...link(epoch) };
+  return { key, configHash, earlierEpochs: [] } as unknown as KeyEntry;
+}
+const keysAt = (...epochs: number[]) =>
+  new Map([[keyId, { links: epochs.map(link), configHash: 'rules' }]]);
+
+let current: KeyEntry;
 let store: KeyValue;
 let deps: MakerDeps;
 let keystore: Keystore;
@@ -52,6 +69,7 @@ let made: unknown[];
 beforeEach(async () => {
   store = memoryKeyValue();
   made = [];
+  current = stateAt(3);
   const self = peerIdOf(identity);
   const random = testRandom('backup');
   const source = {
@@ -64,6 +82,7 @@ beforeEach(async () => {
   deps = {
     store,
     keystore,
+    keyring: { list: () => [current], byId: () => current, formerStates: () => [stateAt(2)] },
     random,
     boot: 7,
     clock: testClock(),
@@ -150,11 +169,27 @@ describe('a backup', () => {
     expect(forks).toEqual(['old', 'old', 'old']);
   });
 
-  it('fails if a share is corrupt', async () => {
+  it('fails if a share is corrupt, unless the client accepts the rest', async () => {
     await store.sub('shares').put(`a/${'05'.repeat(32)}`, utf8Bytes('damaged'));
     const maker = await BackupMaker.open(deps);
     await expect(maker.make(passphrase)).rejects.toMatchObject({ code: 'SHARE_CORRUPT' });
     expect(made).toEqual([]);
+    const { createdAt } = (await maker.make(passphrase, true)).summary();
+    expect(await maker.confirm(Date.parse(createdAt))).toMatchObject({
+      damaged: ['05'.repeat(32)],
+      record: { keys: keysAt(3) },
+    });
+  });
+
+  it('does not miss a share that is retained meanwhile', async () => {
+    const seen: number[] = [];
+    for await (const item of collect(deps).items) {
+      if (!('share' in item)) continue;
+      if (seen.push(item.share.epoch) > 1) continue;
+      await keystore.putPending(other as SessionId, stored(3), () => true);
+      await keystore.dropActive(keyId);
+    }
+    expect(seen).toEqual([4, 3]);
   });
 });
 
@@ -166,20 +201,21 @@ const key = (change: Partial<KeyAge> = {}): KeyAge => ({
   status: 'active',
   stored: true,
   removedHolders: [],
-  missingHolders: 0,
-  repairable: true,
+  sid: link(change.epoch ?? 3).sid,
+  configHash: 'rules',
   isRefreshable: true,
   ...change,
 });
 
-const last: BackupRecord = { createdAtMs: Date.UTC(2026, 0, 1), epochs: new Map([[keyId, 3]]) };
+const last: BackupRecord = { createdAtMs: Date.UTC(2026, 0, 1), keys: keysAt(3) };
 
 describe('the last backup', () => {
-  it('is recorded with its epochs once confirmed, and survives a restart', async () => {
+  it('is recorded with its current and retained links once confirmed, and survives a restart', async () => {
+    await keystore.putPending(other as SessionId, stored(2), () => true);
     const maker = await BackupMaker.open(deps);
     const backup = await maker.make(passphrase);
     if (backup.version !== 1) throw new Error('a small backup should use format version 1');
-    expect((await decryptBackup(sourceOf(backup.file), [passphrase])).shares).toBe(2);
+    expect((await decryptBackup(sourceOf(backup.file), [passphrase])).shares).toBe(3);
     expect(made).toEqual([backup.summary()]);
     expect(maker.last).toBeUndefined();
     const createdAtMs = Date.parse(backup.summary().createdAt);
@@ -187,10 +223,28 @@ describe('the last backup', () => {
     maker.onConfirmed(() => confirmed.push(maker.last));
     await maker.confirm(createdAtMs);
     expect(confirmed).toEqual([maker.last]);
-    expect(maker.last).toEqual({ createdAtMs, epochs: new Map([[keyId, 3]]) });
+    expect(maker.last).toEqual({ createdAtMs, keys: keysAt(3, 2) });
     expect((await BackupMaker.open(deps)).last).toEqual(maker.last);
     expect(await lastBackup(store.sub('node'))).toEqual(maker.last);
     await expect(maker.confirm(createdAtMs + 1)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  });
+
+  it('is read from the record of an earlier release, and outdated by a later rule change', async () => {
+    const record = (createdAtMs: number, epoch: number) =>
+      store.sub('node').put('backup', encode({ v: 1, createdAtMs, epochs: [[keyId, epoch]] }));
+    const open = async () => (await BackupMaker.open(deps)).last;
+    await record(5, 3);
+    expect(backupOfKey(await open(), keyId)).toEqual({
+      createdAtMs: 5,
+      links: [link(3)],
+      configHash: null,
+    });
+    expect(keysWithoutBackup([key()], await open())).toEqual([]);
+    current = stateAt(3, 'stricter');
+    expect(keysWithoutBackup([key({ configHash: 'stricter' })], await open())).toHaveLength(1);
+    // A backup made after a downgrade replaces only the row that the earlier release knows.
+    await record(6, 2);
+    expect(backupOfKey(await open(), keyId)).toMatchObject({ createdAtMs: 6, links: [link(2)] });
   });
 
   it('is ignored if a newer release recorded it, and the node still starts', async () => {
@@ -201,6 +255,7 @@ describe('the last backup', () => {
   it('determines which locally stored shares lack a backup', () => {
     const missing = (change: Partial<KeyAge>) => keysWithoutBackup([key(change)], last).length > 0;
     expect(missing({})).toBe(false);
+    expect(missing({ configHash: 'stricter' })).toBe(true);
     expect(missing({ epoch: 4, ageMs: 0 })).toBe(true);
     expect(missing({ keyId: 'other' as KeyId })).toBe(true);
     expect(missing({ epoch: 4, stored: false })).toBe(false);
@@ -243,7 +298,7 @@ describe('the last backup', () => {
     backups.last = last;
     clock.advance(180_000);
     expect(reported.splice(0)).toEqual(['outdated']);
-    backups.last = { ...last, epochs: new Map([[keyId, 4]]) };
+    backups.last = { ...last, keys: keysAt(4) };
     confirmed();
     expect(reported.splice(0)).toEqual([undefined]);
     end();

@@ -34,7 +34,7 @@ function world(failing = false) {
     log: quietLogger,
     keys: (): readonly KeyAge[] => [
       {
-        repairable: true,
+        configHash: 'rules',
         isRefreshable: true,
         keyId: 'ab'.repeat(32),
         name: 'k',
@@ -43,7 +43,7 @@ function world(failing = false) {
         status: 'none',
         stored: false,
         removedHolders: [],
-        missingHolders: 0,
+        sid: 'link',
       },
     ],
     submit: async (subject: string, id: string) => {

@@ -56,8 +56,8 @@ describe('the key refresh task', () => {
     status: 'active',
     stored: true,
     removedHolders: [],
-    missingHolders: 0,
-    repairable: true,
+    sid: 'link',
+    configHash: 'rules',
     isRefreshable: true,
   });
   const keys = () => ['a', 'b', 'c'].map(due);

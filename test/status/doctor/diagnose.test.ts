@@ -74,13 +74,17 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   [running({ members: [member(2), away(3, 'refused')] }), 'member-away'],
   [running({ members: [member(2, { isDetour: true, there: at('silent') })] }), 'detour', 'voters'],
   [running({ members: [member(2), member(3, { there: at('silent') })] }), 'one-way'],
-  ...(['key-cannot-sign', 'key-no-spare', 'restored'] as const).map(atRisk),
+  ...(['key-cannot-sign', 'key-share', 'key-no-spare', 'key-retained', 'restored'] as const).map(
+    atRisk,
+  ),
   [running({ slowDisk: 'it is slow' }), 'slow-disk'],
   [running({ members: [member(2), member(3, { aheadMs: -60_000 })] }), 'clock-elsewhere'],
   [running({ members: [member(2), member(3, { givenName: 'n1' })] }), 'equal-names'],
   [running({ members: [member(2), member(3, { version: '1' })] }), 'versions'],
   [running({ members: [member(2)] }), 'voters'],
-  ...(['key-needs-all', 'no-backup', 'backup'] as const).map(atRisk),
+  ...(['key-needs-all', 'no-backup', 'backup', 'key-backups', 'refresh-backups'] as const).map(
+    atRisk,
+  ),
   [running({ warnings: ['settings differ; see `bzzz config diff`'] }), 'status'],
 ];
 

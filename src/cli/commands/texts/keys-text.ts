@@ -3,13 +3,15 @@
  * hosts that have a share).
  * @module
  */
+
 import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
+import { BACKUP_TEXTS, SHARE_CONDITIONS } from '../../../mpc/redundancy/health-labels.ts';
 import { isDecryptionSuite } from '../../../mpc/types.ts';
 import type { Named } from '../../../net/members/reference.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { membersToShow, nameLookup } from '../../terminal/host-names.ts';
+import { membersToShow, type NameLookup, nameLookup } from '../../terminal/host-names.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { conflictsText } from './key-conflicts.ts';
 
@@ -51,22 +53,19 @@ export async function memberNames(context: Context, client: ControlClient): Prom
  * are still cluster members.
  * @param members empty if the members are not known.
  */
-export function statusText({ status, waitingFor, parties, threshold }: KeyView, members: Names) {
+export function statusText(key: KeyView, members: Names): string {
+  const { status, waitingFor, parties, threshold } = key;
   if (status === 'retired') return waitingFor === undefined ? status : 'stopped';
   const left = parties.filter(({ peerId }) => isMember(members, peerId)).length;
   return members.size > 0 && left < threshold ? 'too few holders' : status;
 }
 
-/** Returns rows that explain why a key is unusable and how to fix that. */
+/** Returns rows that explain why a key is stopped. */
 function statusRows(key: KeyView, members: Names): readonly (readonly [string, string])[] {
-  const { name, parties, status, threshold } = key;
+  const { name, status, threshold } = key;
   if (key.restored) {
-    const start = `to skip this check, run \`bzzz key start ${name}\``;
     return [
-      [
-        'restored',
-        `waiting for ${threshold} other holders to confirm the key configuration; ${start}`,
-      ],
+      ['restored', `waiting for ${threshold} other holders to confirm the key configuration`],
     ];
   }
   const text = statusText(key, members);
@@ -74,18 +73,52 @@ function statusRows(key: KeyView, members: Names): readonly (readonly [string, s
     const back = `run \`bzzz key start ${name}\``;
     return [['retirement', `waiting for approval from other holders; to cancel, ${back}`]];
   }
-  if (text !== 'too few holders') return [];
-  const gone = parties.flatMap(({ peerId }) => (isMember(members, peerId) ? [] : [peerId]));
+  return [];
+}
+
+/** Summarizes a key's redundancy, such as `3/3 verified, 1 spare`. */
+export function redundancyText({ redundancy, parties }: KeyView): string {
+  if (redundancy === undefined) return '';
+  const { verified, spare } = redundancy;
+  return `${verified}/${parties.length} verified, ${spare < 0 ? 'unusable' : `${spare || 'no'} spare`}`;
+}
+
+function redundancyRows(key: KeyView, nameOf: NameLookup): readonly (readonly [string, string])[] {
+  if (key.redundancy === undefined) return [];
+  const { holders, backups, retainedFor, remedy } = key.redundancy;
+  const list = (peers: readonly string[]): string => peers.map(nameOf).sort().join(', ');
+  const notes = holders.flatMap(({ peerId, share, problem }) => {
+    if (share === 'verified' && problem === undefined) return [];
+    const state = problem === undefined || problem === 'no share' ? '' : `${problem}, `;
+    return `${nameOf(peerId)}: ${state}share ${SHARE_CONDITIONS[share]}`;
+  });
+  const needed = backups.needed.length === 0 ? '' : `; back up ${list(backups.needed)}`;
   return [
-    ['removed', `${gone.join(' ')}; invite these hosts to rejoin with their old data directories`],
+    ['redundancy', [redundancyText(key), ...notes].join('; ')],
+    ...(remedy === undefined ? [] : [['remedy', remedy.text] as const]),
+    ['backups', BACKUP_TEXTS[backups.state] + needed],
+    ...(retainedFor === undefined
+      ? []
+      : [
+          [
+            'old shares',
+            `retained until the new shares are confirmed by ${list(retainedFor)}`,
+          ] as const,
+        ]),
   ];
 }
 
 /**
  * Formats a key, one field per line.
  * @param names displayed next to the peer ids.
+ * @param withHealth adds the redundancy. Right after a change, the holders have yet to be checked.
  */
-export const keyText = (context: Context, k: KeyView, names: Names = new Map()): string =>
+export const keyText = (
+  context: Context,
+  k: KeyView,
+  names: Names = new Map(),
+  withHealth = false,
+): string =>
   fields([
     ['name', k.shadowed ? `${k.name} (another key has the same name; use the key ID)` : k.name],
     ['key id', k.keyId],
@@ -114,6 +147,7 @@ export const keyText = (context: Context, k: KeyView, names: Names = new Map()):
       (p) => [`holder ${p.index}`, `${p.peerId} ${p.role}${nameSuffix(names, p.peerId)}`] as const,
     ),
     ['requesters', idsAndNames(context, k.requesters, names)],
+    ...(withHealth ? redundancyRows(k, nameLookup([...names.values()], context.full)) : []),
   ]) + conflictsText(context, k, nameLookup([...names.values()], context.full));
 
 /** Lists ids with their names on one line. */

@@ -105,7 +105,7 @@ async function readPersisted(
       {
         sessionId: sid,
         code,
-        hint: 'if `bzzz key ls` shows the share as lost, run `bzzz key repair NAME HOST`',
+        hint: 'run `bzzz key show NAME` to see the state of each share and the remedy',
       },
       `failed to complete a key change on this host: ${message}`,
     );
@@ -214,7 +214,7 @@ export async function recoverSessions(context: DkgContext): Promise<void> {
       log.error(
         {
           sessionId: sid,
-          hint: 'if `bzzz key ls` shows a lost share, run `bzzz key repair NAME HOST`; otherwise no action is needed',
+          hint: 'run `bzzz key show NAME` to see the state of each share and the remedy',
         },
         'found a leftover share from an unknown key change',
       );

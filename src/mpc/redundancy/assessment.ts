@@ -1,0 +1,361 @@
+/**
+ * Assesses a key's redundancy from its holders' reports (types.ts): how many holders can
+ * use the key, whether the newest backups could restore it, and what an operator should do next.
+ * Every display of a key's health uses this result. remedy-text.ts puts the remedy into words. Pure.
+ *
+ * A share that has not been checked is presumed to be intact, so that a restart or a holder with
+ * version 0.3 raises no alarm. Only `verified` is limited to proven shares.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { compareText } from '../../base/bytes.ts';
+import type { RosterView } from '../../roster/types.ts';
+import type { KeyInfo } from '../types.ts';
+import type { HolderReport, LinkRef, Measurement } from './types.ts';
+
+/** `degraded` means that the key can be used, but not by all of its holders. */
+export const KEY_STATES = ['healthy', 'degraded', 'unusable'] as const;
+
+/** Why a holder cannot take part. The first reason that applies is reported. */
+export const HOLDER_PROBLEMS = ['removed', 'offline', 'conflict', 'no share', 'stopped'] as const;
+
+/**
+ * What the newest backups of all hosts contain together:
+ *
+ * - `current`: a threshold of the current shares.
+ * - `earlier`: a threshold of the shares of one earlier link.
+ * - `insufficient`: some shares, but no threshold of one link.
+ * - `none`: no share.
+ * - `unknown`: the result depends on holders that have not reported their backups.
+ */
+export const BACKUP_STATES = ['current', 'earlier', 'insufficient', 'none', 'unknown'] as const;
+
+export const REMEDY_ACTIONS = [
+  'start-host',
+  'start-key',
+  'repair',
+  'reshare',
+  'trust',
+  'resolve',
+  'replace',
+  'restore',
+  'recover-key',
+  'recover-roster',
+  'wait',
+  'none',
+] as const;
+
+/** The next step for an operator. The assessment after that step may name another one. */
+export interface Remedy {
+  readonly action: (typeof REMEDY_ACTIONS)[number];
+  /** The hosts to start, repair, replace or restore, or the participants of a recovery. */
+  readonly hosts: readonly PeerId[];
+  /** The command must run on each of these hosts. */
+  readonly on: readonly PeerId[];
+  /** For `trust`. */
+  readonly configHash?: string;
+  /** For `recover-roster`: the last roster epoch in which the holders were members. */
+  readonly fromEpoch?: number;
+  /** For `recover-roster`: the other hosts that were removed since then. They stay out. */
+  readonly without?: readonly PeerId[];
+  /** For `replace`: the new hosts, if the cluster has exactly as many candidates as are needed. */
+  readonly successors?: readonly PeerId[];
+  /** For `start-host`: the step to take if the hosts cannot be started. */
+  readonly otherwise?: Remedy;
+}
+
+export interface AssessedHolder extends HolderReport {
+  readonly isPersistent: boolean;
+  readonly problem: (typeof HOLDER_PROBLEMS)[number] | undefined;
+}
+
+export interface Assessment {
+  readonly state: (typeof KEY_STATES)[number];
+  /** The number of members that proved their share when they were last checked. */
+  readonly verified: number;
+  /** How many more holders may fail. A negative value is the shortfall below the threshold. */
+  readonly spare: number;
+  readonly holders: readonly AssessedHolder[];
+  readonly backups: {
+    readonly state: (typeof BACKUP_STATES)[number];
+    /** The newest epoch that the backups could restore. */
+    readonly epoch?: number;
+    /** The holders whose share or rules are newer than their backup. */
+    readonly needed: readonly PeerId[];
+  };
+  /** The holders that must confirm their new shares before old shares are erased. */
+  readonly retainedFor: readonly PeerId[];
+  /** Undefined if the key is healthy. */
+  readonly remedy: Remedy | undefined;
+}
+
+export interface KeyFacts {
+  readonly self: PeerId;
+  readonly key: LinkRef & Pick<KeyInfo, 'parties'>;
+  readonly configHash: string;
+  readonly measurement: Measurement;
+  readonly roster: Pick<RosterView, 'members' | 'formerMembers'>;
+  /** Returns the roster epoch that removed a host. */
+  readonly removedAt: (peer: PeerId) => number | undefined;
+  /** This host and the hosts that are connected to it. */
+  readonly online: ReadonlySet<PeerId>;
+  /** The hosts with another configuration. `epoch` is set if their certificate proves it. */
+  readonly conflicts: readonly {
+    readonly peer: PeerId;
+    readonly configHash: string;
+    readonly epoch: number | undefined;
+  }[];
+}
+
+export const lacksShare = ({ share }: Pick<HolderReport, 'share'>): boolean =>
+  share === 'missing' || share === 'damaged' || share === 'outdated';
+
+/** Sorted, so that all hosts print the same command. */
+const ids = (hosts: readonly { readonly peerId: PeerId }[]): readonly PeerId[] =>
+  hosts.map(({ peerId }) => peerId).sort(compareText);
+
+export function assessKey(facts: KeyFacts): Assessment {
+  const { key, measurement } = facts;
+  const holders = measurement.holders.map((report) => assessHolder(report, facts));
+  const usable = holders.filter(({ problem }) => problem === undefined).length;
+  const spare = usable - key.threshold;
+  const isHealthy = usable === holders.length;
+  const hasOldShares = [...holders, ...measurement.formerHolders].some(
+    ({ peerId, retained }) =>
+      peerId === facts.self && retained.some(({ epoch }) => epoch < key.epoch),
+  );
+  return {
+    state: spare < 0 ? 'unusable' : isHealthy ? 'healthy' : 'degraded',
+    verified: holders.filter((one) => one.share === 'verified' && one.problem !== 'removed').length,
+    spare,
+    holders,
+    backups: assessBackups(holders, facts),
+    retainedFor: hasOldShares ? measurement.waitingFor.filter((peer) => peer !== facts.self) : [],
+    remedy: isHealthy ? undefined : remedyOf(holders, spare, facts),
+  };
+}
+
+function assessHolder(report: HolderReport, facts: KeyFacts): AssessedHolder {
+  const { peerId } = report;
+  const role = facts.key.parties.find((party) => party.peerId === peerId)?.role;
+  // A delegate hands its share to its operator, who can bring it back for a signature.
+  const share = role === 'delegate' && lacksShare(report) ? 'unknown' : report.share;
+  const problem = (): AssessedHolder['problem'] => {
+    if (!facts.roster.members.has(peerId)) return 'removed';
+    if (!facts.online.has(peerId)) return 'offline';
+    if (!lacksShare({ share })) return report.isStopped ? 'stopped' : undefined;
+    return facts.conflicts.some(({ peer }) => peer === peerId) ? 'conflict' : 'no share';
+  };
+  return { ...report, share, isPersistent: role === 'persistent', problem: problem() };
+}
+
+interface Quorum {
+  readonly link: LinkRef;
+  readonly hosts: readonly HolderReport[];
+}
+
+/**
+ * Finds the newest link of which the hosts have a threshold of shares.
+ * @param unknown the number of further hosts that may have a share of any link.
+ */
+function newestQuorum(
+  hosts: readonly HolderReport[],
+  linksOf: (host: HolderReport) => readonly LinkRef[],
+  unknown = 0,
+): Quorum | undefined {
+  const found = new Map<string, { readonly link: LinkRef; readonly hosts: HolderReport[] }>();
+  for (const host of hosts) {
+    for (const link of linksOf(host)) {
+      // Reports are not proven, so a host that misstates a link must not be counted with the others.
+      const id = `${link.sid} ${link.epoch} ${link.threshold}`;
+      const group = found.get(id) ?? { link, hosts: [] };
+      if (!group.hosts.includes(host)) group.hosts.push(host);
+      found.set(id, group);
+    }
+  }
+  return [...found.values()]
+    .filter((group) => group.hosts.length + unknown >= Math.max(2, group.link.threshold))
+    .sort((a, b) => b.link.epoch - a.link.epoch || compareText(b.link.sid, a.link.sid))[0];
+}
+
+const inBackup = ({ backup }: HolderReport): readonly LinkRef[] => backup?.links ?? [];
+
+function assessBackups(
+  holders: readonly AssessedHolder[],
+  { key, configHash, measurement }: KeyFacts,
+): Assessment['backups'] {
+  const stored = holders.filter((one) => one.isPersistent && one.problem !== 'removed');
+  const isCurrent = (holder: HolderReport): boolean =>
+    inBackup(holder).some(({ sid }) => sid === key.sid) &&
+    (holder.backup?.configHash ?? configHash) === configHash;
+  const needed = ids(
+    stored.filter((one) => one.backup !== undefined && !lacksShare(one) && !isCurrent(one)),
+  );
+  const all = [...holders, ...measurement.formerHolders];
+  const link = newestQuorum(all, inBackup)?.link;
+  if (link !== undefined) {
+    return { state: link.sid === key.sid ? 'current' : 'earlier', epoch: link.epoch, needed };
+  }
+  const unknown = stored.filter(({ backup }) => backup === undefined).length;
+  if (unknown >= key.threshold || newestQuorum(all, inBackup, unknown) !== undefined) {
+    return { state: 'unknown', needed };
+  }
+  return { state: all.some((host) => inBackup(host).length > 0) ? 'insufficient' : 'none', needed };
+}
+
+/** Whether the newest backups could not restore the key. Shares in memory cannot be backed up. */
+export const needsBackups = ({ backups, holders }: Assessment, threshold: number): boolean =>
+  (backups.state === 'insufficient' || backups.state === 'none') &&
+  holders.filter((one) => one.isPersistent).length >= threshold;
+
+const step = (
+  action: Remedy['action'],
+  hosts: readonly HolderReport[],
+  on: readonly HolderReport[] = [],
+): Remedy => ({ action, hosts: ids(hosts), on: ids(on) });
+
+function remedyOf(holders: readonly AssessedHolder[], spare: number, facts: KeyFacts): Remedy {
+  // No other command works on a removed host.
+  if (facts.roster.formerMembers.has(facts.self)) {
+    return recoverRoster(holders, facts);
+  }
+  return followOthers(facts) ?? (spare < 0 ? makeUsable : addSpare)(holders, facts);
+}
+
+/** Applies if a threshold of hosts have newer shares under a history that this host rejected. */
+function followOthers({ conflicts, key, self }: KeyFacts): Remedy | undefined {
+  const newer = conflicts.filter(({ epoch = -1 }) => epoch > key.epoch);
+  for (const [configHash, reports] of Map.groupBy(newer, (report) => report.configHash)) {
+    if (reports.length < key.threshold) continue;
+    const hosts = reports.map(({ peer }) => peer).sort(compareText);
+    return { action: 'trust', hosts, on: [self], configHash };
+  }
+  return undefined;
+}
+
+/** The remedy for a key that a threshold of its holders can still use. */
+function addSpare(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
+  const { key, self, configHash, conflicts, roster, online } = facts;
+  const having = (problem: AssessedHolder['problem']): readonly AssessedHolder[] =>
+    holders.filter((holder) => holder.problem === problem);
+  const usable = having(undefined);
+  const unchecked = usable.filter(({ share }) => share === 'unknown');
+  const helpers = usable.filter(
+    ({ peerId, share }) => share !== 'unknown' && !conflicts.some(({ peer }) => peer === peerId),
+  );
+  const broken = [...having('conflict'), ...having('no share')].find((one) => one.isPersistent);
+  if (broken !== undefined) {
+    if (helpers.length < key.threshold) {
+      return unchecked.length > 0 ? step('wait', unchecked) : step('resolve', [broken]);
+    }
+    if (broken.problem === 'conflict') return { ...step('trust', helpers, [broken]), configHash };
+    if (broken.isStopped) return step('start-key', [broken], [broken]);
+    return step('repair', [broken], [helpers.find(({ peerId }) => peerId === self) ?? broken]);
+  }
+  const [stopped, offline, removed] = [having('stopped'), having('offline'), having('removed')];
+  if (stopped.length > 0) return step('start-key', stopped, stopped);
+  // A reshare needs all remaining holders, so this step comes before a replacement.
+  if (offline.length > 0) return step('start-host', offline);
+  if (!holders.every((one) => one.isPersistent || one.problem === 'removed')) {
+    return step(
+      'reshare',
+      holders.filter(({ problem }) => problem !== undefined),
+    );
+  }
+  const candidates = [...roster.members.values()].filter(
+    ({ peerId, role }) =>
+      role === 'persistent' && online.has(peerId) && !holders.some((one) => one.peerId === peerId),
+  );
+  const successors = candidates.length === removed.length ? { successors: ids(candidates) } : {};
+  return { ...step('replace', removed, usable), ...successors };
+}
+
+/** The remedy for an unusable key. The least invasive step that can reach the threshold wins. */
+function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
+  const { key, measurement, roster, online } = facts;
+  const intact = holders.filter((holder) => !lacksShare(holder));
+  const isMember = ({ peerId }: HolderReport): boolean => roster.members.has(peerId);
+  const isOnline = (host: HolderReport): boolean => isMember(host) && online.has(host.peerId);
+  if (intact.filter(isOnline).length >= key.threshold) {
+    const stopped = intact.filter(({ problem }) => problem === 'stopped');
+    return step('start-key', stopped, stopped);
+  }
+
+  const isHolder = (host: HolderReport): boolean => holders.some((holder) => holder === host);
+  const known = [...holders.filter((one) => one.isPersistent), ...measurement.formerHolders];
+  const members = known.filter(isMember);
+  const offline = members.filter((host) => !isOnline(host));
+  const isChecked = ({ share }: HolderReport): boolean =>
+    share !== 'unknown' && share !== 'unverifiable';
+  const present = members.filter((host) => isOnline(host) && isChecked(host));
+  const onDisk = (host: HolderReport): readonly LinkRef[] =>
+    isHolder(host) && !lacksShare(host) ? [key, ...host.retained] : host.retained;
+  const anywhere = (host: HolderReport): readonly LinkRef[] => [...onDisk(host), ...inBackup(host)];
+  // Current holders take part even without a share, so that the recovered key keeps its spares.
+  const participants = ({ hosts }: Quorum): readonly HolderReport[] =>
+    present.filter((host) => isHolder(host) || hosts.includes(host));
+
+  const fromDisks = (): Remedy | undefined => {
+    const quorum = newestQuorum(present, onDisk);
+    return quorum && step('recover-key', participants(quorum), participants(quorum));
+  };
+  const fromBackups = (): Remedy | undefined => {
+    const quorum = newestQuorum(present, anywhere);
+    const needsFile = (host: HolderReport): boolean =>
+      !onDisk(host).some(({ sid }) => sid === quorum?.link.sid);
+    return quorum && step('restore', quorum.hosts.filter(needsFile), participants(quorum));
+  };
+  const fromRemoved = (): Remedy | undefined => {
+    const quorum = newestQuorum(known, onDisk);
+    return quorum?.hosts.every(isMember) === false ? recoverRoster(quorum.hosts, facts) : undefined;
+  };
+  const startHosts = (hosts: readonly HolderReport[]): Remedy => {
+    const restorable = hosts.filter((one) => one.backup === undefined || inBackup(one).length > 0);
+    const restore = restorable.length > 0 ? step('restore', restorable) : undefined;
+    const otherwise = fromDisks() ?? fromBackups() ?? restore;
+    return { ...step('start-host', hosts), ...(otherwise && { otherwise }) };
+  };
+  const fromUnheard = (): Remedy | undefined => {
+    const unheard = members.filter(({ share }) => share === 'unknown');
+    const heard = members.filter((host) => !unheard.includes(host));
+    if (newestQuorum(heard, anywhere, unheard.length) === undefined) return undefined;
+    return offline.length > 0
+      ? startHosts(offline)
+      : step(
+          'wait',
+          members.filter((host) => !isChecked(host)),
+        );
+  };
+
+  if (intact.filter(isMember).length >= key.threshold) {
+    return startHosts(intact.filter(({ problem }) => problem === 'offline'));
+  }
+  const conflicting = holders.filter(({ problem }) => problem === 'conflict');
+  return (
+    fromDisks() ??
+    fromBackups() ??
+    fromRemoved() ??
+    fromUnheard() ??
+    step(conflicting.length > 0 ? 'resolve' : 'none', conflicting)
+  );
+}
+
+/** @param hosts the hosts whose shares are needed. Those that may be running become the voters. */
+function recoverRoster(hosts: readonly HolderReport[], facts: KeyFacts): Remedy {
+  const { self, key, roster, online, removedAt } = facts;
+  const removals = [self, ...ids(hosts)].flatMap((peer) => removedAt(peer) ?? []);
+  const fromEpoch = Math.min(...removals) - 1;
+  const candidates = hosts.filter(({ peerId }) => {
+    const member = roster.members.get(peerId);
+    if (member === undefined) return true;
+    // A removed host cannot tell which members are running, or which of them removed it.
+    return roster.members.has(self) && online.has(peerId) && member.since <= fromEpoch;
+  });
+  const voters = candidates.length < key.threshold ? [] : candidates;
+  const remedy = step('recover-roster', voters, voters);
+  if (removals.length === 0) return remedy;
+  const without = [...roster.formerMembers.keys()].filter(
+    (peer) => peer !== self && (removedAt(peer) ?? 0) > fromEpoch && !ids(hosts).includes(peer),
+  );
+  return { ...remedy, fromEpoch, without };
+}

@@ -1,0 +1,22 @@
+/**
+ * The words for the states of a key's shares and backups, in `bzzz key show` and the web UI.
+ * @module
+ */
+
+export const SHARE_CONDITIONS = {
+  verified: 'verified',
+  missing: 'missing',
+  damaged: 'damaged',
+  outdated: 'outdated',
+  unverifiable: 'not verifiable (version 0.3)',
+  unknown: 'not checked yet',
+} as const;
+
+/** Describes the newest backups of all hosts together. */
+export const BACKUP_TEXTS = {
+  current: 'can restore the key',
+  earlier: 'can restore an earlier epoch of the key',
+  insufficient: 'cannot restore the key',
+  none: 'none',
+  unknown: 'not reported by enough holders',
+} as const;

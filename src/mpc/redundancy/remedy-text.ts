@@ -1,0 +1,95 @@
+/**
+ * Puts the remedy for a key (assessment.ts) into words, with a command that an operator can paste.
+ * @module
+ */
+
+import type { PeerId } from '../../base/brands.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
+import { recoverCommand } from '../../roster/recover-command.ts';
+import { reshareCommand } from '../keys/key-age.ts';
+import type { Remedy } from './assessment.ts';
+
+export interface Naming {
+  readonly self: string;
+  /** Returns a host's name in a form that commands accept. */
+  readonly nameOf: (peer: PeerId) => string;
+}
+
+interface RemedyText {
+  /** An instruction that includes the command. */
+  readonly text: string;
+  /** Words in capitals, such as `FILE`, stand for values that only the operator knows. */
+  readonly command?: string;
+}
+
+/** @param key the key's name, or its id if the name is ambiguous. */
+export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyText {
+  const { action, hosts, on, configHash, fromEpoch, without = [], successors, otherwise } = remedy;
+  const { self, nameOf } = naming;
+  const names = (peers: readonly PeerId[]): string => peers.map(nameOf).sort().join(', ');
+  const list = (peers: readonly PeerId[]): string => shellQuote(peers.map(nameOf).sort().join());
+  const isHere = on.every((peer) => peer === self);
+  const where = isHere ? '' : ` on ${on.length > 1 ? 'each of ' : ''}${names(on)}`;
+  const run = (command: string, before = '', after = ''): RemedyText => ({
+    text: `${before}run \`${command}\`${where}${after}`,
+    command,
+  });
+  const recover = `bzzz key recover ${key} --participants ${list(on)}`;
+  switch (action) {
+    case 'start-host':
+      return { text: `bring ${names(hosts)} back online${fallbackText(otherwise, key, naming)}` };
+    case 'start-key':
+      return run(`bzzz key start ${key}`, '', ' after checking the rules of the key');
+    case 'repair':
+      return run(`bzzz key repair ${key} ${list(hosts)}`);
+    case 'reshare':
+      return run(reshareCommand({ name: key }), '', ' with persistent hosts');
+    case 'trust':
+      return run(
+        `bzzz key trust ${key} ${configHash}`,
+        `if the key's holders and rules on ${names(hosts)} are correct, `,
+      );
+    case 'resolve':
+      return run(`bzzz key show ${key}`, '', ' and resolve the conflict between the holders');
+    case 'replace':
+      return run(
+        `bzzz roster replace ${list(hosts)} ${successors ? list(successors) : hosts.map(() => 'NEW').join()}`,
+        successors ? '' : 'choose or invite a new host, then ',
+      );
+    case 'restore':
+      return on.length === 0
+        ? run('bzzz restore FILE --passphrase-file FILE', '', ` to rebuild ${names(hosts)}`)
+        : run(
+            recover,
+            '',
+            `, and on ${names(hosts)} add \`--from FILE --passphrase-file FILE\` with that host's newest backup`,
+          );
+    case 'recover-key':
+      return run(recover);
+    case 'recover-roster':
+      return run(
+        recoverCommand({
+          voters: [hosts.length > 0 ? list(hosts) : 'HOST,...'],
+          fromEpoch,
+          without: without.length > 0 ? [list(without)] : [],
+        }),
+        'invite the removed holders again and rejoin them with their data directories; if no voter can, ',
+      );
+    case 'wait':
+      return run(
+        'bzzz doctor',
+        '',
+        ` to check the shares on ${names(hosts)}, and upgrade any that run version 0.3`,
+      );
+    case 'none':
+      return run(
+        'bzzz backup verify FILE... --passphrase-file FILE',
+        'the hosts and their newest backups have too few shares, so ',
+        ' on older backups to find a set for `bzzz key recover --from`',
+      );
+  }
+}
+
+/** Continues the advice to start hosts with the step to take if they are lost. */
+export const fallbackText = (remedy: Remedy | undefined, key: string, naming: Naming): string =>
+  remedy === undefined ? '' : `; if that is not possible, ${remedyText(remedy, key, naming).text}`;

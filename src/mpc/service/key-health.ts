@@ -1,0 +1,97 @@
+/**
+ * Connects the assessment of a key (redundancy/assessment.ts) to the running service: it collects the
+ * facts, builds the API's view, and adds the remedy to the errors of key operations.
+ * @module
+ */
+import type { KeyId, PeerId } from '../../base/brands.ts';
+import { BzzzError, type ErrorCode } from '../../base/errors.ts';
+import type { RedundancyView } from '../api/responses.ts';
+import { currentLink } from '../certificate/history.ts';
+import { epochOf } from '../certificate/link.ts';
+import type { KeyServices } from '../changes/services.ts';
+import type { KeyEntry, Keyring } from '../keys/keyring.ts';
+import { type Assessment, assessKey, lacksShare, type Remedy } from '../redundancy/assessment.ts';
+import { remedyText } from '../redundancy/remedy-text.ts';
+import type { HolderReport } from '../redundancy/types.ts';
+import { shareHint } from '../request-errors.ts';
+import { connectedPeers } from '../runtime/presence.ts';
+
+/** The key's name, or its id if commands would not find the key by name. */
+export const referenceOf = ({ key, isShadowed }: KeyEntry, keyring: Keyring): string =>
+  isShadowed || keyring.byName(key.name).length > 1 ? key.keyId : key.name;
+
+export function assess(entry: KeyEntry, services: KeyServices): Assessment {
+  const { deps, self, shares, states, redundancy } = services;
+  const { key, configHash, isRestored } = entry;
+  const measurement = redundancy.of(key.keyId);
+  const status = shares.status(key.keyId);
+  // This host knows its own state before its next check does.
+  const updated = (report: HolderReport): HolderReport => ({
+    ...report,
+    ...(status === 'lost' && !lacksShare(report) && { share: 'missing' }),
+    ...(status === 'stale' && !lacksShare(report) && { share: 'outdated' }),
+    isStopped: isRestored || shares.isStopped(key.keyId),
+    backup: deps.lastBackup?.(key.keyId) ?? null,
+  });
+  const holders = measurement.holders.map((one) => (one.peerId === self ? updated(one) : one));
+  return assessKey({
+    self,
+    key,
+    configHash,
+    measurement: { ...measurement, holders },
+    roster: deps.roster(),
+    removedAt: (peer) => deps.removedAt?.(peer),
+    online: connectedPeers(deps),
+    conflicts: states.conflicts.of(entry).map(({ history, ...report }) => ({
+      ...report,
+      epoch: history && epochOf(currentLink(history)),
+    })),
+  });
+}
+
+export function redundancyView(entry: KeyEntry, services: KeyServices): RedundancyView {
+  const { holders, retainedFor, remedy, ...counts } = assess(entry, services);
+  const { keyring, nameOf = (peer: PeerId): string => peer } = services.deps;
+  const stepView = (step: Remedy): NonNullable<RedundancyView['fallback']> => {
+    const { otherwise: _otherwise, ...fields } = step;
+    const naming = { self: services.self, nameOf };
+    return { ...fields, ...remedyText(step, referenceOf(entry, keyring), naming) };
+  };
+  return {
+    ...counts,
+    holders: holders.map(({ peerId, share, checkedAtMs, problem }) => ({
+      peerId,
+      share,
+      ...(checkedAtMs !== null && { checkedAt: new Date(checkedAtMs).toISOString() }),
+      ...(problem && { problem }),
+    })),
+    ...(retainedFor.length > 0 && { retainedFor }),
+    ...(remedy && { remedy: stepView(remedy) }),
+    ...(remedy?.otherwise && { fallback: stepView(remedy.otherwise) }),
+  };
+}
+
+/** The errors with which an operation fails if its key is unusable. */
+const SYMPTOMS: ReadonlySet<ErrorCode> = new Set([
+  'INSUFFICIENT_PARTIES',
+  'SESSION_EXPIRED',
+  'SESSION_FAILED',
+  'STALE_EPOCH',
+]);
+
+/** Replaces the hint of an error that the state of the key's holders explains. */
+export function withRemedy(thrown: unknown, nameOrId: string, services: KeyServices): unknown {
+  const { keyring } = services.deps;
+  const entry = keyring.byId(nameOrId as KeyId) ?? keyring.byName(nameOrId)[0];
+  if (!(thrown instanceof BzzzError) || entry === undefined || entry.retirement) return thrown;
+  const { code, message, why, details, cause } = thrown;
+  const isAboutShare = code === 'SHARE_CORRUPT' || thrown.hint === shareHint(entry.key.name);
+  const isStopped = details.rule === 'stopped';
+  if (!isAboutShare && !isStopped && !SYMPTOMS.has(code)) return thrown;
+  const { state, holders, remedy } = redundancyView(entry, services);
+  // If holders are merely offline or stopped, the error's own hint is accurate.
+  const isShareGone = holders.some((one) => lacksShare(one) || one.problem === 'removed');
+  const isExplained = isShareGone && (isAboutShare || state === 'unusable');
+  if (remedy === undefined || !isExplained) return thrown;
+  return new BzzzError(code, message, { ...(why && { why }), hint: remedy.text, details, cause });
+}

@@ -1,0 +1,228 @@
+/**
+ * The risks that follow from the assessment of each key (mpc/redundancy/assessment.ts). Keys with the same
+ * problem share one message, so the report stays short with thousands of keys. Pure.
+ * @module
+ */
+import type { PeerId } from '../base/brands.ts';
+import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
+import { reshareCommand } from '../mpc/keys/key-age.ts';
+import { type AssessedHolder, lacksShare, needsBackups } from '../mpc/redundancy/assessment.ts';
+import { fallbackText, type Naming, remedyText } from '../mpc/redundancy/remedy-text.ts';
+import type { Risk } from '../net/diagnostics/types.ts';
+import type { KeyAvailability } from '../node/key-availability.ts';
+import type { RiskFacts, RiskHost } from './risk-facts.ts';
+import { BACKUP_COMMAND, ignoreCommand, keysPhrase, listNames } from './risk-text.ts';
+
+type Keys = readonly KeyAvailability[];
+
+/** A key can be in several lists. */
+interface KeysAtRisk {
+  readonly unusable: Keys;
+  /** Keys that have lost all their spare holders. Includes unusable ones. */
+  readonly depleted: Keys;
+  /** The depleted keys that can still be used. */
+  readonly noSpare: Keys;
+  /** Usable keys that never had a spare holder. */
+  readonly needAll: Keys;
+  readonly badShare: Keys;
+  /** Usable keys with a holder that is no longer a member. */
+  readonly holderRemoved: Keys;
+  /** Keys that the newest backups could not restore. */
+  readonly notRestorable: Keys;
+  readonly retaining: Keys;
+  /** Keys with a holder whose share has not been checked. */
+  readonly unverified: Keys;
+}
+
+/** The members that should have a share of the key on disk, but do not. */
+export const badShares = ({ health }: KeyAvailability): readonly AssessedHolder[] =>
+  health?.holders.filter(
+    (one) => one.isPersistent && one.problem !== 'removed' && lacksShare(one),
+  ) ?? [];
+
+/** Sorts the keys by problem. Memoized, because the webhook and the metrics poll it. */
+export const keysAtRisk = memoizeWeak((all: Keys): KeysAtRisk => {
+  // An operator who stops a key on this host expects no warning that it cannot be used.
+  const inUse = all.filter(
+    ({ own, health, spare }) =>
+      own !== 'pending' && (own !== 'stopped' || (health?.isRestored && spare < 0)),
+  );
+  const depleted = inUse.filter((key) => key.spare <= 0 && key.holders.length > key.threshold);
+  return {
+    unusable: inUse.filter(({ spare }) => spare < 0),
+    depleted,
+    noSpare: depleted.filter(({ spare }) => spare === 0),
+    needAll: inUse.filter((key) => key.spare === 0 && key.holders.length === key.threshold),
+    badShare: all.filter((key) => badShares(key).length > 0),
+    holderRemoved: inUse.filter(
+      ({ spare, health }) => spare >= 0 && health?.holders.some((one) => one.problem === 'removed'),
+    ),
+    notRestorable: inUse.filter(
+      ({ health, threshold }) => health && needsBackups(health, threshold),
+    ),
+    retaining: all.filter(({ health }) => health !== undefined && health.retainedFor.length > 0),
+    unverified: all.filter(({ health }) =>
+      health?.holders.some(({ share }) => share === 'unknown' || share === 'unverifiable'),
+    ),
+  };
+});
+
+/** A risk has at most this many messages with a remedy, and one more for all other keys. */
+const MAX_GROUPS = 3;
+/** Healthy holders confirm new shares well within this time. */
+const CONFIRM_MS = 60_000;
+
+const cacheOf = memoizeWeak((_keys: Keys) => memoizeLast<readonly Risk[]>());
+
+export function keyRisks(facts: RiskFacts): readonly Risk[] {
+  const { keys, hosts, ignored, wallMs, isStarting } = facts;
+  const retaining = keysAtRisk(keys).retaining.filter(
+    ({ health }) =>
+      !isStarting &&
+      health &&
+      (health.state !== 'healthy' || wallMs - health.sinceMs >= CONFIRM_MS),
+  );
+  return cacheOf(keys)([JSON.stringify([hosts, ignored]), retaining.length], () => [
+    ...holderRisks(facts),
+    ...backupRisks(facts),
+    ...retainedRisks(retaining, facts),
+  ]);
+}
+
+function verbsOf(keys: Keys): string {
+  if (keys.every(({ decrypts }) => decrypts)) return 'decrypt';
+  return keys.some(({ decrypts }) => decrypts) ? 'sign or decrypt' : 'sign';
+}
+
+function holderRisks(facts: RiskFacts): readonly Risk[] {
+  const { unusable, badShare, noSpare, needAll } = keysAtRisk(facts.keys);
+  const report = (id: Risk['id'], all: Keys, textOf: (keys: Keys) => string): readonly Risk[] =>
+    byRemedy(all, facts).map(({ keys, remedy }) => ({ id, text: textOf(keys), remedy }));
+  const out = [
+    ...report(
+      'key-cannot-sign',
+      unusable,
+      (keys) => `${keysPhrase(keys, 'cannot', 'cannot')} ${verbsOf(keys)}`,
+    ),
+    ...report('key-share', badShare, (keys) => badShareText(keys, facts)),
+    ...report(
+      'key-no-spare',
+      noSpare,
+      (keys) => `${keysPhrase(keys, 'has', 'have')} no spare holder`,
+    ),
+  ];
+  const [first] = needAll;
+  if (first !== undefined) {
+    const who = keysPhrase(needAll, 'needs all of its', 'need all of their');
+    out.push({
+      id: 'key-needs-all',
+      text: `${who} holders to ${verbsOf(needAll)} and cannot tolerate an outage`,
+      remedy:
+        `add a holder with \`${reshareCommand(first)}\`, ` +
+        `or accept the risk with ${ignoreCommand(facts, 'key-needs-all')}`,
+    });
+  }
+  return out;
+}
+
+const hostNames = (peers: readonly PeerId[], { nameOf }: Naming): string =>
+  listNames([...new Set(peers)].map(nameOf).sort());
+
+/** Such as `the share of key ca on attic is damaged`. */
+export function badShareText(keys: Keys, naming: Naming): string {
+  const bad = keys.flatMap(badShares);
+  const conditions = [...new Set(bad.map(({ share }) => share))].sort().join(' or ');
+  const hosts = hostNames(
+    bad.map(({ peerId }) => peerId),
+    naming,
+  );
+  const [noun, verb] = bad.length === 1 ? ['share', 'is'] : ['shares', 'are'];
+  return `the ${noun} of ${keysPhrase(keys, 'on', 'on')} ${hosts} ${verb} ${conditions}`;
+}
+
+/** Groups the keys that need the same step on the same hosts. */
+export function byRemedy(
+  all: Keys,
+  facts: RiskFacts,
+): readonly { readonly keys: Keys; readonly remedy: string }[] {
+  const groups = [
+    ...Map.groupBy(all, ({ health }) => {
+      const { action = 'start-host', hosts, on } = health?.remedy ?? {};
+      return action === 'start-host' ? action : `${action} ${hosts} ${on}`;
+    }).values(),
+  ];
+  const named = groups
+    .slice(0, MAX_GROUPS)
+    .map((keys) => ({ keys, remedy: remedyFor(keys, facts) }));
+  const rest = groups.slice(MAX_GROUPS).flat();
+  const remedy = 'run `bzzz key ls`, and `bzzz key show NAME` for the remedy of each key';
+  return rest.length === 0 ? named : [...named, { keys: rest, remedy }];
+}
+
+function remedyFor(keys: Keys, facts: RiskFacts): string {
+  const { remedy, reference = '' } = keys[0]?.health ?? {};
+  if (remedy === undefined || remedy.action === 'start-host') {
+    return reviveHolders(keys, facts, fallbackText(remedy?.otherwise, reference, facts));
+  }
+  const { text, command } = remedyText(remedy, reference, facts);
+  const isPerKey = keys.length > 1 && command?.startsWith('bzzz key ');
+  return isPerKey ? `${text}, and likewise for the other keys` : text;
+}
+
+/** The remedy for holders that are offline or not ready. Only the node knows why they are. */
+function reviveHolders(keys: Keys, { hosts }: RiskFacts, fallback: string): string {
+  const states = new Set(
+    keys.flatMap((key) => key.holders.map((one) => `${one.peerId} ${one.state}`)),
+  );
+  const hostsThatAre = (state: 'away' | 'not ready'): readonly RiskHost[] =>
+    hosts.filter(({ peerId }) => states.has(`${peerId} ${state}`));
+  const away = hostsThatAre('away').filter(({ isTooOld }) => !isTooOld);
+  const tooOld = hostsThatAre('away').filter(({ isTooOld }) => isTooOld);
+  const unready = hostsThatAre('not ready');
+  const steps: string[] = [];
+  if (tooOld.length > 0) steps.push(`upgrade ${listNames(tooOld)}`);
+  if (unready.length > 0) steps.push(`run \`bzzz doctor\` on ${listNames(unready)} (not ready)`);
+  if (away.length > 0) steps.push(`bring ${listNames(away)} back online${fallback}`);
+  return steps.join(', and ') || 'wait for the other holders to connect';
+}
+
+/** Describes keys that the newest backups could not restore. */
+export function notRestorableRisk(keys: Keys, naming: Naming): Risk {
+  const hosts = hostNames(
+    keys.flatMap(({ health }) => health?.backups.needed ?? []),
+    naming,
+  );
+  return {
+    id: 'key-backups',
+    text: `${keysPhrase(keys, 'cannot', 'cannot')} be restored from the hosts' newest backups`,
+    remedy: `keep the previous backup files, and run ${hosts === '' ? '`bzzz key show NAME`' : `${BACKUP_COMMAND} on ${hosts}`}`,
+  };
+}
+
+function backupRisks(facts: RiskFacts): readonly Risk[] {
+  // If no backup has the key at all, each holder already warns about its own backup.
+  const keys = keysAtRisk(facts.keys).notRestorable.filter(
+    ({ health }) => health?.backups.state === 'insufficient',
+  );
+  return keys.length === 0 ? [] : [notRestorableRisk(keys, facts)];
+}
+
+const unconfirmed = (keys: Keys, naming: Naming): string =>
+  hostNames(
+    keys.flatMap(({ health }) => health?.retainedFor ?? []),
+    naming,
+  );
+
+export const retainedText = (keys: Keys, host: string, naming: Naming): string =>
+  `${host} retains old shares of ${keysPhrase(keys, 'until', 'until')} the new shares are confirmed by ${unconfirmed(keys, naming)}`;
+
+function retainedRisks(retaining: Keys, facts: RiskFacts): readonly Risk[] {
+  return byRemedy(retaining, facts).map(({ keys, remedy }) => {
+    const isExplained = keys.some(({ health }) => health?.remedy !== undefined);
+    return {
+      id: 'key-retained',
+      text: retainedText(keys, 'this host', facts),
+      remedy: isExplained ? remedy : `run \`bzzz doctor\` on ${unconfirmed(keys, facts)}`,
+    };
+  });
+}

@@ -1,0 +1,94 @@
+/** Tests that every host reports a damaged or missing share, and that the printed remedies work. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { KeyView } from '../../src/mpc/api/responses.ts';
+import type { DiagnosisResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
+import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { loseShare } from '../support/lost-share.ts';
+
+let cluster: Cluster;
+let victim: TestNode;
+let second: TestNode;
+let keyId: string;
+
+const file = (name: string): string => join(cluster.founder.home, name);
+const backUp = (node: TestNode, name: string) =>
+  node.cli(['backup', file(name), '--passphrase-file', file('pass')]);
+const show = (node: TestNode) => node.get<KeyView>('/v1/keys/main');
+
+async function allVerify(count: number): Promise<void> {
+  for (const node of cluster.nodes) {
+    await until(`${node.name} counts ${count} shares`, async () => {
+      const { redundancy } = await show(node);
+      return redundancy?.verified === count && redundancy.spare === count - 2;
+    });
+  }
+}
+
+beforeAll(async () => {
+  cluster = await Cluster.start(3);
+  writeFileSync(file('pass'), 'five random words are better\n', { mode: 0o600 });
+  for (const name of ['other', 'main']) {
+    ({ keyId } = await cluster.founder.json<KeyView>([
+      'key',
+      'create',
+      name,
+      '--threshold',
+      '2',
+      '--parties',
+      '3',
+    ]));
+  }
+  // The lowest peer ids are the first choice of dealers in a refresh.
+  [victim, second] = cluster.nodes.toSorted((a, b) => (a.peerId < b.peerId ? -1 : 1)) as [
+    TestNode,
+    TestNode,
+  ];
+  await allVerify(3);
+});
+afterAll(() => cluster.stop());
+
+it('one flipped bit is reported by all hosts, and blocks neither a backup nor a refresh', async () => {
+  await loseShare(victim, keyId, 'damage');
+  await allVerify(2);
+  expect((await show(victim)).status).toBe('lost');
+  for (const node of cluster.nodes) {
+    expect((await node.get<StatusResponse>('/v1/status')).warnings).toContain(
+      `the share of key main on ${victim.name} is damaged: run \`bzzz key repair main ${victim.name}\``,
+    );
+  }
+  const partial = await backUp(victim, 'partial');
+  expect(partial.code).toBe(1);
+  expect(partial.stdout).toMatch(/^shares +1\n.*\nkey +other \(epoch 0\)\n$/m);
+  expect(partial.stderr).toContain('the backup lacks the corrupt share of key main');
+  await second.json(['key', 'refresh', 'main']);
+  await allVerify(3);
+});
+
+it('a missing share is repaired by the command that another host prints', async () => {
+  await loseShare(victim, keyId);
+  await allVerify(2);
+  const { code, stderr } = await backUp(victim, 'without');
+  expect(code).toBe(0);
+  expect(stderr).toContain('key main has no current share in this backup: keep the previous');
+  const { findings } = await second.get<DiagnosisResponse>('/v1/doctor');
+  const remedy = findings.find(({ id }) => id === 'key-share')?.remedy ?? '';
+  await second.json(/`bzzz (.*)`/.exec(remedy)?.[1]?.split(' ') ?? []);
+  await allVerify(3);
+});
+
+it('a backup warns until the newest backups could restore the key', async () => {
+  expect((await backUp(second, 'first')).stderr).toMatch(/key main cannot be restored from/);
+  expect(await backUp(victim, 'second')).toMatchObject({ code: 0, stderr: '' });
+  expect((await victim.cli(['key', 'show', 'main'])).stdout).toMatch(
+    /^backups +can restore the key/m,
+  );
+});
+
+it('with two shares gone, a failed repair names the recovery from backups', async () => {
+  await Promise.all([victim, second].map((node) => loseShare(node, keyId)));
+  await allVerify(1);
+  const { stderr } = await second.cli(['key', 'repair', 'main', victim.name]);
+  expect(stderr).toMatch(/try: run `bzzz key recover main --participants n1,n2,n3`.*--from FILE/);
+});

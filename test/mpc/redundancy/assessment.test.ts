@@ -1,0 +1,167 @@
+/** Tests the counts and the remedy that follow from the holders' reports on a key. */
+import { describe, expect, it } from 'vitest';
+import { assessKey } from '../../../src/mpc/redundancy/assessment.ts';
+import { remedyText } from '../../../src/mpc/redundancy/remedy-text.ts';
+import { backupOf, type HostState, type Hosts, keyFacts, link } from '../../support/key-facts.ts';
+
+const assess = (changes: Hosts, self = 'attic') =>
+  assessKey(keyFacts({ attic: {}, cellar: {}, shed: {}, ...changes }, 2, self));
+
+function advice(changes: Hosts, self = 'attic'): string | undefined {
+  const { remedy } = assess(changes, self);
+  return remedy && remedyText(remedy, 'ca', { self, nameOf: String }).text;
+}
+
+const unknown: HostState = { share: 'unknown', backup: undefined };
+const gone: HostState = { ...unknown, isOffline: true };
+const damaged: HostState = { share: 'damaged' };
+const empty: HostState = { share: 'missing', backup: null };
+const old: HostState = { share: 'outdated', retained: [link(1)], backup: backupOf(1) };
+const rival = (epoch: number): HostState => ({
+  ...empty,
+  conflict: { configHash: 'other', epoch },
+});
+
+it('raises no alarm for unchecked shares, and does not count them as verified', () => {
+  expect(assess({ cellar: unknown, shed: { ...unknown, share: 'unverifiable' } })).toMatchObject({
+    ...{ state: 'healthy', verified: 1, spare: 1, remedy: undefined },
+    backups: { state: 'unknown', needed: [] },
+  });
+  expect(assess({ shed: { ...empty, role: 'delegate' } }).state).toBe('healthy');
+});
+
+it.each<[string, Hosts, RegExp]>([
+  ['a damaged share', { shed: damaged }, /^run `bzzz key repair ca shed`$/],
+  [
+    'a damaged share and an unchecked helper',
+    { shed: damaged, cellar: unknown },
+    /doctor.* on cellar/,
+  ],
+  [
+    'a damaged share of a stopped key',
+    { shed: { ...damaged, isStopped: true } },
+    /key start ca` on shed/,
+  ],
+  ['an offline holder', { shed: gone }, /^bring shed back online$/],
+  [
+    'a removed holder',
+    { shed: { removedAt: 5 } },
+    /invite a new host.*replace shed NEW` on each of attic, cellar/,
+  ],
+  [
+    'a removed holder and a free host',
+    { shed: { removedAt: 5 }, barn: { ...empty, isFormer: true } },
+    /^run `bzzz roster replace shed barn`/,
+  ],
+  ['a holder with another history', { shed: rival(1) }, /key trust ca rules` on shed$/],
+  ['one holder that claims a newer history', { shed: rival(9) }, /key trust ca rules` on shed$/],
+  ['a lost temporary share', { shed: { ...empty, role: 'temporary' } }, /key reshare ca/],
+])('a key with %s is degraded', (_, hosts, remedy) => {
+  expect(assess(hosts)).toMatchObject({ state: 'degraded', spare: 0 });
+  expect(advice(hosts)).toMatch(remedy);
+});
+
+it.each<[string, Hosts, RegExp]>([
+  [
+    'a damaged share and an offline helper',
+    { cellar: empty, shed: gone },
+    /^bring shed back online; .*bzzz restore .* shed$/,
+  ],
+  [
+    'unconfirmed restores',
+    { attic: { isStopped: true }, cellar: { isStopped: true }, shed: gone },
+    /key start ca` on each of attic, cellar/,
+  ],
+  [
+    'two old shares',
+    { cellar: old, shed: old },
+    /^run `bzzz key recover ca --participants attic,cellar,shed` on each/,
+  ],
+  [
+    'two old shares and no survivor',
+    { attic: old, cellar: old, shed: gone },
+    /^run .*--participants attic,cellar` on each/,
+  ],
+  [
+    'new holders that never returned',
+    { attic: { retained: [link(1)] }, cellar: gone, shed: gone, barn: { ...old, isFormer: true } },
+    /^bring cellar, shed back online; .*--participants attic,barn`/,
+  ],
+  [
+    'a second share only in a backup',
+    { cellar: damaged, shed: empty },
+    /key recover .* on cellar add `--from FILE/,
+  ],
+  [
+    'an offline host that may have an old share',
+    { attic: old, cellar: empty, shed: gone },
+    /^bring shed back/,
+  ],
+  [
+    'removed holders',
+    {
+      cellar: { removedAt: 5 },
+      shed: { removedAt: 7 },
+      barn: { ...empty, isFormer: true, removedAt: 6 },
+    },
+    /--voters attic,cellar,shed --from-epoch 4 --without barn`/,
+  ],
+  [
+    'a recovery that this host missed',
+    { cellar: rival(9), shed: rival(9) },
+    /key trust ca other`$/,
+  ],
+  ['one share of each epoch', { cellar: old, shed: empty }, /too few shares.*backup verify/],
+])('a key with %s is unusable, and no host suggests a repair', (_, hosts, remedy) => {
+  expect(assess(hosts).state).toBe('unusable');
+  expect(advice(hosts)).toMatch(remedy);
+  for (const self of ['attic', 'cellar', 'shed'])
+    expect(advice(hosts, self)).not.toContain('repair');
+});
+
+it('sends a host that cannot propose a repair to one that can', () => {
+  expect(advice({ shed: damaged }, 'observer')).toBe('run `bzzz key repair ca shed` on shed');
+});
+
+it('suggests only a return to the roster on a removed host', () => {
+  expect(advice({ attic: { ...damaged, removedAt: 5 } })).toContain(
+    '--voters HOST,... --from-epoch 4`',
+  );
+});
+
+describe('the newest backups', () => {
+  const backups = (...all: HostState['backup'][]) =>
+    assess({ attic: { backup: all[0] }, cellar: { backup: all[1] }, shed: { backup: all[2] } })
+      .backups;
+
+  it('need a threshold of shares of one link', () => {
+    expect(backups(backupOf(2), backupOf(2), null)).toEqual({
+      state: 'current',
+      epoch: 2,
+      needed: ['shed'],
+    });
+    expect(backups(backupOf(2, 1), backupOf(1), null)).toMatchObject({
+      state: 'earlier',
+      epoch: 1,
+    });
+    expect(backups(backupOf(2), backupOf(1), backupOf(0))).toEqual({
+      state: 'insufficient',
+      needed: ['cellar', 'shed'],
+    });
+    expect(backups(backupOf(2), null, undefined).state).toBe('unknown');
+    expect(backups(null, null, undefined).state).toBe('none');
+  });
+
+  it('do not combine rival links, or count one host twice', () => {
+    const other = { ...backupOf(), links: [{ ...link(7), epoch: 2 }] };
+    expect(backups(backupOf(2, 2), other, null).state).toBe('insufficient');
+    expect(backups({ ...other, links: [link(1, 1)] }, null, null).state).toBe('insufficient');
+  });
+
+  it('are outdated by a rule change', () => {
+    const earlier = { ...backupOf(2), configHash: 'earlier' };
+    expect(backups(earlier, backupOf(2), { ...earlier, configHash: null }).needed).toEqual([
+      'attic',
+    ]);
+  });
+});
