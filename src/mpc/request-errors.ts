@@ -78,6 +78,14 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
 export const shareHint = (key: string): string =>
   `run \`bzzz key show ${key}\` to see the state of each share and the remedy`;
 
+/**
+ * The `rule` of a CONFLICT that arises only because another host was given the same command at the
+ * same time. The request then shares the other one's result.
+ */
+export const CONCURRENT = 'concurrent';
+/** Equal commands on different hosts count as simultaneous if they are this close together. */
+export const CONCURRENT_MS = 30_000;
+
 /** Hint for a key name that is already in use, on this host or another. */
 export const NAME_TAKEN_HINT = 'choose a different name; `bzzz key ls` lists the existing keys';
 

@@ -84,6 +84,8 @@ export async function confirmApproval(
   }
   const session = await currentSession(client, id);
   const { sessionId, approval, change } = session;
+  // Other operators were quicker, so nothing is left to confirm.
+  if (change?.state === 'done') return sessionId;
   const key = (approval ?? change)?.key ?? '';
   const loss = await approvePrompt(client, sessionId);
   if (yes === true && loss === undefined) return sessionId;

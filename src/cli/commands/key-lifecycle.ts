@@ -18,11 +18,28 @@ import { ALLOW, ruleList, warnAboutRules } from './key-options.ts';
 import { resharePrompt, retirePrompt } from './prompts.ts';
 import { whileRunning } from './signing/session-progress.ts';
 import { unconfirmedText, waitingText, whileAwaitingConsent } from './texts/key-changes.ts';
+import { lastChangeText } from './texts/key-notices.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';
 
 async function show(context: Context, client: ControlClient, key: KeyView): Promise<void> {
   const names = await memberNames(context, client);
   context.result(key, (k) => keyText(context, k, names));
+}
+
+/** Reports whether the holders have confirmed a rule change or retirement. */
+async function reportConfirmation(
+  context: Context,
+  client: ControlClient,
+  key: KeyView,
+): Promise<void> {
+  if (context.json || key.lastChange === undefined) return;
+  const { confirmed, waitingFor } = key.lastChange;
+  if (confirmed)
+    context.inform(
+      `the change is confirmed by ${waitingFor.length === 0 ? 'every holder' : 'a threshold of holders'}`,
+    );
+  const text = lastChangeText(key, await fetchNames(context, client));
+  if (text !== undefined) context.io.err.write(`warning: ${text}\n`);
 }
 
 async function change(
@@ -47,6 +64,7 @@ async function change(
   });
   if (key.unconfirmedBy !== undefined && !context.json)
     context.io.err.write(unconfirmedText(key.unconfirmedBy, await fetchNames(context, client)));
+  if (verb === 'rules') await reportConfirmation(context, client, key);
   await show(context, client, key);
 }
 
@@ -85,6 +103,7 @@ async function retire(
         `to cancel before they approve, run: bzzz key start ${name}\n`,
     );
   }
+  if (key.waitingFor === undefined) await reportConfirmation(context, client, key);
   await show(context, client, key);
 }
 

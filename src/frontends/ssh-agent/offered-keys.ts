@@ -102,6 +102,15 @@ function classOf(key: KeyView, server: string | undefined): (typeof ORDER)[numbe
 const ageOrder = ({ createdAt, keyId }: KeyView): string => `${createdAt ?? '~'} ${keyId}`;
 
 /**
+ * Drops a key whose holders have not proved their shares, if a proven key has the same public key.
+ * SSH identifies keys by their public key, which any two members can put in a fake key.
+ */
+export function withoutFakes(keys: readonly KeyView[]): readonly KeyView[] {
+  const proven = new Set(keys.flatMap((key) => (key.duplicate?.proven ? [key.publicKey] : [])));
+  return keys.filter(({ duplicate, publicKey }) => duplicate?.proven || !proven.has(publicKey));
+}
+
+/**
  * The keys that a daemon's agent offers.
  * @param self the peer id of this host. A key is offered only if this host may request signatures.
  */
@@ -121,7 +130,7 @@ export const offeredKeys = (
  * @param server the fingerprint of the server's host key, if the client has named it.
  */
 export function orderKeys(keys: readonly KeyView[], server?: string): readonly OfferedKey[] {
-  return keys
+  return withoutFakes(keys)
     .filter(({ suite, status }) => isSshSuite(suite) && !UNUSABLE.has(status))
     .map((key) => ({ key, formats: formatsOf(key), rank: ORDER.indexOf(classOf(key, server)) }))
     .filter(({ formats }) => formats.length > 0)

@@ -172,6 +172,22 @@ export const key = z.strictObject({
       waitingFor: z.array(peerId),
     })
     .optional(),
+  /**
+   * This host signed the result of a reshare that did not complete, and that can still take effect.
+   * `recipients` were dealt shares. The list is empty if an earlier release ran the reshare.
+   */
+  undecidedReshare: z.strictObject({ recipients: z.array(peerId) }).optional(),
+  /** How much of the space for rule changes is used. Absent below 75. */
+  historyPercent: count.optional(),
+  /** Present if another key has the same public key. */
+  duplicate: z
+    .strictObject({
+      /** The other key, or one of them. */
+      keyId: hex,
+      /** Whether a threshold of this key's holders have proved their shares. A fake key's cannot. */
+      proven: z.boolean(),
+    })
+    .optional(),
   /** The member that proposed the key. */
   creator: peerId.optional(),
   /** Absent if no holder has reported a different configuration. */

@@ -14,6 +14,7 @@
  */
 
 import type { ClusterId, KeyId } from '../../base/brands.ts';
+import { encode } from '../../base/codec.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Address, series } from '../../ucxl/address.ts';
@@ -22,7 +23,7 @@ import type { HeadKind, HeadOrder } from '../../ucxl/kinds.ts';
 import * as fixed from '../../ucxl/protocol-addresses.ts';
 import { sameHolders } from '../key-config.ts';
 import { dkgPeers } from '../proposal.ts';
-import type { DkgProposal, KeyInfo, ReshareProposal, SignedProposal } from '../types.ts';
+import type { DkgProposal, KeyConfig, KeyInfo, ReshareProposal, SignedProposal } from '../types.ts';
 import { openChain } from './chain.ts';
 import { type DecodedChange, decodeChange } from './consents.ts';
 import {
@@ -58,6 +59,15 @@ const POINT_BYTES = 36;
 const CONSENT_BYTES = 384;
 /** Space reserved in the record, so that a key can always be retired. */
 const RETIREMENT_RESERVE_BYTES = 512 + LIMITS.parties * CONSENT_BYTES;
+/** The space for everything but the retirement. */
+const USABLE_BYTES = LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES;
+/** Rule changes leave room for this many reshares, so that lost holders can still be replaced. */
+const RESERVED_RESHARES = 3;
+/** The last change is reserved for the retirement. */
+const MAX_RULE_CHANGES = MAX_CHANGES - RESERVED_RESHARES - 1;
+/** Estimated upper bounds for a reshare proposal: its fixed part, and each mention of a host. */
+const PROPOSAL_BYTES = 768;
+const HOST_BYTES = 96;
 
 /** The result of {@link verifyCertificate}. */
 export interface VerifiedCertificate {
@@ -133,40 +143,64 @@ export function checkReshareFits(
   { key, earlierEpochs, certificate, linkBytes }: CertifiedKey,
   { proposal, envelope }: SignedProposal<ReshareProposal>,
 ): void {
-  const { threshold, parties } = proposal;
-  const statement = STATEMENT_BYTES + POINT_BYTES * (threshold + parties.length);
-  const link = envelope.length + dkgPeers(proposal).length * statement;
+  const link = envelope.length + dkgPeers(proposal).length * statementBytes(proposal);
   const replacesLatest = canOmitLink(earlierEpochs.at(-1), key, proposal);
   const links = earlierEpochs.length + (replacesLatest ? 0 : 1);
-  // A change of holders is stored as well. It contains no more than the proposal, so the proposal's
-  // size is an upper bound.
-  const change = sameHolders(proposal, key) ? 0 : envelope.length + key.threshold * CONSENT_BYTES;
+  const change = sameHolders(proposal, key) ? 0 : reshareChangeBytes(key, envelope.length);
   const totalBytes = certificate.length + link + change - (replacesLatest ? linkBytes.length : 0);
-  if (links >= MAX_LINKS || totalBytes > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
+  if (links >= MAX_LINKS || totalBytes > USABLE_BYTES) {
     throw certificateFull(key);
   }
 }
 
+const statementBytes = ({ threshold, parties }: Pick<KeyConfig, 'threshold' | 'parties'>): number =>
+  STATEMENT_BYTES + POINT_BYTES * (threshold + parties.length);
+
+/** Apart from the signing rules, a change of holders contains no more than its proposal. */
+const reshareChangeBytes = ({ allow, threshold }: KeyConfig, proposalBytes: number): number =>
+  proposalBytes + (allow === undefined ? 0 : encode(allow).length) + threshold * CONSENT_BYTES;
+
 /**
- * Checks that the certificate will still fit after a change of rules, which adds no link.
+ * The size up to which rule changes may fill a certificate. The rest is reserved for a refresh and
+ * {@link RESERVED_RESHARES} reshares that each replace one holder. At most half is reserved, or a
+ * key with many holders could never change its rules.
+ */
+function ruleCapacity(config: KeyConfig): number {
+  const { threshold, parties, requesters } = config;
+  const participants = parties.length + 1;
+  const proposal = PROPOSAL_BYTES + HOST_BYTES * (participants + threshold + requesters.length);
+  const link = proposal + participants * statementBytes(config);
+  const reserve = link + RESERVED_RESHARES * (link + reshareChangeBytes(config, proposal));
+  return USABLE_BYTES - Math.min(reserve, USABLE_BYTES / 2);
+}
+
+type ChangedKey = Pick<CertifiedKey, 'key' | 'certificate'> & { readonly changeCount: number };
+
+/** The fraction of the space for rule changes that is used. Reshares can take it above 1. */
+export const historyUsage = ({ key, certificate, changeCount }: ChangedKey): number =>
+  changeCount === 0
+    ? 0
+    : Math.max(changeCount / MAX_RULE_CHANGES, certificate.length / ruleCapacity(key));
+
+/**
+ * Checks that a change will fit in the certificate. Only a change of holders may use the reserve
+ * for reshares, and {@link checkReshareFits} checks its link.
  * @throws TOO_LARGE.
  */
 export function checkRulesFit(
-  {
-    key,
-    certificate,
-    changeCount,
-  }: Pick<CertifiedKey, 'key' | 'certificate'> & { changeCount: number },
+  { key, certificate, changeCount }: ChangedKey,
   { body, terms: config }: DecodedChange,
 ): void {
   if (config === null) return;
   const totalBytes = certificate.length + body.length + key.threshold * CONSENT_BYTES;
-  if (
-    changeCount + 1 >= MAX_CHANGES ||
-    totalBytes > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES
-  ) {
-    throw certificateFull(key);
-  }
+  if (changeCount + 1 >= MAX_CHANGES || totalBytes > USABLE_BYTES) throw certificateFull(key);
+  if (!sameHolders(config, key)) return;
+  if (changeCount < MAX_RULE_CHANGES && totalBytes <= ruleCapacity(config)) return;
+  throw new BzzzError('TOO_LARGE', `key ${key.name} has no room for this rule change`, {
+    why: 'the remaining space in the key certificate is reserved for refreshing the key and replacing its holders',
+    hint: 'create a new key with these rules; this key keeps working under its current rules',
+    details: { keyId: key.keyId },
+  });
 }
 
 /**
@@ -180,7 +214,7 @@ export function checkResolutionFits(branch: KeyHistory, changes: readonly Decode
   const reshare = 2 * currentLink(branch).bytes.length + Math.max(...sizes);
   const totalBytes = sizes.reduce((sum, size) => sum + size, encodeParts(branch).length + reshare);
   const count = branch.changes.length + changes.length + 2;
-  if (count >= MAX_CHANGES || totalBytes > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
+  if (count >= MAX_CHANGES || totalBytes > USABLE_BYTES) {
     throw certificateFull(keyOf(branch));
   }
 }

@@ -76,6 +76,6 @@ export function encodeParts(parts: ParsedCertificate): Uint8Array {
 export const certificateFull = ({ keyId, name, epoch }: KeyInfo): BzzzError =>
   new BzzzError('TOO_LARGE', `key ${name} has reached the maximum number of changes`, {
     why: `the key certificate reached its size limit at epoch ${epoch}`,
-    hint: 'create a new key',
+    hint: 'create a new key and move to it; this key can still be used, repaired and retired',
     details: { keyId },
   });

@@ -116,7 +116,7 @@ export class Confirmations {
     if (state.changes.length === 0) return UNCHANGED;
     const cached = this.#cache.get(state);
     if (cached !== undefined) return cached;
-    const row = this.#deps.keyring.confirmations.get(keyId);
+    const row = this.#deps.keyring.confirmations.get(keyId) ?? [];
     const stored = openConfirmations(row, keyId, this.#clusterId);
     const changes = appliedChanges(state);
     const collected = { changes, confirmations: this.#select(keyId, changes, stored) };

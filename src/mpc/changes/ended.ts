@@ -17,6 +17,8 @@ const MAX_ENDED_CHANGES = 64;
 export interface EndedChange {
   readonly session: ChangeSession;
   readonly pending: PendingChange;
+  /** By the monotonic clock. */
+  readonly endedAtMs: number;
 }
 
 /** A bounded cache that evicts the oldest change first. */

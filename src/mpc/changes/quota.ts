@@ -6,13 +6,17 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { persistentHolders } from '../certificate/consents.ts';
 import type { KeyInfo } from '../types.ts';
 import type { PendingChange } from './pending-change.ts';
 
 /** Maximum number of open changes from one host: per key, and in total. */
 const MAX_PER_HOST_AND_KEY = 4;
 const MAX_PER_HOST = 64;
-/** Maximum number of open changes from all hosts together. */
+/**
+ * Maximum number of open changes from all hosts together. A holder's first change to a key is
+ * exempt, so that other members cannot block it.
+ */
 const MAX_TOTAL = 512;
 /**
  * A denied change counts against the quota until it is this old. Otherwise its initiator could free
@@ -25,7 +29,7 @@ const DENIED_MS = 600_000;
  * @throws BUSY.
  */
 export function checkChangeQuota(
-  { keyId, name }: Pick<KeyInfo, 'keyId' | 'name'>,
+  { keyId, name, parties }: Pick<KeyInfo, 'keyId' | 'name' | 'parties'>,
   initiator: PeerId,
   {
     open,
@@ -36,7 +40,9 @@ export function checkChangeQuota(
   const recentlyDenied = denied.filter(({ sinceMs }) => nowMs - sinceMs < DENIED_MS);
   const own = [...open, ...recentlyDenied].filter((pending) => pending.initiator === initiator);
   const same = own.filter(({ change }) => change.keyId === keyId).length;
-  if (same < MAX_PER_HOST_AND_KEY && own.length < MAX_PER_HOST && open.length < MAX_TOTAL) return;
+  const isReserved = same === 0 && persistentHolders({ parties }).includes(initiator);
+  const hasRoom = isReserved || open.length < MAX_TOTAL;
+  if (same < MAX_PER_HOST_AND_KEY && own.length < MAX_PER_HOST && hasRoom) return;
   const what =
     same >= MAX_PER_HOST_AND_KEY
       ? `${same} pending changes to key ${name} from the same host`

@@ -4,13 +4,18 @@
  * of holders have consented (manager.ts).
  * @module
  */
+
 import type { ChangeId } from '../../base/brands.ts';
 import type { RetireKeyRequest } from '../api/requests.ts';
 import { checkInUse } from '../certificate/retirement.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import type { StopReason } from '../keys/stopped-keys.ts';
 import type { SessionKind } from '../runtime/kind.ts';
+import { waitForEnd } from './change-rules.ts';
 import type { KeyServices } from './services.ts';
+
+/** How long `key retire` waits for an agreed retirement to be written to disk. */
+const APPLY_MS = 5_000;
 
 /**
  * Disables a key on this host. The other holders can still sign.
@@ -77,8 +82,10 @@ export async function retireKey(
 ): Promise<void> {
   const entry = services.deps.keyring.get(name);
   if (entry.retirement === undefined) {
-    await services.changes.propose(entry, null);
+    const id = await services.changes.propose(entry, null);
     await stopKey(entry, 'retired', services, kinds);
+    if (services.changes.find(id)?.change.state === 'agreed')
+      await waitForEnd(id, APPLY_MS, new AbortController().signal, services);
   }
   const { keyId } = entry.key;
   if (wipe) {

@@ -8,7 +8,8 @@
  * | `o/<id>/<sid>` | a former state, which describes a retained share                      |
  * | `c/`, `d/<id>` | the key's certificate, for earlier releases; `d/` if it has version 3 |
  * | `f/<id>`       | a key or key creator that the operator blocked with `key forget`      |
- * | `k/<key id>`   | the confirmations of the key's changes (confirmation-rows.ts)         |
+ * | `k/<key id>`   | the confirmations of the key's changes (key-table.ts)                 |
+ * | `u/<key id>`   | the hosts that received shares in unfinished reshares (key-table.ts)  |
  * | `restored`     | set by a restore; the next startup marks the held keys and clears it  |
  *
  * A certificate row becomes the key's state only if there is no state row. Otherwise the

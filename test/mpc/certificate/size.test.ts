@@ -40,7 +40,10 @@ function fill(
     try {
       check(held, net);
     } catch (error) {
-      expect(error).toMatchObject({ code: 'TOO_LARGE', hint: 'create a new key' });
+      expect(error).toMatchObject({
+        code: 'TOO_LARGE',
+        hint: expect.stringContaining('create a new key'),
+      });
       return { held, count };
     }
     // `next` throws if `check` allowed a reshare that makes the certificate too large.

@@ -138,10 +138,8 @@ describe('a refresh', () => {
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     await makeKey(a, 2, nodes);
     await all(nodes, 'active 0');
-    const both = await Promise.allSettled([change(a), change(b), change(c)]);
-    const done = both.filter(({ status }) => status === 'fulfilled');
-    // The refreshes may all refuse each other, but they never produce two rival epochs.
-    expect(done.length).toBeLessThan(3);
+    // The refreshes refuse each other and retry, but they never produce two rival epochs.
+    await Promise.all([change(a), change(b), change(c)]);
     await until('rest', () => nodes.every(({ party }) => party.runningSessions === 0), 20_000);
     const epoch = Math.max(...nodes.map(({ party }) => party.key('release').epoch));
     await all(nodes, `active ${epoch}`);

@@ -107,12 +107,11 @@ describe('a hostile takeover', () => {
     );
     const [a, b, c, x, y] = nodes as [TestNode, TestNode, TestNode, TestNode, TestNode];
     const entry = x.deps.keyring.get('release');
-    const without = { excludedDealers: new Set<never>(), offline: new Set<never>() };
     const request = { key: 'release', threshold: 2, participants: idsOf([x, y]) };
     const { signed } = planChange(
       request,
       entry,
-      without,
+      {},
       { settings: testSettings({ sessionTimeout: 9_000 }), boot: 1 },
       x.deps,
     );

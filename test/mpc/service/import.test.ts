@@ -27,7 +27,7 @@ import { frostSuiteOf } from '../../../src/mpc/suites/index.ts';
 import type { FrostSuiteName, KeygenProposal } from '../../../src/mpc/types.ts';
 import { testClock, testRandom } from '../../support/world.ts';
 import { makeKey } from '../suites/keys.ts';
-import { clusterId, forever, TestCluster, until } from './cluster.ts';
+import { clusterId, forever, restoreDisk, TestCluster, until } from './cluster.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {
@@ -399,4 +399,31 @@ describe('an imported key', () => {
       details: { rule: 'import' },
     });
   });
+});
+
+it('an import that reappears after a rollback of the disks is reported as a duplicate', async () => {
+  await cluster.stop();
+  cluster = await TestCluster.start(3);
+  const { bring: importShare } = externalKey('first', 'ed25519');
+  const disks = cluster.nodes.map(({ disk }) => new Map(disk));
+  for (const index of [0, 1, 2]) await importShare(index);
+  await until('everywhere', () =>
+    cluster.nodes.every(({ deps }) => deps.keyring.byName('first').length > 0),
+  );
+  const { certificate, key } = cluster.node(1).deps.keyring.get('first');
+  await cluster.stop();
+  for (const [i, node] of cluster.nodes.entries()) {
+    restoreDisk(node, disks[i]!);
+    await cluster.boot(node);
+  }
+  for (const index of [0, 1, 2]) await importShare(index, { name: 'second' });
+  const { party, deps } = cluster.node(1);
+  expect(party.historyWarnings()).toEqual([]);
+  await deps.keyring.add(certificate);
+  expect(party.key('second').duplicate?.keyId).toBe(key.keyId);
+  expect(party.historyWarnings()).toEqual([
+    expect.stringContaining('public key of imported key first'),
+  ]);
+  await party.retireKey({ key: 'first' });
+  await until('the warning is gone', () => party.historyWarnings().length === 0);
 });

@@ -228,7 +228,7 @@ describe('a holder that withholds its statement', () => {
     const { signed, body } = planChange(
       { key, timeoutMs: 60_000 },
       entryAt(faulty),
-      { excludedDealers: new Set(), offline: new Set() },
+      {},
       { settings: testSettings(), boot: 1 },
       faulty.deps,
     );

@@ -13,6 +13,7 @@ import { toBase64 } from '../../../base/base64.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { withoutFakes } from '../../../frontends/ssh-agent/offered-keys.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { readSshKey, sshSignatureText } from '../../../mpc/formats/files/ssh.ts';
 import { encodeSshSig } from '../../../mpc/formats/ssh-sig.ts';
@@ -79,7 +80,7 @@ async function findClusterKey(
     const key = readSshKey(await readFile(file, 'utf8'));
     if (typeof key !== 'object') return undefined;
     const wanted = toHex(key.publicKey);
-    const keys = await client.invoke('GET /v1/keys');
+    const keys = withoutFakes(await client.invoke('GET /v1/keys'));
     return keys.find(({ suite, publicKey }) => isSshSuite(suite) && publicKey === wanted);
   } catch (thrown) {
     // Leave file errors for ssh-keygen to report.

@@ -14,6 +14,7 @@ import type { Context } from '../../terminal/context.ts';
 import { membersToShow, type NameLookup, nameLookup } from '../../terminal/host-names.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { conflictsText } from './key-conflicts.ts';
+import { noticeRows } from './key-notices.ts';
 
 export const limitRows = ({
   limits,
@@ -133,6 +134,7 @@ export const keyText = (
     // An older daemon that is still running after an upgrade does not report this.
     ...(k.validity === undefined ? [] : [['shares', k.validity] as const]),
     ...(k.changes ?? []).map(({ sessionId }) => ['pending', changeHint(sessionId)] as const),
+    ...noticeRows(k, nameLookup([...names.values()], context.full)),
     ['purpose', k.purpose],
     ['policy', k.policy],
     ...limitRows(k),

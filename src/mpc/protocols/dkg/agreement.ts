@@ -42,7 +42,7 @@ export class Agreement {
   }
 
   /** @throws CONFLICT; REFUSED_BY_POLICY for a retired key; the errors of comparing with a peer. */
-  async require(): Promise<void> {
+  async require(signed: SignedProposal<ReshareProposal>): Promise<void> {
     const { deps, changes } = this.#context;
     const proposal = this.#proposal;
     const agreed = await this.#early;
@@ -53,7 +53,7 @@ export class Agreement {
       throw changedDuringReshare(entry.key);
     checkInUse(entry, { isStopped: () => false });
     if (isRefresh(proposal, entry.key)) return checkNotOvertaking(entry, proposal);
-    if (changes.agreed(entry, proposal, true)) return deps.keyring.recordReshare(entry);
+    if (changes.agreed(entry, proposal, true)) return deps.keyring.recordReshare(entry, signed);
     throw changedDuringReshare(entry.key);
   }
 

@@ -13,6 +13,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import { dkgPeers } from '../../proposal.ts';
+import { CONCURRENT } from '../../request-errors.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeyInfo, ReshareProposal, SignedProposal } from '../../types.ts';
@@ -41,7 +42,7 @@ export class ReshareSession extends DkgSession<ReshareProposal> {
     super(context, signed, body, {
       epoch: signed.proposal.keyEpoch + 1,
       dealing: (deps) => reshareDealing(signed, old, deps),
-      beforeAttesting: () => agreement.require(),
+      beforeAttesting: () => agreement.require(signed),
       certified: (certificate, key) => storeCertificate(context, signed, certificate, key),
     });
     this.#old = old;
@@ -178,7 +179,7 @@ export function requireUnlocked(
     if (overrides && (other.ended || isRetry || isByOutsider || isRefresh(proposal, key))) continue;
     throw new BzzzError('CONFLICT', `the key is already being changed in session ${other.sid}`, {
       hint: `wait for that session to finish; \`bzzz session show ${other.sid}\` lists the hosts it is waiting for`,
-      details: { sessionId: other.sid },
+      details: { sessionId: other.sid, ...(!other.ended && { rule: CONCURRENT }) },
     });
   }
 }

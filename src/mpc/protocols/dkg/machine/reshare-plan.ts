@@ -22,15 +22,14 @@ export type ResharePlan = Pick<
  * Plans a key's next epoch.
  * @param target the threshold and parties of the new epoch.
  * @param present reports whether a holder can take part now.
- * @param excluded holders that must not deal, because they violated the protocol in an earlier
- * attempt.
+ * @param rank returns the holders that may deal, best first.
  * @throws INSUFFICIENT_PARTIES if too few holders can deal; INVALID_THRESHOLD.
  */
 export function planReshare(
   key: KeyInfo,
   target: { readonly threshold: number; readonly parties: readonly Party[] },
   present: (peer: PeerId) => boolean,
-  excluded: ReadonlySet<PeerId> = new Set(),
+  rank: (holders: readonly PeerId[]) => readonly PeerId[] = (holders) => holders,
   isMember: (peer: PeerId) => boolean = () => true,
 ): ResharePlan {
   const { threshold, parties } = target;
@@ -45,7 +44,7 @@ export function planReshare(
   const leaving = holders.filter((peer) => !next.has(peer));
   const witnesses = leaving.filter(present);
   const removed = leaving.filter((peer) => !present(peer));
-  const eligible = holders.filter((peer) => present(peer) && !excluded.has(peer));
+  const eligible = rank(holders.filter(present));
   if (eligible.length < key.threshold) {
     throw tooFewHolders(
       `only ${eligible.length} of ${key.threshold} required holders are available`,
@@ -58,7 +57,7 @@ export function planReshare(
       },
     );
   }
-  const dealers = eligible.slice(0, key.threshold);
+  const dealers = eligible.slice(0, key.threshold).sort(compareText);
   const requesters = nextRequesters(key, parties);
   return { threshold, parties, dealers, witnesses, removed, requesters };
 }

@@ -124,12 +124,22 @@ describe('the rules for refresh and reshare', () => {
   it('never choose a dealer that was proven faulty', () => {
     const target = { threshold: 2, parties: participants(peers) };
     const [first, second] = planReshare(made, target, () => true).dealers as [PeerId, PeerId];
-    const { dealers } = planReshare(made, target, () => true, new Set([first]));
+    const { dealers } = planReshare(
+      made,
+      target,
+      () => true,
+      (all) => all.filter((peer) => peer !== first),
+    );
     expect(dealers).toContain(second);
     expect(dealers).not.toContain(first);
-    expect(() => planReshare(made, target, () => true, new Set([a, b, c, d]))).toThrow(
-      /required holders are available/,
-    );
+    expect(() =>
+      planReshare(
+        made,
+        target,
+        () => true,
+        (all) => all.slice(0, 1),
+      ),
+    ).toThrow(/required holders are available/);
     expect(() => planReshare(made, { ...target, threshold: 6 }, () => true)).toThrow(/threshold 6/);
   });
 });

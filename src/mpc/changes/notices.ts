@@ -1,0 +1,86 @@
+/**
+ * Finds what an operator should know about the history of a key: an unconfirmed change, an
+ * undecided reshare, a certificate that is filling up, or another key with the same public key.
+ * @module
+ */
+import type { KeyView } from '../api/responses.ts';
+import { historyUsage } from '../certificate/certificate.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
+import { isTerminal } from '../sessions/fold.ts';
+import type { KeyServices } from './services.ts';
+
+type NoticeServices = Pick<KeyServices, 'deps' | 'states' | 'redundancy'>;
+type Notices = Pick<KeyView, 'lastChange' | 'undecidedReshare' | 'historyPercent' | 'duplicate'>;
+
+const WARNING_PERCENT = 75;
+
+/** Returns the notices as fields of the key's view. */
+export function noticesOf(entry: KeyEntry, services: NoticeServices): Notices {
+  const lastChange = services.states.confirmations.view(entry);
+  if (entry.retirement !== undefined) return { ...(lastChange && { lastChange }) };
+  const undecidedReshare = undecidedReshareOf(entry, services);
+  const historyPercent = percentOf(entry);
+  const other = services.deps.keyring.duplicateOf(entry);
+  return {
+    ...(lastChange && { lastChange }),
+    ...(undecidedReshare && { undecidedReshare }),
+    ...(historyPercent >= WARNING_PERCENT && { historyPercent }),
+    ...(other && { duplicate: { keyId: other.key.keyId, proven: isProven(entry, services) } }),
+  };
+}
+
+/** The keys of a list that can have a warning. Cached, because the status is polled. */
+const NOTABLE = new WeakMap<readonly KeyEntry[], readonly KeyEntry[]>();
+
+/** For each warning of `bzzz status`, the text before "key NAME" and the keys that it concerns. */
+export function keysWithNotices(
+  services: NoticeServices,
+): readonly (readonly [string, readonly KeyEntry[]])[] {
+  const { keyring } = services.deps;
+  const all = keyring.list();
+  const notable =
+    NOTABLE.get(all) ??
+    all.filter(
+      (entry) =>
+        entry.retirement === undefined &&
+        (entry.reshareEpoch !== null || entry.key.imported || percentOf(entry) >= WARNING_PERCENT),
+    );
+  NOTABLE.set(all, notable);
+  return [
+    [
+      'a failed reshare can still take effect for',
+      notable.filter((entry) => undecidedReshareOf(entry, services)),
+    ],
+    [
+      `at least ${WARNING_PERCENT}% of the space for changes is used in`,
+      notable.filter((entry) => percentOf(entry) >= WARNING_PERCENT),
+    ],
+    // Only an import can give two keys the same private key. Any other duplicate is a fake.
+    [
+      'another key has the public key of imported',
+      notable.filter((entry) => entry.key.imported && keyring.duplicateOf(entry)),
+    ],
+  ];
+}
+
+const percentOf = (entry: KeyEntry): number => Math.min(100, Math.floor(100 * historyUsage(entry)));
+
+function undecidedReshareOf(
+  { key, reshareEpoch }: KeyEntry,
+  { deps: { keyring, sessions } }: NoticeServices,
+): Notices['undecidedReshare'] {
+  if (reshareEpoch === null) return undefined;
+  const attempt = keyring.reshares.get(key.keyId);
+  const session = attempt && sessions.get(attempt.sid);
+  if (session !== undefined && !isTerminal(session.view.state)) return undefined;
+  return { recipients: attempt?.recipients ?? [] };
+}
+
+/**
+ * Whether the key's holders really share its private key. Anyone can write a certificate for a
+ * public key, and can even know all shares but one of a threshold.
+ */
+function isProven({ key }: KeyEntry, { redundancy }: NoticeServices): boolean {
+  const verified = redundancy.of(key.keyId).holders.filter(({ share }) => share === 'verified');
+  return verified.length >= key.threshold;
+}
