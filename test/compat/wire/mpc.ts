@@ -6,6 +6,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { openEnvelope } from '../../../src/base/envelope.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
+import { openConfirmations, signConfirmation } from '../../../src/mpc/certificate/confirmation.ts';
 import {
   createChange,
   decodeChange,
@@ -746,6 +747,11 @@ export const payloads: Record<string, Samples> = {
       { by: self, change: changeId, timeMs },
       () => signConsent(changeId, timeMs, clusterId, ada).envelope,
       (envelope) => openConsent(envelope, clusterId),
+    ),
+    confirmation: sample(
+      { by: self, configHash: 'ab'.repeat(32) },
+      ({ configHash }) => signConfirmation(keyId, configHash, clusterId, ada).envelope,
+      (envelope) => openConfirmations([envelope], keyId, clusterId)[0],
     ),
     denial: sample(
       { change: changeId, timeMs, reason: 'not now' },
