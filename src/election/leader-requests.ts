@@ -12,7 +12,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { pause } from '../base/pause.ts';
 import type { Direct, Env } from '../base/ports.ts';
-import type { Chain } from '../roster/chain.ts';
+import { epochOfChange, isShareable } from '../roster/chain.ts';
 import type { Change } from '../roster/entry.ts';
 import { majority } from '../roster/entry.ts';
 import type { RosterService } from '../roster/service.ts';
@@ -72,6 +72,7 @@ export class LeaderRequests {
     const epoch = await retryUntilDone(
       {
         timeoutMs: changeTimeoutMs,
+        isShareable: isShareable(roster.chain, change),
         attempt: (leader, leftMs) => this.#attempt(leader, change, invitationId, leftMs),
         findResult: async (leader) => {
           // The leader may have refused because the change is already applied. Fetch the leader's
@@ -331,22 +332,4 @@ function quorumLossError(
     why: `offline voters: ${disconnected.join(', ')}`,
     hint: `start the offline voters, or first run \`bzzz roster demote ${first}\``,
   });
-}
-
-/** Returns the epoch of the entry that applied this change, or undefined if it is not in effect. */
-function epochOfChange({ view, links }: Chain, change: Change): Epoch | undefined {
-  if (change.kind === 'recover') return undefined;
-  const member = view.members.get(change.peer);
-  const isApplied = {
-    admit: () => member !== undefined && change.kind === 'admit' && member.role === change.role,
-    remove: () => member === undefined,
-    promote: () => member?.voter === true,
-    demote: () => member?.voter === false,
-  };
-  if (!isApplied[change.kind]()) return undefined;
-  const link = links.findLast(({ entry: { body } }) => {
-    if (body.change.kind === 'recover') return false;
-    return body.change.kind === change.kind && body.change.peer === change.peer;
-  });
-  return link?.entry.body.epoch;
 }

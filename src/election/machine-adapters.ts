@@ -10,6 +10,7 @@ import type { TagSupport } from '../base/tags.ts';
 import type { Chain } from '../roster/chain.ts';
 import { assembleEntry, hashBody, openSignature, signBody } from '../roster/entry.ts';
 import { checkChange } from '../roster/membership.ts';
+import { storedChain } from '../roster/rollback.ts';
 import type { ElectionCrypto, RestSupport, RosterFacts } from './machine/types.ts';
 import { openVote, signVote } from './machine/vote.ts';
 
@@ -30,13 +31,15 @@ export function rosterFacts(chain: () => Chain): () => RosterFacts {
   };
 }
 
-function factsOf({ genesis, membership, view }: Chain): RosterFacts {
+function factsOf(chain: Chain): RosterFacts {
+  const { genesis, membership, view } = chain;
   return {
     epoch: view.epoch,
     term: view.term,
     head: view.head,
     voters: view.voters,
-    members: membership.members,
+    branch: storedChain(chain).rollback?.serial ?? 0,
+    members: view.members,
     check: (change, invitationId) => checkChange(membership, genesis.policy, change, invitationId),
   };
 }

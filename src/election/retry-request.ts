@@ -12,6 +12,7 @@
  * | LEADERSHIP_LOST, TIMEOUT, PEER_UNREACHABLE,    | retry, and remember that the change may   |
  * | INTERRUPTED, DRAINING                          | already have been applied                 |
  * | a refusal after such an ambiguous error        | succeed if the roster has the change      |
+ * | a refusal of a shareable change                | succeed if the roster has the change      |
  * | any other refusal                              | throw it                                  |
  * @module
  */
@@ -44,11 +45,13 @@ export interface RetryDeps {
 export interface RetriedRequest {
   /** Timeout for all attempts together, in ms. */
   readonly timeoutMs: number;
+  /** Whether the request also succeeds if a simultaneous request made the same change. */
+  readonly isShareable?: boolean;
   /** Sends the request to a leader. `leftMs` is the remaining time. */
   readonly attempt: (leader: Leadership, leftMs: number) => Promise<Epoch>;
   /**
    * Returns the epoch at which the change was applied, if any. Called only after an ambiguous
-   * error.
+   * error, or the refusal of a shareable change.
    */
   readonly findResult: (leader: Leadership | undefined) => Promise<Epoch | undefined>;
 }
@@ -82,7 +85,8 @@ export async function retryUntilDone(request: RetriedRequest, deps: RetryDeps): 
       last = toBzzzError(thrown);
       const ambiguous = AMBIGUOUS.has(last.code);
       if (!ambiguous && !NOT_APPLIED.has(last.code)) {
-        const epoch = maybeApplied ? await request.findResult(leader) : undefined;
+        const mayExist = maybeApplied || request.isShareable;
+        const epoch = mayExist ? await request.findResult(leader) : undefined;
         if (epoch !== undefined) return epoch;
         throw last;
       }

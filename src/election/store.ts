@@ -11,7 +11,7 @@ import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { RESTORE_OR_JOIN } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { KeyValue } from '../base/ports.ts';
+import type { KeyValue, KeyValueOp } from '../base/ports.ts';
 import { isImpossibleTerm } from './machine/rules.ts';
 import type { HardState } from './machine/types.ts';
 import { acceptedSchema } from './wire.ts';
@@ -23,6 +23,8 @@ const KEY = 'hard';
  * field in the main record.
  */
 const AHEAD = 'ahead';
+/** The key of `HardState.branch`, which is separate for the same reason. */
+const BRANCH = 'branch';
 const VERSION = 1;
 
 const versionSchema = z.looseObject({ v: z.int().min(1) });
@@ -53,10 +55,12 @@ export async function loadHardState(store: KeyValue): Promise<HardState> {
       );
     }
     const { term, votedFor, accepted } = decode('election state', schema, bytes, LIMITS.noteBytes);
+    const row = await store.get(BRANCH);
+    const branch = row && { branch: decode('election state', field.uint, row, LIMITS.noteBytes) };
     const ahead = await store.get(AHEAD);
-    if (ahead === undefined) return { term, votedFor, accepted };
+    if (ahead === undefined) return { term, votedFor, accepted, ...branch };
     const { epoch } = decode('election state', aheadSchema, ahead, LIMITS.noteBytes);
-    return { term, votedFor, accepted, ahead: epoch };
+    return { term, votedFor, accepted, ahead: epoch, ...branch };
   } catch (thrown) {
     const error = toBzzzError(thrown);
     if (error.code === 'SCHEMA_TOO_NEW') throw error;
@@ -106,9 +110,17 @@ export function withoutImpossibleTerm(
  * @throws DISK_FAILED.
  */
 export async function saveHardState(store: KeyValue, hard: HardState): Promise<void> {
-  const { term, votedFor, accepted, ahead } = hard;
+  const { term, votedFor, accepted, ahead, branch } = hard;
   // The election is blocked until this write completes, so do not wait for other writes.
   const options = { sync: true, immediate: true };
   if (ahead !== undefined) await store.put(AHEAD, encode({ v: VERSION, epoch: ahead }), options);
-  await store.put(KEY, encode({ v: VERSION, term, votedFor, accepted }), options);
+  const value = encode({ v: VERSION, term, votedFor, accepted });
+  if (branch === undefined) return store.put(KEY, value, options);
+  const ops: KeyValueOp[] = [
+    { type: 'put', key: KEY, value },
+    { type: 'put', key: BRANCH, value: encode(branch) },
+  ];
+  // The stored epoch may belong to an undone branch.
+  if (ahead === undefined) ops.push({ type: 'del', key: AHEAD });
+  await store.batch(ops, options);
 }

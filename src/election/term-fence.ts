@@ -63,8 +63,8 @@ export class TermFence {
   }
 
   /**
-   * Lowers the fence to `term`. This happens only on a non-voter that was stuck in a higher term
-   * without a leader, and has returned to the term of the real leader.
+   * Lowers the fence to `term`. This happens after a roster rollback, and on a non-voter that was
+   * stuck in a higher term without a leader and has returned to the term of the real leader.
    */
   async lower(term: Term): Promise<void> {
     await this.#store.put(KEY, encode({ v: 1, term }), { sync: true });

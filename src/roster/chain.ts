@@ -28,7 +28,7 @@ import { equalBytes, toHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { SETTLE_FORK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
-import { type Entry, type EntryBody, verifyCertified } from './entry.ts';
+import { type Change, type Entry, type EntryBody, verifyCertified } from './entry.ts';
 import { applyExclusions, type Exclusions } from './exclusions.ts';
 import type { Genesis } from './genesis.ts';
 import {
@@ -134,6 +134,31 @@ export function removalOf(chain: Chain, peer: PeerId): Entry | undefined {
   const epoch = chain.membership.removed.get(peer);
   return epoch === undefined ? undefined : chain.links[epoch - 1]?.entry;
 }
+
+/** Returns the epoch of the entry that applied this change, or undefined if it is not in effect. */
+export function epochOfChange({ membership, links }: Chain, change: Change): Epoch | undefined {
+  if (change.kind === 'recover') return undefined;
+  const member = membership.members.get(change.peer);
+  const isApplied = {
+    admit: () => member !== undefined && change.kind === 'admit' && member.role === change.role,
+    remove: () => member === undefined,
+    promote: () => member?.voter === true,
+    demote: () => member?.voter === false,
+  };
+  if (!isApplied[change.kind]()) return undefined;
+  const link = links.findLast(({ entry: { body } }) => {
+    if (body.change.kind === 'recover') return false;
+    return body.change.kind === change.kind && body.change.peer === change.peer;
+  });
+  return link?.entry.body.epoch;
+}
+
+/**
+ * Whether a request for `change` succeeds if a simultaneous request makes the same change first. An
+ * admission does not, since it may have used another invitation.
+ */
+export const isShareable = (chain: Chain, change: Change): boolean =>
+  change.kind !== 'admit' && epochOfChange(chain, change) === undefined;
 
 /** Generous estimates of the CBOR overhead per frame and per entry. */
 const FRAME_OVERHEAD_BYTES = 1_024;

@@ -184,6 +184,20 @@ export class InvitationStore {
   }
 
   /**
+   * Revokes every invitation, before a rollback. The undone entries may be the only record that one
+   * was used, and this host may not even have them. The caller must hold the roster's write lock.
+   */
+  async revokeAll(): Promise<void> {
+    const all = await this.#all();
+    await this.#save(
+      all.map(({ id, role, noVoter, expiresAt }) => [
+        id,
+        { v: 1, role, noVoter, expiresAt, revoked: true },
+      ]),
+    );
+  }
+
+  /**
    * Runs `work`, the admission of a host with the invitation `id`, and tracks it so that
    * {@link revoke} can wait for it.
    * @param work receives the invitation's status.

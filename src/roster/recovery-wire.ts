@@ -21,6 +21,8 @@ const requestSchema = wireObject({
   v: z.literal(1),
   voters: z.array(rosterField.peerId).min(1).max(LIMITS.parties).readonly(),
   prev,
+  /** The hosts that a rollback excludes. */
+  without: z.array(field.peerId).max(LIMITS.rosterMembers).readonly().exactOptional(),
   signatures,
 });
 const responseSchema = wireObject({ v: z.literal(1), signatures });

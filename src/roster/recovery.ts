@@ -13,11 +13,15 @@
 import type { Epoch, PeerId } from '../base/brands.ts';
 import { equalBytes, toHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
+import { pause } from '../base/pause.ts';
 import type { Cancel, Direct, Env, Signer } from '../base/ports.ts';
 import { type Chain, hashAt } from './chain.ts';
 import { assembleEntry, type EntryBody, majority, openSignature, signBody } from './entry.ts';
+import { ExclusionRecorder } from './exclusion-recorder.ts';
+import { recoverCommand } from './recover-command.ts';
 import { type Consent, isConsented, recoveryBody } from './recovery-rules.ts';
 import { recoverRpc } from './recovery-wire.ts';
+import type { RollbackRequest } from './rollback.ts';
 import type { RosterService } from './service.ts';
 
 export interface RecoveryDeps extends Pick<Env, 'clock' | 'log'> {
@@ -50,10 +54,14 @@ export interface RecoveryResult extends RecoveryState {
 const RETRY_MS = 2_000;
 /** Timeout for one request to a new voter. */
 const REQUEST_TIMEOUT_MS = 3_000;
+/** A removed host has no connections. After a rollback, it waits this long for the new voters. */
+const RECONNECT_MS = 3_000;
+const RECONNECT_POLL_MS = 50;
 
 export class RecoveryService {
   readonly name = 'roster-recovery';
   readonly #deps: RecoveryDeps;
+  readonly #exclusions: ExclusionRecorder;
   /** Signatures by signer, for the recovery that `#signaturesKey` identifies. */
   #signatures = new Map<PeerId, Uint8Array>();
   #signaturesKey = '';
@@ -65,8 +73,9 @@ export class RecoveryService {
 
   constructor(deps: RecoveryDeps) {
     this.#deps = deps;
-    recoverRpc.handle(deps.direct, async (from, { voters, prev, signatures }) => {
-      return { v: 1 as const, signatures: await this.#serve(from, { voters, prev }, signatures) };
+    this.#exclusions = new ExclusionRecorder(deps.roster, deps);
+    recoverRpc.handle(deps.direct, async (from, { signatures, ...request }) => {
+      return { v: 1 as const, signatures: await this.#serve(from, request, signatures) };
     });
   }
 
@@ -75,6 +84,7 @@ export class RecoveryService {
     this.#unsubscribe = this.#deps.direct.onPeer((_, live) => {
       if (live) this.#resume();
     });
+    this.#exclusions.start();
     this.#resume();
   }
 
@@ -82,6 +92,7 @@ export class RecoveryService {
     this.#stopped = true;
     this.#unsubscribe?.();
     this.#timer?.();
+    await this.#exclusions.stop();
     await this.#round;
   }
 
@@ -97,8 +108,9 @@ export class RecoveryService {
     const needless = this.#hasQuorum();
     const wanted = recoveryBody(view, 0, voters).change.voters;
     // These members are already the voters, for example because the command was repeated. Another
-    // recovery would only split the cluster.
-    if (wanted.join() === view.voters.join()) {
+    // recovery would only split the cluster. But the other hosts' rollback may have kept the voters.
+    const isOffered = String(roster.refusedRecovery?.details.voters) === wanted.join();
+    if (wanted.join() === view.voters.join() && !isOffered) {
       return { state: 'done', voters: wanted, epoch: view.epoch, waitingFor: [], needless: false };
     }
     const fields = { epoch: view.epoch, oldVoters: view.voters, newVoters: wanted, reason };
@@ -119,6 +131,25 @@ export class RecoveryService {
       why: `the roster is now at epoch ${roster.view.epoch}`,
       hint: 'check `bzzz roster`, and run the recovery again if it is still needed',
     });
+  }
+
+  /**
+   * Like {@link recover}, but first undoes entries with `RosterService.rollBack`.
+   * @returns the new voters that have yet to sign, or undefined if the recovery is complete.
+   */
+  async rollBack(
+    request: RollbackRequest,
+    prepare: () => Promise<void>,
+  ): Promise<readonly PeerId[] | undefined> {
+    const { roster, direct, clock } = this.#deps;
+    await roster.rollBack(request, prepare);
+    const deadline = clock.now() + RECONNECT_MS;
+    const isAway = (peer: PeerId): boolean => !direct.connected().includes(peer);
+    while (this.pending()?.waitingFor.some(isAway) && clock.now() < deadline) {
+      await pause(clock, RECONNECT_POLL_MS);
+    }
+    await this.#collect();
+    return this.pending()?.waitingFor;
   }
 
   /** Returns the recovery that is waiting for other hosts, if any. */
@@ -145,6 +176,7 @@ export class RecoveryService {
     this.#round = this.#rounds().finally(() => {
       this.#round = undefined;
       if (this.#stopped || this.#deps.roster.consent === undefined) return;
+      this.#timer?.();
       this.#timer = this.#deps.clock.after(RETRY_MS, () => this.#resume());
     });
     return this.#round;
@@ -177,7 +209,10 @@ export class RecoveryService {
     const { direct, log } = this.#deps;
     try {
       const signatures = [...this.#signaturesFor(consent).values()];
-      const request = { v: 1, voters: consent.voters, prev: consent.prev, signatures } as const;
+      const { voters, prev, without = [] } = consent;
+      // Release 0.3 cannot block hosts, so `must` makes it refuse.
+      const exclusions = without.length === 0 ? {} : { without, must: ['without'] };
+      const request = { v: 1, voters, prev, signatures, ...exclusions } as const;
       const response = await recoverRpc.call(direct, voter, request, REQUEST_TIMEOUT_MS);
       this.#addSignatures(consent, response.signatures);
     } catch (thrown) {
@@ -205,7 +240,7 @@ export class RecoveryService {
   /** Returns the signatures collected for a consent, including this node's if it is a new voter. */
   #signaturesFor(consent: Consent): ReadonlyMap<PeerId, Uint8Array> {
     const { roster, signer } = this.#deps;
-    const key = `${toHex(consent.prev)} ${consent.voters.join()}`;
+    const key = `${toHex(consent.prev)} ${argumentsOf(consent)}`;
     if (this.#signaturesKey !== key) {
       this.#signaturesKey = key;
       this.#signatures = new Map();
@@ -251,9 +286,10 @@ export class RecoveryService {
         hint: 'if this persists, compare the output of `bzzz roster` on both hosts',
       });
     }
-    if (consent === undefined || consent.voters.join() !== request.voters.join()) {
-      const voterList = request.voters.join(',');
-      const hint = `to accept the recovery, run \`bzzz roster recover --voters ${voterList}\` on this host`;
+    if (consent === undefined || argumentsOf(consent) !== argumentsOf(request)) {
+      const fromEpoch = (request.without ?? consent?.without) && view.epoch;
+      const command = recoverCommand({ ...request, fromEpoch });
+      const hint = `to accept the recovery, run \`${command}\` on this host`;
       log.warn(
         { from, voters: request.voters, hint },
         'another host requested a recovery that has not been confirmed on this host',
@@ -262,8 +298,8 @@ export class RecoveryService {
         why:
           consent === undefined
             ? 'no recovery has been confirmed on that host'
-            : `that host confirmed a different set of voters: ${consent.voters}`,
-        hint: `run \`bzzz roster recover --voters ${voterList}\` on that host`,
+            : `that host confirmed a different set of voters: ${argumentsOf(consent)}`,
+        hint: `run \`${command}\` on that host`,
       });
     }
     this.#addSignatures(consent, signatures);
@@ -286,6 +322,10 @@ export class RecoveryService {
     return voters.filter((voter) => live.has(voter)).length >= majority(voters.length);
   }
 }
+
+/** The arguments on which the operators must agree, besides the head. */
+const argumentsOf = ({ voters, without = [] }: Consent): string =>
+  without.length === 0 ? voters.join() : `${voters.join()} without ${without.join()}`;
 
 /**
  * Returns the body of the recovery entry that `consent` describes, as the next entry of `chain`.

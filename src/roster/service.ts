@@ -15,9 +15,16 @@ import { equalBytes } from '../base/bytes.ts';
 import { assert, BzzzError, toBzzzError } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
+import { pause } from '../base/pause.ts';
 import type { Env, KeyValue, Signer } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
-import { type Chain, extendWithRollback, isCheckpointReached } from './chain.ts';
+import {
+  type Chain,
+  epochOfChange,
+  extendWithRollback,
+  isCheckpointReached,
+  isShareable,
+} from './chain.ts';
 import {
   assembleEntry,
   type Change,
@@ -28,8 +35,15 @@ import {
 } from './entry.ts';
 import { checkRecover } from './membership.ts';
 import { type Consent, isConsented, recoveryBody } from './recovery-rules.ts';
+import { planRollback, type RollbackRequest } from './rollback.ts';
 import { type ChangeRequest, mayCertifyAlone, soleVoterBody } from './sole-voter.ts';
-import { type LoadedRoster, loadRoster, type RosterSource, saveRoster } from './store.ts';
+import {
+  type LoadedRoster,
+  loadRoster,
+  type RosterSource,
+  type RosterWrite,
+  saveRoster,
+} from './store.ts';
 import type { MemberStatus, Role, RosterView } from './types.ts';
 
 export interface RosterDeps extends Pick<Env, 'clock' | 'log'> {
@@ -39,7 +53,10 @@ export interface RosterDeps extends Pick<Env, 'clock' | 'log'> {
   readonly signer: Signer;
 }
 
-/** Called once a change is on disk. `added` holds the new entries, oldest first. */
+/**
+ * Called once a change is on disk. `added` holds the new entries, oldest first. It is empty if the
+ * owner started, corrected or canceled a rollback, after which the epoch may be lower.
+ */
 export type RosterListener = (view: RosterView, added: readonly Entry[]) => void;
 
 /** Gets changes certified by a majority of the voters. The election service implements it. */
@@ -53,6 +70,9 @@ export interface Certifier {
    */
   propose(change: Change, invitationId?: Uint8Array): Promise<Epoch>;
 }
+
+const REMOVAL_WAIT_MS = 5_000;
+const REMOVAL_POLL_MS = 100;
 
 export class RosterService {
   readonly #deps: RosterDeps;
@@ -70,7 +90,7 @@ export class RosterService {
   private constructor({ chain, signed, consent }: LoadedRoster, deps: RosterDeps) {
     this.#chain = chain;
     this.#signed = signed;
-    this.#consent = consent;
+    this.#consent = rollbackConsent(chain) ?? consent;
     this.#deps = deps;
   }
 
@@ -183,13 +203,64 @@ export class RosterService {
       if (this.status !== 'member') {
         throw new BzzzError('NOT_A_MEMBER', 'this host is not a member of the cluster');
       }
+      this.#assertNoRollback();
       const time = links.at(-1)?.entry.body.time ?? 0;
       const change = recoveryBody(view, time, voters).change;
-      checkRecover(membership, genesis.policy, change);
+      checkRecover({ ...membership, members: view.members }, genesis.policy, change);
       const consent: Consent = { voters: change.voters, prev: view.head };
       await saveRoster(this.#deps.store, { entries: [], consent });
       this.#consent = consent;
       return consent;
+    });
+  }
+
+  /**
+   * Starts or corrects a rollback (rollback.ts), in one atomic write. Call it only for the owner.
+   * @param prepare runs under the write lock before entries are undone.
+   * @throws DISK_FAILED, or the errors of {@link planRollback}.
+   */
+  rollBack(request: RollbackRequest, prepare: () => Promise<void>): Promise<void> {
+    return this.#enqueue(async () => {
+      const { chain, rollback, undone } = planRollback(this.#chain, this.self, request);
+      if (chain.abandoned === undefined) return this.#switchTo(chain, { rollback, pending: null });
+      await prepare();
+      await this.#switchTo(chain, { pending: rollback });
+      this.#deps.log.warn(
+        { ...request, undone: undone.length, hint: 'run the same command on each remaining host' },
+        'an operator rolled back the roster on this host',
+      );
+    });
+  }
+
+  /**
+   * Returns to the roster before the pending rollback, and returns its epoch.
+   * @throws NOT_FOUND, DISK_FAILED.
+   */
+  cancelRollback(): Promise<Epoch> {
+    return this.#enqueue(async () => {
+      const { abandoned } = this.#chain;
+      if (abandoned === undefined) {
+        throw new BzzzError('NOT_FOUND', 'no roster rollback is pending on this host', {
+          hint: 'to correct a completed rollback, run the command again with other arguments',
+        });
+      }
+      await this.#switchTo(abandoned, { pending: null });
+      return abandoned.view.epoch;
+    });
+  }
+
+  async #switchTo(chain: Chain, rows: Pick<RosterWrite, 'rollback' | 'pending'>): Promise<void> {
+    await saveRoster(this.#deps.store, { entries: [], consent: null, ...rows });
+    this.#chain = chain;
+    this.#consent = rollbackConsent(chain);
+    this.#refused = undefined;
+    this.#notify([]);
+  }
+
+  #assertNoRollback(): void {
+    if (this.#chain.abandoned === undefined) return;
+    throw new BzzzError('CONFLICT', `a rollback to roster epoch ${this.view.epoch} is pending`, {
+      hint: 'complete it as shown by `bzzz status`, or run `bzzz roster recover --cancel`',
     });
   }
 
@@ -203,12 +274,13 @@ export class RosterService {
 
   /**
    * Applies a change, through the leader or with this node's own signature. The rules are checked
-   * at write time, because another change may come first.
+   * at write time, because another change may come first. If that is the same change, both succeed.
    * @throws NOT_A_VOTER; the errors of `checkChange` and {@link Certifier.propose}; NOT_SUPPORTED
    * if there is no certifier and other voters would have to sign; DISK_FAILED, with nothing
    * changed.
    */
   async propose(change: Change, invitationId?: Uint8Array): Promise<Entry> {
+    this.#assertNoRollback();
     const { voters } = this.view;
     if (!voters.includes(this.self)) {
       throw new BzzzError('NOT_A_VOTER', 'only a voter can change the roster', {
@@ -216,7 +288,14 @@ export class RosterService {
       });
     }
     const certifier = this.#certifier;
-    if (certifier === undefined) return this.#enqueue(() => this.#certify(change, invitationId));
+    if (certifier === undefined) {
+      const mayShare = isShareable(this.#chain, change);
+      return this.#enqueue(async () => {
+        this.#assertNoRollback();
+        const epoch = mayShare ? epochOfChange(this.#chain, change) : undefined;
+        return this.#chain.links[(epoch ?? 0) - 1]?.entry ?? this.#certify(change, invitationId);
+      });
+    }
     // This runs outside the write queue, because appending the certified entry needs the queue.
     const epoch = await certifier.propose(change, invitationId);
     const entry = this.#chain.links[epoch - 1]?.entry;
@@ -240,6 +319,21 @@ export class RosterService {
   /** @throws the errors of {@link propose}; REFUSED_BY_POLICY for the sole voter. */
   remove(peer: PeerId): Promise<Entry> {
     return this.propose({ kind: 'remove', peer, reason: 'removed' });
+  }
+
+  /**
+   * Removes a host unless it is removed already. A non-voter cannot, but waits briefly in case a
+   * voter's operator has run the same command.
+   * @throws the errors of {@link remove}.
+   */
+  async ensureRemoved(peer: PeerId): Promise<void> {
+    const { clock } = this.#deps;
+    const deadline = clock.now() + REMOVAL_WAIT_MS;
+    while (this.view.members.has(peer)) {
+      const mayWait = !this.view.voters.includes(this.self) && clock.now() < deadline;
+      if (!mayWait) return void (await this.remove(peer));
+      await pause(clock, REMOVAL_POLL_MS);
+    }
   }
 
   /** @throws the errors of {@link propose}. */
@@ -304,16 +398,22 @@ export class RosterService {
       drop: dropped,
       ...(signed === undefined ? {} : { signed }),
       ...(this.#consent === undefined ? {} : { consent: null }),
+      ...completionOf(before),
     });
     const consent = this.#consent;
     this.#consent = undefined;
     this.#refused = undefined;
     this.#chain = chain;
-    this.#signed = signed ?? this.#signed;
+    this.#signed = before.abandoned === undefined ? (signed ?? this.#signed) : undefined;
     this.#logNotableChanges(before, added, dropped, consent);
+    this.#notify(added);
+    return added;
+  }
+
+  #notify(added: readonly Entry[]): void {
     for (const listener of this.#listeners) {
       try {
-        listener(chain.view, added);
+        listener(this.view, added);
       } catch (thrown) {
         this.#deps.log.error(
           { error: toBzzzError(thrown).toShape(), hint: REPORT_IT },
@@ -321,7 +421,6 @@ export class RosterService {
         );
       }
     }
-    return added;
   }
 
   /** Logs recoveries and rolled-back entries, which operators must be able to trace. */
@@ -374,6 +473,16 @@ export class RosterService {
       'completed a membership change that was interrupted by a crash',
     );
   }
+}
+
+const rollbackConsent = ({ abandoned, rollback, view }: Chain): Consent | undefined =>
+  abandoned && rollback && { voters: rollback.voters, prev: view.head, without: rollback.without };
+
+/** The changes that complete a pending rollback, in the write that stores its recovery. */
+function completionOf({ abandoned, rollback, checkpoint, view }: Chain): Partial<RosterWrite> {
+  if (abandoned === undefined) return {};
+  const drop = abandoned.links.slice(view.epoch).map(({ entry }) => entry.body.epoch);
+  return { drop, rollback, checkpoint, pending: null, signed: null };
 }
 
 /** @throws BAD_MESSAGE if an entry is malformed or the epochs are not consecutive from `from`. */

@@ -11,19 +11,32 @@
  * | entry/<epoch> | an entry; the epoch is padded to ten digits so that keys sort       |
  * | signed        | the last entry that this node signed as the sole voter              |
  * | consent       | the recovery to which the operator has consented: {voters, prev}    |
+ * | rollback      | the last completed rollback (rollback.ts)                           |
+ * | rolling-back  | the pending rollback. The entries that it undoes are still stored   |
  * @module
  */
 import { z } from 'zod';
 import type { Epoch } from '../base/brands.ts';
+import { equalBytes } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../base/ports.ts';
-import { type Chain, type Checkpoint, createChain, extendChain } from './chain.ts';
+import {
+  type Chain,
+  type Checkpoint,
+  createChain,
+  extendChain,
+  hashAt,
+  type Rollback,
+  rollBack,
+  withRollback,
+} from './chain.ts';
 import { decodeEntry, type Entry } from './entry.ts';
 import { rosterField } from './fields.ts';
 import { decodeGenesis, type Genesis } from './genesis.ts';
 import type { Consent } from './recovery-rules.ts';
+import { MAX_RETRACTED } from './rollback.ts';
 
 const checkpointSchema = z.strictObject({ epoch: field.epoch, head: rosterField.hash });
 const CHECKPOINT_BYTES = 256;
@@ -32,6 +45,19 @@ const consentSchema = z.strictObject({
   prev: rosterField.hash,
 });
 const CONSENT_BYTES = 2_048;
+const hosts = z.array(field.peerId).max(LIMITS.rosterMembers);
+const rollbackSchema = z.strictObject({
+  epoch: field.epoch,
+  voters: hosts,
+  without: hosts,
+  readmit: hosts,
+  dropped: z
+    .array(z.strictObject({ peerId: field.peerId, name: rosterField.memberName.exactOptional() }))
+    .max(LIMITS.rosterMembers),
+  serial: field.uint,
+  retracted: z.array(rosterField.hash).max(MAX_RETRACTED),
+});
+const ROLLBACK_BYTES = 131_072;
 /** Entries are verified in batches of this size while loading, to bound memory use. */
 const LOAD_BATCH = 256;
 
@@ -53,12 +79,16 @@ export interface LoadedRoster {
 /** One atomic write. */
 export interface RosterWrite {
   readonly entries: readonly Entry[];
-  /** The entry that this node signed last. */
-  readonly signed?: Entry;
+  /** The entry that this node signed last. null deletes it. */
+  readonly signed?: Entry | null;
   /** Epochs whose entries are deleted. */
   readonly drop?: readonly Epoch[];
   /** null deletes the stored consent. */
   readonly consent?: Consent | null;
+  readonly rollback?: Rollback | undefined;
+  /** null deletes the pending rollback. */
+  readonly pending?: Rollback | null;
+  readonly checkpoint?: Checkpoint | undefined;
 }
 
 /**
@@ -70,7 +100,8 @@ export interface RosterWrite {
 export async function loadRoster(store: KeyValue, source: RosterSource): Promise<LoadedRoster> {
   const genesis = await loadGenesis(store, source.genesis);
   const known = await storedCheckpoint(store);
-  const checkpoint = newer(known, source.checkpoint);
+  const pending = await storedRollback(store, 'rolling-back');
+  const checkpoint = pending === undefined ? newer(known, source.checkpoint) : known;
   let chain = createChain(genesis, checkpoint);
   let batch: Entry[] = [];
   for await (const [key, bytes] of store.entries('entry/')) {
@@ -85,9 +116,19 @@ export async function loadRoster(store: KeyValue, source: RosterSource): Promise
   if (checkpoint !== undefined && checkpoint !== known) {
     await store.put('checkpoint', encode(checkpoint), { sync: true });
   }
+  chain = withRollback(chain, await storedRollback(store, 'rollback'));
+  if (pending !== undefined) chain = resumeRollback(chain, pending, source.checkpoint);
   const signedBytes = await store.get('signed');
   const signed = signedBytes && stored('signed', () => decodeEntry(genesis.clusterId, signedBytes));
   return { chain, signed, consent: await storedConsent(store) };
+}
+
+/** An excluded host rejoins with an invitation from the new branch, which replaces the checkpoint. */
+function resumeRollback(stored: Chain, pending: Rollback, invited: Checkpoint | undefined): Chain {
+  const chain = rollBack(stored, pending);
+  const own = invited && hashAt(stored, invited.epoch);
+  if (invited === undefined || (own !== undefined && equalBytes(own, invited.head))) return chain;
+  return { ...chain, checkpoint: newer(chain.checkpoint, invited) };
 }
 
 /**
@@ -95,15 +136,21 @@ export async function loadRoster(store: KeyValue, source: RosterSource): Promise
  * @throws DISK_FAILED, in which case nothing was written.
  */
 export async function saveRoster(store: KeyValue, write: RosterWrite): Promise<void> {
-  const { entries, signed, drop = [], consent } = write;
+  const { entries, signed, drop = [], consent, rollback, pending, checkpoint } = write;
   const ops: KeyValueOp[] = drop.map((epoch) => ({ type: 'del', key: entryKey(epoch) }));
   for (const entry of entries) {
     ops.push({ type: 'put', key: entryKey(entry.body.epoch), value: entry.bytes });
   }
-  if (signed !== undefined) ops.push({ type: 'put', key: 'signed', value: signed.bytes });
-  if (consent === null) ops.push({ type: 'del', key: 'consent' });
-  else if (consent !== undefined) {
-    ops.push({ type: 'put', key: 'consent', value: encode(consent) });
+  const rows = {
+    signed: signed === null ? null : signed?.bytes,
+    consent: consent && encode(consent),
+    rollback: rollback && encode(rollback),
+    'rolling-back': pending && encode(pending),
+    checkpoint: checkpoint && encode(checkpoint),
+  };
+  for (const [key, value] of Object.entries(rows)) {
+    if (value === null) ops.push({ type: 'del', key });
+    else if (value !== undefined) ops.push({ type: 'put', key, value });
   }
   await store.batch(ops, { sync: true, immediate: true });
 }
@@ -134,6 +181,11 @@ async function storedCheckpoint(store: KeyValue): Promise<Checkpoint | undefined
   if (bytes === undefined) return undefined;
   const read = () => decode('checkpoint', checkpointSchema, bytes, CHECKPOINT_BYTES);
   return stored('checkpoint', read);
+}
+
+async function storedRollback(store: KeyValue, key: string): Promise<Rollback | undefined> {
+  const bytes = await store.get(key);
+  return bytes && stored(key, () => decode('rollback', rollbackSchema, bytes, ROLLBACK_BYTES));
 }
 
 async function storedConsent(store: KeyValue): Promise<Consent | undefined> {

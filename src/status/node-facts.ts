@@ -40,6 +40,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     peerId: self,
     version: deps.version,
     standing: roster.status,
+    ...(roster.status === 'removed' ? { removalRemedy: node.removalRemedy() } : {}),
     missingAddresses,
     ...(givenName === undefined ? {} : { givenName }),
     isVoter: view.voters.includes(self),

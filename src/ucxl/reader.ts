@@ -91,6 +91,11 @@ export class VerifiedReader {
     return { bytes: this.#cache.bytes, entries: this.#cache.size };
   }
 
+  clearCache(): void {
+    this.#cache.clear();
+    this.#flights.clear();
+  }
+
   /** Changes the cache limits. Existing entries keep their TTL. */
   configure({ cacheMaxBytes, cacheTtlMs }: ReaderOptions): void {
     this.#cache.limit(cacheMaxBytes);

@@ -201,6 +201,10 @@ export class Resolver {
     return this.#reader.cached;
   }
 
+  clearCache(): void {
+    this.#reader.clearCache();
+  }
+
   /** Changes the cache's limits. */
   configure(options: ResolverOptions): void {
     this.#reader.configure(readerOptions(options));

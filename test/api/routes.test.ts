@@ -43,6 +43,12 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'POST /v1/roster/remove': ['/v1/roster/remove', { peer: PEER_B }],
   'POST /v1/roster/promote': ['/v1/roster/promote', { peer: PEER_B }],
   'POST /v1/roster/demote': ['/v1/roster/demote', { peer: PEER_B }],
+  'GET /v1/roster/history': ['/v1/roster/history?after=1'],
+  'POST /v1/roster/rollback': [
+    '/v1/roster/rollback',
+    { voters: [PEER_A], fromEpoch: 1, confirm: 'lab' },
+  ],
+  'DELETE /v1/roster/rollback': ['/v1/roster/rollback'],
   'POST /v1/roster/recover': ['/v1/roster/recover', { voters: [PEER_A], confirm: 'lab' }],
   'GET /v1/replacements': ['/v1/replacements'],
   'GET /v1/replacements/plan': ['/v1/replacements/plan?old=office&new=shed'],
@@ -202,6 +208,7 @@ describe('the route table', () => {
 
 /** The routes that reveal a share, transfer a key or cannot be undone. */
 const OWNER_ONLY = [
+  'DELETE /v1/roster/rollback',
   'DELETE /v1/tokens/:id',
   'GET /v1/audit/part',
   'GET /v1/tokens',
@@ -227,6 +234,7 @@ const OWNER_ONLY = [
   'POST /v1/replacements',
   'POST /v1/roster/recover',
   'POST /v1/roster/remove',
+  'POST /v1/roster/rollback',
   'POST /v1/shutdown',
   'POST /v1/tokens',
 ];

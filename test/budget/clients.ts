@@ -150,6 +150,13 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'GET /v1/roster': plain,
   'POST /v1/roster/demote': withPeer,
   'POST /v1/roster/promote': withPeer,
+  'GET /v1/roster/history': plain,
+  'POST /v1/roster/rollback': body((n) => ({
+    voters: [`host-${n}`],
+    fromEpoch: n,
+    confirm: 'lab',
+  })),
+  'DELETE /v1/roster/rollback': plain,
   'POST /v1/roster/recover': body((n) => ({ voters: [`host-${n}`], confirm: 'lab' })),
   'POST /v1/roster/remove': withPeer,
   'GET /v1/sessions': plain,

@@ -261,7 +261,7 @@ describe('roster changes', () => {
       roster.remove(ben.peerId),
       roster.remove(ben.peerId),
     ]);
-    expect(twice.map((each) => each.status).sort()).toEqual(['fulfilled', 'rejected', 'rejected']);
+    expect(twice.map((each) => each.status)).toEqual(['fulfilled', 'fulfilled', 'fulfilled']);
     expect((await openNode(ada, { disk, genesis: null })).roster.view.epoch).toBe(6);
   });
 });

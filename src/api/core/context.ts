@@ -91,10 +91,11 @@ export function requireNode(context: DaemonContext): NodeContext {
  * cluster. Use it for operations that start a threshold protocol.
  * @throws NOT_A_MEMBER, REMOVED_FROM_ROSTER, or the error with which the cluster refused this host.
  */
-export function memberParty({ roster, joinRefusal, party }: Node): Party {
+export function memberParty(node: Node): Party {
+  const { roster, joinRefusal, party } = node;
   if (roster.status === 'member') return party;
   const { clusterName } = roster.view;
-  if (roster.status === 'removed') throw removedError(clusterName);
+  if (roster.status === 'removed') throw removedError(node);
   const pending = new BzzzError(
     'NOT_A_MEMBER',
     `this host has not been admitted to cluster ${clusterName} yet`,

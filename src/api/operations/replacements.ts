@@ -92,9 +92,7 @@ const startReplacement = operation({
   run: async ({ node }, { body, caller }) => {
     const { replacements } = memberParty(node);
     const hosts = resolveHosts(node, body);
-    for (const { old } of hosts) {
-      if (node.roster.view.members.has(old)) await node.roster.remove(old);
-    }
+    for (const { old } of hosts) await node.roster.ensureRemoved(old);
     return replacements.approve(hosts, body.changes, { by: caller, reason: body.reason });
   },
 });

@@ -12,6 +12,7 @@ import * as s from '../../node/schemas/schemas.ts';
 import { rosterOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
+import { checkConfirmed, checkDistinct, rosterHistoryRoutes } from './roster-history.ts';
 
 /**
  * Refuses to promote a disconnected host to voter. It would enlarge the quorum without being able
@@ -84,21 +85,14 @@ const recoverRoster = operation({
   body: s.recoverRequest,
   response: s.recovery,
   run: async ({ node }, { body }) => {
-    const cluster = node.roster.view.clusterName;
-    if (body.confirm !== cluster) {
-      throw new BzzzError(
-        'BAD_REQUEST',
-        `confirm value ${body.confirm} does not match the cluster name`,
-        {
-          hint: `confirm with the cluster name, ${cluster}`,
-        },
-      );
+    checkConfirmed(node, body.confirm);
+    if (node.roster.status === 'removed') {
+      throw new BzzzError('NOT_A_MEMBER', 'this host is not a member of the cluster', {
+        hint: node.removalRemedy(),
+      });
     }
     const peers = body.voters.map((voter) => resolvePeer(node, voter));
-    const twice = peers.findIndex((peer, i) => peers.indexOf(peer) < i);
-    if (twice >= 0) {
-      throw new BzzzError('BAD_REQUEST', `voter ${body.voters[twice]} is specified twice`);
-    }
+    checkDistinct(peers, body.voters);
     const { state, epoch, voters, waitingFor } = await node.leadership.recovery.recover(peers);
     return { state, epoch, voters, waitingFor };
   },
@@ -169,6 +163,7 @@ export const rosterRoutes = {
   'POST /v1/roster/demote': { operation: demoteMember },
   'POST /v1/roster/remove': { operation: removeMember },
   'POST /v1/roster/recover': { operation: recoverRoster },
+  ...rosterHistoryRoutes,
   'POST /v1/leave': { operation: leave },
   'POST /v1/invitations': { operation: createInvitation, status: 201 },
   'GET /v1/invitations': { operation: listInvitations },

@@ -9,29 +9,48 @@ import { BzzzError } from '../../base/errors.ts';
 import type { RecoveryResponse, RosterResponse } from '../../node/schemas/schemas.ts';
 import { type Prompt, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import { parseInteger } from '../terminal/input.ts';
 import { cutMiddle, fields, visible } from '../terminal/text.ts';
+import { cancelRollback, type RollbackOptions, rollBack } from './roster-history.ts';
 
-export interface RecoverOptions {
-  readonly voters: readonly string[];
-  /** The cluster's name, which confirms the command without a prompt. */
-  readonly yes?: string;
+export interface RecoverOptions extends Partial<Omit<RollbackOptions, 'fromEpoch'>> {
+  readonly fromEpoch?: string;
+  readonly cancel?: boolean;
 }
 
 /** @throws BAD_USAGE if it is not confirmed, or the daemon's error. */
 export async function recover(context: Context, options: RecoverOptions): Promise<void> {
-  if (options.voters.length === 0) {
-    throw new BzzzError('BAD_USAGE', 'no voters specified', { hint: 'specify --voters HOST,...' });
+  const { voters = [], without, readmit, dryRun } = options;
+  if (options.cancel && dryRun) {
+    throw new BzzzError('BAD_USAGE', '--cancel cannot be combined with --dry-run');
   }
-  if (options.yes === undefined && !context.interactive) {
+  if (options.cancel) return cancelRollback(context);
+  if (voters.length === 0) {
+    throw new BzzzError('BAD_USAGE', 'no voters specified with --voters', {
+      hint: 'specify --voters HOST,...',
+    });
+  }
+  const fromEpoch =
+    options.fromEpoch === undefined ? undefined : parseInteger('--from-epoch', options.fromEpoch);
+  if (fromEpoch !== undefined && fromEpoch < 0) {
+    throw new BzzzError('BAD_USAGE', `--from-epoch must be at least 0, got ${fromEpoch}`);
+  }
+  if (fromEpoch === undefined && (without || readmit || dryRun)) {
+    throw new BzzzError('BAD_USAGE', '--without, --readmit and --dry-run require --from-epoch', {
+      hint: 'run `bzzz roster history` to find the last epoch to keep',
+    });
+  }
+  if (options.yes === undefined && !context.interactive && !dryRun) {
     throw new BzzzError('BAD_USAGE', 'roster recovery requires confirmation', {
       why: 'cannot prompt for the cluster name without a terminal',
       hint: 'add --yes CLUSTER, where CLUSTER is the name of the cluster',
     });
   }
+  if (fromEpoch !== undefined) return rollBack(context, { ...options, voters, fromEpoch });
   const client = await context.client({ waitForStart: true });
   const roster = await client.invoke('GET /v1/roster');
-  await requireName(context, options.yes, recoveryPrompt(roster, options.voters));
-  const json = { voters: options.voters, confirm: roster.cluster };
+  await requireName(context, options.yes, recoveryPrompt(roster, voters));
+  const json = { voters, confirm: roster.cluster };
   const done = await client.invoke('POST /v1/roster/recover', { json });
   context.result(done, (d) => recoveryText(d, roster));
 }
@@ -73,7 +92,7 @@ function recoveryText(done: RecoveryResponse, roster: RosterResponse): string {
       : `\nThe other surviving hosts follow the old voters until you run this command on them:\n${command}`;
   const rest =
     'Also run the command on hosts that come back online later. A host that is rejected with\n' +
-    'ROSTER_FORK has a diverged roster, and must rejoin with a new invitation and an empty data\n' +
-    'directory. Keep its old data directory, which contains its key shares.\n';
+    'ROSTER_FORK has a diverged roster. On that host, add --from-epoch with the epoch before the\n' +
+    'recovery, which `bzzz roster history` shows.\n';
   return state + next + rest;
 }

@@ -1,6 +1,6 @@
 /**
  * The commands that show and change the cluster's membership list: `roster`, `roster promote`,
- * `roster demote`, `roster remove`, `roster replace` and `roster recover`.
+ * `roster demote`, `roster remove`, `roster replace`, `roster history` and `roster recover`.
  * @module
  */
 
@@ -14,6 +14,7 @@ import { fields, table } from '../terminal/text.ts';
 import { removePrompt } from './prompts.ts';
 import { type RecoverOptions, recover } from './recover.ts';
 import { type ReplaceOptions, replace } from './replace.ts';
+import { history } from './roster-history.ts';
 
 function removedText(context: Context, { removed = [] }: RosterResponse): string {
   const rows = removed.map(({ peerId, name = '' }) => [context.id(peerId), name]);
@@ -122,14 +123,23 @@ export function addRoster(program: Command, act: Act): void {
       ),
     );
   members
+    .command('history')
+    .description('List all membership changes')
+    .examples('bzzz roster history')
+    .action(act((context) => history(context)));
+  members
     .command('recover')
-    .description('Replace the voters after a permanent loss of quorum')
-    .examples('bzzz roster recover --voters cellar,attic,shed')
-    .requiredOption(
-      '--voters <hosts>',
-      'New voters, by name or peer ID (comma-separated)',
-      commaList,
+    .description('Replace the voters after a loss of quorum, or undo membership changes')
+    .examples(
+      'bzzz roster recover --voters cellar,attic,shed',
+      'bzzz roster recover --voters attic,cellar --from-epoch 7 --without office',
     )
+    .option('--voters <hosts>', 'New voters, by name or peer ID (comma-separated)', commaList)
+    .option('--from-epoch <epoch>', 'Undo all membership changes after this roster epoch')
+    .option('--without <hosts>', 'Hosts to block and remove (with --from-epoch)', commaList)
+    .option('--readmit <hosts>', 'Removed non-voters to let back in (with --from-epoch)', commaList)
+    .option('--dry-run', 'List the effects of --from-epoch without changing anything')
+    .option('--cancel', 'Cancel a recovery with --from-epoch that is still waiting')
     .option('--yes <cluster>', 'Skip the confirmation prompt by specifying the cluster name')
     .action(act<RecoverOptions>((context, options) => recover(context, options)));
 }

@@ -79,6 +79,46 @@ export interface ClusterRoutes {
     body: { voters: string[]; confirm: string };
     result: { state: 'done' | 'waiting'; epoch: number; voters: string[]; waitingFor: string[] };
   };
+  'GET /v1/roster/history': {
+    query: { after?: number };
+    result: {
+      epoch: number;
+      term: number;
+      time: string;
+      change: 'admit' | 'remove' | 'leave' | 'promote' | 'demote' | 'recover';
+      hosts: { peerId: string; name?: string; formerName?: string }[];
+    }[];
+  };
+  'POST /v1/roster/rollback': {
+    body: {
+      voters: string[];
+      confirm: string;
+      fromEpoch: number;
+      without?: string[];
+      readmit?: string[];
+      dryRun?: boolean;
+    };
+    result: {
+      state: 'planned' | 'done' | 'waiting';
+      epoch: number;
+      voters: string[];
+      waitingFor: string[];
+      fromEpoch: number;
+      without: string[];
+      readmit: string[];
+      undone: {
+        epoch: number;
+        term: number;
+        time: string;
+        change: 'admit' | 'remove' | 'leave' | 'promote' | 'demote' | 'recover';
+        hosts: { peerId: string; name?: string; formerName?: string }[];
+      }[];
+      undoneCount: number;
+      members: { peerId: string; name?: string; formerName?: string }[];
+      excluded: { peerId: string; name?: string; formerName?: string }[];
+    };
+  };
+  'DELETE /v1/roster/rollback': { result: { epoch: number } };
   'POST /v1/leave': { result: { epoch: number } };
   'POST /v1/invitations': {
     body: { role?: Role; noVoter?: boolean; ttlMs?: number; hosts?: number };

@@ -79,7 +79,7 @@ export class Replica {
         // Fail if the replica is damaged. Otherwise the leader would count this voter as one that
         // never stored a table, and could miss committed changes.
         if (this.#loadError !== undefined) throw this.#loadError;
-        return { v: 1 as const, manifest: this.#manifest?.bytes ?? null };
+        return { v: 1 as const, manifest: this.#manifestUpTo(term)?.bytes ?? null };
       }),
     );
     jobRpc.chunk.handle(direct, (from, { term, hashes }) =>
@@ -102,6 +102,11 @@ export class Replica {
     );
   }
 
+  /** Ignores a replica from after the leader's term. A roster rollback has undone that term. */
+  #manifestUpTo(term: Term): SignedManifest | undefined {
+    return (this.#manifest?.manifest.term ?? 0) > term ? undefined : this.#manifest;
+  }
+
   /** Checks the leader and runs the handler atomically, so that no newer leader can intervene. */
   #fenced<T>(from: PeerId, term: Term, handler: () => Promise<T>): Promise<T> {
     return this.#serial.run(async () => {
@@ -117,7 +122,11 @@ export class Replica {
    */
   async #receive(signed: SignedManifest, bodies: readonly Uint8Array[]): Promise<Uint8Array[]> {
     const { manifest } = signed;
-    if (!isNewer(manifest, this.#manifest?.manifest) && this.#table !== undefined) return [];
+    if (
+      !isNewer(manifest, this.#manifestUpTo(manifest.term)?.manifest) &&
+      this.#table !== undefined
+    )
+      return [];
     const staged = this.#stageFor(manifest.root);
     const wanted = missingChunks(manifest, this.#chunks, staged.chunks);
     for (const bytes of bodies) {

@@ -67,7 +67,7 @@ import {
   send,
   timeAfter,
 } from './step-context.ts';
-import { admitMessage, admitTerm, isInLeaderlessTerm, onProven } from './terms.ts';
+import { admitMessage, admitTerm, enterBranch, isInLeaderlessTerm, onProven } from './terms.ts';
 import type {
   ElectionContext,
   ElectionInput,
@@ -98,7 +98,8 @@ export function beginElection(hard: HardState, context: ElectionContext): Electi
     seenVotes: new Map(),
   };
   const step: StepContext = { state, context, effects: [] };
-  step.state = { ...state, campaignAt: nextCampaignAt(step) };
+  enterBranch(step);
+  step.state = { ...step.state, campaignAt: nextCampaignAt(step) };
   return { state: step.state, effects: step.effects };
 }
 
@@ -357,6 +358,7 @@ function retryWithVoter(step: StepContext): void {
 }
 
 function onRoster(step: StepContext): void {
+  enterBranch(step);
   const { term } = step.context.roster;
   // Majorities of rosters that are two entries apart need not overlap, so they could elect two
   // leaders in one term (invariant E1). A node must therefore never campaign in a term below that

@@ -21,7 +21,8 @@
  *
  * The limits are `termStep`, `unprovenTerm` and `term` in LIMITS. term-fence.ts applies them to a
  * leader's messages outside the election. store.ts discards an impossible term at startup. Apart
- * from that, only a non-voter may lower its term: see {@link isInLeaderlessTerm}.
+ * from that, only a non-voter may lower its term: see {@link isInLeaderlessTerm}. A rollback of the
+ * roster can lower any node's term: see {@link enterBranch}.
  *
  * | what operators see                            | when                                       |
  * | --------------------------------------------- | ------------------------------------------ |
@@ -35,8 +36,10 @@ import { LIMITS } from '../../base/limits.ts';
 import { isBehind, isImpossibleTerm, isNearTerm, knownTerm } from './rules.ts';
 import {
   adoptTerm,
+  depose,
   ignore,
   isVoter,
+  loseLeader,
   NON_VOTER_TIMEOUTS,
   ownPosition,
   persist,
@@ -61,6 +64,26 @@ export function admitMessage(
     return undefined;
   }
   return term === message.term ? message : { ...message, term };
+}
+
+/** After a rollback, a node's term is at most this far above its roster's. */
+export const ROLLBACK_TERMS = 65_536;
+
+/**
+ * Discards the state of the undone roster entries, once per completed rollback. This is safe because
+ * the node has not voted or signed under any entry of the new branch. The term is kept if possible,
+ * since it also orders records. But a faulty sole voter can put any term into an entry, and would
+ * otherwise leave no terms for future elections.
+ */
+export function enterBranch(step: StepContext): void {
+  const { state } = step;
+  const { branch = 0, term: rosterTerm } = step.context.roster;
+  if (branch <= (state.hard.branch ?? 0)) return;
+  if (state.role === 'leader') depose(step, state, 'quorum');
+  else loseLeader(step, 'quorum');
+  const term = Math.min(state.hard.term, rosterTerm + ROLLBACK_TERMS) as Term;
+  step.state = { ...step.state, seenVotes: new Map() };
+  persist(step, { term, votedFor: state.hard.votedFor, accepted: null, branch });
 }
 
 /** Adopts `term` after a certificate has proved that a leader was elected in it. */

@@ -45,6 +45,8 @@ export interface HardState {
    * local roster.
    */
   readonly ahead?: Epoch;
+  /** The value of `RosterFacts.branch` to which this state belongs. */
+  readonly branch?: number;
 }
 
 // -- context of a step
@@ -56,6 +58,8 @@ export interface RosterFacts {
   readonly term: Term;
   readonly head: Uint8Array;
   readonly voters: readonly PeerId[];
+  /** The number of rollbacks that this host's roster has completed. @default 0 */
+  readonly branch?: number;
   readonly members: { has(peer: PeerId): boolean; keys(): Iterable<PeerId> };
   /**
    * Validates a change.

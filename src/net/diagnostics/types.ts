@@ -143,6 +143,8 @@ export interface NodeFacts {
   readonly version: string;
   readonly isVoter: boolean;
   readonly standing: 'member' | 'stranger' | 'removed';
+  /** How a removed host becomes a member again. */
+  readonly removalRemedy?: string;
   /** Why this host's request to join the cluster was permanently refused. */
   readonly refusal?: ErrorShape;
   /** Configured listen addresses that no interface has yet. */

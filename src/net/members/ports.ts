@@ -23,7 +23,7 @@ export interface RosterPort {
    */
   ready(): boolean;
   /**
-   * Calls `listener` whenever the chain grows.
+   * Calls `listener` whenever the chain changes.
    * @returns a function that unsubscribes.
    */
   onChange(listener: () => void): () => void;

@@ -351,11 +351,13 @@ export class Discovery {
   }
 
   #store(): void {
-    const members = [...this.#deps.roster().members.keys()].map((peer) => {
+    // Removed hosts must find each other again if their operators roll back the roster.
+    const { members, formerMembers } = this.#deps.roster();
+    const hosts = [...members.keys(), ...[...formerMembers.keys()].reverse()].map((peer) => {
       const { proven, claimed } = this.addressBook.byTrust(peer);
       return { peer, addrs: proven.length > 0 ? proven : claimed };
     });
-    const known = members.filter(({ addrs }) => addrs.length > 0).slice(0, LIMITS.rosterMembers);
+    const known = hosts.filter(({ addrs }) => addrs.length > 0).slice(0, LIMITS.rosterMembers);
     if (known.length === 0) return;
     this.#saving = this.#deps.store.put(KEY, encode(known)).catch((thrown: unknown) => {
       this.#deps.log.warn(

@@ -21,6 +21,7 @@ import { BzzzError, type ErrorCode, errorText } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import type { RestoreStage } from '../../net/announcement.ts';
+import { storedChain } from '../../roster/rollback.ts';
 import type { RosterService } from '../../roster/service.ts';
 
 const MARKER = 'restored';
@@ -109,7 +110,9 @@ export async function loadAbstention({
   if (bytes === undefined) return undefined;
   const { createdAtMs } = decode('restore marker', schema, bytes, 64);
   const forget = (): Promise<void> => store.del(MARKER, { sync: true });
-  if (!mustAbstain(roster.view.voters, roster.self)) {
+  // A pending rollback has no voters, but it can be canceled, so it is no demotion.
+  const voters = (): readonly string[] => storedChain(roster.chain).view.voters;
+  if (!mustAbstain(voters(), roster.self)) {
     await forget();
     return undefined;
   }
@@ -122,8 +125,8 @@ export async function loadAbstention({
     },
     'this host was restored from a backup; voting is disabled until it has been demoted',
   );
-  const stop = roster.onChange(({ voters }) => {
-    if (mustAbstain(voters, roster.self)) return;
+  const stop = roster.onChange(() => {
+    if (mustAbstain(voters(), roster.self)) return;
     stop();
     forget().then(
       () => {

@@ -223,6 +223,11 @@ export const peer = z.strictObject({
 });
 export type PeerResponse = ViewOf<typeof peer>;
 
+const namedHost = z.strictObject({
+  peerId,
+  name: z.string().optional(),
+  formerName: z.string().optional(),
+});
 export const roster = z.strictObject({
   cluster: z.string(),
   clusterId: hex,
@@ -241,11 +246,7 @@ export const roster = z.strictObject({
     }),
   ),
   /** Hosts that were removed or have left. Older releases omit this. */
-  removed: z
-    .array(
-      z.strictObject({ peerId, name: z.string().optional(), formerName: z.string().optional() }),
-    )
-    .optional(),
+  removed: z.array(namedHost).optional(),
 });
 export type RosterResponse = ViewOf<typeof roster>;
 
@@ -271,6 +272,41 @@ export const recovery = z.strictObject({
   waitingFor: z.array(peerId),
 });
 export type RecoveryResponse = ViewOf<typeof recovery>;
+
+export const rosterHistoryQuery = z.strictObject({
+  after: z.coerce.number().int().min(0).optional().meta({ description: 'Start after this epoch' }),
+});
+export const rosterEntry = z.strictObject({
+  epoch: count,
+  term: count,
+  /** As claimed by the proposer. */
+  time,
+  change: z.enum(['admit', 'remove', 'leave', 'promote', 'demote', 'recover']),
+  /** The affected host, or the voters of a recovery. */
+  hosts: z.array(namedHost),
+});
+export type RosterEntryView = ViewOf<typeof rosterEntry>;
+export const rosterRollbackRequest = recoverRequest.extend({
+  fromEpoch: count.meta({ description: 'Last roster epoch to keep' }),
+  without: z.array(reference).max(LIMITS.rosterMembers).default([]),
+  readmit: z.array(reference).max(LIMITS.rosterMembers).default([]),
+  dryRun: z.boolean().default(false),
+});
+export type RollbackBody = ViewOf<typeof rosterRollbackRequest>;
+export const rosterRollback = recovery.extend({
+  state: z.enum(['planned', 'done', 'waiting']),
+  fromEpoch: count,
+  without: z.array(peerId),
+  readmit: z.array(peerId),
+  /** The first 1,000 of the undone entries. */
+  undone: z.array(rosterEntry),
+  undoneCount: count,
+  /** The members after the rollback. */
+  members: z.array(namedHost),
+  /** The hosts in `without`, and those that the undone entries admitted. */
+  excluded: z.array(namedHost),
+});
+export type RollbackResponse = ViewOf<typeof rosterRollback>;
 
 export const inviteRequest = z.strictObject({
   role: role.default('persistent'),

@@ -86,9 +86,9 @@ export const IDENTITY_RULES: readonly Rule[] = [
   {
     id: 'removed',
     level: 'error',
-    find: nodeRule(({ standing }) =>
+    find: nodeRule(({ standing, removalRemedy = NEW_INVITATION }) =>
       standing === 'removed'
-        ? advise('this host was removed from the roster', NEW_INVITATION)
+        ? advise('this host was removed from the roster', removalRemedy)
         : NONE,
     ),
   },
@@ -198,7 +198,8 @@ export const CLUSTER_RULES: readonly Rule[] = [
     level: 'warning',
     find: nodeRule(({ standing, members, isVoter }) => {
       const voters = members.filter((member) => member.isVoter).length + (isVoter ? 1 : 0);
-      if (standing !== 'member') return NONE;
+      // There are no voters during a roster rollback, which has its own warning.
+      if (standing !== 'member' || voters === 0) return NONE;
       return voterWarnings(voters).map((warning) => {
         const [text = '', remedy = ''] = warning.split('; ');
         return { text, remedy };

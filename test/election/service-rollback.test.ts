@@ -1,0 +1,113 @@
+/** Tests the election after a roster rollback, and with simultaneous requests for one change. */
+import { afterEach, describe, expect, it } from 'vitest';
+import { LIMITS } from '../../src/base/limits.ts';
+import { beginElection, stepElection } from '../../src/election/machine/machine.ts';
+import { ROLLBACK_TERMS } from '../../src/election/machine/terms.ts';
+import { loadHardState, saveHardState } from '../../src/election/store.ts';
+import {
+  ada,
+  ben,
+  bodyAfter,
+  chainWith,
+  cyd,
+  demote,
+  dov,
+  entryAfter,
+  epoch,
+  eve,
+  fay,
+  promote,
+  recoveryAfter,
+  remove,
+  term,
+} from '../roster/support.ts';
+import { memoryKeyValue } from '../support/world.ts';
+import { Cluster } from './harness.ts';
+import { admit, ElectionLab, until } from './service-lab.ts';
+
+let lab: ElectionLab;
+
+describe('a rollback', () => {
+  afterEach(() => lab.stop());
+
+  it.each([
+    [1_000, 'running'],
+    [LIMITS.term - 1, 'running'],
+    [Number.MAX_SAFE_INTEGER, 'running'],
+    [LIMITS.term - 1, 'stopped'],
+  ])('undoes an entry with term %i that one %s voter received', async (high, state) => {
+    lab = new ElectionLab(3);
+    const nodes = [...(await lab.start(2))];
+    const [a, b] = [nodes[0]!, nodes[1]!];
+    await lab.leader();
+    const { chain } = a.roster;
+    const voters = [ada.peerId, ben.peerId];
+    const request = { fromEpoch: chain.view.epoch, voters, without: [cyd.peerId], readmit: [] };
+    await b.roster.rollBack(request, async () => {});
+    await a.roster.extend([entryAfter(chain, remove(ada), { body: { term: term(high) } }).bytes]);
+    await until('the term is adopted', () => a.election.term === high);
+    await a.roster.rollBack(request, async () => {});
+    await until('no leader', () => nodes.every(({ election }) => election.leader() === undefined));
+
+    if (state === 'stopped') await lab.kill(a);
+    for (const { roster } of nodes) await roster.extend([recoveryAfter(chain, [ada, ben]).bytes]);
+    if (state === 'stopped') await (await lab.make(ada)).election.start();
+    const { election, roster } = await lab.leader();
+    expect(election.term).toBeGreaterThan(Math.min(high, ROLLBACK_TERMS));
+    expect(election.term).toBeLessThan(2 * ROLLBACK_TERMS);
+    await roster.remove(cyd.peerId);
+    await lab.agreed();
+  });
+});
+
+describe('a new branch', () => {
+  const accepted = { ballot: term(1), body: bodyAfter(chainWith([]), admit(fay)) };
+
+  it('deposes the leader, and discards the accepted entry only once', () => {
+    const cluster = new Cluster({ voters: 'ABC' });
+    cluster.elect('A');
+    const [before, old] = [cluster.state('A'), cluster.context('A')];
+    const context = { ...old, roster: { ...old.roster, branch: 1 } };
+    const hard = { ...before.hard, accepted };
+    const { state } = stepElection({ ...before, hard }, { type: 'roster' }, context);
+    expect(state).toMatchObject({ role: 'follower', hard: { ...hard, accepted: null, branch: 1 } });
+    expect(beginElection({ ...hard, branch: 1 }, context).state.hard.accepted).toBe(accepted);
+  });
+
+  it('is stored without the epoch of an undone vote', async () => {
+    const store = memoryKeyValue();
+    const hard = { term: term(3), votedFor: null, accepted: null };
+    for (const next of [
+      { ...hard, branch: 1, ahead: epoch(9) },
+      { ...hard, branch: 2 },
+    ]) {
+      await saveHardState(store, next);
+      expect(await loadHardState(store)).toEqual(next);
+    }
+  });
+});
+
+describe('simultaneous requests', () => {
+  afterEach(() => lab.stop());
+
+  it('to promote, demote or remove one host all succeed, with one entry', async () => {
+    lab = new ElectionLab(3, 4);
+    const voters = (await lab.start(4)).slice(0, 3);
+    const { roster } = await lab.leader();
+    for (const change of [promote(dov), demote(dov), remove(dov)]) {
+      const next = roster.view.epoch + 1;
+      const entries = await Promise.all(voters.map((node) => node.roster.propose(change)));
+      expect(entries.map(({ body }) => body.epoch)).toEqual([next, next, next]);
+    }
+  });
+
+  it('to replace a host succeed on a non-voter too, if a voter removes the host', async () => {
+    lab = new ElectionLab(3, 5);
+    const nodes = await lab.start(4);
+    await lab.leader();
+    const alone = nodes[3]!.roster.ensureRemoved(eve.peerId);
+    await expect(alone).rejects.toMatchObject({ code: 'NOT_A_VOTER' });
+    await Promise.all(nodes.map(({ roster }) => roster.ensureRemoved(eve.peerId)));
+    for (const { roster } of nodes) expect(roster.view.statusOf(eve.peerId)).toBe('removed');
+  });
+});
