@@ -96,7 +96,11 @@ export function planRollback(chain: Chain, self: PeerId, request: RollbackReques
       hint: 'specify different voters or a different epoch on every host',
     });
   }
-  checkDecided(removed, request);
+  // A faulty voter may have admitted a stolen host again.
+  const returned = [...members.keys()].filter(
+    (peer) => (stored.view.members.get(peer)?.since ?? 0) > epoch,
+  );
+  checkDecided([...removed, ...returned], request);
   const recoveries = later.flatMap((one) => (one.body.change.kind === 'recover' ? [one.hash] : []));
   const rollback: Rollback = {
     ...agreed,

@@ -103,6 +103,8 @@ describe('the rules', () => {
     expect(() => plan(longer)).toThrow(`would undo the removal of ${dov.peerId}`);
     expect(membersOf(plan(longer, { readmit: ids(dov) }).chain)).toContain(dov.peerId);
     expect(membersOf(plan(longer, { without: ids(cyd, dov) }).chain)).toEqual(ids(ada, ben));
+    const returned = chainWith([...GOOD, remove(dov), admit(dov)]);
+    expect(() => plan(returned)).toThrow(`would undo the removal of ${dov.peerId}`);
     for (const fromEpoch of [4, 5, 6])
       expect(() => plan(recovered, { fromEpoch, without: [] })).toThrow(`removal of ${cyd.peerId}`);
   });
