@@ -34,7 +34,7 @@ interface SavedState {
   readonly share: KeyShare | undefined;
 }
 
-export interface SavedKey {
+interface SavedKey {
   /** The state of the key when it was saved. */
   readonly current: KeyEntry;
   /** The current state and then the former states, newest first. */
