@@ -15,6 +15,7 @@ let keyId: string;
 const file = (name: string): string => join(cluster.founder.home, name);
 const backUp = (node: TestNode, name: string) =>
   node.cli(['backup', file(name), '--passphrase-file', file('pass')]);
+const commandIn = (text: string): string[] => /`bzzz (.*?)`/.exec(text)?.[1]?.split(' ') ?? [];
 const show = (node: TestNode) => node.get<KeyView>('/v1/keys/main');
 
 async function allVerify(count: number): Promise<void> {
@@ -74,7 +75,7 @@ it('a missing share is repaired by the command that another host prints', async 
   expect(stderr).toContain('key main has no current share in this backup: keep the previous');
   const { findings } = await second.get<DiagnosisResponse>('/v1/doctor');
   const remedy = findings.find(({ id }) => id === 'key-share')?.remedy ?? '';
-  await second.json(/`bzzz (.*)`/.exec(remedy)?.[1]?.split(' ') ?? []);
+  await second.json(commandIn(remedy));
   await allVerify(3);
 });
 
@@ -86,9 +87,19 @@ it('a backup warns until the newest backups could restore the key', async () => 
   );
 });
 
-it('with two shares gone, a failed repair names the recovery from backups', async () => {
+it('with two shares gone, a failed repair names the recovery that works', async () => {
   await Promise.all([victim, second].map((node) => loseShare(node, keyId)));
   await allVerify(1);
   const { stderr } = await second.cli(['key', 'repair', 'main', victim.name]);
   expect(stderr).toMatch(/try: run `bzzz key recover main --participants n1,n2,n3`.*--from FILE/);
+  const command = [...commandIn(stderr), '--yes', 'main'];
+  const backups = new Map([
+    [second, 'first'],
+    [victim, 'second'],
+  ]);
+  for (const [node, name] of backups) {
+    await node.json([...command, '--from', file(name), '--passphrase-file', file('pass')]);
+  }
+  await cluster.nodes.find((node) => !backups.has(node))?.json(command);
+  await allVerify(3);
 });

@@ -110,6 +110,9 @@ export interface KeyFacts {
 export const lacksShare = ({ share }: Pick<HolderReport, 'share'>): boolean =>
   share === 'missing' || share === 'damaged' || share === 'outdated';
 
+/** Whether the host has sent a receipt. Every receipt says whether the host has a backup. */
+const isChecked = ({ backup }: HolderReport): boolean => backup !== undefined;
+
 /** Sorted, so that all hosts print the same command. */
 const ids = (hosts: readonly { readonly peerId: PeerId }[]): readonly PeerId[] =>
   hosts.map(({ peerId }) => peerId).sort(compareText);
@@ -138,13 +141,16 @@ export function assessKey(facts: KeyFacts): Assessment {
 function assessHolder(report: HolderReport, facts: KeyFacts): AssessedHolder {
   const { peerId } = report;
   const role = facts.key.parties.find((party) => party.peerId === peerId)?.role;
-  // A delegate hands its share to its operator, who can bring it back for a signature.
-  const share = role === 'delegate' && lacksShare(report) ? 'unknown' : report.share;
+  const isConflicting = facts.conflicts.some(({ peer }) => peer === peerId);
+  // A delegate hands its share to its operator, who can bring it back for a signature. Version 0.3
+  // reports only its link, so a host with another link may just be catching up.
+  const isExcused = role === 'delegate' || (!isChecked(report) && !isConflicting);
+  const share = isExcused && lacksShare(report) ? 'unknown' : report.share;
   const problem = (): AssessedHolder['problem'] => {
     if (!facts.roster.members.has(peerId)) return 'removed';
     if (!facts.online.has(peerId)) return 'offline';
     if (!lacksShare({ share })) return report.isStopped ? 'stopped' : undefined;
-    return facts.conflicts.some(({ peer }) => peer === peerId) ? 'conflict' : 'no share';
+    return isConflicting ? 'conflict' : 'no share';
   };
   return { ...report, share, isPersistent: role === 'persistent', problem: problem() };
 }
@@ -285,8 +291,6 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
   const known = [...holders.filter((one) => one.isPersistent), ...measurement.formerHolders];
   const members = known.filter(isMember);
   const offline = members.filter((host) => !isOnline(host));
-  const isChecked = ({ share }: HolderReport): boolean =>
-    share !== 'unknown' && share !== 'unverifiable';
   const present = members.filter((host) => isOnline(host) && isChecked(host));
   const onDisk = (host: HolderReport): readonly LinkRef[] =>
     isHolder(host) && !lacksShare(host) ? [key, ...host.retained] : host.retained;
@@ -297,7 +301,11 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
 
   const fromDisks = (): Remedy | undefined => {
     const quorum = newestQuorum(present, onDisk);
-    return quorum && step('recover-key', participants(quorum), participants(quorum));
+    if (quorum === undefined) return undefined;
+    // This host is about to fetch a link that the others already have.
+    const isBehind = quorum.link.epoch > key.epoch && !ids(quorum.hosts).includes(facts.self);
+    if (isBehind && facts.conflicts.length === 0) return step('wait', quorum.hosts);
+    return step('recover-key', participants(quorum), participants(quorum));
   };
   const fromBackups = (): Remedy | undefined => {
     const quorum = newestQuorum(present, anywhere);

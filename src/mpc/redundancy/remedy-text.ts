@@ -62,7 +62,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
         : run(
             recover,
             '',
-            `, and on ${names(hosts)} add \`--from FILE --passphrase-file FILE\` with that host's newest backup`,
+            `, starting on ${names(hosts)} with the host's newest backup (\`--from FILE --passphrase-file FILE\`)`,
           );
     case 'recover-key':
       return run(recover);

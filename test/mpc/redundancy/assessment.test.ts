@@ -17,6 +17,7 @@ const gone: HostState = { ...unknown, isOffline: true };
 const damaged: HostState = { share: 'damaged' };
 const empty: HostState = { share: 'missing', backup: null };
 const old: HostState = { share: 'outdated', retained: [link(1)], backup: backupOf(1) };
+const ahead: HostState = { share: 'outdated', retained: [link(3)] };
 const rival = (epoch: number): HostState => ({
   ...empty,
   conflict: { configHash: 'other', epoch },
@@ -27,6 +28,7 @@ it('raises no alarm for unchecked shares, and does not count them as verified', 
     ...{ state: 'healthy', verified: 1, spare: 1, remedy: undefined },
     backups: { state: 'unknown', needed: [] },
   });
+  expect(assess({ shed: { ...unknown, share: 'outdated' } }).state).toBe('healthy');
   expect(assess({ shed: { ...empty, role: 'delegate' } }).state).toBe('healthy');
 });
 
@@ -90,7 +92,7 @@ it.each<[string, Hosts, RegExp]>([
   [
     'a second share only in a backup',
     { cellar: damaged, shed: empty },
-    /key recover .* on cellar add `--from FILE/,
+    /key recover .* starting on cellar .*`--from FILE/,
   ],
   [
     'an offline host that may have an old share',
@@ -111,6 +113,7 @@ it.each<[string, Hosts, RegExp]>([
     { cellar: rival(9), shed: rival(9) },
     /key trust ca other`$/,
   ],
+  ['a refresh that this host missed', { cellar: ahead, shed: ahead }, /^run `bzzz doctor`/],
   ['one share of each epoch', { cellar: old, shed: empty }, /too few shares.*backup verify/],
 ])('a key with %s is unusable, and no host suggests a repair', (_, hosts, remedy) => {
   expect(assess(hosts).state).toBe('unusable');
