@@ -131,6 +131,11 @@ describe('five daemons', () => {
     await create('over', holders, 2);
     await shows(holders, 'over', 'active', 0);
     await c.kill();
+    const rules = ['key', 'rules', 'over', '--max-rate', '9'];
+    for (const { code, stderr } of await Promise.all([a.cli(rules), b.cli(rules)])) {
+      expect(code, stderr).toBe(0);
+      expect(stderr).toMatch(/warning: not confirmed by .+, which may still enforce the previous/);
+    }
     expect(await a.json<Key>(['key', 'retire', 'over'])).toMatchObject({ status: 'retired' });
     const { sessionId } = await awaitPendingChange(b, 'over');
     expect((await b.cli(['session', 'approve', sessionId.slice(0, 16)])).code).toBe(0);
