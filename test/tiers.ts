@@ -51,6 +51,7 @@ export const CI: readonly string[] = [
   'mpc/service/long-request',
   'mpc/service/nonce-reuse',
   'mpc/service/roles',
+  'mpc/service/simultaneous-commands',
   'mpc/service/suites',
   'mpc/service/approval-decisions',
   'mpc/protocols/dkg/reshare/crash',

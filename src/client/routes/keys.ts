@@ -1,5 +1,5 @@
 /** Generated from /openapi.json by `npm run generate client-types`. @module */
-import type { Decision, ExportFormat, Flag, Hash, Key, Suite } from './shared.ts';
+import type { Decision, ExportFormat, Flag, Hash, Key, KeyTerms, Suite } from './shared.ts';
 
 export interface KeysRoutes {
   'POST /v1/keys': {
@@ -142,6 +142,24 @@ export interface KeysRoutes {
   'POST /v1/keys/{name}/resolve': {
     path: { name: string };
     body: { with: string; from?: string; configHash?: string };
+    result: { state: 'done' | 'waiting'; waitingFor: string[]; key: Key };
+  };
+  'POST /v1/keys/{name}/recover/review': {
+    path: { name: string };
+    body: { participants: string[]; backups?: string[] };
+    result: {
+      state: 'needed' | 'done';
+      planHash: string;
+      epoch: number;
+      sources: string[];
+      config: KeyTerms;
+      localConfig: KeyTerms;
+      changesRules: boolean;
+    };
+  };
+  'POST /v1/keys/{name}/recover': {
+    path: { name: string };
+    body: { participants: string[]; planHash: string; timeoutMs?: number };
     result: { state: 'done' | 'waiting'; waitingFor: string[]; key: Key };
   };
   'POST /v1/keys/{name}/trust': {

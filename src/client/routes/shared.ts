@@ -163,6 +163,9 @@ export type Key = {
   configHash?: string;
   configNumber?: number;
   lastChange?: { confirmed: boolean; waitingFor: string[] };
+  undecidedReshare?: { recipients: string[] };
+  historyPercent?: number;
+  duplicate?: { keyId: string; proven: boolean };
   creator?: string;
   conflicts?: {
     peerId: string;
@@ -172,6 +175,7 @@ export type Key = {
     terms?: KeyTerms | null;
     localTerms: KeyTerms;
   }[];
+  unconfirmedBy?: string[];
   restored?: true;
   shadowed?: true;
   commitmentRound?: boolean;
@@ -184,7 +188,7 @@ export type Key = {
   taproot?: { outputKey: string; scriptPubKey: string };
 };
 
-type KeyTerms = {
+export type KeyTerms = {
   threshold: number;
   parties: Holder[];
   requesters: string[];
@@ -242,6 +246,7 @@ export type Replacement = {
     threshold: number;
     holders: string[];
     requesters: string[];
+    unconfirmedBy?: string[];
     losesHolder: boolean;
   }[];
 };
