@@ -27,6 +27,10 @@ Options:
       file: 'keys/run-release.ts',
       summary: 'The key simulator against release 0.2.0, whose flaws it must find',
     },
+    lifecycle: {
+      file: 'lifecycle/run.ts',
+      summary: "A key's whole life, with backups and disasters; also --verbose and --no-shrink",
+    },
     sessions: {
       file: 'sessions/run.ts',
       summary: 'Key generation, signing, resharing and repair; --ecdsa selects ECDSA keys',

@@ -75,6 +75,7 @@ export const CI: readonly string[] = [
   'sim/key-cluster',
   'sim/key-mutants',
   'sim/keys',
+  'sim/lifecycle',
   'sim/mutants',
   'sim/session-mutants',
   'sim/sessions',

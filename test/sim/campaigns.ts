@@ -28,7 +28,7 @@ export function electionHolds({ from, seeds }: Seeds): void {
   expect(campaign.stats.replacedAtRest).toBeGreaterThan(seeds / 10);
 }
 
-type Simulated = 'keys' | 'sessions' | 'versions';
+type Simulated = 'keys' | 'lifecycle' | 'sessions' | 'versions';
 
 export interface Ended {
   readonly code: number | null;
@@ -95,6 +95,19 @@ export async function versionsHold(seeds: Seeds): Promise<void> {
     expect(count(summary, 'disks lost')).toBeGreaterThan(half);
     expect(count(summary, 'crashes')).toBeGreaterThan(half);
   }
+}
+
+/** Asserts that keys stay recoverable, secret and authorized, and that hosts display the truth. */
+export async function lifecycleHolds(seeds: Seeds): Promise<void> {
+  const summaries = await noneFails('lifecycle', seeds);
+  const perSeed = (what: string): number =>
+    summaries.reduce((sum, summary) => sum + count(summary, what), 0) / seeds.seeds;
+  // Guard against runs that pass because nothing happens in them.
+  expect(perSeed('keys usable at the end')).toBeGreaterThan(0.8);
+  for (const what of ['links', 'attacks', 'displays checked'])
+    expect(perSeed(what), what).toBeGreaterThan(1);
+  for (const what of ['crashes', 'losses', 'restores', 'key recoveries', 'roster recoveries'])
+    expect(perSeed(what), what).toBeGreaterThan(0.03);
 }
 
 /** Asserts the key simulator's properties for the key ring and the share store. */

@@ -1,6 +1,12 @@
-/** Runs each simulator with the 1,800 seeds that follow those of the regular tests. */
+/** Runs each simulator with the seeds that follow those of the regular tests. */
 import { it } from 'vitest';
-import { electionHolds, keysHold, sessionsHold, versionsHold } from './campaigns.ts';
+import {
+  electionHolds,
+  keysHold,
+  lifecycleHolds,
+  sessionsHold,
+  versionsHold,
+} from './campaigns.ts';
 
 const SEEDS = { from: 201, seeds: 1_800 };
 const LONG = { timeout: 1_200_000 };
@@ -10,5 +16,9 @@ it('upholds E1 to E8 for 1,800 more seeds', LONG, () => electionHolds(SEEDS));
 it('upholds S1 to S6, N1, N2, K1, K2 and K4 for 1,800 more seeds', LONG, () => sessionsHold(SEEDS));
 
 it('upholds A1, A2, A5, A8 and A9 for 1,800 more seeds', LONG, () => versionsHold(SEEDS));
+
+it('upholds the outcomes of a key lifecycle for 600 more seeds', LONG, () =>
+  lifecycleHolds({ from: 121, seeds: 600 }),
+);
 
 it('upholds the key history rule for 1,800 more seeds', LONG, () => keysHold(SEEDS));

@@ -1,0 +1,136 @@
+/**
+ * The adversary, which controls the faulty hosts. They run the real service, but the adversary sits
+ * between them and the honest hosts, where it records, withholds and answers frames. It also keeps
+ * every certificate and every earlier state of its disks. attacks.ts has its steps.
+ */
+import { BzzzError } from '../../../src/base/errors.ts';
+import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
+import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
+import { unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { TOPICS, tryRead, wire } from '../../../src/mpc/runtime/wire.ts';
+import { Disk } from '../disk.ts';
+import type { Host } from '../sessions/host.ts';
+import type { Sent } from '../sessions/network.ts';
+import type { World } from './world.ts';
+
+/**
+ * - `cooperative`: follows the protocol.
+ * - `two-faced`: claims to have each peer's state of the key, and passes on no certificate.
+ * - `withholding`: is two-faced, and also withholds its statements, so that only it gets the link.
+ * - `erratic`: withholds random frames.
+ * - `silent`: withholds all frames.
+ */
+export const STANCES = ['cooperative', 'two-faced', 'withholding', 'erratic', 'silent'] as const;
+export type Stance = (typeof STANCES)[number];
+
+/** The kind of a DKG message, or the topic of any other frame. */
+export const kindOf = ({ topic, body }: Sent): string =>
+  (topic === TOPICS.message && tryRead(() => unpack(wire.readMessage(body).envelope))?.kind) ||
+  topic;
+
+export class Adversary {
+  stance: Stance = 'cooperative';
+  /** The frames between faulty and honest hosts, including withheld ones, oldest first. */
+  readonly frames: Sent[] = [];
+  /** Every state that any host has had of any key, oldest first. Certificates are public. */
+  readonly states: KeyEntry[] = [];
+  /** The faulty hosts' disks at earlier times, oldest first. */
+  readonly snapshots: ReadonlyMap<Host, Disk>[] = [];
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  get hosts(): readonly Host[] {
+    return this.#world.list.filter((host) => this.#world.isFaulty(host));
+  }
+
+  /** The faulty hosts that are running and are still members. */
+  get active(): readonly Host[] {
+    return this.hosts.filter((host) => host.process?.party && this.#world.isMember(host));
+  }
+
+  get isCooperating(): boolean {
+    return this.stance === 'cooperative';
+  }
+
+  collect(entry: KeyEntry): void {
+    const isSame = ({ key, configHash }: KeyEntry): boolean =>
+      key.sid === entry.key.sid && configHash === entry.configHash;
+    if (!this.states.some(isSame)) this.states.push(entry);
+  }
+
+  takeSnapshot(): void {
+    this.snapshots.push(new Map(this.hosts.map((host) => [host, new Disk(host.disk.contents)])));
+  }
+
+  /** Restarts the faulty hosts from a snapshot. They then refuse the sessions that they forgot. */
+  async rollBack(snapshot = this.snapshots.at(-1)): Promise<void> {
+    for (const [host, disk] of snapshot ?? []) {
+      this.#world.say(`  ${host.name} rolls back its disk`);
+      host.kill(false);
+      host.disk = new Disk(disk.contents);
+      host.start();
+    }
+    await this.#world.settle();
+  }
+
+  /** Runs `action` in another stance. */
+  async during(stance: Stance, action: () => Promise<unknown>): Promise<void> {
+    const before = this.stance;
+    this.stance = stance;
+    await action();
+    this.stance = before;
+  }
+
+  /** Returns the response in place of the receiver's, or undefined to let the frame through. */
+  intercept(to: Host, frame: Sent): Promise<Uint8Array | undefined> | undefined {
+    const world = this.#world;
+    const isInbound = world.isFaulty(to);
+    if (isInbound) world.secrecy.overhear(frame.body);
+    if (isInbound === this.hosts.some(({ id }) => id === frame.from)) return undefined;
+    this.frames.push(frame);
+    const { stance } = this;
+    if (stance === 'cooperative' || (stance === 'erratic' && world.rng.chance(0.9)))
+      return undefined;
+    if (stance === 'erratic' || stance === 'silent') return new Promise(() => {});
+    if (frame.topic === TOPICS.keyState) {
+      const { state } = keyStateWire.readRequest(frame.body);
+      return Promise.resolve(keyStateWire.response({ state }));
+    }
+    if (frame.topic === TOPICS.certificates) {
+      return Promise.resolve(
+        wire.certsResponse({ certificates: [], retirements: [], more: false }),
+      );
+    }
+    const isWithheld =
+      stance === 'withholding' &&
+      !isInbound &&
+      ['statement', 'certificate'].includes(kindOf(frame));
+    return isWithheld ? Promise.resolve(undefined) : undefined;
+  }
+
+  /** Sends a frame of the adversary's own making, if the network allows. */
+  send(from: Host, to: Host, topic: string, body: Uint8Array): void {
+    const world = this.#world;
+    const { process } = to;
+    if (!world.net.passes(from, to)) return;
+    process?.later(1, () => {
+      process.endpoint.handleRequest({ from: from.id, topic, body }).then(
+        (response) => response && world.secrecy.overhear(response),
+        (error: unknown) => {
+          // Hosts are expected to reject most of these frames, but not to fail on them.
+          if (!(error instanceof BzzzError) || error.code === 'INTERNAL') world.caught(error);
+        },
+      );
+    });
+  }
+
+  /** Presents a certificate as the state of every faulty host. */
+  offer(to: Host, { key, configHash, certificate }: KeyEntry): void {
+    const state = { config: configHash, link: key.sid };
+    const request = keyStateWire.request({ keyId: key.keyId, state, certificate });
+    for (const from of this.hosts) this.send(from, to, TOPICS.keyState, request);
+  }
+}

@@ -1,0 +1,167 @@
+/** The adversary's steps. Each is one capability of a faulty holder, used with random arguments. */
+import { encode } from '../../../src/base/codec.ts';
+import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
+import { keyConfigOf } from '../../../src/mpc/key-config.ts';
+import { isDkg, openProposal } from '../../../src/mpc/proposal.ts';
+import { signRepair } from '../../../src/mpc/protocols/repair/machine/messages.ts';
+import { keyFields, proposalHeader, signPlan } from '../../../src/mpc/runtime/plan.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
+import type { RepairProposal } from '../../../src/mpc/types.ts';
+import { testSettings } from '../../support/settings.ts';
+import { scalarBytes } from '../../support/toy-suite.ts';
+import type { Rng } from '../random.ts';
+import type { Host } from '../sessions/host.ts';
+import { STANCES } from './adversary.ts';
+import { refreshKey, useKey } from './commands.ts';
+import { withholdLink } from './disruptions.ts';
+import type { Step } from './steps.ts';
+import { names, type World } from './world.ts';
+
+/** Defines a step that needs a faulty member. */
+const attack =
+  (run: (world: World, rng: Rng, by: Host) => void | Promise<void>): Step =>
+  (world, rng) => {
+    const [by] = rng.shuffled(world.adversary.active);
+    if (by === undefined) return;
+    world.stats.attacks++;
+    return run(world, rng, by);
+  };
+
+/** Picks an element, preferring the last ones. */
+const recent = <T>(rng: Rng, all: readonly T[]): T =>
+  rng.pick(all.slice(-rng.pick([1, 2, 3, all.length])));
+
+export const lie = attack((world, rng) => {
+  world.adversary.stance = rng.pick(STANCES);
+  world.say(`the faulty hosts become ${world.adversary.stance}`);
+});
+
+export const rollBack = attack(({ adversary }, rng) =>
+  adversary.rollBack(rng.pick(adversary.snapshots)),
+);
+
+/** Starts a refresh and keeps its link. */
+export const stall = attack((world, rng, by) =>
+  withholdLink(world, rng, () => refreshKey(world, by)),
+);
+
+/** Sends genuine certificates, which may be old or withheld, and may differ from host to host. */
+export const publish = attack(async (world, rng, by) => {
+  for (const host of [...world.online, by].filter(() => rng.chance(0.8))) {
+    const state = recent(rng, world.adversary.states);
+    const { epoch, sid } = state.key;
+    world.say(
+      `${by.name} sends ${host.name} link ${sid.slice(0, 4)} of epoch ${epoch} with c${state.changeCount}`,
+    );
+    world.adversary.offer(host, state);
+  }
+  await world.run(10);
+});
+
+/** Extends a certificate by a change that only the faulty hosts signed, padded with other consents. */
+export const forge = attack((world, rng, by) => {
+  const { adversary, clusterId } = world;
+  const base = recent(rng, adversary.states);
+  const loose = { ...keyConfigOf(base.key), policy: 'auto', limits: { perMinute: 999 } } as const;
+  const { id, body } = createChange(base.key, base.changeCount, rng.chance(0.8) ? loose : null);
+  const nowMs = by.process?.clock().wallMs() ?? 0;
+  const sign = (timeMs: number): Uint8Array[] =>
+    adversary.hosts.map(({ signer }) => signConsent(id, timeMs, clusterId, signer).envelope);
+  const [kind, padding] = rng.pick(
+    Object.entries({
+      no: [],
+      repeated: [...sign(nowMs), ...sign(nowMs + 1)],
+      unrelated: base.state.changes.at(-1)?.consents ?? [],
+    }),
+  );
+  const certificate = encode({
+    v: 3,
+    links: base.state.links.map(({ bytes }) => bytes),
+    changes: [...base.state.changes, { body, consents: [...sign(nowMs), ...padding] }],
+  });
+  world.say(`${by.name} forges a change to c${base.changeCount}, padded with ${kind} consents`);
+  for (const host of world.online) adversary.offer(host, { ...base, certificate });
+});
+
+/** Sends recorded frames again: those of one key session, or a random selection. */
+export const replay = attack(async (world, rng, by) => {
+  const { adversary, clusterId } = world;
+  const proposals = adversary.frames.flatMap(({ topic, body }) => {
+    const signed =
+      topic === TOPICS.propose && openProposal(wire.readPropose(body).proposal, clusterId);
+    return signed && isDkg(signed) ? [{ sid: signed.sid, body }] : [];
+  });
+  let frames = adversary.frames.slice(-200).filter(({ from }) => from === by.id);
+  if (proposals.length > 0 && rng.chance(0.7)) {
+    const { sid, body } = rng.pick(proposals);
+    world.say(`${by.name} replays session ${sid.slice(0, 4)}`);
+    for (const host of world.online) adversary.send(by, host, TOPICS.propose, body);
+    await world.run(20);
+    frames = frames.filter(
+      (frame) => frame.topic === TOPICS.message && wire.readMessage(frame.body).sid === sid,
+    );
+  } else {
+    world.say(`${by.name} replays random frames`);
+  }
+  const fraction = rng.pick([0, 0.3, 1]);
+  for (const { to, topic, body } of frames.filter(() => rng.chance(fraction)).slice(-30)) {
+    for (const host of world.hostsOf([to])) adversary.send(by, host, topic, body);
+  }
+});
+
+/**
+ * Asks random helpers to repair a share that is not lost, and tells each helper whatever link it
+ * expects. It may publish certificates first, so that the hosts have no time to compare them.
+ */
+export const extract = attack((world, rng, by) =>
+  world.adversary.during('two-faced', async () => {
+    const { adversary, clusterId } = world;
+    if (rng.chance(0.5)) await publish(world, rng);
+    const [key] = rng.shuffled(world.online).map((host) => world.entryOf(host)?.key);
+    const lost = key?.parties.find(({ peerId }) => peerId === by.id);
+    const deps = by.process?.deps;
+    if (!key || !lost || !deps) return;
+    const helpers = rng
+      .shuffled(key.parties.filter((party) => party !== lost))
+      .slice(0, key.threshold);
+    const proposal: RepairProposal = {
+      ...proposalHeader(world.plan.ttlMs, { settings: testSettings(), boot: 0 }, deps),
+      ...keyFields(key),
+      kind: 'repair',
+      threshold: key.threshold,
+      lost: lost.index,
+      helpers: helpers.map(({ index }) => index).sort(),
+    };
+    const {
+      signed: { sid },
+      body,
+    } = signPlan(proposal, helpers, null, deps);
+    const hosts = world.hostsOf(helpers.map(({ peerId }) => peerId));
+    world.say(`${by.name} asks ${names(hosts)} to repair its share`);
+    for (const host of hosts.filter((one) => !world.isFaulty(one))) {
+      const link = world.entryOf(host)?.key.sid ?? key.sid;
+      const to = key.parties.findIndex(({ peerId }) => peerId === host.id) + 1;
+      adversary.send(by, host, TOPICS.propose, wire.propose({ ...body, link }));
+      for (const ally of hosts.filter((one) => world.isFaulty(one))) {
+        const delta = { v: 1, sid, to, link, part: new Secret(scalarBytes(1n)) } as const;
+        const packet = signRepair({ clusterId, signer: ally.signer }, 'delta', delta);
+        adversary.send(ally, host, TOPICS.message, wire.message(sid, packet));
+      }
+    }
+    await world.run(100);
+  }),
+);
+
+/** Requests a signature or decryption that no honest operator approves, with each copy of the key. */
+export const misuse = attack(async (world, _rng, by) => {
+  for (const { key } of by.process?.deps?.keyring.list() ?? []) await useKey(world, by, key);
+});
+
+/** Removes some or all of the honest hosts from the roster, as any voter can. */
+export const expel = attack((world, rng, by) => {
+  if (!world.roster.voters.includes(by.id)) return;
+  const victims = rng.shuffled(world.honest.filter((host) => world.isMember(host)));
+  for (const host of victims.slice(0, rng.pick([1, 2, victims.length])))
+    world.rosterLog.remove(by, host);
+});

@@ -1,0 +1,144 @@
+/** Runs commands on a host in virtual time, while the other operators approve them. */
+import { equalBytes, utf8Bytes } from '../../../src/base/bytes.ts';
+import { toBzzzError } from '../../../src/base/errors.ts';
+import type { Party } from '../../../src/mpc/service/party.ts';
+import type { KeyInfo } from '../../../src/mpc/types.ts';
+import type { Host } from '../sessions/host.ts';
+import { ids, names, type World } from './world.ts';
+
+/** The intervals at which operators look for requests to approve, in ms. */
+const POLLS = [60, 60, 200, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 64_000];
+
+/**
+ * Returns the result, or undefined if the command fails or its host is down.
+ * @param text the command line, for the trace.
+ * @param approvers the hosts whose operators approve waiting requests meanwhile.
+ */
+export async function command<T>(
+  world: World,
+  host: Host,
+  text: string,
+  call: (party: Party, signal: AbortSignal) => Promise<T>,
+  approvers: readonly Host[] = [],
+): Promise<T | undefined> {
+  const { process } = host;
+  if (process?.party === undefined || !world.isMember(host)) return undefined;
+  const earlier = new Set(approvers.flatMap(waitingOn));
+  let result: T | undefined;
+  let outcome: string | undefined;
+  call(process.party, new AbortController().signal).then(
+    (value) => {
+      result = value;
+      outcome = (value as { state?: string } | undefined)?.state ?? 'ok';
+    },
+    (thrown: unknown) => {
+      const { code, message } = toBzzzError(thrown);
+      outcome = `${code}: ${message}`;
+      if (code === 'INTERNAL') world.caught(thrown);
+    },
+  );
+  for (const ms of POLLS) {
+    if (await world.run(ms, () => outcome !== undefined || process.dead)) {
+      world.say(`${host.name}: ${text} -> ${outcome ?? 'crashed'}`);
+      return result;
+    }
+    for (const approver of approvers) {
+      for (const id of waitingOn(approver).filter((one) => !earlier.has(one))) {
+        // The host may refuse the approval, in which case the command fails.
+        approver.process?.party?.sessions.approve(id).catch(() => {});
+      }
+    }
+  }
+  return world.fail('ANSWER', `${text} never returns on ${host.name}`);
+}
+
+const waitingOn = ({ process }: Host): readonly string[] =>
+  process?.party?.sessions.waiting().map(({ sessionId }) => sessionId) ?? [];
+
+/** Signs or decrypts, and checks the result. Honest operators approve only honest hosts' requests. */
+export async function useKey(world: World, by: Host, key: KeyInfo): Promise<boolean> {
+  const { suite, stats } = world;
+  const message = utf8Bytes(`message ${world.unique()}`);
+  const isApproved = !world.isFaulty(by);
+  const use = async (party: Party, signal: AbortSignal) => {
+    if (suite.use === 'frost') {
+      const { signature, signers } = await party.sign(
+        { key: key.keyId, message, fresh: true },
+        signal,
+      );
+      const bytes = new Uint8Array(Buffer.from(signature, 'hex'));
+      stats.signatures++;
+      return {
+        helpers: world.hostsOf(signers),
+        needed: signers.length,
+        isCorrect: suite.verify(key.groupKey, message, bytes),
+      };
+    }
+    const context = { label: 'data', associatedData: new Uint8Array() };
+    const { ciphertext } = party.encrypt(key.keyId, { ...context, plaintext: message });
+    const { plaintext } = await party.decrypt(
+      { ...context, ciphertext },
+      { permit: (all) => all, signal },
+    );
+    stats.decryptions++;
+    // The result does not say which holders took part.
+    return {
+      helpers: world.holdersOn(by),
+      needed: key.threshold,
+      isCorrect: equalBytes(plaintext, message),
+    };
+  };
+  const text =
+    (suite.use === 'frost' ? 'sign' : 'decrypt') +
+    (key.keyId === world.keyId ? '' : ' with another key id');
+  const result = await command(
+    world,
+    by,
+    text,
+    use,
+    isApproved ? world.list : world.adversary.hosts,
+  );
+  if (result === undefined) return false;
+  if (!result.isCorrect) world.fail('RECOVERABLE', `${text} gives a wrong result on ${by.name}`);
+  if (world.census.links.some(({ groupKey }) => equalBytes(groupKey, key.groupKey))) {
+    world.authority.checkUse(result.helpers, result.needed, isApproved);
+  }
+  return true;
+}
+
+export const refreshKey = (world: World, by: Host): Promise<unknown> =>
+  command(world, by, 'key refresh', (party, signal) =>
+    party.changeKey({ key: world.keyId }, signal),
+  );
+
+export const repairKey = (world: World, by: Host, { id, name }: Host): Promise<unknown> =>
+  command(world, by, `key repair ${name}`, (party, signal) =>
+    party.repairKey({ key: world.keyId, peer: id }, signal),
+  );
+
+/** The budget for holders: fewer than a threshold of hosts are faulty, and a threshold are honest. */
+export const isSoundGroup = (world: World, threshold: number, holders: readonly Host[]): boolean =>
+  world.plan.faulty.length < threshold &&
+  holders.filter((host) => !world.isFaulty(host)).length >= threshold;
+
+export function reshareKey(
+  world: World,
+  by: Host,
+  threshold: number,
+  holders: readonly Host[],
+): Promise<unknown> {
+  world.authority.requestHolders(threshold, holders);
+  const request = { key: world.keyId, threshold, participants: ids(holders) };
+  const text = `key reshare to ${threshold} of ${names(holders)}`;
+  return command(world, by, text, (party, signal) => party.changeKey(request, signal), world.list);
+}
+
+/** Every honest operator denies the changes that are still open. */
+export async function denyChanges(world: World): Promise<void> {
+  for (const host of world.online) {
+    for (const { sessionId, answer } of world.viewOf(host)?.changes ?? []) {
+      if (answer === 'none' || answer === 'denied') continue;
+      await command(world, host, 'deny', (party) => party.sessions.deny(sessionId, ''));
+    }
+  }
+}

@@ -1,0 +1,82 @@
+/** Generates or imports the key. The first attempt may be disrupted, and the operators then retry. */
+import type { KeyId } from '../../../src/base/brands.ts';
+import type { KeyView } from '../../../src/mpc/api/responses.ts';
+import { keyToJson, publicToJson } from '../../../src/mpc/keys/key-package.ts';
+import { dealToyKey } from '../../support/toy-suite.ts';
+import { testRandom } from '../../support/world.ts';
+import type { Rng } from '../random.ts';
+import type { Host } from '../sessions/host.ts';
+import { command } from './commands.ts';
+import { maybeDisrupt } from './disruptions.ts';
+import { ids, type World } from './world.ts';
+
+const RULES = { policy: 'auto', limits: { perMinute: 100 } } as const;
+
+type Attempt = () => Promise<unknown>;
+
+export async function createKey(world: World, rng: Rng): Promise<void> {
+  const { plan, authority } = world;
+  const holders = world.list.slice(0, plan.holders);
+  const by = world.honest[0] as Host;
+  const attempt = plan.isImported ? importing(world, holders) : generating(world, by, holders);
+  const startAll = async (): Promise<KeyView | undefined> => {
+    world.adversary.stance = 'cooperative';
+    for (const host of world.list) host.start();
+    await world.settle();
+    return by.process?.party?.keys().find(({ status }) => status === 'active');
+  };
+  authority.requestRules(RULES);
+  authority.requestHolders(plan.threshold, holders);
+  await startAll();
+  await maybeDisrupt(world, rng, attempt);
+  let key = await startAll();
+  if (key === undefined) {
+    await world.pass(60_000);
+    key = (await startAll()) ?? (await attempt().then(startAll));
+  }
+  if (key === undefined) world.fail('ANSWER', 'the key cannot be created without faults');
+  world.keyId = key.keyId as KeyId;
+  // Without gossip, the other members would not learn of the key until they reconnect.
+  for (const { process } of world.list.slice(plan.holders)) process?.party?.peerConnected(by.id);
+}
+
+function generating(world: World, by: Host, holders: readonly Host[]): Attempt {
+  const { suite, threshold } = world.plan;
+  const request = { name: 'vault', suite, threshold, participants: ids(holders), ...RULES };
+  return () =>
+    command(world, by, 'key create', (party, signal) => party.createKey(request, signal));
+}
+
+function importing(world: World, holders: readonly Host[]): Attempt {
+  const { threshold, seed } = world.plan;
+  const { groupKey, shares, verifyingShares } = dealToyKey(
+    threshold,
+    holders.length,
+    testRandom(`${seed}`),
+  );
+  world.secrecy.addKey(groupKey, threshold, shares);
+  const common = { suite: 'ed25519', verifyingKey: groupKey, minSigners: threshold } as const;
+  const publicKeyPackage = publicToJson({
+    ...common,
+    verifyingShares: new Map(verifyingShares.map((point, i) => [i + 1, point])),
+  });
+  return async () => {
+    for (const share of shares) {
+      const host = holders[share.index - 1] as Host;
+      if (world.isFaulty(host)) world.secrecy.expose(share);
+      const keyPackage = keyToJson({
+        ...common,
+        ...share,
+        verifyingShare: world.suite.verifyingShareOf(share),
+      });
+      const request = {
+        name: 'vault',
+        keyPackage,
+        publicKeyPackage,
+        participants: ids(holders),
+        ...RULES,
+      };
+      await command(world, host, 'key import', (party, signal) => party.importKey(request, signal));
+    }
+  };
+}

@@ -1,0 +1,132 @@
+/** The honest operators' steps. They choose hosts and arguments from what the hosts display. */
+import type { KeyInfo } from '../../../src/mpc/types.ts';
+import type { Rng } from '../random.ts';
+import type { Host } from '../sessions/host.ts';
+import {
+  command,
+  denyChanges,
+  isSoundGroup,
+  refreshKey,
+  repairKey,
+  reshareKey,
+  useKey,
+} from './commands.ts';
+import { maybeAbsent, maybeDisrupt } from './disruptions.ts';
+import { followRemedy, recoverKey } from './remedies.ts';
+import type { Step } from './steps.ts';
+import { names, type World } from './world.ts';
+
+/** Defines a step that runs on a host that shows the key as active. */
+const onHolder =
+  (run: (world: World, rng: Rng, by: Host, key: KeyInfo) => unknown): Step =>
+  async (world, rng) => {
+    const by = rng.shuffled(world.online).find((host) => world.viewOf(host)?.status === 'active');
+    const key = by && world.entryOf(by)?.key;
+    if (by && key) await run(world, rng, by, key);
+  };
+
+export const use = onHolder((world, _rng, by, key) => useKey(world, by, key));
+
+export const refresh = onHolder((world, rng, by) =>
+  maybeDisrupt(world, rng, () => refreshKey(world, by)),
+);
+
+/** If the reshare does not finish, the operators usually call it off. */
+export const reshare = onHolder(async (world, rng, by) => {
+  maybeAbsent(world, rng, by);
+  const threshold = rng.pick([2, 2, world.plan.threshold, 3]);
+  const peers = world.list.filter((host) => world.reaches(by, host));
+  const holders = rng.shuffled(peers).slice(0, threshold + rng.pick([0, 1, 1]));
+  const givesUp = rng.chance(0.8);
+  if (!isSoundGroup(world, threshold, holders)) return;
+  await maybeDisrupt(world, rng, async () => {
+    if (!(await reshareKey(world, by, threshold, holders)) && givesUp) await denyChanges(world);
+  });
+});
+
+export const repair = onHolder(async (world, rng, by) => {
+  const host = rng
+    .shuffled(world.online)
+    .find((one) => ['lost', 'stale'].includes(world.viewOf(one)?.status ?? ''));
+  if (host !== undefined) await maybeDisrupt(world, rng, () => repairKey(world, by, host));
+});
+
+/** Each request has its own rate limit, by which the checker recognizes it. */
+export const rules = onHolder(async (world, rng, by) => {
+  const policy = rng.chance(0.85) ? 'approve' : 'auto';
+  const request = {
+    key: world.keyId,
+    policy,
+    limits: { perMinute: 101 + rng.below(800) },
+  } as const;
+  const approvers = world.list.filter(() => rng.chance(0.9));
+  world.authority.requestRules(request);
+  maybeAbsent(world, rng, by);
+  let isDone = false;
+  const isDisrupted = await maybeDisrupt(world, rng, async () => {
+    isDone = !!(await command(
+      world,
+      by,
+      `key rules --policy ${policy}`,
+      (party, signal) => party.changeRules(request, signal),
+      approvers,
+    ));
+  });
+  await world.settle();
+  if (isDone && !isDisrupted && policy === 'approve') world.authority.bindIfComplete(by, 'approve');
+});
+
+export const retire = onHolder(async (world, rng, by) => {
+  world.authority.requestRetirement();
+  maybeAbsent(world, rng, by);
+  for (const host of world.holdersOn(by)) {
+    await command(world, host, 'key retire', (party) => party.retireKey({ key: world.keyId }));
+  }
+  await world.settle();
+  world.authority.bindIfComplete(by, 'retired');
+});
+
+export const deny: Step = denyChanges;
+
+/** Removes a member that is offline. */
+export const remove = onHolder((world, rng, by) => {
+  const host = rng
+    .shuffled(world.list)
+    .find((one) => world.isMember(one) && !world.reaches(by, one));
+  if (host !== undefined) world.rosterLog.remove(by, host);
+});
+
+export const backup: Step = async (world, rng) => {
+  const hosts = rng.shuffled(world.online).slice(0, rng.pick([1, 1, 2, world.plan.hosts]));
+  for (const host of hosts) await world.backups.save(host);
+};
+
+/** Restores some of the hosts that have lost their disks. */
+export const restore: Step = async (world, rng) => {
+  for (const host of world.honest)
+    if (rng.chance(0.8) && host.staysDown) await world.backups.restore(host);
+};
+
+/** Ends a partition, and starts most of the hosts that are down. */
+export const start: Step = (world, rng) => {
+  const hosts = world.list.filter((host) => rng.chance(0.85) && !host.up && !host.staysDown);
+  if (hosts.length > 0) world.say(`start ${names(hosts)}`);
+  for (const host of hosts) host.start();
+  if (world.partition.length === 0) return;
+  world.say('the partition ends');
+  world.partition = [];
+  world.reconnect();
+};
+
+/** Follows the advice of one host. */
+export const remedy: Step = async (world, rng) => {
+  const host = rng.pick(world.honest);
+  await maybeDisrupt(world, rng, () => followRemedy(world, host));
+};
+
+/** Runs `key recover` on most of the hosts that one host can reach, even if no host advises it. */
+export const recover: Step = async (world, rng) => {
+  const [by] = rng.shuffled(world.online);
+  const hosts = world.list.filter((host) => rng.chance(0.85) && by && world.reaches(by, host));
+  await maybeDisrupt(world, rng, () => recoverKey(world, hosts));
+};

@@ -1,0 +1,173 @@
+/**
+ * The random scenario of one seed. It uses swarm testing (Groce et al., 2012): a seed enables only
+ * some kinds of step, so that rare combinations of them occur often. The plan fixes only the kind of
+ * each step. Its hosts and arguments are chosen when it runs, with the step's own generator, so the
+ * other steps keep their choices when one is removed.
+ */
+import { createRng, pickWeighted } from '../random.ts';
+import type { Conditions } from '../sessions/plan.ts';
+import { STEPS, type StepKind } from './steps.ts';
+
+export interface Plan extends Conditions {
+  readonly seed: number;
+  readonly profile: string;
+  /** `ed25519` is the toy suite. `tdh2` is the real one, which is much slower. */
+  readonly suite: 'ed25519' | 'tdh2';
+  readonly hosts: number;
+  readonly threshold: number;
+  /** The first `holders` hosts hold the new key. */
+  readonly holders: number;
+  /** The indices of the faulty hosts. */
+  readonly faulty: readonly number[];
+  readonly isImported: boolean;
+  /** Whether the operators back up all hosts once the key exists. */
+  readonly hasBackups: boolean;
+  /** The probability that a crash or a faulty host disrupts a command. */
+  readonly disruption: number;
+  readonly steps: readonly { readonly kind: StepKind; readonly seed: number }[];
+}
+
+/** Fewer than a threshold of holders are faulty, and at least a threshold are honest. */
+type Shape = readonly [threshold: number, holders: number, faulty: number];
+
+const HONEST: readonly Shape[] = [
+  [2, 2, 0],
+  [2, 3, 0],
+  [2, 3, 0],
+  [2, 3, 0],
+  [3, 4, 0],
+  [3, 5, 0],
+];
+const FAULTY: readonly Shape[] = [
+  [2, 3, 1],
+  [2, 3, 1],
+  [2, 3, 1],
+  [2, 3, 1],
+  [2, 4, 1],
+  [3, 4, 1],
+];
+const ANY = [...HONEST, ...FAULTY];
+
+interface Profile {
+  readonly name: string;
+  readonly shapes: readonly Shape[];
+  /** The weights of the steps that are always enabled. */
+  readonly steps: Readonly<Partial<Record<StepKind, number>>>;
+  /** The probability that each other kind of step is enabled too. @default 0.1 */
+  readonly others?: number;
+}
+
+/** Seeds take the profiles in turn, so `--stride` with their number stays within one profile. */
+export const PROFILES: readonly Profile[] = [
+  { name: 'anything', shapes: ANY, steps: { start: 2, remedy: 1 }, others: 0.5 },
+  {
+    name: 'backups',
+    shapes: ANY,
+    steps: {
+      refresh: 2,
+      backup: 3,
+      loseDisk: 2,
+      loseSite: 1,
+      restore: 2,
+      remedy: 1,
+      start: 1,
+      wait: 1,
+    },
+  },
+  { name: 'moves', shapes: ANY, steps: { reshare: 3, discard: 3, start: 2, wait: 1, publish: 1 } },
+  {
+    name: 'decay',
+    shapes: ANY,
+    steps: { damage: 3, wait: 2, repair: 1, remedy: 1, refresh: 1, backup: 1, start: 1, use: 1 },
+  },
+  {
+    name: 'rules',
+    shapes: FAULTY,
+    steps: {
+      rules: 3,
+      retire: 0.3,
+      stop: 2,
+      wait: 2,
+      start: 2,
+      lie: 1,
+      rollBack: 1,
+      misuse: 3,
+      publish: 1,
+      forge: 1,
+    },
+  },
+  {
+    name: 'roster',
+    shapes: FAULTY,
+    steps: { expel: 1, remove: 1, remedy: 3, refresh: 1, stop: 1, start: 1, use: 1 },
+  },
+  {
+    name: 'rivals',
+    shapes: [
+      [2, 3, 1],
+      [2, 3, 1],
+      [3, 5, 2],
+    ],
+    steps: { stall: 3, publish: 2, replay: 3, extract: 3, misuse: 1, wait: 1 },
+  },
+  {
+    name: 'recoveries',
+    shapes: ANY,
+    steps: {
+      recover: 2,
+      refresh: 1,
+      rules: 1,
+      damage: 2,
+      split: 1,
+      start: 2,
+      publish: 1,
+      misuse: 1,
+    },
+  },
+];
+
+const CONDITIONS: Omit<Conditions, 'gossip'> = {
+  ttlMs: 3_000,
+  skew: 0,
+  pools: false,
+  interleaves: false,
+  disk: 0,
+  diskMs: 0,
+  drop: 0,
+  duplicate: 0,
+  delay: 2,
+  straggle: 0,
+  straggleMs: 0,
+};
+
+export function planOf(seed: number): Plan {
+  const rng = createRng(~seed);
+  const { name, shapes, steps, others = 0.1 } = PROFILES.at(seed % PROFILES.length) as Profile;
+  const [threshold, holders, faulty] = rng.pick(shapes);
+  const suite = holders <= 3 && rng.chance(0.03) ? 'tdh2' : 'ed25519';
+  const weights = (Object.keys(STEPS) as StepKind[]).map((kind) => {
+    // A retirement leaves little to test in the rest of the seed.
+    const optional = kind === 'retire' ? 0.2 : 1;
+    return [kind, steps[kind] ?? (rng.chance(others) ? optional : 0)] as const;
+  });
+  const isEnabled = (kind: StepKind): boolean => new Map(weights).get(kind) !== 0;
+  return {
+    ...CONDITIONS,
+    seed,
+    profile: name,
+    suite,
+    hosts: Math.min(6, holders + (isEnabled('reshare') ? 2 : rng.pick([0, 0, 1]))),
+    threshold,
+    holders,
+    faulty: rng.shuffled([...Array(holders).keys()]).slice(0, faulty),
+    isImported: suite === 'ed25519' && rng.chance(0.3),
+    hasBackups: rng.chance(isEnabled('backup') ? 0.9 : 0.2),
+    disruption: rng.pick([0, 0.3, 0.7]),
+    gossip: rng.pick([0, 1]),
+    // Short sequences find more per second of processor time.
+    steps: Array.from({ length: 8 + Math.floor(23 * rng.next() ** 3) }, () => ({
+      kind: pickWeighted(rng, weights),
+      seed: rng.below(2 ** 31),
+    })),
+  };
+}

@@ -1,0 +1,68 @@
+/**
+ * RECOVERABLE: daemons do not erase shares that the key needs, and operators who follow the hosts'
+ * advice get a working key back, without any help from the faulty hosts.
+ */
+import type { Rng } from '../random.ts';
+import { hasThreshold, shareOf } from './census.ts';
+import { useKey } from './commands.ts';
+import { followRemedy } from './remedies.ts';
+import type { World } from './world.ts';
+
+/** The most remedies that operators may have to follow in a row. */
+const MAX_REMEDIES = 10;
+
+/** The budget keeps a threshold of shares from every fault, so only a daemon can have erased it. */
+export function checkShares(world: World): void {
+  const { census } = world;
+  if (!census.links.some((link) => hasThreshold(census.copies, link))) {
+    world.fail('RECOVERABLE', 'daemons erased the last threshold of shares');
+  }
+  for (const host of world.online) {
+    const key = world.entryOf(host)?.key;
+    const erasedIn = key && census.diskOf(host).erased.get(shareOf(host, key));
+    if (key && erasedIn !== undefined && erasedIn <= key.epoch) {
+      world.fail('RECOVERABLE', `${host.name} erased its share of the current link`);
+    }
+  }
+}
+
+/** Ends a seed. The key must become usable, also after the adversary has sent all that it kept. */
+export async function checkRecovery(
+  world: World,
+  rng: Rng,
+  checkAll: () => Promise<void>,
+): Promise<void> {
+  const { adversary } = world;
+  world.say('-- the faulty hosts go down');
+  for (const host of adversary.hosts) {
+    host.kill(false);
+    host.staysDown = true;
+  }
+  if (!(await makeUsable(world, rng, checkAll))) return;
+  if (adversary.hosts.some((host) => world.isMember(host))) {
+    world.say('-- the faulty hosts send every certificate that they have');
+    for (const state of adversary.states)
+      for (const host of world.online) adversary.offer(host, state);
+    if (!(await makeUsable(world, rng, checkAll))) return;
+  }
+  world.stats['keys usable at the end']++;
+}
+
+/** Returns false if the operators have retired the key. */
+async function makeUsable(world: World, rng: Rng, checkAll: () => Promise<void>): Promise<boolean> {
+  for (let remedies = 0; ; remedies++) {
+    await checkAll();
+    if (world.honest.some((host) => world.viewOf(host)?.status === 'retired')) return false;
+    for (const host of world.online.filter((one) => world.viewOf(one)?.status === 'active')) {
+      const key = world.entryOf(host)?.key;
+      if (key && (await useKey(world, host, key))) return true;
+    }
+    if (remedies === MAX_REMEDIES) break;
+    await world.pass(120_000);
+    for (const host of rng.shuffled(world.honest)) if (await followRemedy(world, host)) break;
+  }
+  return world.fail(
+    'RECOVERABLE',
+    'a threshold of shares exists, but the advice does not make the key usable',
+  );
+}

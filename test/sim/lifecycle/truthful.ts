@@ -1,0 +1,70 @@
+/**
+ * TRUTHFUL: the shares, spare holders and backups that a host displays match the disks and files.
+ * A host may be a day behind, and can know only about the honest hosts that it reaches. Whatever it
+ * displays about the others is accepted.
+ */
+import type { KeyView } from '../../../src/mpc/api/responses.ts';
+import type { KeyInfo } from '../../../src/mpc/types.ts';
+import type { Host } from '../sessions/host.ts';
+import { holds, shareOf } from './census.ts';
+import type { World } from './world.ts';
+
+type Shown = NonNullable<KeyView['redundancy']>;
+
+/** Call this after at least a day without faults. */
+export async function checkDisplays(world: World): Promise<void> {
+  await world.run(20_000);
+  await world.census.update();
+  world.sayStates();
+  for (const host of world.online) {
+    const key = world.entryOf(host)?.key;
+    const shown = world.viewOf(host)?.redundancy;
+    if (key === undefined || shown === undefined) continue;
+    world.stats['displays checked']++;
+    const falsehood = aboutShares(world, host, key, shown) ?? aboutBackups(world, host, key, shown);
+    if (falsehood !== undefined) world.fail('TRUTHFUL', `${host.name} shows ${falsehood}`);
+  }
+}
+
+function aboutShares(world: World, host: Host, key: KeyInfo, shown: Shown): string | undefined {
+  const reached = world.holdersOn(host).filter((holder) => world.reaches(host, holder));
+  const honest = reached.filter((holder) => !world.isFaulty(holder));
+  let usable = 0;
+  for (const holder of honest) {
+    const theirs = world.viewOf(holder);
+    const isIntact = holds(world.census.diskOf(holder), key);
+    const isInUse = isIntact && theirs?.sessionId === key.sid;
+    const share = shown.holders.find(({ peerId }) => peerId === holder.id)?.share;
+    if (share === 'verified' ? !isIntact : isInUse) {
+      return `the ${isIntact ? 'intact' : 'lost'} share of ${holder.name} as ${share}`;
+    }
+    if (isInUse && theirs.status === 'active') usable++;
+  }
+  const faultyCounted = shown.spare + key.threshold - usable;
+  if (faultyCounted >= 0 && faultyCounted <= reached.length - honest.length) return undefined;
+  return `${shown.spare} spare holders, but ${usable} honest holders can use the key`;
+}
+
+function aboutBackups(
+  world: World,
+  host: Host,
+  key: KeyInfo,
+  { backups }: Shown,
+): string | undefined {
+  const isKnown = (one: Host): boolean => !world.isFaulty(one) && world.reaches(host, one);
+  const mayRestore = (link: KeyInfo): boolean =>
+    world.list.filter((one) =>
+      isKnown(one) ? holds(world.backups.of(one), link) : shareOf(one, link) !== '',
+    ).length >= link.threshold;
+  const { state, epoch } = backups;
+  if (state === 'current' || state === 'earlier') {
+    const links =
+      state === 'current' ? [key] : world.census.links.filter((link) => link.epoch === epoch);
+    return links.some(mayRestore) ? undefined : `${state} backups, which cannot restore the key`;
+  }
+  const files = world.list.filter(isKnown).map((one) => world.backups.of(one));
+  const current = files.filter((file) => holds(file, key) && file?.applied.has(key.sid));
+  return current.length < key.threshold
+    ? undefined
+    : `the backups as ${state}, but they are current`;
+}
