@@ -47,6 +47,7 @@ export const CI: readonly string[] = [
   'mpc/service/high-latency',
   'mpc/service/enrollment',
   'mpc/service/key-history',
+  'mpc/service/key-recovery',
   'mpc/service/large-messages',
   'mpc/service/long-request',
   'mpc/service/nonce-reuse',

@@ -43,6 +43,7 @@ export function conflictsText(context: Context, key: KeyView, nameOf: NameLookup
   return (
     `\n${key.conflicts.map((conflict) => conflictText(context, key, conflict, nameOf)).join('')}` +
     `If two changes were approved concurrently:  bzzz key resolve ${name} --with HOST\n` +
+    `If the key was recovered without this host: bzzz key trust ${name} HASH\n` +
     `If this host has the wrong key history:     bzzz key trust ${name} HASH\n`
   );
 }

@@ -1,0 +1,58 @@
+/** `key recover`: what the operator must confirm, and how several keys are handled. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
+import { KEY, PEER_B } from '../api/fake-node.ts';
+import { Harness } from '../api/harness.ts';
+import { inProcess } from './harness.ts';
+
+let h: Harness;
+beforeEach(async () => {
+  h = await Harness.start();
+});
+afterEach(() => h.stop());
+
+const PLAN = 'ab'.repeat(32);
+const recover = (line: string, input?: string) =>
+  inProcess(['key', 'recover', '--participants', PEER_B, ...line.split(' ')], {
+    home: h.dir,
+    env: { BZZZ_CONTROL_SOCKET: h.path },
+    ...(input && { input, terminal: true }),
+  });
+const consents = () => h.node.calls.filter(([name]) => name === 'recoverKey');
+
+describe('key recover', () => {
+  it.each(['--json', 'release --all', 'release --passphrase-file pass', 'release --yes other'])('rejects %s', async (line) => {
+    expect(await recover(line)).toMatchObject({ code: 2 });
+    expect(consents()).toEqual([]);
+  });
+
+  it("accepts another host's rules only at the prompt or with their plan", async () => {
+    const { reviewRecovery } = h.node;
+    h.node.set('reviewRecovery', async (...args) => {
+      const review = await reviewRecovery(...args);
+      return { ...review, changesRules: true, localConfig: { ...review.config, policy: 'approve' } };
+    });
+    for (const line of ['release', 'release --yes release', `release --plan ${'cd'.repeat(32)}`])
+      expect((await recover(line)).stderr).toMatch(/auto; was approve[\s\S]*would change the rules/);
+    expect(consents()).toEqual([]);
+    expect(await recover(`release --plan ${PLAN}`)).toMatchObject({ code: 0 });
+    expect(await recover('release', 'release\n')).toMatchObject({ code: 0 });
+    expect(consents().map((call) => JSON.stringify(call).includes(PLAN))).toEqual([true, true]);
+  });
+
+  it('with --all, continues after a key that cannot be recovered, and then fails', async () => {
+    const held = { ...KEY, parties: [{ peerId: PEER_B, index: 1, role: 'persistent' as const }] };
+    const lost = { ...held, name: 'lost', keyId: '11'.repeat(32) };
+    h.node.set('keys', () => [lost, { ...held, status: 'retired' }, { ...held, parties: [] }, held]);
+    const { reviewRecovery } = h.node;
+    h.node.set('reviewRecovery', async (request) => {
+      if (request.key === lost.keyId) throw new BzzzError('INSUFFICIENT_PARTIES', 'too few shares');
+      return reviewRecovery(request);
+    });
+    const { code, stdout, stderr } = await recover('--all --yes all');
+    expect(code).not.toBe(0);
+    expect(stdout).toContain('Key release is recovered');
+    expect(stderr).toMatch(/cannot recover 1 of 2 keys[\s\S]*lost: too few shares/);
+    expect(consents()).toHaveLength(1);
+  });
+});
