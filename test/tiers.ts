@@ -48,6 +48,7 @@ export const CI: readonly string[] = [
   'mpc/service/enrollment',
   'mpc/service/key-history',
   'mpc/service/key-recovery',
+  'mpc/service/key-recovery-faults',
   'mpc/service/large-messages',
   'mpc/service/long-request',
   'mpc/service/nonce-reuse',

@@ -21,19 +21,28 @@ const recover = (line: string, input?: string) =>
 const consents = () => h.node.calls.filter(([name]) => name === 'recoverKey');
 
 describe('key recover', () => {
-  it.each(['--json', 'release --all', 'release --passphrase-file pass', 'release --yes other'])('rejects %s', async (line) => {
-    expect(await recover(line)).toMatchObject({ code: 2 });
-    expect(consents()).toEqual([]);
-  });
+  it.each(['--json', 'release --all', 'release --passphrase-file pass', 'release --yes other'])(
+    'rejects %s',
+    async (line) => {
+      expect(await recover(line)).toMatchObject({ code: 2 });
+      expect(consents()).toEqual([]);
+    },
+  );
 
   it("accepts another host's rules only at the prompt or with their plan", async () => {
     const { reviewRecovery } = h.node;
     h.node.set('reviewRecovery', async (...args) => {
       const review = await reviewRecovery(...args);
-      return { ...review, changesRules: true, localConfig: { ...review.config, policy: 'approve' } };
+      return {
+        ...review,
+        changesRules: true,
+        localConfig: { ...review.config, policy: 'approve' },
+      };
     });
     for (const line of ['release', 'release --yes release', `release --plan ${'cd'.repeat(32)}`])
-      expect((await recover(line)).stderr).toMatch(/auto; was approve[\s\S]*would change the rules/);
+      expect((await recover(line)).stderr).toMatch(
+        /auto; was approve[\s\S]*would change the rules/,
+      );
     expect(consents()).toEqual([]);
     expect(await recover(`release --plan ${PLAN}`)).toMatchObject({ code: 0 });
     expect(await recover('release', 'release\n')).toMatchObject({ code: 0 });
@@ -43,7 +52,12 @@ describe('key recover', () => {
   it('with --all, continues after a key that cannot be recovered, and then fails', async () => {
     const held = { ...KEY, parties: [{ peerId: PEER_B, index: 1, role: 'persistent' as const }] };
     const lost = { ...held, name: 'lost', keyId: '11'.repeat(32) };
-    h.node.set('keys', () => [lost, { ...held, status: 'retired' }, { ...held, parties: [] }, held]);
+    h.node.set('keys', () => [
+      lost,
+      { ...held, status: 'retired' },
+      { ...held, parties: [] },
+      held,
+    ]);
     const { reviewRecovery } = h.node;
     h.node.set('reviewRecovery', async (request) => {
       if (request.key === lost.keyId) throw new BzzzError('INSUFFICIENT_PARTIES', 'too few shares');

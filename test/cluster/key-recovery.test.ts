@@ -15,14 +15,19 @@ it('recovers a refreshed key from older backups, without a leader', async () => 
   const keyOn = (node: typeof attic) => node.get<KeyView>('/v1/keys/release');
   await type(attic, 'bzzz key create release --suite tdh2 --threshold 2 --parties 3');
   const plaintext = btoa('unseal key');
-  const { ciphertext } = await attic.post<{ ciphertext: string }>('/v1/keys/release/encrypt', { plaintext });
+  const { ciphertext } = await attic.post<{ ciphertext: string }>('/v1/keys/release/encrypt', {
+    plaintext,
+  });
   for (const [name, node] of Object.entries({ attic, cellar })) {
     await until('the share is active', async () => (await keyOn(node)).status === 'active');
     writeFileSync(join(node.home, 'backup.pass'), 'five random words\n', { mode: 0o600 });
     await type(node, `bzzz backup ${name}.backup --passphrase-file backup.pass`);
   }
   await type(attic, 'bzzz key refresh release');
-  await until('attic has erased its old share', async () => (await keyOn(attic)).redundancy?.retainedFor === undefined);
+  await until(
+    'attic has erased its old share',
+    async () => (await keyOn(attic)).redundancy?.retainedFor === undefined,
+  );
   await Promise.all([cellar.kill(), office.kill()]);
   rmSync(cellar.dataDir, { recursive: true });
   await type(cellar, 'bzzz restore cellar.backup --passphrase-file backup.pass');
@@ -36,12 +41,16 @@ it('recovers a refreshed key from older backups, without a leader', async () => 
   await expect(type(attic, foreign)).rejects.toThrow('backup of another host');
   expect(await type(attic, fromBackup)).toContain(`is waiting for ${cellar.name}`);
   const printed = await type(cellar, recover, 'release\n');
-  expect(printed).toMatch(/policy +auto[\s\S]*is recovered: 2 of 2[\s\S]*key reshare[\s\S]*bzzz backup/);
+  expect(printed).toMatch(
+    /policy +auto[\s\S]*is recovered: 2 of 2[\s\S]*key reshare[\s\S]*bzzz backup/,
+  );
   expect(await cellar.post('/v1/decrypt', { ciphertext })).toMatchObject({ plaintext });
 
   const { epoch } = await keyOn(attic);
   const all = steps('recovery:all-keys', { 'attic,cellar,office': names['attic,cellar'] });
-  expect(JSON.parse(await type(attic, `${all.trim()} --yes all --json`))).toMatchObject({ keys: [{ state: 'done', key: { epoch } }] });
+  expect(JSON.parse(await type(attic, `${all.trim()} --yes all --json`))).toMatchObject({
+    keys: [{ state: 'done', key: { epoch } }],
+  });
   await office.start();
   await until('office follows', async () => (await keyOn(office)).epoch === epoch);
 });

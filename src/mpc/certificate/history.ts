@@ -20,7 +20,7 @@ import { compareText, equalBytes, taggedHashHex, toHex } from '../../base/bytes.
 import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { keyConfigHash, keyConfigOf, sameHolders, withKeyConfig } from '../key-config.ts';
-import { dkgPeers } from '../proposal.ts';
+import { dkgPeers, hasFlag, isRecoveryOf } from '../proposal.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 import {
   appliesTo,
@@ -178,9 +178,15 @@ export function advance(
   // every handover (change of holders) for expiry. The new holders can sign a link and further
   // changes on their own, so they could otherwise revive an abandoned handover. An expired handover
   // still counts if a threshold of the old holders dealt the new shares, because they checked the
-  // consents before dealing.
+  // consents before dealing. The dealers of a recovery vouch only for the history that it names,
+  // because an earlier attempt may have had the same holders and other rules.
+  const vouching = usable.filter(
+    ({ signed: { proposal } }) =>
+      !hasFlag(proposal, 'recover') ||
+      steps.some(({ change }) => isRecoveryOf(proposal, change.id)),
+  );
   const expired = steps.findIndex(
-    (step) => isHandover(step) && !wasDealtByOldHolders(step, usable) && !isCurrent(step),
+    (step) => isHandover(step) && !wasDealtByOldHolders(step, vouching) && !isCurrent(step),
   );
   if (expired >= 0) steps.length = expired;
   // A configuration is usable only if a link gave shares to its holders. Drop steps from the end

@@ -1,11 +1,11 @@
 /** `key recover` with a faulty participant. */
 
 import { describe, expect, it } from 'vitest';
-import { openConsent } from '../../../src/mpc/certificate/consents.ts';
+import { createChange, openConsent, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
 import { advance, type KeyHistory, MAX_EPOCH } from '../../../src/mpc/certificate/history.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
-import { dkgParticipants, withFlag } from '../../../src/mpc/proposal.ts';
+import { asRecovery, dkgParticipants, withFlag } from '../../../src/mpc/proposal.ts';
 import { pack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { encodeState } from '../../../src/mpc/protocols/dkg/recovery-survey.ts';
 import { type Inventory, inventoryRpc } from '../../../src/mpc/protocols/dkg/recovery-wire.ts';
@@ -52,7 +52,11 @@ async function propose(
     removed: [],
     ...change,
   };
-  const { body } = signPlan(withFlag(proposal, flag), dkgParticipants(proposal), null, from.deps);
+  const flagged =
+    flag === 'jump' || change.nonce
+      ? withFlag(proposal, flag)
+      : asRecovery(proposal, createChange(info, 0, info).id);
+  const { body } = signPlan(flagged, dkgParticipants(proposal), null, from.deps);
   return wire.readProposeResponse(
     await from.deps.direct.request(to.peerId, TOPICS.propose, wire.propose(body)),
   );
@@ -95,6 +99,7 @@ describe('a faulty proposer', () => {
       { removed: [d.peerId] },
       { previous: new Uint8Array(32) },
       { suite: 'ristretto255' },
+      { nonce: new Uint8Array(16) },
     ];
     for (const change of deviations)
       expect(await propose(a, b, change)).toEqual(refusedBy('recovery'));
@@ -197,6 +202,18 @@ describe('a withheld link', () => {
       a.log.some((line) => /during its recovery|key recovered/.test(line)),
     );
     expect(a.party.key(key)).toMatchObject({ policy: 'approve', epoch: 0, status: 'active' });
+  });
+
+  it('of a recovery does not revive another change to the same holders', async () => {
+    const site = await start(3, { policy: 'approve' });
+    const { a, b, c } = site;
+    const { state } = await withheldRecovery(site);
+    const { id, body } = createChange(entryAt(c).key, 0, { ...state.config, policy: 'auto' });
+    const consents = [a, b].map(({ signer }) => signConsent(id, 0, clusterId, signer).envelope);
+    await send(b, c, encodeParts({ links: state.links, changes: [{ body, consents }] }));
+    expect(entryAt(c).key).toMatchObject({ policy: 'approve', epoch: 0 });
+    await send(b, c, encodeParts(state));
+    expect(entryAt(c).key.parties).toHaveLength(2);
   });
 
   it.each(['a', 'c'] as const)('of a recovery is overtaken by a refresh from %s', async (by) => {

@@ -69,10 +69,6 @@ const epochTooLow = (epoch: number, highest: number): BzzzError =>
     details: { rule: 'jump' },
   });
 
-/** Returns the participant that refused a proposal because its epoch was too low, if any. */
-export const whoNeedsJump = ({ details }: BzzzError): PeerId | undefined =>
-  details.rule === 'jump' ? (details.party as PeerId | undefined) : undefined;
-
 /**
  * Checks the epoch of a refresh or reshare: it must jump if an unfinished session did.
  * @throws the errors of {@link checkJump}.
@@ -92,20 +88,38 @@ export async function checkNextEpoch(
 
 /**
  * Returns the epoch to which a refresh or reshare must jump, or undefined if it need not.
- * @param refuser see {@link whoNeedsJump}.
- * @throws PEER_UNREACHABLE, TIMEOUT or BAD_MESSAGE from asking `refuser`.
+ * @param demanded the results of {@link demandedEpoch} for earlier attempts.
  */
 export async function planJump(
   key: KeyInfo,
-  refuser: PeerId | undefined,
+  demanded: readonly number[],
   services: Services,
 ): Promise<number | undefined> {
-  const { direct, clock } = services.deps;
   const own = await highestEpoch(key, services);
-  if (refuser === undefined)
-    return own > key.epoch + 1 ? nextJump(own, [], clock.wallMs()) : undefined;
-  const theirs = await inventoryRpc.call(direct, refuser, { keyId: key.keyId, link: null });
-  return nextJump(own, [theirs.highestEpoch], clock.wallMs());
+  const isNeeded = own > key.epoch + 1 || demanded.length > 0;
+  return isNeeded ? nextJump(own, demanded, services.deps.clock.wallMs()) : undefined;
+}
+
+/**
+ * If a participant refused an epoch as too low, returns the epoch that a retry must exceed. A
+ * departing holder can demand no more than a jump to the current time, and only one that all new
+ * holders support. Otherwise it could block its own removal.
+ * @param holders the hosts that are to get the new shares.
+ * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE.
+ */
+export async function demandedEpoch(
+  { details }: BzzzError,
+  { keyId, epoch }: KeyInfo,
+  holders: readonly PeerId[],
+  { self, deps: { direct, tags } }: Services,
+): Promise<number | undefined> {
+  if (details.rule !== 'jump' || details.party === undefined) return undefined;
+  const refuser = details.party as PeerId;
+  if (holders.includes(refuser))
+    return (await inventoryRpc.call(direct, refuser, { keyId, link: null })).highestEpoch;
+  return holders.every((peer) => peer === self || tags.supports(peer, 'recovery/1'))
+    ? epoch
+    : undefined;
 }
 
 /** @throws NOT_SUPPORTED if a host runs version 0.3; BUSY if its version is unknown. */

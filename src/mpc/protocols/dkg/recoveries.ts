@@ -23,10 +23,10 @@ import type { RecoverKeyRequest } from '../../api/requests.ts';
 import type { RecoveryReview, ResolveResponse } from '../../api/responses.ts';
 import { currentLink, keyOf } from '../../certificate/history.ts';
 import { changesRules } from '../../certificate/recovery.ts';
-import { sameHolders, samePeers } from '../../key-config.ts';
+import { sameHolders, sameKeyConfig, samePeers } from '../../key-config.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import { checkCommon } from '../../policy/policy.ts';
-import { withFlag } from '../../proposal.ts';
+import { asRecovery, isRecoveryOf } from '../../proposal.ts';
 import { checkSender, ownParticipant, redeemJoinToken } from '../../runtime/admit.ts';
 import { badRequest, type Plan, proposalHeader, signPlan, timeoutOf } from '../../runtime/plan.ts';
 import { planWithRetry, waitForPeers } from '../../runtime/presence.ts';
@@ -164,7 +164,9 @@ export class Recoveries {
     }
     const { session } = consent;
     if (session !== undefined) await this.#completion(session, signal);
-    if (deps.keyring.get(keyId).key.sid !== session?.sid) throw changedSinceReview(entry.key);
+    const { key } = deps.keyring.get(keyId);
+    if (key.sid !== session?.sid || !sameKeyConfig(key, plan.config))
+      throw changedSinceReview(entry.key);
     // The others respond once they have stored the result, so the key works when this returns.
     await this.#inventories(keyId, peers).catch((thrown: unknown) => {
       const { code, message } = toBzzzError(thrown);
@@ -361,7 +363,12 @@ export class Recoveries {
       witnesses: [],
       removed: removedBy(found),
     };
-    const planned = signPlan(withFlag(proposal, 'recover'), config.parties, null, deps);
+    const planned = signPlan(
+      asRecovery(proposal, found.plan.change.id),
+      config.parties,
+      null,
+      deps,
+    );
     const session = await this.admit(self, planned);
     proposeToAll(session, planned.body, this.#context);
     return session;
@@ -386,6 +393,7 @@ const removedBy = ({ plan: { base, config } }: Survey): readonly PeerId[] =>
 function matches(proposal: ReshareProposal, found: Survey): boolean {
   const { base, config } = found.plan;
   return (
+    isRecoveryOf(proposal, found.plan.change.id) &&
     proposal.proposer === config.parties[0]?.peerId &&
     proposal.suite === found.entry.key.suite &&
     equalBytes(proposal.previous, currentLink(base).hash) &&
