@@ -99,7 +99,7 @@ export const TOPIC_BUDGETS = {
   'mpc/key-state': row(size(192 * KIB, 128), size(512 * KIB, 512), STEADY),
   'mpc/receipts': row(size(8 * KIB, 128), size(512 * KIB, 256), RARE),
   'mpc/recheck': row(size(8 * KIB, 128), NONE, RARE),
-  'mpc/inventory': row(SMALL, size(320 * KIB, 512), RARE),
+  'mpc/inventory': row(SMALL, size(320 * KIB, 512), STEADY),
   'mpc/recover': row(SMALL, SMALL, RARE),
   'mpc/nonces': row(SMALL, opaque(64 * KIB), STEADY),
   'mpc/decrypt': row(SMALL, size(8 * KIB, 128), BULK),

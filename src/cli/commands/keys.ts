@@ -193,7 +193,7 @@ export function addKeys(program: Command, act: Act): void {
   addKeyPassphrase(key, act);
   groupCommands(key, {
     'Common commands': ['create', 'ls', 'show', 'export'],
-    'Change a key': ['refresh', 'reshare', 'rules', 'repair'],
+    'Change a key': ['refresh', 'reshare', 'rules', 'repair', 'recover'],
     'Stop using a key': ['stop', 'start', 'retire', 'forget'],
     'Resolve conflicts': ['resolve', 'trust'],
     'Other commands': ['import', 'share', 'passphrase'],

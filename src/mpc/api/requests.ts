@@ -142,7 +142,7 @@ export const recoveryReviewRequest = z.strictObject({
     .meta({ description: 'Hosts that take part and become the holders' }),
   backups: z.array(z.string()).max(64).optional().meta({
     description:
-      "This host's shares from its backup files, as `bzzz key recover --from` encodes them. The daemon keeps them in memory for an hour.",
+      "This host's shares from its backup files, as `bzzz key recover` encodes them. The daemon keeps them in memory for an hour.",
   }),
 });
 
