@@ -148,11 +148,15 @@ describe('a wiped share', () => {
     await reader.return?.();
   });
 
-  it('of the previous epoch is erased when a new share replaces it', async () => {
+  it('of the previous epoch is erased together with its retained copy', async () => {
     await storeShare(0);
     const old = [...written];
     await restart();
     await storeShare(1);
+    const retained = await keystore.pendingSessions();
+    await note(`p/${retained[0]}`);
+    old.push(...written.slice(-2));
+    await keystore.dropPending(...retained);
     await keystore.erasure.swept();
     expect(await left(old)).toBe(0);
     expect((await keystore.share(keyId))?.epoch).toBe(1);

@@ -49,7 +49,7 @@ const stored = () => ({
 const fine = () => true;
 
 describe('the keystore', () => {
-  it('erases the old share of a stopped key when a newer one replaces it', async () => {
+  it('retains the old share of a stopped key when a newer one replaces it', async () => {
     let sweeps = 0;
     const deps = { kv: memoryKeyValue(map), clusterId, self, random, source };
     const store = await Keystore.open({ ...deps, sweep: async () => void sweeps++ });
@@ -61,8 +61,15 @@ describe('the keystore', () => {
       await store.activate(session, keyId);
       await store.disable(keyId);
       await store.erasure.swept();
-      expect([(await store.disabledShare(keyId))?.epoch, sweeps]).toEqual([epoch, epoch]);
+      expect([(await store.disabledShare(keyId))?.epoch, sweeps]).toEqual([epoch, 0]);
     }
+    await store.restore(keyId, { ...stored(), epoch: 2 }, fine);
+    const ids = await store.pendingSessions();
+    const epochs = await Promise.all(ids.map(async (id) => (await store.pending(id))?.epoch));
+    expect(epochs.sort()).toEqual([0, 1]);
+    await store.dropPending(...ids);
+    await store.erasure.swept();
+    expect([await store.pendingSessions(), sweeps]).toEqual([[], 1]);
   });
 
   it('K1: syncs, reads back, decrypts and verifies a pending share before it reports success', async () => {

@@ -159,9 +159,10 @@ describe('a change that one host never finishes', () => {
     // Drop d's statement and everything after it, then destroy d. It may have had the certificate,
     // built from the others' statements and its own.
     let silent = false;
-    cluster.net.tamper = ({ from }) => {
+    cluster.net.tamper = ({ from, to, topic }) => {
       silent ||= onDisk(d, 'p') > 0;
-      return silent && from === d.peerId ? 'drop' : 'pass';
+      const isChallenge = to === d.peerId && topic === 'mpc/receipts';
+      return silent && (from === d.peerId || isChallenge) ? 'drop' : 'pass';
     };
     await failure(change(a, { timeoutMs: 6_000 }));
     await until('the others wait', () => [a, b, c].every((node) => onDisk(node, 'p') === 1));

@@ -189,7 +189,8 @@ describe('party service', () => {
     expect(cluster.net.frames).toHaveLength(frames);
     expect(node.disk.size).toBe(writes);
     expect(node.party.sessions.list()).toEqual([]);
-    expect(node.clock.running()).toBe(0);
+    // Only the daily check of the shares has a timer.
+    expect(node.clock.running()).toBe(1);
   });
 
   it.each([
@@ -519,7 +520,7 @@ describe('party service', () => {
     );
     for (const failure of failures) expect(failure).toMatchObject({ code: 'SESSION_EXPIRED' });
     await until('all ended', () => nodes.every((n) => n.party.runningSessions === 0));
-    await until('no timer', () => nodes.every((n) => n.clock.running() === 0));
+    await until('only the daily timer', () => nodes.every((n) => n.clock.running() === 1));
     for (const node of nodes) expect(node.party.timers).toBe(0);
   });
 });

@@ -11,7 +11,7 @@
  * | EXPIRY    | expired consents took effect without support from a threshold of holders      |
  * | GROWTH    | a certificate grew without consents                                           |
  * | DURABLE   | a restart changed the state                                                   |
- * | ERASURE   | a share was erased too early, or outlived its epoch                           |
+ * | ERASURE   | a share was erased too early, or outlived the confirmation of a later one     |
  * | SPLIT     | honest holders were left with incompatible shares                             |
  * | DEALING   | a holder uses a share that was dealt under a configuration that it never had  |
  * | LIVENESS  | honest hosts cannot converge or cannot change the key; see recovery.ts        |
@@ -81,20 +81,16 @@ export class Checker {
   /**
    * Checks one host's shares.
    * @param isUpdated whether their last update succeeded.
+   * @param isConfirmed whether every holder has just confirmed the host's link.
    */
-  async checkShares(host: Host, isUpdated: boolean): Promise<void> {
+  async checkShares(host: Host, isUpdated: boolean, isConfirmed: boolean): Promise<void> {
     const { name, view } = host;
     if (view === undefined || this.#world.version.isRelease) return;
     for (const link of host.storedLinks) {
       const isKept = await host.hasShare(link);
-      const isPast = link.epoch < view.link.epoch;
+      const isPast = isConfirmed && link.epoch < view.link.epoch;
       if (!isKept && !isPast) fail('ERASURE', `${name} erased its share of ${describeLink(link)}`);
-      // A holder without the new share keeps its stale one until `key repair` replaces it.
-      const isStale =
-        view.link.holders.includes(name) &&
-        !host.storedLinks.has(view.link) &&
-        (await host.activeShare()) === link;
-      if (isKept && isPast && isUpdated && !isStale) {
+      if (isKept && isPast && isUpdated) {
         fail('ERASURE', `${name} still has a share of ${describeLink(link)}`);
       }
       if (!isKept) host.storedLinks.delete(link);

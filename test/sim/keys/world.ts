@@ -342,7 +342,17 @@ export class World {
 
   async #updateShares(host: Host): Promise<void> {
     const isDone = await this.#attempt(host, () => host.program.updateShares(), []);
-    await this.checker.checkShares(host, isDone);
+    await this.checker.checkShares(host, isDone, false);
+    const link = host.view?.link;
+    if (!isDone || link === undefined || this.version.isRelease) return;
+    // This stands in for the receipts. Faulty holders always confirm.
+    const holders = [
+      ...this.sound(link.holders),
+      ...(link.holders.includes(host.name) ? [host] : []),
+    ];
+    for (const holder of holders) if ((await holder.activeShare()) !== link) return;
+    const erase = () => host.program.shares.eraseRetained(this.ledger.keyId, link.sid);
+    await this.checker.checkShares(host, await this.#attempt(host, erase, []), true);
   }
 
   /** @returns whether the call succeeded. It may fail only with one of `codes` or a disk fault. */
