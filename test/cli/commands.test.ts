@@ -162,6 +162,14 @@ describe('--json prints the responses of the control API', () => {
     ]);
   });
 
+  it('key refresh names a holder that has not confirmed', async () => {
+    const { changeKey } = h.node;
+    h.node.set('changeKey', async () => ({ ...KEY, unconfirmedBy: [PEER_B] }));
+    const { code, stderr } = await run(['key', 'refresh', 'release']);
+    h.node.set('changeKey', changeKey);
+    expect([code, stderr]).toEqual([0, expect.stringContaining('not confirmed by shelf')]);
+  });
+
   it('key repair, retire', async () => {
     expect(await json(['key', 'repair', 'release', PEER_B])).toEqual(KEY);
     expect(await json(['key', 'retire', 'release', '--wipe'])).toMatchObject({ status: 'retired' });

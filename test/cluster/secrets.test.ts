@@ -182,7 +182,7 @@ describe('shares at rest', () => {
     }
   });
 
-  it('a tampered share is reported and refused, and the node keeps running', async () => {
+  it('a tampered share is reported as lost, and the node keeps running', async () => {
     const node = cluster.node(1);
     const store = await openStore(join(node.dataDir, 'db'), 'existing');
     const shares = store.root.sub('shares');
@@ -197,9 +197,7 @@ describe('shares at rest', () => {
       'connected',
       async () => (await node.json<{ peers: number }>(['status'])).peers > 0,
     );
-    const ran = await node.cli(['sign', 'main', '--message', 'with a bad share', '--json']);
-    expect(ran.code).not.toBe(0);
-    expect(ran.stdout + ran.stderr).toMatch(/SHARE_CORRUPT/);
+    expect(await node.json(['key', 'show', 'main'])).toMatchObject({ status: 'lost' });
     expect((await node.json<{ ready: boolean }>(['status'])).ready).toBe(true);
   });
 });

@@ -132,7 +132,7 @@ export function step(
       for (const key of tracked(input.keyIds)) {
         if (!key.target.hosts.includes(input.peer)) continue;
         key.confirmedAt.delete(input.peer);
-        if (input.keyIds === null) key.renewals = RENEWALS;
+        if (!online.has(input.peer)) key.renewals = RENEWALS;
         const isAwaited = input.keyIds !== null && key.target.retains && !key.isSettled;
         enqueue(state, input.peer, key, isAwaited && key.renewals-- > 0, now);
       }

@@ -105,7 +105,7 @@ export function checkRefreshJob(party: KeyLookup, requester: PeerId, subject: st
   checkRefresher(party.key(parseSubject(subject).name), requester);
 }
 
-/** Returns the members that can run a job. Holders reject a refresh that any other proposes. */
+/** Returns the members that should run a job. Holders would reject an observer's refresh. */
 export function suitedOwners(
   party: KeyLookup,
   { kind, subject }: Pick<Submission, 'kind' | 'subject'>,

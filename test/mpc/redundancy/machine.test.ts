@@ -147,6 +147,17 @@ describe('challenges', () => {
     expect(isReported()).toBe(true);
   });
 
+  it('are paced when a host floods this one with hints', () => {
+    const host = new Driver();
+    let requests = 0;
+    for (; requests < 1_000 && host.requests.has(b); requests++) {
+      host.answer(b, { confirms: false });
+      for (const keyIds of [null, [target().keyId]])
+        host.input({ type: 'outdated', peer: b, keyIds });
+    }
+    expect([requests, host.state.wakeAt]).toEqual([65, 250]);
+  });
+
   it('cover 4,000 keys in paced batches, although another host never responds', () => {
     const targets = Array.from({ length: 4_000 }, (_, i) => target({ keyId: `${i}` as KeyId }));
     const host = new Driver({ type: 'loaded', targets });

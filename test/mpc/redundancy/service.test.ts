@@ -17,8 +17,8 @@ import { converged, entryAt, idsOf, KeyFixture, key, sign } from '../service/key
 
 const DAY_MS = 86_400_000;
 
-async function start(count: number, setup?: ClusterOptions): Promise<KeyFixture> {
-  const fixture = await KeyFixture.start(count, {}, setup);
+async function start(count: number, setup?: ClusterOptions, rules = {}): Promise<KeyFixture> {
+  const fixture = await KeyFixture.start(count, rules, setup);
   onTestFinished(() => fixture.cluster.stop());
   await idle(fixture.nodes);
   return fixture;
@@ -195,7 +195,11 @@ describe('K9: old shares', () => {
   });
 
   it('in the memory of a departing temporary holder are wiped too', async () => {
-    const { nodes } = await start(3, { roles: ['persistent', 'persistent', 'temporary'] });
+    const { nodes } = await start(
+      3,
+      { roles: ['persistent', 'persistent', 'temporary'] },
+      { composition: { persistent: 2, temporary: 1 } },
+    );
     const [a, b, c] = nodes;
     const old = entryAt(a).key;
     await checkAll([a]);
@@ -251,6 +255,16 @@ describe('a damaged share', () => {
 });
 
 describe('a receipt', () => {
+  it('is issued once per key, for at most 64 keys in a request', async () => {
+    const [a, b] = (await start(3)).nodes;
+    const ask = (count: number) => {
+      const keyIds = Array(count).fill(entryAt(a).key.keyId);
+      return receiptsRpc.call(a.deps.direct, b.peerId, { v: 1, nonce: new Uint8Array(32), keyIds });
+    };
+    expect((await ask(64)).receipts).toHaveLength(1);
+    await expect(ask(65)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+  });
+
   it.each(['replayed', 'relayed', 'altered', 'unproven'])(
     'does not count if it is %s',
     async (fault) => {
@@ -298,8 +312,10 @@ describe('a receipt', () => {
   });
 });
 
-it('holders refuse a refresh by a host that is neither holder nor requester', async () => {
-  const { nodes } = await start(4);
+it('holders refuse a refresh by an observer', async () => {
+  const { nodes } = await start(4, {
+    roles: ['persistent', 'persistent', 'persistent', 'observer'],
+  });
   const [a, , , outsider] = nodes;
   await expect(refresh(outsider)).rejects.toThrow(/not allowed to refresh/);
   expect(a.party.sessions.list().map(({ kind }) => kind)).toEqual(['keygen']);

@@ -176,6 +176,7 @@ describe('a change that one host never finishes', () => {
     await all([a, b, c], 'active 1');
     // The unfinished session has the same epoch, so its share is kept until the next epoch.
     for (const node of [a, b, c]) expect([onDisk(node, 'a'), onDisk(node, 'p')]).toEqual([1, 1]);
+    expect(a.party.keysWithRivalShares()).toHaveLength(1);
     await sign(c, 'the new epoch signs');
     await change(a);
     await until('it is erased', () => [a, b, c].every((node) => onDisk(node, 'p') === 0));
@@ -229,7 +230,10 @@ describe('a reshare', () => {
     await makeKey(a, 2, [a, b, c]);
     await all([a, b, c], 'active 0');
     // Once c has stored its new share, it receives nothing more, including the certificate.
-    cluster.net.tamper = ({ to }) => (to === c.peerId && onDisk(c, 'p') > 0 ? 'drop' : 'pass');
+    cluster.net.tamper = ({ from, to, topic }) => {
+      const informs = to === c.peerId || (from === c.peerId && topic !== TOPICS.message);
+      return informs && onDisk(c, 'p') > 0 ? 'drop' : 'pass';
+    };
     await change(a);
     expect([shareStatus(c), onDisk(c, 'a'), onDisk(c, 'p')]).toEqual(['active 0', 1, 1]);
     for (const { peerId } of [a, b, d]) cluster.net.cut(peerId, c.peerId);

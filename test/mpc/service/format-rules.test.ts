@@ -202,7 +202,9 @@ describe('logins and tokens', () => {
     const [outsider, holder] = [ask(3), ask(0)];
     await until('both have decided', () =>
       [outsider, holder].every((peer) =>
-        cluster.net.frames.some((one) => one.from === to && one.to === peer),
+        cluster.net.frames.some(
+          (one) => one.from === to && one.to === peer && one.topic === TOPICS.message,
+        ),
       ),
     );
     expect([...receiversOf(signature)]).toEqual([holder]);

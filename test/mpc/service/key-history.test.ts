@@ -122,9 +122,10 @@ describe('a holder that withholds its statement', () => {
     await fixture.restart(a, b);
     await sign(a, 'after');
 
-    // The share of the losing link stays until the next epoch.
-    expect(await Promise.all([a, b].map(pendingAt))).toMatchObject([{ length: 1 }, { length: 1 }]);
-    expect(a.party.keysWithRivalShares()).toMatchObject([{ name: key }]);
+    // The share of the losing link stays until the next epoch. The faulty holder has not confirmed
+    // the winning link, so the first share stays too, and no automatic refresh is due.
+    expect(await Promise.all([a, b].map(pendingAt))).toMatchObject([{ length: 2 }, { length: 2 }]);
+    expect(a.party.keysWithRivalShares()).toEqual([]);
     await a.party.changeKey({ key, participants: idsOf([a, b, messenger]) }, forever());
     await converged([a, b], 2);
     await fixture.restart(a, b);

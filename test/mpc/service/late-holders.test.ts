@@ -92,12 +92,15 @@ it('S3: a requester learns of a newer epoch from a holder that refused it earlie
   const epoch = () => late.party.key('release').epoch;
   const hasShare = () => [...late.disk.keys()].some((key) => key.startsWith('shares!p/'));
   // The late host receives nothing about the new shares unless it asks.
-  cluster.net.tamper = ({ to }) => (to === late.peerId && hasShare() ? 'drop' : 'pass');
+  cluster.net.tamper = ({ from, to, topic }) => {
+    const isCheck = from === late.peerId && topic === 'mpc/receipts';
+    return isCheck || (to === late.peerId && hasShare()) ? 'drop' : 'pass';
+  };
   await cluster.node(1).party.changeKey({ key: 'release' }, forever());
   expect([epoch(), hasShare()]).toEqual([0, true]);
   const lost = new Set<unknown>();
   cluster.net.tamper = ({ from, to, topic }) => {
-    if (topic === TOPICS.nonces) return 'drop';
+    if (topic === TOPICS.nonces || topic === 'mpc/receipts') return 'drop';
     if (epoch() === 0 && (to === undefined || (to === late.peerId && topic === TOPICS.message))) {
       return 'drop';
     }

@@ -129,13 +129,14 @@ describe('crash recovery', () => {
     const lost = sign(a, 'left alone', { timeoutMs: 1_000 }).catch((error: unknown) => error);
     await until('b joined', () => b.party.runningSessions === 1);
     // Prevent anyone from proposing the session to it again.
-    cluster.net.tamper = ({ topic }) => (topic.startsWith('mpc/') ? 'drop' : 'pass');
+    cluster.net.tamper = ({ topic }) =>
+      topic.startsWith('mpc/') && topic !== 'mpc/receipts' ? 'drop' : 'pass';
     await restart(b);
     expect(await lost).toMatchObject({ code: 'SESSION_EXPIRED' });
     const ended = (): string | undefined =>
       b.party.sessions.list().find(({ kind }) => kind === 'sign')?.state;
     await until('b has ended the session', () => ended() === 'expired', 12_000);
-    expect(b.clock.running()).toBe(0);
+    await until('only the daily timer is left', () => b.clock.running() === 1);
   });
 
   it('K1: a disk failure aborts key generation with a reason, and no share is used', async () => {

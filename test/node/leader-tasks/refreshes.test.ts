@@ -3,11 +3,15 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { millis } from '../../../src/base/brands.ts';
 import type { Clock } from '../../../src/base/ports.ts';
+import { planJobs } from '../../../src/election/jobs/plan.ts';
+import { TableBatch } from '../../../src/election/jobs/table.ts';
+import { EMPTY_TABLE } from '../../../src/election/jobs/types.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
 import {
   checkRefreshJob,
   checkSubmission,
   refreshTask,
+  suitedOwners,
 } from '../../../src/node/leader-tasks/refreshes.ts';
 import { quietLogger } from '../../support/world.ts';
 
@@ -98,6 +102,33 @@ describe('a refresh job', () => {
       );
     },
   );
+
+  it('is assigned only to hosts whose refresh the holders accept', () => {
+    const batch = new TableBatch(EMPTY_TABLE, { term: 1 as Term, time: 0 });
+    for (let i = 0; i < 20; i++)
+      batch.apply({
+        type: 'submit',
+        id: `job-${i}`,
+        kind: 'refresh',
+        subject: 'release',
+        leaseMs: 100,
+      });
+    const members = new Set([holder, requester, observer]);
+    const changes = planJobs(batch.table, {
+      now: millis(0),
+      present: members,
+      members,
+      seenAt: () => millis(0),
+      confirmedAt: () => millis(0),
+      isReady: () => true,
+      isUnsupported: () => false,
+      suitedOwners: (job, peers) => suitedOwners(party, job, peers),
+      submitter: () => holder,
+      orphanMs: 50,
+    });
+    const owners = changes.flatMap((change) => (change.type === 'assign' ? change.owner : []));
+    expect(new Set(owners)).toEqual(new Set([holder, requester]));
+  });
 
   it('cannot be blocked by a member that takes its id before the leader does', async () => {
     const { ids, run } = world();

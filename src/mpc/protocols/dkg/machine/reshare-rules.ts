@@ -5,7 +5,7 @@
  *
  * - Consent: a reshare requires the operators of `threshold` persistent holders (those that store
  *   their shares on disk) to consent to exactly the new key configuration. A refresh changes no
- *   rights, so any holder or requester may start one without consent.
+ *   rights, so any persistent member or requester may start one without consent.
  * - Majority: all old holders take part except those listed as removed. Those that take part must
  *   be a majority of the old holders that are still members. Any two reshares of one epoch then
  *   have a holder in common, even during a partition, and that holder normally joins only one of
@@ -89,7 +89,10 @@ export function checkReshare(
   checkQuorum(key, removed, roster);
   for (const party of parties) checkParty(party, roster);
   if (!isRefresh(proposal, key)) return;
-  checkRefresher(key, proposal.proposer);
+  // A persistent member needs no part in the key. It may have a rival share to get rid of, and a
+  // leader on version 0.3 assigns refresh jobs to any member.
+  const { proposer } = proposal;
+  if (roster.members.get(proposer)?.role !== 'persistent') checkRefresher(key, proposer);
   checkNotOvertaking({ key, reshareEpoch }, proposal);
 }
 
@@ -99,7 +102,7 @@ interface KeyUsers {
   readonly requesters: readonly string[];
 }
 
-/** A refresh loads all holders and outdates their backups, so only a key's users may start one. */
+/** Whether a host may refresh a key whatever its role. A refresh outdates the holders' backups. */
 export const mayRefresh = ({ parties, requesters }: KeyUsers, peer: PeerId): boolean =>
   requesters.includes(peer) || parties.some(({ peerId }) => peerId === peer);
 
