@@ -6,7 +6,7 @@
  *
  * `--keys N` adds 2-of-3 Ed25519 keys until there are N. Afterwards, every host challenges all
  * holders once, as it does daily. `bzzz doctor` triggers that check, so the reported CPU time
- * includes its other checks.
+ * includes its other checks and a few idle seconds.
  */
 
 import { loadavg } from 'node:os';
@@ -50,15 +50,16 @@ if (version === undefined) {
 
 /** Measures one check of all keys by all hosts, and fails unless it verified every share. */
 async function measureCheck({ nodes }: Cluster): Promise<void> {
-  const since = new Date().toISOString();
-  const before = nodes.map(cpuMs);
-  await Promise.all(nodes.map((node) => node.get('/v1/doctor')));
   // The check may outlast the request. Polling the daemons would add to their CPU time.
   const isQuiet = async (): Promise<boolean> => {
     const usage = watchUsage(nodes);
     await sleep(2_000);
     return usage().max_cpu_ms_per_second < QUIET_MS;
   };
+  await until('the daemons are idle', isQuiet, CHECK_TIMEOUT_MS);
+  const since = new Date().toISOString();
+  const before = nodes.map(cpuMs);
+  await Promise.all(nodes.map((node) => node.get('/v1/doctor')));
   await until('the check ends', isQuiet, CHECK_TIMEOUT_MS);
   const used = nodes.map((node, i) => cpuMs(node) - (before[i] ?? 0));
   for (const node of nodes) {
