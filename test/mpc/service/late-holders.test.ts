@@ -96,6 +96,8 @@ it('S3: a requester learns of a newer epoch from a holder that refused it earlie
     const isCheck = from === late.peerId && topic === 'mpc/receipts';
     return isCheck || (to === late.peerId && hasShare()) ? 'drop' : 'pass';
   };
+  // Skip the wait for confirmation, during which the late host would inquire.
+  cluster.node(1).party.redundancy.confirm = async () => [];
   await cluster.node(1).party.changeKey({ key: 'release' }, forever());
   expect([epoch(), hasShare()]).toEqual([0, true]);
   const lost = new Set<unknown>();
