@@ -116,7 +116,9 @@ export class InvitationStore {
     return roster.exclusive(async (chain) => {
       if (!chain.view.voters.includes(roster.self)) {
         throw new BzzzError('NOT_A_VOTER', 'only a voter can create invitations', {
-          why: `the voters are ${chain.view.voters.join(', ')}`,
+          why: chain.abandoned
+            ? 'a roster rollback is pending'
+            : `the voters are ${chain.view.voters.join(', ')}`,
         });
       }
       await this.#ensureCapacity(hosts);

@@ -10,7 +10,6 @@ import {
   agreedLeader,
   chainOf,
   haveVoters,
-  makeLeader,
   oneChain,
   rosterOf,
   sameRoster,
@@ -41,7 +40,6 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 it('one voter removes the others, which then name the command that helps', async () => {
-  await makeLeader(cluster.nodes, office);
   await office.post('/v1/roster/remove', { peer: cellar.peerId });
   shed = await cluster.add('persistent', {}, attic);
   await haveVoters([attic, office, shed], 3);
@@ -67,8 +65,7 @@ it('the removed holders roll back the roster and decrypt again', async () => {
   await expect(decrypt(attic)).rejects.toMatchObject({ code: 'REMOVED_FROM_ROSTER' });
 
   expect(await rollBack(cellar)).toMatch(/will be undone[\s\S]*remove +n2[\s\S]*state +waiting/);
-  await cellar.kill();
-  cellar.spawn();
+  // Neither daemon restarts, so their message channel must survive the removal.
   await until('it still waits', async () =>
     JSON.stringify(await cellar.get('/v1/status')).includes(`--without ${office.peerId}`),
   );

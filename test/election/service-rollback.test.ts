@@ -60,6 +60,13 @@ describe('a rollback', () => {
   });
 });
 
+it('a sole voter stores no term above the largest, which it could not load again', () => {
+  const context = new Cluster({ voters: 'A' }).context('A');
+  const hard = { term: term(Number.MAX_SAFE_INTEGER), votedFor: null, accepted: null };
+  const { state } = beginElection(hard, context);
+  expect(stepElection(state, { type: 'tick' }, context).state.hard).toEqual(hard);
+});
+
 describe('a new branch', () => {
   const accepted = { ballot: term(1), body: bodyAfter(chainWith([]), admit(fay)) };
 

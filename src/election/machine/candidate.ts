@@ -136,6 +136,12 @@ export function startElection(
 ): void {
   const { self, roster, crypto } = step.context;
   const term = nextTerm(step.state.hard, roster);
+  // A faulty voter's entry can have the largest term. Storing a higher one would keep the daemon
+  // from starting, and so from rolling back that entry.
+  if (!Number.isSafeInteger(term)) {
+    step.state = asFollower(step, NEVER);
+    return;
+  }
   const { accepted } = step.state.hard;
   step.state = { ...step.state, seenVotes: new Map() };
   endRest(step);

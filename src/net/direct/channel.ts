@@ -46,6 +46,8 @@ export interface ChannelOptions {
   readonly self: PeerId;
   readonly peer: PeerId;
   readonly run: Run;
+  /** Sequence numbers and request IDs start above this number. */
+  readonly lastUsed: number;
   readonly session: SessionOptions;
   readonly inbox: InboxOptions;
   readonly link: LinkOptions;
@@ -108,7 +110,7 @@ export class DirectChannel {
   readonly #waiting = new Map<number, { cancel: Cancel; settle: (error?: BzzzError) => void }>();
   readonly #calls = new Map<number, Call>();
   #current: DirectLink | undefined;
-  #nextCall = 1;
+  #nextCall: number;
   #isConnected = false;
   #opening = false;
   #failures = 0;
@@ -120,7 +122,8 @@ export class DirectChannel {
     this.#deps = deps;
     this.#retry = new Timer(deps.clock);
     this.#ackTimer = new Timer(deps.clock);
-    this.#session = new DirectSession(options.run, options.session);
+    this.#session = new DirectSession(options.run, options.session, options.lastUsed);
+    this.#nextCall = options.lastUsed + 1;
     this.#handlers = new HandlerCalls(options.peer, deps);
 
     this.#inbox = new DirectInbox(options.inbox, {
@@ -135,6 +138,11 @@ export class DirectChannel {
 
   get live(): boolean {
     return this.#current !== undefined;
+  }
+
+  /** The highest sequence number or request ID so far. */
+  get lastUsed(): number {
+    return Math.max(this.#session.lastUsed, this.#nextCall - 1);
   }
 
   get peerBoot(): number | undefined {

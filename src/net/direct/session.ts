@@ -55,18 +55,25 @@ export class DirectSession {
   readonly #options: SessionOptions;
   #outbox: OutboxEntry[] = [];
   #bytes = 0;
-  #nextSeq = 1;
+  #nextSeq: number;
   /** How many outbox entries have been written to the current stream. */
   #written = 0;
   /** The highest sequence number ever sent. An acknowledgement above it is invalid. */
-  #highest = 0;
+  #highest: number;
   /** The last sequence number delivered from each run of the peer, oldest run first. */
   readonly #delivered = new Map<string, number>();
   #peer: { readonly boot: number; readonly instance: Uint8Array } | undefined;
 
-  constructor(self: Run, options: SessionOptions) {
+  /** @param lastUsed an upper bound on the sequence numbers of this run's earlier sessions. */
+  constructor(self: Run, options: SessionOptions, lastUsed = 0) {
+    this.#nextSeq = lastUsed + 1;
+    this.#highest = lastUsed;
     this.#self = self;
     this.#options = options;
+  }
+
+  get lastUsed(): number {
+    return this.#nextSeq - 1;
   }
 
   /** Number of unacknowledged frames. */
