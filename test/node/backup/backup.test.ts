@@ -185,10 +185,11 @@ describe('a restored voter', () => {
     const store = memoryKeyValue();
     const lines: string[] = [];
     const logger: Logger = { ...quietLogger, info: (_f, m) => void lines.push(m) };
-    let listener: ((view: { voters: readonly PeerId[] }) => void) | undefined;
+    let listener: (() => void) | undefined;
+    const view = { voters };
     const roster = {
       self,
-      view: { voters },
+      chain: { view },
       onChange(fn: typeof listener) {
         listener = fn;
         return () => {
@@ -196,7 +197,10 @@ describe('a restored voter', () => {
         };
       },
     } as unknown as RosterService;
-    const change = (next: readonly PeerId[]) => listener?.({ voters: next });
+    const change = (next: readonly PeerId[]) => {
+      view.voters = next;
+      listener?.();
+    };
     return { store, lines, change, look: () => loadAbstention({ store, roster, log: logger }) };
   }
   const other = 'other' as PeerId;
