@@ -313,14 +313,15 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
       !onDisk(host).some(({ sid }) => sid === quorum?.link.sid);
     return quorum && step('restore', quorum.hosts.filter(needsFile), participants(quorum));
   };
-  const fromRemoved = (): Remedy | undefined => {
-    const quorum = newestQuorum(known, onDisk);
+  const fromRemoved = (hosts = known): Remedy | undefined => {
+    const quorum = newestQuorum(hosts, anywhere);
     return quorum?.hosts.every(isMember) === false ? recoverRoster(quorum.hosts, facts) : undefined;
   };
   const startHosts = (hosts: readonly HolderReport[]): Remedy => {
     const restorable = hosts.filter((one) => one.backup === undefined || inBackup(one).length > 0);
     const restore = restorable.length > 0 ? step('restore', restorable) : undefined;
-    const otherwise = fromDisks() ?? fromBackups() ?? restore;
+    const survivors = known.filter((host) => !offline.includes(host));
+    const otherwise = fromDisks() ?? fromBackups() ?? fromRemoved(survivors) ?? restore;
     return { ...step('start-host', hosts), ...(otherwise && { otherwise }) };
   };
   const fromUnheard = (): Remedy | undefined => {

@@ -85,7 +85,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
       return run(
         'bzzz backup verify FILE... --passphrase-file FILE',
         'the hosts and their newest backups have too few shares, so ',
-        ' on older backups to find a set for `bzzz key recover --from`',
+        ' on older backups to find a set for `bzzz key recover`',
       );
   }
 }

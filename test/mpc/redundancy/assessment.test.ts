@@ -114,6 +114,7 @@ it.each<[string, Hosts, RegExp]>([
     /key trust ca other`$/,
   ],
   ['a refresh that this host missed', { cellar: ahead, shed: ahead }, /^run `bzzz doctor`/],
+  ['a lost and a removed holder', { cellar: gone, shed: { removedAt: 5 } }, /online; .*-epoch 4/],
   ['one share of each epoch', { cellar: old, shed: empty }, /too few shares.*backup verify/],
 ])('a key with %s is unusable, and no host suggests a repair', (_, hosts, remedy) => {
   expect(assess(hosts).state).toBe('unusable');
