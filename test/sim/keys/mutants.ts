@@ -92,7 +92,7 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
     snippet: '[consent.by, consent]',
     replacement: '[consent, consent]',
     expects: 'ROLLBACK',
-    seed: 129,
+    seed: 364,
   },
   {
     name: 'the authors of statements are not checked',

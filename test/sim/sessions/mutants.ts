@@ -33,7 +33,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['N1', 'N2'],
-    seed: 190,
+    seed: 280,
   },
   {
     name: 'two coordinators get the same commitment',
@@ -92,7 +92,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['K2', 'K4'],
-    seed: 85,
+    seed: 162,
   },
   {
     name: 'a holder agrees to two changes of one epoch',
@@ -203,6 +203,6 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
     ],
     expects: ['S3'],
-    seed: 678,
+    seed: 860,
   },
 ];

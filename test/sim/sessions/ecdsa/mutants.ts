@@ -47,7 +47,7 @@ export const ECDSA_MUTANTS: readonly SessionMutant[] = [
     "setup.onFault('mismatch');",
     'setup.revoke();',
   ]),
-  mutant('the coordinator forgets failed attempts', ['S3', 'LOOP'], 277, [
+  mutant('the coordinator forgets failed attempts', ['S3', 'LOOP'], 656, [
     'machine/ecdsa-coordinator.ts',
     'if (signers === undefined) return;',
     'return;',
