@@ -8,6 +8,7 @@
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
+import { advance } from '../../mpc/certificate/history.ts';
 import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
 import { suiteOf } from '../../mpc/suites/index.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
@@ -41,8 +42,10 @@ export interface LinkShares {
 export interface KeyShares {
   /** The newest state in any file. */
   readonly newest: KeyEntry;
-  /** Whether any file knows that the key is retired. */
+  /** Whether the key is retired in every file that knows it, or one file proves that to the others. */
   readonly isRetired: boolean;
+  /** Whether every file that knows the key gives its name to another key. */
+  readonly isShadowed: boolean;
   /** Newest first, starting with the link of `newest`. */
   readonly links: readonly [LinkShares, ...LinkShares[]];
   /** All shares of the key, including duplicates and `unmatched`. */
@@ -132,12 +135,29 @@ export class ShareSet implements Disposable {
     others.delete(newest.key.sid);
     const earlier = [...others.values()].sort((a, b) => b.epoch - a.epoch);
     const links = [match(newest.key), ...earlier.map(match)] as const;
-    const isRetired = saved.some(({ current }) => current.retirement !== undefined);
-    return { newest, isRetired, links, shares, unmatched: [...unmatched] };
+    const isRetired = this.#sources.every((source) => {
+      const own = source.saved.keys.get(keyId)?.current;
+      if (own === undefined || own.retirement !== undefined) return true;
+      return saved.some(({ current }) => provesRetirement(current, own, source.clusterId));
+    });
+    const isShadowed = saved.every(({ current }) => current.isShadowed);
+    return { newest, isRetired, isShadowed, links, shares, unmatched: [...unmatched] };
   }
 
   [Symbol.dispose](): void {
     for (const { saved } of this.#sources) saved[Symbol.dispose]();
+  }
+}
+
+/** Whether a host in the state `known` would accept the retirement. One holder can forge a claim. */
+function provesRetirement(claim: KeyEntry, known: KeyEntry, clusterId: ClusterId): boolean {
+  if (claim.state.retired === undefined) return false;
+  try {
+    return advance(known.state, claim.state, { clusterId }).retired !== undefined;
+  } catch (error) {
+    if (error instanceof BzzzError && ['BAD_MESSAGE', 'TOO_LARGE'].includes(error.code))
+      return false;
+    throw error;
   }
 }
 
@@ -151,7 +171,7 @@ const newestFirst = (a: KeyEntry, b: KeyEntry): number =>
 export function findKey(set: ShareSet, keys: readonly KeyShares[], nameOrId: string): KeyShares {
   const byId = keys.filter(({ newest }) => newest.key.keyId === nameOrId);
   const named = keys.filter(({ newest }) => newest.key.name === nameOrId);
-  const owners = named.filter(({ newest }) => !newest.isShadowed);
+  const owners = named.filter(({ isShadowed }) => !isShadowed);
   const found = [byId, owners].find(({ length }) => length > 0) ?? named;
   const [first] = found;
   if (first === undefined) {

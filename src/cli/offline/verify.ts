@@ -73,6 +73,9 @@ function* keyWarnings({ sources }: ShareSet, found: KeyShares): Generator<string
   for (const { file, saved } of sources) {
     const current = saved.keys.get(newest.key.keyId)?.current;
     if (saved.damaged.includes(newest.key.keyId)) yield `the certificate in ${file} is invalid`;
+    if (current?.retirement !== undefined && !isRetired) {
+      yield `${file} records a retirement that the other files cannot confirm, so it is ignored`;
+    }
     if (current === undefined || current.retirement !== undefined) continue;
     if (isRetired) yield `${file} was made before the retirement`;
     else if (current.configHash !== newest.configHash) {

@@ -146,6 +146,8 @@ export function reopenHistory(
   deps: HistoryDeps,
 ): KeyHistory {
   const parts = openEvidence(certificate, deps);
+  // The state may come from another holder's backup. This throws for a link of another key.
+  for (const link of parts.links) isResharing(link, firstLink(parts));
   const last = parts.changes.at(-1);
   const isRetired = last !== undefined && decodeChange(last.body).terms === null;
   const retired = isRetired

@@ -16,6 +16,9 @@ import { bech32 } from '@scure/base';
 import { Encrypter, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
+import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
+import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
+import { putEntry } from '../../../src/mpc/keys/key-rows.ts';
 import { publicPem } from '../../../src/mpc/keys/public-formats.ts';
 import { encrypt } from '../../../src/mpc/protocols/decrypt/tdh2.ts';
 import { Secret } from '../../../src/mpc/secret.ts';
@@ -197,6 +200,35 @@ describe('backup verify', () => {
     const { code, stderr } = await check('@forged');
     expect(stderr).toContain(`no file has a valid certificate of key ${key.keyId}`);
     expect(code).toBe(1);
+  });
+
+  const entryOf = (name: string): KeyEntry => cluster.node(0).deps.keyring.get(name);
+  /** The row of a key's state, with parts that a faulty holder has replaced. */
+  const crafted = (entry: KeyEntry, parts: Partial<KeyEntry['state']>): BackupItem[] =>
+    putEntry({
+      ...entry,
+      isPortable: false,
+      certificate: encodeParts({ ...entry.state, ...parts }),
+    }).flatMap((op) => (op.type === 'put' ? [{ table: 'keys', row: [op.key, op.value] }] : []));
+
+  it('does not count the shares of another key under a crafted certificate', async () => {
+    const [real, other] = [entryOf('x25519'), entryOf('ed25519')];
+    const shares = [...sharesIn('a2'), ...sharesIn('b2')]
+      .filter(({ share }) => share.id === other.key.keyId)
+      .map(({ share }) => ({ share: { ...share, id: real.key.keyId } }));
+    const links = [...real.state.links, ...other.state.links.slice(-1)];
+    await save('spliced', 0, [...crafted(real, { links }), ...shares]);
+    const { code, key, stderr } = await check('@spliced @b0 --key x25519');
+    expect([code, key('x25519').status]).toEqual([5, 'insufficient']);
+    expect(stderr).toContain('the certificate in spliced is invalid');
+  });
+
+  it('does not skip a key because of a crafted retirement', async () => {
+    const { changes } = entryOf('ecdsa-p256').state;
+    await save('claimed', 0, crafted(entryOf('tdh2'), { changes }));
+    const { code, key, stderr } = await check('@claimed @b0 --key tdh2');
+    expect([code, key('tdh2').status]).toEqual([5, 'insufficient']);
+    expect(stderr).toContain('claimed records a retirement');
   });
 
   it('takes one passphrase file for each backup, in any encoding', async () => {
