@@ -40,7 +40,7 @@ import {
   membershipOf,
   mutableCopy,
 } from './membership.ts';
-import { assertRecoveryFollows, unconfirmed } from './recovery-rules.ts';
+import { assertRecoveryFollows, keptTerm, unconfirmed } from './recovery-rules.ts';
 import type { Member, RosterView } from './types.ts';
 
 /** An entry, together with the voters that were entitled to sign it. */
@@ -61,8 +61,6 @@ export interface Checkpoint {
 
 /** A rollback that this host's owner requested (rollback.ts). It is local, and never sent. */
 export interface Rollback extends Exclusions {
-  /** The voters of the recovery that must follow `epoch`. Distinct and sorted. */
-  readonly voters: readonly PeerId[];
   /** The argument `--readmit`, for display. */
   readonly readmit: readonly PeerId[];
   /** The number of rollbacks on this host, including this one. */
@@ -113,10 +111,10 @@ export const withRollback = (chain: Chain, rollback: Rollback | undefined): Chai
  */
 export function rollBack(abandoned: Chain, rollback: Rollback): Chain {
   const chain = withRollback(truncate(abandoned, rollback.epoch), rollback);
-  const { epoch, head } = chain.view;
+  const { epoch, head, term } = chain.view;
   const members = new Map<PeerId, Member>();
   for (const [peer, member] of chain.view.members) members.set(peer, { ...member, voter: false });
-  const view: RosterView = { ...chain.view, members, voters: [] };
+  const view: RosterView = { ...chain.view, members, voters: [], term: keptTerm(term) };
   return { ...chain, view, checkpoint: { epoch, head }, abandoned };
 }
 
@@ -239,9 +237,14 @@ export function extendChain(
 }
 
 /** Checks the first entry after a rollback. */
-function assertAgreed(rollback: Rollback, { epoch, change }: EntryBody): void {
+function assertAgreed(rollback: Rollback, { epoch, term, change }: EntryBody): void {
   const { voters, without, readmit, epoch: fromEpoch } = rollback;
-  if (change.kind === 'recover' && !change.voters.some((peer) => without.includes(peer))) {
+  const hasTermsLeft = keptTerm(term - 1) === term - 1;
+  if (
+    change.kind === 'recover' &&
+    hasTermsLeft &&
+    !change.voters.some((peer) => without.includes(peer))
+  ) {
     if (change.voters.join() === voters.join()) return;
     throw unconfirmed(epoch, change, { fromEpoch, without, readmit });
   }
@@ -335,7 +338,7 @@ function assertSignersKnown(chain: Chain, { body }: Entry): void {
 }
 
 function assertFollows(chain: Chain, entry: Entry): void {
-  const { epoch, prev, term } = entry.body;
+  const { epoch, prev, term, change } = entry.body;
   const last = chain.links.at(-1)?.entry;
   const head = last?.hash ?? chain.genesis.hash;
   const lastTerm = last?.body.term ?? 0;
@@ -354,7 +357,7 @@ function assertFollows(chain: Chain, entry: Entry): void {
       details: { head: toHex(head), prev: toHex(prev) },
     });
   }
-  if (term < lastTerm) {
+  if (term < (change.kind === 'recover' ? keptTerm(lastTerm) : lastTerm)) {
     throw new BzzzError(
       'BAD_MESSAGE',
       `roster entry ${epoch} has term ${term}, which is lower than the previous entry's term ${lastTerm}`,

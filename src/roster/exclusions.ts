@@ -20,6 +20,8 @@ import type { Member } from './types.ts';
 export interface Exclusions {
   /** The last epoch that the rollback kept. */
   readonly epoch: Epoch;
+  /** The voters of the recovery that must follow `epoch`. Distinct and sorted. */
+  readonly voters: readonly PeerId[];
   /** The members of that epoch that the operator excluded. Distinct and sorted. */
   readonly without: readonly PeerId[];
   /** The hosts that only the undone entries admitted. */
@@ -39,15 +41,23 @@ const unlistedHosts = ({ members, removed }: Membership, by?: Exclusions): reado
     .map((host) => ({ ...host, role: 'observer', voter: false, noVoter: true, since: by.epoch })) ??
   [];
 
-/** Returns the members and former members, with the excluded hosts among the latter. */
+/**
+ * Returns the members and former members, with the excluded hosts among the latter. A kept member
+ * may belong to the faulty voter, or still follow its roster. Unless it was named as a voter, it is
+ * marked `noVoter`, so that this host never promotes it automatically. An operator still can.
+ */
 export function applyExclusions(
   membership: Membership,
   by: Exclusions | undefined,
 ): Pick<Membership, 'members' | 'formerMembers'> {
   const excluded = [...unlistedHosts(membership, by), ...blockedMembers(membership, by)];
-  if (excluded.length === 0) return membership;
+  if (excluded.length === 0 && by === undefined) return membership;
   const members = new Map(membership.members);
   const formerMembers = new Map(membership.formerMembers);
+  for (const [peer, member] of members) {
+    const isUnnamed = by !== undefined && member.since <= by.epoch && !by.voters.includes(peer);
+    if (isUnnamed) members.set(peer, { ...member, noVoter: true });
+  }
   for (const host of excluded) {
     members.delete(host.peerId);
     formerMembers.set(host.peerId, host);

@@ -6,7 +6,7 @@
 
 export interface RecoverArguments {
   readonly voters: readonly string[];
-  readonly fromEpoch?: number | undefined;
+  readonly fromEpoch?: number | 'EPOCH' | undefined;
   readonly without?: readonly string[] | undefined;
   readonly readmit?: readonly string[] | undefined;
 }

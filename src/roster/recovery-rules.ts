@@ -53,10 +53,19 @@ export function recoveryBody(
   };
 }
 
+/** Far above the term of any real election, and far below `LIMITS.unprovenTerm`. */
+const MAX_KEPT_TERM = 2 ** 46;
+
+/**
+ * Returns the term from which a rollback continues. A faulty sole voter can exhaust the terms in an
+ * entry that cannot be undone, such as the admission of the other hosts.
+ */
+export const keptTerm = (term: number): Term => Math.min(term, MAX_KEPT_TERM) as Term;
+
 /** @throws BAD_MESSAGE unless the term and time are derived from the previous entry. */
 export function assertRecoveryFollows(before: EntryBody | undefined, body: EntryBody): void {
   const { term, time } = before ?? { term: 0, time: 0 };
-  if (body.term === term + 1 && body.time === time) return;
+  if ([term, keptTerm(term)].includes(body.term - 1) && body.time === time) return;
   throw new BzzzError(
     'BAD_MESSAGE',
     "received a recovery entry that does not extend this host's roster",

@@ -20,9 +20,10 @@ import { compareText, equalBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Chain, type Rollback, rollBack, truncate, withRollback } from './chain.ts';
-import { type Entry, hashBody } from './entry.ts';
-import { checkRecover } from './membership.ts';
-import { recoveryBody } from './recovery-rules.ts';
+import { type Change, type Entry, hashBody } from './entry.ts';
+import { applyChange, checkRecover, membershipOf, mutableCopy } from './membership.ts';
+import { keptTerm, recoveryBody } from './recovery-rules.ts';
+import type { Role } from './types.ts';
 
 export interface RollbackRequest {
   /** The last epoch to keep. */
@@ -48,6 +49,9 @@ export const MAX_RETRACTED = 64;
 /** The roster without the effect of a pending rollback. */
 export const storedChain = (chain: Chain): Chain => chain.abandoned ?? chain;
 
+const changesOf = ({ links }: Chain): readonly Change[] =>
+  links.map(({ entry }) => entry.body.change);
+
 /**
  * Returns the roster as it was in `epoch`.
  * @throws NOT_FOUND if this host has not reached that epoch.
@@ -71,7 +75,8 @@ export function planRollback(chain: Chain, self: PeerId, request: RollbackReques
   const stored = storedChain(chain);
   const base = chainAt(stored, request.fromEpoch);
   const { epoch, members, clusterId } = base.view;
-  const body = recoveryBody(base.view, base.links.at(-1)?.entry.body.time ?? 0, request.voters);
+  const head = { ...base.view, term: keptTerm(base.view.term) };
+  const body = recoveryBody(head, base.links.at(-1)?.entry.body.time ?? 0, request.voters);
   checkHosts(stored, base, request);
   checkRecover(base.membership, base.genesis.policy, body.change);
   const hash = hashBody(clusterId, body);
@@ -96,9 +101,9 @@ export function planRollback(chain: Chain, self: PeerId, request: RollbackReques
       hint: 'specify different voters or a different epoch on every host',
     });
   }
-  // A faulty voter may have admitted a stolen host again.
-  const returned = [...members.keys()].filter(
-    (peer) => (stored.view.members.get(peer)?.since ?? 0) > epoch,
+  // A faulty voter may have admitted a stolen host again, even before the epoch.
+  const returned = changesOf(stored).flatMap((change) =>
+    change.kind === 'remove' && members.has(change.peer) ? [change.peer] : [],
   );
   checkDecided([...removed, ...returned], request);
   const recoveries = later.flatMap((one) => (one.body.change.kind === 'recover' ? [one.hash] : []));
@@ -134,7 +139,7 @@ function checkHosts(stored: Chain, base: Chain, request: RollbackRequest): void 
 /** An entry does not show whether a removal was legitimate, so the operator must decide. */
 function checkDecided(removed: readonly PeerId[], request: RollbackRequest): void {
   const decided = new Set([...request.voters, ...request.readmit, ...request.without]);
-  const undecided = removed.filter((peer) => !decided.has(peer));
+  const undecided = [...new Set(removed)].filter((peer) => !decided.has(peer));
   if (undecided.length === 0) return;
   throw new BzzzError(
     'BAD_REQUEST',
@@ -147,12 +152,24 @@ function checkDecided(removed: readonly PeerId[], request: RollbackRequest): voi
   );
 }
 
-function checkStillInEffect({ membership, rollback }: Chain, request: RollbackRequest): void {
-  const { fromEpoch, voters, readmit } = request;
-  const gone = [...voters, ...readmit].find((peer) => !membership.members.has(peer));
-  if (gone === undefined && (rollback?.epoch ?? 0) <= fromEpoch) return;
+/** A repetition undoes nothing, so it must not succeed if later entries have reversed the recovery. */
+function checkStillInEffect(
+  { membership, links, rollback }: Chain,
+  request: RollbackRequest,
+): void {
+  const { fromEpoch, voters, readmit, without } = request;
+  const { members } = membership;
+  const voted = new Set([...links.slice(fromEpoch + 1), membership].flatMap((at) => at.voters));
+  const changed =
+    voters.find((peer) => !membership.voters.includes(peer)) ??
+    readmit.find((peer) => !members.has(peer)) ??
+    without.find((peer) => voted.has(peer) || (members.get(peer)?.since ?? 0) > fromEpoch);
+  if (changed === undefined && (rollback?.epoch ?? 0) <= fromEpoch) return;
   throw new BzzzError('CONFLICT', `the recovery from epoch ${fromEpoch} is already complete`, {
-    why: gone === undefined ? 'another rollback followed it' : `${gone} was removed afterwards`,
+    why:
+      changed === undefined
+        ? 'another rollback followed it'
+        : `a later entry changed the status of ${changed}`,
     hint: 'to undo later entries, choose a later epoch from `bzzz roster history`',
   });
 }
@@ -166,25 +183,50 @@ function droppedHosts({ view }: Chain, base: Chain, self: PeerId): Rollback['dro
     .map(({ peerId, name }) => (name === undefined ? { peerId } : { peerId, name }));
 }
 
+/** Returns the name with which each host first joined. A faulty voter can readmit it under another. */
+export function firstNames(chain: Chain): ReadonlyMap<PeerId, string | undefined> {
+  const names = new Map([[chain.genesis.founder, chain.genesis.founderName]]);
+  for (const change of changesOf(chain)) {
+    if (change.kind === 'admit' && !names.has(change.peer)) names.set(change.peer, change.name);
+  }
+  return names;
+}
+
 /**
- * Suggests `--from-epoch` to a removed host: the last epoch in which it and the other holders of its
- * keys were members together. Holders of the same keys get the same result, although each may have
- * stopped receiving entries at its own removal.
+ * Suggests `--from-epoch` to a removed host: the last epoch in which it and the most holders of its
+ * keys were members together, after all had joined. Holders of the same keys usually get the same
+ * result, although each may have stopped receiving entries at its own removal. A holder that was
+ * admitted again as a placeholder or with a lesser role does not count.
  * @returns undefined if there is no removal to undo.
  */
 export function suggestedEpoch(
-  { membership }: Chain,
+  { genesis, links }: Chain,
   self: PeerId,
   holders: Iterable<PeerId>,
 ): Epoch | undefined {
-  const { members, formerMembers, removed } = membership;
-  const own = removed.get(self);
-  if (own === undefined || formerMembers.get(self)?.isPlaceholder) return undefined;
-  const hosts = [...new Set([self, ...holders])];
-  const admissions = hosts.map(
-    (peer) => (members.get(peer) ?? formerMembers.get(peer))?.since ?? 0,
-  );
-  const allJoined = Math.max(...admissions.filter((epoch) => epoch < own));
-  const removals = hosts.flatMap((peer) => removed.get(peer) ?? []);
-  return (Math.min(...removals.filter((epoch) => epoch > allJoined)) - 1) as Epoch;
+  const hosts = new Set([self, ...holders]);
+  const membership = mutableCopy(membershipOf(genesis));
+  const firstRoles = new Map<PeerId, Role>();
+  const present = new Set<PeerId>();
+  let best: Epoch | undefined;
+  let most = 0;
+  const update = (peer: PeerId, epoch: Epoch): void => {
+    const member = hosts.has(peer) ? membership.members.get(peer) : undefined;
+    present.delete(peer);
+    if (member !== undefined && !member.isPlaceholder) {
+      if (!firstRoles.has(peer)) {
+        firstRoles.set(peer, member.role);
+        most = 0;
+      }
+      if (member.role === 'persistent' || member.role === firstRoles.get(peer)) present.add(peer);
+    }
+    if (present.has(self) && present.size >= most) [best, most] = [epoch, present.size];
+  };
+  update(genesis.founder, 0 as Epoch);
+  for (const { entry } of links) {
+    const { epoch, change, invitationId } = entry.body;
+    applyChange(membership, epoch, change, invitationId);
+    update(change.kind === 'recover' ? self : change.peer, epoch);
+  }
+  return present.has(self) ? undefined : best;
 }

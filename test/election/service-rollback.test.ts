@@ -58,6 +58,27 @@ describe('a rollback', () => {
     await roster.remove(cyd.peerId);
     await lab.agreed();
   });
+
+  it('leaves terms for elections if it keeps an entry with the largest term', async () => {
+    lab = new ElectionLab(3);
+    const nodes = await lab.start(2);
+    const { chain } = (await lab.leader()).roster;
+    const high = term(Number.MAX_SAFE_INTEGER);
+    const { bytes, body } = entryAfter(chain, admit(fay), { body: { term: high } });
+    const voters = [ada.peerId, ben.peerId];
+    const request = { fromEpoch: body.epoch, voters, without: [cyd.peerId], readmit: [] };
+    for (const { roster, election } of nodes) {
+      await roster.extend([bytes]);
+      await until('the term is adopted', () => election.term === high);
+      await roster.rollBack(request, async () => {});
+    }
+    const recovery = recoveryAfter(nodes[0]!.roster.chain, [ada, ben]);
+    for (const { roster } of nodes) await roster.extend([recovery.bytes]);
+    const { election, roster } = await lab.leader();
+    expect(election.term).toBeLessThan(LIMITS.unprovenTerm);
+    await roster.remove(cyd.peerId);
+    await lab.agreed();
+  });
 });
 
 it('a sole voter stores no term above the largest, which it could not load again', () => {

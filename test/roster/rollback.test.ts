@@ -5,19 +5,24 @@ import { z } from 'zod';
 import type { PeerId } from '../../src/base/brands.ts';
 import { decode } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { LIMITS } from '../../src/base/limits.ts';
 import type { KeyValue, Signer } from '../../src/base/ports.ts';
+import { planVoters } from '../../src/election/machine/voters.ts';
 import {
   type Chain,
   createChain,
   extendChain,
   extendWithRollback,
 } from '../../src/roster/chain.ts';
+import type { Change, EntryBody } from '../../src/roster/entry.ts';
 import { nextExclusion } from '../../src/roster/exclusions.ts';
+import { placeholderId } from '../../src/roster/membership.ts';
 import { RecoveryService } from '../../src/roster/recovery.ts';
 import { recoverRpc } from '../../src/roster/recovery-wire.ts';
 import { planRollback, type RollbackRequest, suggestedEpoch } from '../../src/roster/rollback.ts';
 import { MemoryNet } from '../support/memory-net.ts';
 import { quietLogger } from '../support/world.ts';
+import { dryRun, historyOf } from './rollback-route.ts';
 import {
   ada,
   admit,
@@ -33,12 +38,14 @@ import {
   epoch,
   eve,
   fay,
+  genesisOf,
   openNode,
   promote,
   recoveryAfter,
   refusalOf,
   remove,
   type TestNode,
+  term,
 } from './support.ts';
 
 const ids = (...who: Signer[]): PeerId[] => who.map((one) => one.peerId).sort();
@@ -127,14 +134,14 @@ describe('the rules', () => {
   });
 
   test('let an excluded host be invited again, and a repetition change nothing', () => {
-    const { chain } = extendChain(recorded, [entryAfter(recorded, admit(cyd))]);
+    const chain = extended(recorded, [admit(fay)]);
     const again = plan(chain);
     expect([again.undone, again.chain.links, again.rollback]).toEqual([
       [],
       chain.links,
       chain.rollback,
     ]);
-    expect(membersOf(again.chain)).toContain(cyd.peerId);
+    expect(membersOf(extended(again.chain, [admit(cyd)]))).toContain(cyd.peerId);
   });
 
   test('refuse a repetition that would not help, or would revive undone entries', () => {
@@ -152,6 +159,104 @@ describe('the rules', () => {
     expect(suggestedEpoch(chainWith([...GOOD, remove(ben)]), ben.peerId, holders)).toBe(5);
     expect(suggestedEpoch(taken, ada.peerId, [])).toBe(9);
     expect(suggestedEpoch(recorded, eve.peerId, holders)).toBeUndefined();
+  });
+});
+
+const extended = (from: Chain, changes: readonly Change[], body: Partial<EntryBody> = {}): Chain =>
+  changes.reduce(
+    (chain, one) => extendChain(chain, [entryAfter(chain, one, { body })]).chain,
+    from,
+  );
+
+describe('a voter that prepares for the rollback', () => {
+  test.each([LIMITS.term - 2, Number.MAX_SAFE_INTEGER])(
+    'cannot exhaust the terms by admitting the holders in term %i',
+    async (high) => {
+      const genesis = genesisOf('lab', cyd);
+      const changes = [admit(ada), admit(ben), remove(ada), remove(ben)];
+      const entries = bytesOf(extended(createChain(genesis), changes, { term: term(high) }));
+      const { roster, disk } = await openNode(ada, { genesis, entries });
+      await roster.rollBack({ ...REQUEST, fromEpoch: 2 }, nothing);
+      await roster.extend([recoveryAfter(roster.chain, [ada, ben]).bytes]);
+      const { chain } = (await openNode(ada, { genesis, disk })).roster;
+      expect(chain.view.voters).toEqual(ids(ada, ben));
+      expect(chain.view.term).toBeLessThan(LIMITS.unprovenTerm);
+      expect(plan(chain, { fromEpoch: 2 }).undone).toEqual([]);
+    },
+  );
+
+  test('cannot replay an ordinary recovery that kept an exhausted term', () => {
+    const high = extended(good, [demote(ben)], { term: term(LIMITS.term - 2) });
+    const ordinary = recoveryAfter(high, [ada, ben]);
+    const { chain } = plan(extendChain(high, [ordinary], () => true).chain, { fromEpoch: 6 });
+    expect(codeOf(() => extendChain(chain, [ordinary]))).toBe('ROSTER_FORK');
+  });
+
+  test('cannot keep a stolen host by admitting it again before the epoch', () => {
+    const chain = extended(good, [remove(dov), admit(dov), remove(ben), remove(ada)]);
+    const fromEpoch = suggestedEpoch(chain, ada.peerId, ids(ben, cyd, dov))!;
+    expect(() => plan(chain, { fromEpoch })).toThrow(`removal of ${dov.peerId}`);
+  });
+
+  test('cannot have a remaining host promoted automatically', () => {
+    const next = ({ view }: Chain) =>
+      planVoters({
+        ...view,
+        self: ada.peerId,
+        members: view.members.values(),
+        connected: new Set(view.members.keys()),
+        epochOf: () => view.epoch,
+        absentMs: () => 0,
+        maxVoters: 7,
+      });
+    expect(next(recorded)).toBeUndefined();
+    expect(next(extended(recorded, [admit(fay)]))).toEqual(promote(fay));
+    expect(extended(recorded, [promote(dov)]).view.voters).toContain(dov.peerId);
+  });
+
+  test.each([
+    ['demoted a voter', [promote(dov), demote(ada)], [cyd]],
+    ['has been a voter', [promote(dov), admit(fay), demote(dov)], [cyd, dov]],
+    ['is a voter', [promote(dov)], [cyd, dov]],
+    ['was admitted again', [admit(cyd)], [cyd]],
+    ['is new', [admit(fay)], [cyd, fay]],
+  ])('gets no success for a repeated command if its host %s', (_, changes, without) => {
+    const chain = extended(recorded, changes);
+    expect(() => plan(chain, { without: ids(...without) })).toThrow('already complete');
+  });
+
+  test('cannot hide the epoch by admitting a holder again without its rights', () => {
+    const invitationId = placeholderId(ada.peerId);
+    for (const chain of [
+      extended(extended(good, [remove(ada)]), [admit(ada)], { invitationId }),
+      extended(good, [remove(ben), admit(ben, { role: 'observer' }), remove(ada)]),
+      extended(good, [remove(ben), remove(ada), admit(ben)]),
+    ])
+      expect(suggestedEpoch(chain, ada.peerId, ids(ben, cyd))).toBe(5);
+  });
+
+  test.each([3, 8])('cannot swap names with a holder (from epoch %i)', async (fromEpoch) => {
+    const chain = chainWith([
+      ...[admit(ben, { name: 'cellar' }), admit(cyd, { name: 'office' }), promote(cyd)],
+      ...[remove(ben), admit(ben, { name: 'office' })],
+      ...[remove(cyd), admit(cyd, { name: 'cellar' }), promote(cyd)],
+    ]);
+    const request = { fromEpoch, voters: ['host-a', 'cellar'], without: ['office'], readmit: [] };
+    await expect(dryRun(chain, ada.peerId, request)).rejects.toThrow('ambiguous');
+  });
+
+  test('cannot give the name of a removed holder to its own host', async () => {
+    const name = 'cellar';
+    const chain = chainWith([admit(ben, { name }), remove(ben), admit(eve, { name })]);
+    const request = { fromEpoch: 3, voters: [name], without: [], readmit: [] };
+    await expect(dryRun(chain, ada.peerId, request)).rejects.toThrow('ambiguous');
+    const { voters } = await dryRun(chain, ada.peerId, { ...request, fromEpoch: 1 });
+    expect(voters).toEqual(ids(ben));
+  });
+
+  test('cannot give two hosts conflicting entries that look the same', async () => {
+    const shown = (noVoter: boolean) => historyOf(extended(good, [admit(eve, { noVoter })]));
+    expect(await shown(true)).not.toEqual(await shown(false));
   });
 });
 

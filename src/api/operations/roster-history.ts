@@ -6,24 +6,31 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
+import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LAST_INSTANT_MS } from '../../base/limits.ts';
-import type { NamedMember } from '../../net/members/names.ts';
 import { matchesMember, resolveMember } from '../../net/members/reference.ts';
 import type { Node } from '../../node/node.ts';
 import * as s from '../../node/schemas/schemas.ts';
 import type { Entry } from '../../roster/entry.ts';
-import { chainAt, planRollback, type RollbackRequest, storedChain } from '../../roster/rollback.ts';
+import {
+  chainAt,
+  firstNames,
+  planRollback,
+  type RollbackRequest,
+  storedChain,
+} from '../../roster/rollback.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 /** The most entries in one response. */
 const PAGE = 1_000;
 
-function entryView({ network }: Node, { body }: Entry): s.RosterEntryView {
+function entryView({ network }: Node, { body, hash }: Entry): s.RosterEntryView {
   const { epoch, term, time, change } = body;
   const peers = change.kind === 'recover' ? change.voters : [change.peer];
   return {
     epoch,
+    hash: toHex(hash),
     term,
     time: new Date(Math.min(time, LAST_INSTANT_MS)).toISOString(),
     change: change.kind === 'remove' && change.reason === 'left' ? 'leave' : change.kind,
@@ -40,13 +47,16 @@ export function checkConfirmed({ roster }: Node, confirm: string): void {
   });
 }
 
-/** Prefers the members of the chosen epoch, because a host admitted later may have copied a name. */
+/**
+ * Prefers the hosts that had joined by the chosen epoch, because a later one may have copied a name.
+ * Each of them matches its first name even after a removal, so a name that changed hands is ambiguous.
+ */
 function resolveHosts({ roster, network }: Node, body: s.RollbackBody): RollbackRequest {
-  const named = (peers: Iterable<PeerId>): NamedMember[] =>
-    [...peers].map((peer) => network.names.of(peer));
   const { members, formerMembers } = storedChain(roster.chain).view;
-  const all = named([...members.keys(), ...formerMembers.keys()]);
-  const atEpoch = named(chainAt(roster.chain, body.fromEpoch).view.members.keys());
+  const all = [...members.keys(), ...formerMembers.keys()].map((peer) => network.names.of(peer));
+  const atEpoch = [...firstNames(chainAt(roster.chain, body.fromEpoch))].map(
+    ([peer, formerName]) => ({ ...network.names.of(peer), formerName }),
+  );
   const resolve = (name: string): PeerId =>
     resolveMember(matchesMember(atEpoch, name) ? atEpoch : all, name) as PeerId;
   const voters = body.voters.map(resolve);

@@ -3,6 +3,7 @@
  * `--from-epoch` or `--cancel`.
  * @module
  */
+import { COMPARE_HASHES } from '../../base/hints.ts';
 import type { Named } from '../../net/members/reference.ts';
 import type { RollbackResponse, RosterEntryView } from '../../node/schemas/schemas.ts';
 import { recoverCommand } from '../../roster/recover-command.ts';
@@ -18,9 +19,10 @@ const hostList = (context: Context, hosts: readonly Named[]): string =>
 
 const entryTable = (context: Context, entries: readonly RosterEntryView[]): string =>
   table(
-    ['EPOCH', 'TIME', 'TERM', 'CHANGE', 'HOSTS'],
-    entries.map(({ epoch, time, term, change, hosts }) => [
+    ['EPOCH', 'HASH', 'TIME', 'TERM', 'CHANGE', 'HOSTS'],
+    entries.map(({ epoch, hash, time, term, change, hosts }) => [
       String(epoch),
+      context.id(hash),
       time,
       String(term),
       change,
@@ -72,7 +74,8 @@ function resultText(context: Context, result: RollbackResponse): string {
   ]);
   const waiting =
     'The recovery completes once all new voters have run the command with the same arguments and\n' +
-    'are connected. Until then, you can run it again with other arguments, or with --cancel.\n';
+    'are connected. Until then, you can run it again with other arguments, or with --cancel.\n' +
+    `If it keeps waiting, ${COMPARE_HASHES}.\n`;
   return (
     `${summary}\n${state === 'waiting' ? waiting : ''}` +
     `Run this command on every other member:\n  ${recoverCommand(result)}\n`

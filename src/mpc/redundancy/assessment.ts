@@ -56,8 +56,6 @@ export interface Remedy {
   readonly configHash?: string;
   /** For `recover-roster`: the last roster epoch in which the holders were members. */
   readonly fromEpoch?: number;
-  /** For `recover-roster`: the other hosts that were removed since then. They stay out. */
-  readonly without?: readonly PeerId[];
   /** For `replace`: the new hosts, if the cluster has exactly as many candidates as are needed. */
   readonly successors?: readonly PeerId[];
   /** For `start-host`: the step to take if the hosts cannot be started. */
@@ -349,22 +347,14 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
   );
 }
 
-/** @param hosts the hosts whose shares are needed. Those that may be running become the voters. */
+/**
+ * Names no voters, because only the operators know whether a removed host is a victim or stolen.
+ * @param hosts the hosts whose shares are needed.
+ */
 function recoverRoster(hosts: readonly HolderReport[], facts: KeyFacts): Remedy {
-  const { self, key, roster, online, removedAt } = facts;
-  const removals = [self, ...ids(hosts)].flatMap((peer) => removedAt(peer) ?? []);
-  const fromEpoch = Math.min(...removals) - 1;
-  const candidates = hosts.filter(({ peerId }) => {
-    const member = roster.members.get(peerId);
-    if (member === undefined) return true;
-    // A removed host cannot tell which members are running, or which of them removed it.
-    return roster.members.has(self) && online.has(peerId) && member.since <= fromEpoch;
-  });
-  const voters = candidates.length < key.threshold ? [] : candidates;
-  const remedy = step('recover-roster', voters, voters);
-  if (removals.length === 0) return remedy;
-  const without = [...roster.formerMembers.keys()].filter(
-    (peer) => peer !== self && (removedAt(peer) ?? 0) > fromEpoch && !ids(hosts).includes(peer),
-  );
-  return { ...remedy, fromEpoch, without };
+  const { self, roster, removedAt } = facts;
+  const removed = hosts.filter(({ peerId }) => !roster.members.has(peerId));
+  const removals = [self, ...ids(removed)].flatMap((peer) => removedAt(peer) ?? []);
+  const remedy = step('recover-roster', removed);
+  return removals.length === 0 ? remedy : { ...remedy, fromEpoch: Math.min(...removals) - 1 };
 }

@@ -24,7 +24,7 @@ interface RemedyText {
 
 /** @param key the key's name, or its id if the name is ambiguous. */
 export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyText {
-  const { action, hosts, on, configHash, fromEpoch, without = [], successors, otherwise } = remedy;
+  const { action, hosts, on, configHash, fromEpoch, successors, otherwise } = remedy;
   const { self, nameOf } = naming;
   const names = (peers: readonly PeerId[]): string => peers.map(nameOf).sort().join(', ');
   const list = (peers: readonly PeerId[]): string => shellQuote(peers.map(nameOf).sort().join());
@@ -69,11 +69,12 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     case 'recover-roster':
       return run(
         recoverCommand({
-          voters: [hosts.length > 0 ? list(hosts) : 'HOST,...'],
-          fromEpoch,
-          without: without.length > 0 ? [list(without)] : [],
+          voters: ['HOST,...'],
+          fromEpoch: fromEpoch ?? 'EPOCH',
+          without: ['HOST,...'],
         }),
-        'invite the removed holders again and rejoin them with their data directories; if no voter can, ',
+        'invite the removed holders that you trust again and rejoin them with their data directories; if no trusted voter can, check `bzzz roster history` and ',
+        ' on every trusted host',
       );
     case 'wait':
       return run(

@@ -37,11 +37,9 @@ const backend = z.enum(BACKENDS);
 const backupStatus = z.strictObject({
   /** When this host's last confirmed backup was made; null if there is none. */
   createdAt: time.nullable(),
-  missing: z
-    .array(z.string())
-    .meta({
-      description: 'Keys whose current share or rules on this host have not been backed up',
-    }),
+  missing: z.array(z.string()).meta({
+    description: 'Keys whose current share or rules on this host have not been backed up',
+  }),
   /** Members, including this host, whose backup has been out of date for at least an hour. */
   outdated: z
     .array(peerId)
@@ -278,6 +276,8 @@ export const rosterHistoryQuery = z.strictObject({
 });
 export const rosterEntry = z.strictObject({
   epoch: count,
+  /** Hosts with the same hash agree on this entry and all earlier ones. */
+  hash: hex,
   term: count,
   /** As claimed by the proposer. */
   time,

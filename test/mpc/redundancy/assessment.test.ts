@@ -106,7 +106,7 @@ it.each<[string, Hosts, RegExp]>([
       shed: { removedAt: 7 },
       barn: { ...empty, isFormer: true, removedAt: 6 },
     },
-    /--voters attic,cellar,shed --from-epoch 4 --without barn`/,
+    /roster recover .* --from-epoch 4 /,
   ],
   [
     'a recovery that this host missed',
@@ -129,8 +129,15 @@ it('sends a host that cannot propose a repair to one that can', () => {
 
 it('suggests only a return to the roster on a removed host', () => {
   expect(advice({ attic: { ...damaged, removedAt: 5 } })).toContain(
-    '--voters HOST,... --from-epoch 4`',
+    '--voters HOST,... --from-epoch 4 ',
   );
+});
+
+it('never proposes a removed holder as a voter, because it may be stolen', () => {
+  for (const self of ['attic', 'cellar']) {
+    const text = advice({ shed: { removedAt: 5 }, attic: { removedAt: 6 } }, self);
+    expect(text).toContain('--voters HOST,... --from-epoch 4 --without HOST,...` on every trusted');
+  }
 });
 
 describe('the newest backups', () => {
