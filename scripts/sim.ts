@@ -31,6 +31,7 @@ Options:
       file: 'lifecycle/run.ts',
       summary: "A key's whole life, with backups and disasters; also --verbose and --no-shrink",
     },
+    roster: { file: 'roster/run.ts', summary: "A faulty voter's takeover, and the rollback" },
     sessions: {
       file: 'sessions/run.ts',
       summary: 'Key generation, signing, resharing and repair; --ecdsa selects ECDSA keys',

@@ -79,6 +79,7 @@ export const CI: readonly string[] = [
   'sim/keys',
   'sim/lifecycle',
   'sim/mutants',
+  'sim/roster',
   'sim/session-mutants',
   'sim/sessions',
   'sim/version-mutants',

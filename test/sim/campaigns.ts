@@ -28,7 +28,7 @@ export function electionHolds({ from, seeds }: Seeds): void {
   expect(campaign.stats.replacedAtRest).toBeGreaterThan(seeds / 10);
 }
 
-type Simulated = 'keys' | 'lifecycle' | 'sessions' | 'versions';
+type Simulated = 'keys' | 'lifecycle' | 'roster' | 'sessions' | 'versions';
 
 export interface Ended {
   readonly code: number | null;
@@ -83,6 +83,16 @@ export async function sessionsHold(seeds: Seeds): Promise<void> {
     expect(count(summary, 'refusals')).toBeGreaterThan(half / 2);
     expect(count(summary, 'crashes')).toBeGreaterThan(half);
   }
+}
+
+/** Asserts that operators can undo a faulty voter's takeover of the roster. */
+export async function rosterHolds(seeds: Seeds): Promise<void> {
+  const summaries = await noneFails('roster', seeds);
+  for (const what of ['rollbacks', 'forks', 'second takeovers'])
+    expect(
+      summaries.some((summary) => count(summary, what) > 0),
+      what,
+    ).toBe(true);
 }
 
 /** Asserts invariants A1, A2, A5, A8 and A9 for simulated clusters that store versions. */
