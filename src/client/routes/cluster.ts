@@ -83,6 +83,7 @@ export interface ClusterRoutes {
     query: { after?: number };
     result: {
       epoch: number;
+      hash: string;
       term: number;
       time: string;
       change: 'admit' | 'remove' | 'leave' | 'promote' | 'demote' | 'recover';
@@ -108,6 +109,7 @@ export interface ClusterRoutes {
       readmit: string[];
       undone: {
         epoch: number;
+        hash: string;
         term: number;
         time: string;
         change: 'admit' | 'remove' | 'leave' | 'promote' | 'demote' | 'recover';

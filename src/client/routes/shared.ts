@@ -121,7 +121,6 @@ export type Key = {
       on: string[];
       configHash?: string;
       fromEpoch?: number;
-      without?: string[];
       successors?: string[];
       command?: string;
       text: string;
@@ -144,7 +143,6 @@ export type Key = {
       on: string[];
       configHash?: string;
       fromEpoch?: number;
-      without?: string[];
       successors?: string[];
       command?: string;
       text: string;
