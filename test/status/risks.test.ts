@@ -108,7 +108,7 @@ describe('holders', () => {
     [
       'was removed',
       { keys: [assessedKey('ca', { shed: { isFormer: true }, gone: { removedAt: 3 } })] },
-      /roster replace gone shed/,
+      /roster replace gone NEW/,
     ],
   ])('does not count a holder that %s as a spare', (_, situation, remedy) => {
     expect(risks(situation)).toEqual([

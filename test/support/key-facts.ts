@@ -20,7 +20,7 @@ export const backupOf = (...epochs: number[]): BackupFacts => ({
 export interface HostState extends Partial<HolderReport> {
   readonly isOffline?: boolean;
   readonly removedAt?: number;
-  /** The host is not a holder of the current link. */
+  /** The host is not a holder, but held the key together with the first host. */
   readonly isFormer?: boolean;
   readonly role?: 'delegate' | 'temporary';
   readonly conflict?: { readonly configHash: string; readonly epoch: number | undefined };
@@ -46,6 +46,7 @@ export function keyFacts(hosts: Hosts, threshold = 2, self = 'attic'): KeyFacts 
   return {
     self: self as PeerId,
     key: { ...link(2, threshold), parties: holders },
+    earlier: [{ parties: all.filter(({ isFormer }, i) => isFormer || i === 0) }],
     configHash: 'rules',
     measurement: {
       holders,

@@ -121,7 +121,7 @@ export type Key = {
       on: string[];
       configHash?: string;
       fromEpoch?: number;
-      successors?: string[];
+      returning?: string[];
       command?: string;
       text: string;
     };
@@ -143,7 +143,7 @@ export type Key = {
       on: string[];
       configHash?: string;
       fromEpoch?: number;
-      successors?: string[];
+      returning?: string[];
       command?: string;
       text: string;
     };

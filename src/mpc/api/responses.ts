@@ -86,7 +86,7 @@ const remedy = z.strictObject({
   on: z.array(peerId).meta({ description: 'The command must run on each of these hosts' }),
   configHash: hex.optional(),
   fromEpoch: count.optional(),
-  successors: z.array(peerId).optional(),
+  returning: z.array(peerId).optional(),
   command: z.string().optional(),
   text: z.string(),
 });

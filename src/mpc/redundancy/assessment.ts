@@ -5,11 +5,15 @@
  *
  * A share that has not been checked is presumed to be intact, so that a restart or a holder with
  * version 0.3 raises no alarm. Only `verified` is limited to proven shares.
+ *
+ * Any number of hosts that do not hold the key may lie, so no remedy gives them a share or adopts
+ * their history merely because they ask for it.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import type { RosterView } from '../../roster/types.ts';
+import { isHolder } from '../keys/key-entry.ts';
 import type { KeyInfo } from '../types.ts';
 import type { HolderReport, LinkRef, Measurement } from './types.ts';
 
@@ -56,8 +60,8 @@ export interface Remedy {
   readonly configHash?: string;
   /** For `recover-roster`: the last roster epoch in which the holders were members. */
   readonly fromEpoch?: number;
-  /** For `replace`: the new hosts, if the cluster has exactly as many candidates as are needed. */
-  readonly successors?: readonly PeerId[];
+  /** For `recover-key` and `restore`: the former holders that would become holders again. */
+  readonly returning?: readonly PeerId[];
   /** For `start-host`: the step to take if the hosts cannot be started. */
   readonly otherwise?: Remedy;
 }
@@ -90,6 +94,8 @@ export interface Assessment {
 export interface KeyFacts {
   readonly self: PeerId;
   readonly key: LinkRef & Pick<KeyInfo, 'parties'>;
+  /** The holders of the earlier links that this host has applied, newest first. */
+  readonly earlier: readonly Pick<KeyInfo, 'parties'>[];
   readonly configHash: string;
   readonly measurement: Measurement;
   readonly roster: Pick<RosterView, 'members' | 'formerMembers'>;
@@ -196,12 +202,14 @@ function assessBackups(
     stored.filter((one) => one.backup !== undefined && !lacksShare(one) && !isCurrent(one)),
   );
   const all = [...holders, ...measurement.formerHolders];
-  const link = newestQuorum(all, inBackup)?.link;
+  const credible = (host: HolderReport): readonly LinkRef[] =>
+    inBackup(host).filter(({ sid }) => sid !== key.sid || isHolder(key, host.peerId));
+  const link = newestQuorum(all, credible)?.link;
   if (link !== undefined) {
     return { state: link.sid === key.sid ? 'current' : 'earlier', epoch: link.epoch, needed };
   }
   const unknown = stored.filter(({ backup }) => backup === undefined).length;
-  if (unknown >= key.threshold || newestQuorum(all, inBackup, unknown) !== undefined) {
+  if (unknown >= key.threshold || newestQuorum(all, credible, unknown) !== undefined) {
     return { state: 'unknown', needed };
   }
   return { state: all.some((host) => inBackup(host).length > 0) ? 'insufficient' : 'none', needed };
@@ -223,23 +231,34 @@ function remedyOf(holders: readonly AssessedHolder[], spare: number, facts: KeyF
   if (facts.roster.formerMembers.has(facts.self)) {
     return recoverRoster(holders, facts);
   }
-  return followOthers(facts) ?? (spare < 0 ? makeUsable : addSpare)(holders, facts);
+  const own = (spare < 0 ? makeUsable : addSpare)(holders, facts);
+  const other = followOthers(facts);
+  if (other === undefined) return own;
+  if (other.hosts.some((peer) => isHolder(facts.key, peer))) return other;
+  // Only former holders disagree. That matters if the holders are gone.
+  if (spare >= 0 || own.action === 'start-key') return own;
+  return own.action === 'start-host' ? { ...own, otherwise: other } : other;
 }
 
-/** Applies if a threshold of hosts have newer shares under a history that this host rejected. */
+/**
+ * Applies if a threshold of hosts have newer shares under a history that this host rejected. Former
+ * holders can forge one, so `key trust` is suggested only if a threshold of the holders report it.
+ */
 function followOthers({ conflicts, key, self }: KeyFacts): Remedy | undefined {
   const newer = conflicts.filter(({ epoch = -1 }) => epoch > key.epoch);
+  let disputed: Remedy | undefined;
   for (const [configHash, reports] of Map.groupBy(newer, (report) => report.configHash)) {
-    if (reports.length < key.threshold) continue;
     const hosts = reports.map(({ peer }) => peer).sort(compareText);
-    return { action: 'trust', hosts, on: [self], configHash };
+    const vouching = hosts.filter((peer) => isHolder(key, peer));
+    if (vouching.length >= key.threshold) return { action: 'trust', hosts, on: [self], configHash };
+    if (hosts.length >= key.threshold) disputed = { action: 'resolve', hosts, on: [] };
   }
-  return undefined;
+  return disputed;
 }
 
 /** The remedy for a key that a threshold of its holders can still use. */
 function addSpare(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
-  const { key, self, configHash, conflicts, roster, online } = facts;
+  const { key, self, configHash, conflicts } = facts;
   const having = (problem: AssessedHolder['problem']): readonly AssessedHolder[] =>
     holders.filter((holder) => holder.problem === problem);
   const usable = having(undefined);
@@ -266,12 +285,8 @@ function addSpare(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
       holders.filter(({ problem }) => problem !== undefined),
     );
   }
-  const candidates = [...roster.members.values()].filter(
-    ({ peerId, role }) =>
-      role === 'persistent' && online.has(peerId) && !holders.some((one) => one.peerId === peerId),
-  );
-  const successors = candidates.length === removed.length ? { successors: ids(candidates) } : {};
-  return { ...step('replace', removed, usable), ...successors };
+  // The operator chooses the successors, because a faulty voter can admit hosts of its own.
+  return step('replace', removed, usable);
 }
 
 /** The remedy for an unusable key. The least invasive step that can reach the threshold wins. */
@@ -285,41 +300,54 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
     return step('start-key', stopped, stopped);
   }
 
-  const isHolder = (host: HolderReport): boolean => holders.some((holder) => holder === host);
   const known = [...holders.filter((one) => one.isPersistent), ...measurement.formerHolders];
   const members = known.filter(isMember);
   const offline = members.filter((host) => !isOnline(host));
   const present = members.filter((host) => isOnline(host) && isChecked(host));
   const onDisk = (host: HolderReport): readonly LinkRef[] =>
-    isHolder(host) && !lacksShare(host) ? [key, ...host.retained] : host.retained;
+    isHolder(key, host.peerId) && !lacksShare(host) ? [key, ...host.retained] : host.retained;
   const anywhere = (host: HolderReport): readonly LinkRef[] => [...onDisk(host), ...inBackup(host)];
+  // Participants become holders, so they all come from one link, and from the current one if possible.
+  // Each link tolerates its own faulty holders, which together could reach the threshold.
+  const groupsOf = (hosts: readonly HolderReport[]): readonly (readonly HolderReport[])[] =>
+    [key, ...facts.earlier].map((link) => hosts.filter(({ peerId }) => isHolder(link, peerId)));
   // Current holders take part even without a share, so that the recovered key keeps its spares.
-  const participants = ({ hosts }: Quorum): readonly HolderReport[] =>
-    present.filter((host) => isHolder(host) || hosts.includes(host));
+  const participants = (
+    group: readonly HolderReport[],
+    { hosts }: Quorum,
+  ): readonly HolderReport[] =>
+    group.filter((host) => isHolder(key, host.peerId) || hosts.includes(host));
 
-  const fromDisks = (): Remedy | undefined => {
-    const quorum = newestQuorum(present, onDisk);
+  const fromDisks = (group: readonly HolderReport[]): Remedy | undefined => {
+    const quorum = newestQuorum(group, onDisk);
     if (quorum === undefined) return undefined;
     // This host is about to fetch a link that the others already have.
     const isBehind = quorum.link.epoch > key.epoch && !ids(quorum.hosts).includes(facts.self);
     if (isBehind && facts.conflicts.length === 0) return step('wait', quorum.hosts);
-    return step('recover-key', participants(quorum), participants(quorum));
+    return step('recover-key', participants(group, quorum), participants(group, quorum));
   };
-  const fromBackups = (): Remedy | undefined => {
-    const quorum = newestQuorum(present, anywhere);
+  const fromBackups = (group: readonly HolderReport[]): Remedy | undefined => {
+    const quorum = newestQuorum(group, anywhere);
     const needsFile = (host: HolderReport): boolean =>
       !onDisk(host).some(({ sid }) => sid === quorum?.link.sid);
-    return quorum && step('restore', quorum.hosts.filter(needsFile), participants(quorum));
+    return quorum && step('restore', quorum.hosts.filter(needsFile), participants(group, quorum));
+  };
+  const fromPresent = (): Remedy | undefined => {
+    const [remedy] = groupsOf(present).flatMap((one) => fromDisks(one) ?? fromBackups(one) ?? []);
+    const returning = remedy?.on.filter((peer) => !isHolder(key, peer)) ?? [];
+    return remedy && { ...remedy, ...(returning.length > 0 && { returning }) };
   };
   const fromRemoved = (hosts = known): Remedy | undefined => {
-    const quorum = newestQuorum(hosts, anywhere);
-    return quorum?.hosts.every(isMember) === false ? recoverRoster(quorum.hosts, facts) : undefined;
+    const quorum = groupsOf(hosts)
+      .map((group) => newestQuorum(group, anywhere))
+      .find((found) => found?.hosts.every(isMember) === false);
+    return quorum && recoverRoster(quorum.hosts, facts);
   };
   const startHosts = (hosts: readonly HolderReport[]): Remedy => {
     const restorable = hosts.filter((one) => one.backup === undefined || inBackup(one).length > 0);
     const restore = restorable.length > 0 ? step('restore', restorable) : undefined;
     const survivors = known.filter((host) => !offline.includes(host));
-    const otherwise = fromDisks() ?? fromBackups() ?? fromRemoved(survivors) ?? restore;
+    const otherwise = fromPresent() ?? fromRemoved(survivors) ?? restore;
     return { ...step('start-host', hosts), ...(otherwise && { otherwise }) };
   };
   const fromUnheard = (): Remedy | undefined => {
@@ -339,8 +367,7 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
   }
   const conflicting = holders.filter(({ problem }) => problem === 'conflict');
   return (
-    fromDisks() ??
-    fromBackups() ??
+    fromPresent() ??
     fromRemoved() ??
     fromUnheard() ??
     step(conflicting.length > 0 ? 'resolve' : 'none', conflicting)

@@ -24,7 +24,7 @@ interface RemedyText {
 
 /** @param key the key's name, or its id if the name is ambiguous. */
 export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyText {
-  const { action, hosts, on, configHash, fromEpoch, successors, otherwise } = remedy;
+  const { action, hosts, on, configHash, fromEpoch, returning, otherwise } = remedy;
   const { self, nameOf } = naming;
   const names = (peers: readonly PeerId[]): string => peers.map(nameOf).sort().join(', ');
   const list = (peers: readonly PeerId[]): string => shellQuote(peers.map(nameOf).sort().join());
@@ -35,6 +35,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     command,
   });
   const recover = `bzzz key recover ${key} --participants ${list(on)}`;
+  const caution = returning ? `if you trust ${names(returning)} to hold the key again, ` : '';
   switch (action) {
     case 'start-host':
       return { text: `bring ${names(hosts)} back online${fallbackText(otherwise, key, naming)}` };
@@ -53,19 +54,19 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
       return run(`bzzz key show ${key}`, '', ' and resolve the conflict between the holders');
     case 'replace':
       return run(
-        `bzzz roster replace ${list(hosts)} ${successors ? list(successors) : hosts.map(() => 'NEW').join()}`,
-        successors ? '' : 'choose or invite a new host, then ',
+        `bzzz roster replace ${list(hosts)} ${hosts.map(() => 'NEW').join()}`,
+        'choose or invite a new host, then ',
       );
     case 'restore':
       return on.length === 0
         ? run('bzzz restore FILE --passphrase-file FILE', '', ` to rebuild ${names(hosts)}`)
         : run(
             recover,
-            '',
+            caution,
             `, starting on ${names(hosts)} with the host's newest backup (\`--from FILE --passphrase-file FILE\`)`,
           );
     case 'recover-key':
-      return run(recover);
+      return run(recover, caution);
     case 'recover-roster':
       return run(
         recoverCommand({

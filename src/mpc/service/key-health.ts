@@ -34,9 +34,11 @@ export function assess(entry: KeyEntry, services: KeyServices): Assessment {
     backup: deps.lastBackup?.(key.keyId) ?? null,
   });
   const holders = measurement.holders.map((one) => (one.peerId === self ? updated(one) : one));
+  const former = deps.keyring.formerStates(key.keyId).map((state) => state.key);
   return assessKey({
     self,
     key,
+    earlier: [...former, ...entry.earlierEpochs].sort((a, b) => b.epoch - a.epoch),
     configHash,
     measurement: { ...measurement, holders },
     roster: deps.roster(),

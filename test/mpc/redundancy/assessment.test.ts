@@ -50,11 +50,6 @@ it.each<[string, Hosts, RegExp]>([
     { shed: { removedAt: 5 } },
     /invite a new host.*replace shed NEW` on each of attic, cellar/,
   ],
-  [
-    'a removed holder and a free host',
-    { shed: { removedAt: 5 }, barn: { ...empty, isFormer: true } },
-    /^run `bzzz roster replace shed barn`/,
-  ],
   ['a holder with another history', { shed: rival(1) }, /key trust ca rules` on shed$/],
   ['one holder that claims a newer history', { shed: rival(9) }, /key trust ca rules` on shed$/],
   ['a lost temporary share', { shed: { ...empty, role: 'temporary' } }, /key reshare ca/],
@@ -174,5 +169,38 @@ describe('the newest backups', () => {
     expect(backups(earlier, backupOf(2), { ...earlier, configHash: null }).needed).toEqual([
       'attic',
     ]);
+  });
+});
+
+describe('hosts that do not hold the key', () => {
+  const forger: HostState = { ...rival(9), isFormer: true };
+  const former: HostState = { ...old, isFormer: true };
+
+  it('cannot have a holder trust their history', () => {
+    expect(advice({ shed: gone, barn: forger, loft: forger })).toBe('bring shed back online');
+    expect(advice({ shed: rival(9), barn: forger })).not.toContain('key trust');
+    expect(advice({ cellar: gone, shed: gone, barn: forger, loft: forger })).not.toContain('trust');
+  });
+
+  it('take no part in a recovery that the holders can run alone', () => {
+    expect(advice({ cellar: old, shed: old, barn: former, loft: former })).toContain(
+      '--participants attic,cellar,shed`',
+    );
+  });
+
+  it('are named in a warning if a recovery needs them', () => {
+    expect(advice({ attic: old, cellar: empty, shed: empty, barn: former })).toMatch(
+      /^if you trust barn to hold the key again, .*--participants attic,barn`/,
+    );
+  });
+
+  it('are not suggested as successors, because any voter can admit them', () => {
+    expect(advice({ shed: { removedAt: 5 }, barn: former })).toContain('replace shed NEW`');
+  });
+
+  it('cannot claim backups of the current shares', () => {
+    const [none, liar] = [{ backup: null }, { ...former, backup: backupOf(2) }];
+    const hosts = { attic: none, cellar: none, shed: none, barn: liar, loft: liar };
+    expect(assess(hosts).backups.state).not.toBe('current');
   });
 });
