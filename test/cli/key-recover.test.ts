@@ -41,12 +41,26 @@ describe('key recover', () => {
     });
     for (const line of ['release', 'release --yes release', `release --plan ${'cd'.repeat(32)}`])
       expect((await recover(line)).stderr).toMatch(
-        /auto; was approve[\s\S]*would change the rules/,
+        /auto; was approve[\s\S]*denied or abandoned[\s\S]*would change the rules/,
       );
     expect(consents()).toEqual([]);
     expect(await recover(`release --plan ${PLAN}`)).toMatchObject({ code: 0 });
     expect(await recover('release', 'release\n')).toMatchObject({ code: 0 });
     expect(consents().map((call) => JSON.stringify(call).includes(PLAN))).toEqual([true, true]);
+  });
+
+  it('warns about participants that do not hold the key', async () => {
+    expect((await recover('release')).stderr).not.toContain('warning');
+    const { reviewRecovery } = h.node;
+    h.node.set('reviewRecovery', async (...args) => {
+      const review = await reviewRecovery(...args);
+      const config = {
+        ...review.config,
+        parties: [{ peerId: PEER_B, index: 1, role: 'persistent' as const }],
+      };
+      return { ...review, config, localConfig: { ...config, parties: [] } };
+    });
+    expect((await recover('release')).stderr).toContain('will be added to the holders');
   });
 
   it('with --all, continues after a key that cannot be recovered, and then fails', async () => {

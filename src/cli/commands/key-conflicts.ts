@@ -174,5 +174,6 @@ export function addKeyConflicts(key: Command, act: Act): void {
     .argument('[name]', 'Key name or ID')
     .option('--creator <host>', 'Forget all current and future keys created by this host')
     .option('--undo', 'Stop ignoring the key ID or the creator')
+    .addHelpText('after', '\nOn a former holder, naming a key also erases its retained shares.')
     .action(act<ForgetOptions>((context, options, [name]) => forget(context, name, options)));
 }

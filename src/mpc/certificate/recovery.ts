@@ -4,8 +4,9 @@
  * is called the source.
  *
  * The plan is one ordinary change, appended to the last configuration that has the source's
- * holders. It is a pure function of the participants' states, so they all compute the same plan.
- * Each then checks the plan against its own states, because the others may have lied.
+ * holders and that all hosts with a share of the source have applied. It is a pure function of the
+ * participants' states, so they all compute the same plan. Each then checks the plan against its
+ * own states, because the others may have lied.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -100,21 +101,67 @@ function partiesOf(participants: readonly PeerId[], source: KeyConfig): readonly
 const withHolders = (rules: KeyConfig, threshold: number, parties: readonly Party[]): KeyConfig =>
   keyConfigOf({ ...rules, threshold, parties, requesters: nextRequesters(rules, parties) });
 
+/** The states that one participant reports. None may be retired. */
+export interface ParticipantStates {
+  readonly peer: PeerId;
+  readonly current: KeyHistory;
+  /** Its state at the source link, if it has a share of that link. */
+  readonly source: KeyHistory | undefined;
+}
+
+const statesOf = ({ current, source }: ParticipantStates): readonly KeyHistory[] =>
+  source === undefined ? [current] : [current, source];
+
+const disagreement = (name: string, why: string): BzzzError =>
+  new BzzzError('CONFLICT', `the participants disagree about the history of key ${name}`, {
+    why,
+    hint: `compare \`bzzz key show ${name}\` on all of them; leave out a host whose configuration is wrong, or correct it with \`bzzz key trust\``,
+  });
+
 /**
- * @param current every participant's current state. None may be retired.
- * @param sources the states at the source link of the participants that have a share of it.
+ * Chooses the history that the recovery extends. The participants will confirm its changes to other
+ * hosts, although no operator reviews them, so each must have been applied by an honest host: this
+ * one, or one of the threshold that have a share of the source.
+ * @throws CONFLICT.
+ */
+function commonBase(
+  participants: readonly ParticipantStates[],
+  source: KeyHistory,
+  deps: HistoryDeps,
+): KeyHistory {
+  const pasts = participants.map((one) => statesOf(one).map(lineage));
+  const applied = pasts
+    .filter((_, i) => participants[i]?.source !== undefined)
+    .map((past) => new Set(past.flat().map(configHash)));
+  const isCommon = (state: KeyHistory): boolean => {
+    const hash = configHash(state);
+    return applied.every((hashes) => hashes.has(hash));
+  };
+  const fits = (state: KeyHistory): boolean =>
+    sameHolders(state.config, source.config) && isCommon(state);
+  const candidates = pasts.flat().flatMap((past) => past.findLast(fits) ?? []);
+  const hash = candidates.length === 0 ? undefined : configHash(newestOf(candidates, deps));
+  // A configuration hash does not cover the changes that led to it.
+  const base =
+    pasts[0]?.flat().find((state) => configHash(state) === hash) ??
+    candidates.find((state) => configHash(state) === hash && lineage(state).every(isCommon));
+  if (base !== undefined) return { ...base, links: source.links };
+  throw disagreement(keyOf(source).name, 'the hosts with shares have no history in common');
+}
+
+/**
+ * @param states starts with this host's.
+ * @throws CONFLICT.
  */
 export function planRecovery(
-  participants: readonly PeerId[],
-  current: readonly KeyHistory[],
-  sources: readonly KeyHistory[],
+  states: readonly ParticipantStates[],
   deps: HistoryDeps,
 ): RecoveryPlan {
-  const source = newestOf(sources, deps);
-  const newest = newestOf([...current, ...sources], deps);
-  const later = lineage(newest).filter(({ config }) => sameHolders(config, source.config));
-  const last = newestOf([source, ...later.slice(-1)], deps);
-  const base = { ...last, links: (sources[0] ?? source).links };
+  const participants = states.map(({ peer }) => peer);
+  const [source] = states.flatMap((one) => one.source ?? []);
+  assert(source !== undefined, 'a recovery must have a source');
+  const base = commonBase(states, source, deps);
+  const newest = newestOf(states.flatMap(statesOf), deps);
   // A participant can force an older source by hiding its share. That must not lower the threshold.
   const highest = Math.max(base.config.threshold, newest.config.threshold);
   const threshold = Math.min(highest, participants.length);
@@ -130,24 +177,21 @@ export const changesRules = ({ config }: RecoveryPlan, own: KeyConfig): boolean 
 
 /**
  * Checks a plan against the states that this host has applied. Former holders can forge a history,
- * so a host with a share requires the plan's configurations to follow from one that it has applied,
- * and whose holders are its current ones or the source's. A host without a share relies on the
- * dealers, of which at least one is honest.
+ * so a host with a share requires the plan's rules to follow from a configuration that it has
+ * applied, and whose holders are its current ones or the source's. A host without a share relies
+ * on the dealers, of which at least one is honest.
  * @param source this host's state at the source link, if it has a share of that link.
  * @throws CONFLICT.
  */
 export function checkPlan(
-  { base, newest, config }: RecoveryPlan,
+  { newest, config }: RecoveryPlan,
   current: KeyHistory,
   source: KeyHistory | undefined,
   deps: HistoryDeps,
 ): void {
   const { name, threshold } = keyOf(current);
   const refuse = (why: string): never => {
-    throw new BzzzError('CONFLICT', `the participants disagree about the history of key ${name}`, {
-      why,
-      hint: `compare \`bzzz key show ${name}\` on all of them; leave out a host whose configuration is wrong, or correct it with \`bzzz key trust\``,
-    });
+    throw disagreement(name, why);
   };
   if (config.threshold < Math.min(threshold, config.parties.length))
     refuse(`the recovery would lower the threshold from ${threshold} to ${config.threshold}`);
@@ -155,10 +199,6 @@ export function checkPlan(
   const anchors = [current, source]
     .flatMap((state) => lineage(state).toReversed())
     .filter((state) => [current, source].some((own) => sameHolders(own.config, state.config)));
-  for (const state of [base, newest]) {
-    if (!anchors.some((anchor) => leadsTo(anchor, state, deps)))
-      refuse(
-        `configuration ${configHash(state)} lacks the consent of holders that this host knows`,
-      );
-  }
+  if (!anchors.some((anchor) => leadsTo(anchor, newest, deps)))
+    refuse(`configuration ${configHash(newest)} lacks the consent of holders that this host knows`);
 }

@@ -10,6 +10,7 @@
  * | `f/<id>`       | a key or key creator that the operator blocked with `key forget`      |
  * | `k/<key id>`   | the confirmations of the key's changes (key-table.ts)                 |
  * | `u/<key id>`   | the hosts that received shares in unfinished reshares (key-table.ts)  |
+ * | `x/<key id>`   | the changes that `key trust` or `key recover` removed (key-table.ts)  |
  * | `restored`     | set by a restore; the next startup marks the held keys and clears it  |
  *
  * A certificate row becomes the key's state only if there is no state row. Otherwise the

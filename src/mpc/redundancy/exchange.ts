@@ -7,9 +7,11 @@ import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Direct, Env } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
+import { currentLink } from '../certificate/history.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { Keyring } from '../keys/keyring.ts';
 import type { Inspection, ShareStore } from '../keys/share-store.ts';
+import { dkgPeers } from '../proposal.ts';
 import { suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
 import type { KeyShare } from '../types.ts';
@@ -175,7 +177,11 @@ function answerOf(
   };
 }
 
-/** Version 0.3 has neither proofs nor hints. Its report of the same state counts as confirmation. */
+/**
+ * Version 0.3 has neither proofs nor hints. Its report of the same state counts as confirmation. To
+ * erase a share, this host must also have signed the link: hosts without any share can forge a link
+ * among themselves, and claim to run that version.
+ */
 async function legacyAnswer(peer: PeerId, entry: KeyEntry, deps: ExchangeDeps): Promise<Answer> {
   const { key, configHash } = entry;
   const state = await deps.fetchState(key.keyId, peer);
@@ -183,7 +189,9 @@ async function legacyAnswer(peer: PeerId, entry: KeyEntry, deps: ExchangeDeps): 
   const holds = isHolder(key, peer);
   let share: ShareCondition = hasLink ? 'unverifiable' : 'outdated';
   if (state === null || (hasLink && !holds)) share = 'missing';
-  const confirms = share === 'unverifiable' && state?.config === configHash;
+  const agrees = share === 'unverifiable' && state?.config === configHash;
+  const hasSigned = dkgPeers(currentLink(entry.state).signed.proposal).includes(deps.self);
+  const confirms = agrees && (hasSigned || deps.keyring.formerStates(key.keyId).length === 0);
   const report = { ...unknownReport(peer), share, checkedAtMs: deps.clock.wallMs() };
-  return { report, hasLink, confirms, isProvisional: holds && !confirms };
+  return { report, hasLink, confirms, isProvisional: holds && !agrees };
 }

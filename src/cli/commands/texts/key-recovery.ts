@@ -20,7 +20,7 @@ const hostList = (peers: readonly string[], nameOf: NameLookup): string =>
 export function recoveryPlanText(
   context: Context,
   { name, suite }: KeyView,
-  { epoch, sources, config, localConfig, planHash }: RecoveryReview,
+  { epoch, sources, config, localConfig, planHash, changesRules }: RecoveryReview,
   nameOf: NameLookup,
 ): string {
   const { threshold, parties, requesters, policy, limits = {}, allow = [] } = config;
@@ -40,9 +40,19 @@ export function recoveryPlanText(
     row('plan', planHash),
   ];
   const changes = changeDetails({ before: localConfig, after: config }, nameOf);
+  const added = parties.flatMap(({ peerId }) =>
+    localConfig.parties.some((party) => party.peerId === peerId) ? [] : peerId,
+  );
+  const warnings = [
+    added.length > 0 &&
+      `${hostList(added, nameOf)} will be added to the holders, and any ${threshold} holders can compute the private key`,
+    changesRules &&
+      'this host cannot verify that the new rules ever took effect; they may have been denied or abandoned',
+  ].flatMap((text) => (text ? `warning: ${text}\n` : []));
   return (
     `Key ${visible(name)} will be recovered with these holders and rules:\n${detailsText(plan, context.columns)}` +
-    `Compared with this host's configuration:\n${detailsText(changes, context.columns)}`
+    `Compared with this host's configuration:\n${detailsText(changes, context.columns)}` +
+    warnings.join('')
   );
 }
 

@@ -83,8 +83,8 @@ function chooseSource({ name }: KeyInfo, inventories: Inventories): HeldLink {
 
 const retiredOn = (peer: PeerId, name: string): BzzzError =>
   new BzzzError('REFUSED_BY_POLICY', `key ${name} cannot be recovered, because it is retired`, {
-    why: `${peer} knows of the retirement, which is permanent`,
-    hint: 'create a new key',
+    why: `${peer} reports a retirement, which is permanent`,
+    hint: 'if the operators never retired the key, leave that host out of --participants; otherwise create a new key',
     details: { rule: 'retired' },
   });
 
@@ -118,28 +118,31 @@ export async function survey(
     if (state.retired !== undefined) throw retiredOn(peer, key.name);
     return state;
   };
-  const current = [...inventories].map(([peer, inventory]) => open(peer, inventory.current));
-  const holders = holdersOf(link, inventories);
-  const sources = holders.map((peer) => {
-    const state = open(peer, inventories.get(peer)?.source);
+  const sources = holdersOf(link, inventories);
+  const states = [...inventories].map(([peer, inventory]) => {
+    const current = open(peer, inventory.current);
+    if (!sources.includes(peer)) return { peer, current, source: undefined };
+    const source = open(peer, inventory.source);
     const isHeld =
-      linkId(keyOf(state)) === linkId(link) && persistentHolders(state.config).includes(peer);
+      linkId(keyOf(source)) === linkId(link) && persistentHolders(source.config).includes(peer);
     if (!isHeld) throw unverifiable(peer, key.name);
-    return state;
+    return { peer, current, source };
   });
   if (sources.length < link.threshold) throw changedSinceReview(key);
 
   const historyDeps = { clusterId, suites };
-  const plan = planRecovery([...inventories.keys()], current, sources, historyDeps);
+  const plan = planRecovery(states, historyDeps);
   checkPlan(plan, entry.state, own, historyDeps);
   const isDone =
     hasFlag(currentLink(plan.base).signed.proposal, 'recover') &&
     sameKeyConfig(plan.config, entry.key) &&
     sources.length === inventories.size &&
-    current.every((one) => configHash(one) === entry.configHash && keyOf(one).sid === link.sid) &&
+    states.every(
+      ({ current }) => configHash(current) === entry.configHash && keyOf(current).sid === link.sid,
+    ) &&
     [...inventories.values()].every(({ isUsable }) => isUsable);
   if (!isDone) checkRecoveryFits(plan);
-  return { entry, plan, sources: holders.toSorted(compareText), isDone };
+  return { entry, plan, sources: sources.toSorted(compareText), isDone };
 }
 
 export const changedSinceReview = ({ name }: KeyInfo): BzzzError =>
