@@ -4,14 +4,18 @@ import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 import { KEY_MUTANTS } from '../sim/keys/mutants.ts';
 import { MUTANTS } from '../sim/mutants.ts';
+import { ROSTER_MUTANTS } from '../sim/roster/mutants.ts';
 import { SESSION_MUTANTS } from '../sim/sessions/mutants.ts';
 import { VERSION_MUTANTS } from '../sim/versions/mutants.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
-const keyMutants = KEY_MUTANTS.map(({ name, ...edit }) => ({ name, edits: [edit] }));
+const singleEdits = [...KEY_MUTANTS, ...ROSTER_MUTANTS].map(({ name, ...edit }) => ({
+  name,
+  edits: [edit],
+}));
 
-it.each([...MUTANTS, ...SESSION_MUTANTS, ...VERSION_MUTANTS, ...keyMutants])(
+it.each([...MUTANTS, ...SESSION_MUTANTS, ...VERSION_MUTANTS, ...singleEdits])(
   'the mutant applies: $name',
   ({ edits }) => {
     for (const { file, snippet } of edits) {
