@@ -267,6 +267,8 @@ const DECRYPTED = {
 type FakeParty = Pick<
   Node['party'],
   | 'keys'
+  | 'candidateKeys'
+  | 'findKey'
   | 'key'
   | 'forgetKeys'
   | 'stopKey'
@@ -501,6 +503,8 @@ export function fakeNode(): FakeNode {
     stopKey: async (name) => note('stopKey', [name], { ...KEY, status: 'stopped' }),
     startKey: async (name) => note('startKey', [name], KEY),
     keys: () => [KEY],
+    candidateKeys: () => node.keys(),
+    findKey: (name) => node.key(name),
     key: (name) => {
       if (name !== 'release' && name !== KEY.keyId)
         throw new BzzzError('NOT_FOUND', `key "${name}" not found`);

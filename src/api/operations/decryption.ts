@@ -88,7 +88,7 @@ export const encrypt = operation({
   keyScope: 'decrypt',
   budget: API_BUDGETS.work,
   target: ({ node }, { params: { name = '' } }) => ({
-    key: node.party.key(name).keyId as KeyId,
+    key: node.party.findKey(name).keyId as KeyId,
     name,
     scope: 'decrypt',
   }),

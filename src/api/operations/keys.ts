@@ -251,7 +251,7 @@ export const sign = operation({
   budget: API_BUDGETS.work,
   target: ({ node }, { query, body }: SignCall) => {
     const name = requireKey(body?.key ?? query.key);
-    return { key: node.party.key(name).keyId as KeyId, name };
+    return { key: node.party.findKey(name).keyId as KeyId, name };
   },
   audit: { action: 'key.sign', describe: describeSignature },
   query: signQuery,
@@ -284,7 +284,7 @@ const alsoForSigners = <O extends Operation>(reading: O): O => ({
   ...reading,
   keyScope: 'sign',
   target: ({ node }: NodeContext, { params: { name = '' } }: Call) => ({
-    key: node.party.key(name).keyId as KeyId,
+    key: node.party.findKey(name).keyId as KeyId,
     name,
   }),
 });

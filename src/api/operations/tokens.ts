@@ -53,7 +53,7 @@ const createToken = operation({
     const { tokens, party, records, deps } = node;
     const accessPoint = accessPointOf(deps.access);
     const may = parsePermissions(body.may, {
-      resolveKey: (name) => party.key(name).keyId as KeyId,
+      resolveKey: (name) => party.findKey(name).keyId as KeyId,
       canonicalPattern: (text) => series(records.resolver.expand(parseSearchPattern(text))),
     });
     const name = body.name ?? unusedName(tokens, body.may[0]);

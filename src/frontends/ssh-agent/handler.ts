@@ -161,7 +161,7 @@ function listKeys(
   try {
     const { self } = node.roster;
     return offeredKeys(
-      node.party.keys((key) => mayBeOffered(key, self)),
+      node.party.candidateKeys((key) => mayBeOffered(key, self)),
       self,
       server,
     );

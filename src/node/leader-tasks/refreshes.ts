@@ -95,14 +95,14 @@ async function submitRefresh(key: KeyAge, everyMs: number, deps: RefreshDeps): P
   }
 }
 
-type KeyLookup = { key(name: string): Pick<KeyView, 'name' | 'parties' | 'requesters'> };
+type KeyLookup = { findKey(name: string): Pick<KeyView, 'name' | 'parties' | 'requesters'> };
 
 /**
  * Checks that `requester` may submit a refresh job.
  * @throws REFUSED_BY_POLICY; NOT_FOUND or CONFLICT if the subject names no single key.
  */
 export function checkRefreshJob(party: KeyLookup, requester: PeerId, subject: string): void {
-  checkRefresher(party.key(parseSubject(subject).name), requester);
+  checkRefresher(party.findKey(parseSubject(subject).name), requester);
 }
 
 /** Returns the members that should run a job. Holders would reject an observer's refresh. */
@@ -113,7 +113,7 @@ export function suitedOwners(
 ): readonly PeerId[] {
   if (kind !== 'refresh') return members;
   try {
-    const key = party.key(parseSubject(subject).name);
+    const key = party.findKey(parseSubject(subject).name);
     return members.filter((peer) => mayRefresh(key, peer));
   } catch (thrown) {
     // The job's owner reports an unknown or ambiguous key.

@@ -83,7 +83,7 @@ describe('scheduled refreshes', () => {
 describe('a refresh job', () => {
   const [holder, requester, observer] = ['h', 'r', 'o'] as unknown as [PeerId, PeerId, PeerId];
   const party = {
-    key: (name: string) => ({
+    findKey: (name: string) => ({
       name,
       parties: [{ peerId: holder, index: 1, role: 'persistent' as const }],
       requesters: [requester],
