@@ -84,3 +84,14 @@ describe('key recover', () => {
     expect(consents()).toHaveLength(1);
   });
 });
+
+it('key ls warns about an unusable key, and keeps its table as it is', async () => {
+  const list = () =>
+    inProcess(['key', 'ls'], { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
+  const { stdout } = await list();
+  const backups = { state: 'none', needed: [] } as const;
+  const redundancy = { state: 'unusable', verified: 1, spare: -1, holders: [], backups } as const;
+  h.node.set('keys', () => [{ ...KEY, redundancy }]);
+  const stderr = expect.stringMatching(/^warning: key release: .*unusable\n$/);
+  expect(await list()).toMatchObject({ code: 0, stdout, stderr });
+});

@@ -11,9 +11,9 @@ import { fields, table } from '../terminal/text.ts';
 
 function diagnosisText({ findings, notes = [], ways }: DiagnosisResponse, width: number): string {
   const entries = [...findings, ...notes.map((note) => ({ ...note, level: 'note' }))];
-  const rows = entries.flatMap(({ level, text, remedy }) => [
+  const rows = entries.flatMap(({ level, text, remedy }, i) => [
     [level, text] as const,
-    ['', `fix: ${remedy}`] as const,
+    ['', `fix: ${remedy === entries[i - 1]?.remedy ? 'same as above' : remedy}`] as const,
   ]);
   const found = (findings.length === 0 ? 'no problems found\n' : '') + fields(rows);
   if (ways.length === 0) return found;

@@ -11,7 +11,7 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { groupCommands } from '../terminal/help-groups.ts';
 import { commaList, composition, parseInteger } from '../terminal/input.ts';
-import { table } from '../terminal/text.ts';
+import { table, visible } from '../terminal/text.ts';
 import { whileEnrolling } from './enrollment.ts';
 import { addKeyConflicts } from './key-conflicts.ts';
 import { addKeyExchange } from './key-exchange.ts';
@@ -109,19 +109,24 @@ async function listKeys(context: Context): Promise<void> {
     list,
     (all) =>
       table(
-        ['NAME', 'SUITE', 'THRESHOLD', 'STATUS', 'PUBLIC KEY', 'REDUNDANCY'],
+        ['NAME', 'SUITE', 'THRESHOLD', 'STATUS', 'PUBLIC KEY'],
         all.map((k) => [
           k.name,
           k.suite,
           `${k.threshold}/${k.parties.length}`,
           statusText(k, members),
           k.publicKey,
-          redundancyText(k),
         ]),
         context.full ? 1_000 : undefined,
       ),
     (all) => all.map(({ keyId }) => keyId),
   );
+  if (context.json || context.quiet) return;
+  // Not a column, because scripts read the table and it has no room beside the public key.
+  for (const key of list) {
+    if (key.status === 'stopped' || (key.redundancy?.state ?? 'healthy') === 'healthy') continue;
+    context.io.err.write(`warning: key ${visible(key.name)}: ${redundancyText(key)}\n`);
+  }
 }
 
 async function showKey(context: Context, name: string): Promise<void> {

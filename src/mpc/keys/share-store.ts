@@ -147,6 +147,11 @@ export class ShareStore {
     return this.#statuses.get(keyId) ?? 'none';
   }
 
+  /** Whether the share was present but unreadable or invalid when it was last read. */
+  isDamaged(keyId: KeyId): boolean {
+    return this.#conditions.get(keyId) === 'damaged';
+  }
+
   /**
    * The keys for which this host still has the share of a competing link. A refresh erases that
    * share.
@@ -326,7 +331,7 @@ export class ShareStore {
     if (memory !== undefined) return memory;
     const known = this.#cache.get(keyId);
     if (known?.epoch === epoch) return copyShare(known.share);
-    if (this.#conditions.get(keyId) === 'damaged') return undefined;
+    if (this.isDamaged(keyId)) return undefined;
     const stored = await unlessCorrupt(() => this.#deps.keystore.share(keyId));
     if (stored?.epoch === epoch) {
       this.#addToCache(keyId, { epoch, share: stored.share });

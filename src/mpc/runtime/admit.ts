@@ -22,7 +22,7 @@ const CERTIFICATE_TIMEOUT_MS = 10_000;
 
 /**
  * Decrypts this host's share of a key. The caller must wipe it.
- * @throws NOT_FOUND, SHARE_CORRUPT.
+ * @throws NOT_FOUND, also for a damaged share, so that a proposer turns to other holders.
  */
 export async function openOwnShare(
   key: KeyInfo,
@@ -38,6 +38,22 @@ export async function openOwnShare(
       hint: shareHint(key.name),
     },
   );
+}
+
+/**
+ * Like {@link openOwnShare}, for an operator's command that needs this very share.
+ * @throws NOT_FOUND, SHARE_CORRUPT.
+ */
+export function openShareForOperator(
+  key: KeyInfo,
+  services: Pick<Services, 'shares' | 'self'>,
+): Promise<KeyShare> {
+  return openOwnShare(key, services).catch((thrown: unknown) => {
+    if (!services.shares.isDamaged(key.keyId)) throw thrown;
+    throw new BzzzError('SHARE_CORRUPT', `this host's share of key ${key.name} is corrupt`, {
+      hint: shareHint(key.name),
+    });
+  });
 }
 
 /**

@@ -210,7 +210,6 @@ export const CLUSTER_RULES: readonly Rule[] = [
   risk('no-backup', 'warning'),
   risk('backup', 'warning'),
   risk('key-backups', 'warning'),
-  risk('refresh-backups', 'warning'),
   {
     id: 'status',
     level: 'warning',

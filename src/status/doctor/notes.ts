@@ -14,6 +14,7 @@ const TIMING_KEYS = ELECTION_TIMING.map((key) => SETTINGS[key].yaml);
 export const notesOf = (node: NodeFacts): readonly Note[] => [
   ...overloadNotes(node),
   ...restNotes(node),
+  ...node.risks.filter(({ id }) => id === 'refresh-backups'),
 ];
 
 function overloadNotes({ graceMs }: NodeFacts): readonly Note[] {

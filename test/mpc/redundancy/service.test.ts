@@ -327,3 +327,10 @@ it('holders refuse a refresh by an observer', async () => {
   });
   expect(entryAt(a).key.epoch).toBe(0);
 });
+
+it('the export of a damaged share fails with SHARE_CORRUPT', async () => {
+  const [a] = (await start(3)).nodes;
+  flipBit(a);
+  await checkAll([a]);
+  await expect(a.party.exportShare(key)).rejects.toMatchObject({ code: 'SHARE_CORRUPT' });
+});

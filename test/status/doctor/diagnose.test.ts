@@ -82,9 +82,7 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   [running({ members: [member(2), member(3, { givenName: 'n1' })] }), 'equal-names'],
   [running({ members: [member(2), member(3, { version: '1' })] }), 'versions'],
   [running({ members: [member(2)] }), 'voters'],
-  ...(['key-needs-all', 'no-backup', 'backup', 'key-backups', 'refresh-backups'] as const).map(
-    atRisk,
-  ),
+  ...(['key-needs-all', 'no-backup', 'backup', 'key-backups'] as const).map(atRisk),
   [running({ warnings: ['settings differ; see `bzzz config diff`'] }), 'status'],
 ];
 

@@ -42,6 +42,11 @@ function notes(facts: Partial<NodeFacts>): readonly string[] {
   return notesOf(all.node!).map(({ id, text }) => `${id}: ${text.split(', so ')[0]}`);
 }
 
+it('reports automatic refresh without a finding, which would change the exit code', () => {
+  const risks = [{ id: 'refresh-backups', text: 'it is on', remedy: 'turn it off' }] as const;
+  expect(notes({ risks })).toEqual(['refresh-backups: it is on']);
+});
+
 it('names the hosts that keep the election from resting, grouped by cause', async () => {
   const { settings, ...undisclosed } = await host(4, TIMEOUT);
   const restBlockers = blockers(await host(1, TIMEOUT), [
