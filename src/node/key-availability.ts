@@ -39,12 +39,13 @@ function availabilityOf(summary: KeySummary, self: string, online: OnlineMembers
   const own = ownShareProblem(summary);
   const { name, keyId, suite, threshold, parties } = summary.key;
   const { health } = summary;
+  const unusable: readonly string[] = (health?.holders ?? [])
+    .filter((holder) => lacksShare(holder) || holder.isStopped)
+    .map(({ peerId }) => peerId);
   const stateOf = (peerId: string): HolderState => {
     const state = online.get(peerId);
     if (state === undefined) return 'away';
-    const report = health?.holders.find((holder) => holder.peerId === peerId);
-    const isUnusable = report !== undefined && (lacksShare(report) || report.isStopped);
-    return isUnusable || (peerId === self && own !== null) ? 'no share' : state;
+    return unusable.includes(peerId) || (peerId === self && own !== null) ? 'no share' : state;
   };
   const holders = parties.map(({ peerId }) => ({ peerId, state: stateOf(peerId) }));
   const spare = holders.filter(({ state }) => state === 'signs').length - threshold;

@@ -32,7 +32,7 @@ export async function highestEpoch(
   { keyId, epoch }: KeyInfo,
   { shares }: Pick<Services, 'shares'>,
 ): Promise<number> {
-  const pending = (await shares.pending.list()).filter((share) => share.keyId === keyId);
+  const pending = await shares.pending.of(keyId);
   return Math.max(epoch, ...pending.map((share) => share.epoch));
 }
 
