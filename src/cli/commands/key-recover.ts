@@ -13,7 +13,7 @@ import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fetchNames } from '../terminal/host-names.ts';
-import { commaList } from '../terminal/input.ts';
+import { commaList, repeated } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
 import { recoveryPlanText, recoveryResultText } from './texts/key-recovery.ts';
 
@@ -177,11 +177,6 @@ async function recover(
     },
   );
 }
-
-const repeated = (value: string, before: readonly string[] = []): readonly string[] => [
-  ...before,
-  value,
-];
 
 /** Adds the subcommand to the `key` command. */
 export function addKeyRecover(key: Command, act: Act): void {

@@ -10,14 +10,9 @@ import type { VerifyOptions } from '../offline/verify.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { commaList } from '../terminal/input.ts';
+import { commaList, repeated } from '../terminal/input.ts';
 import type { OfflineSignOptions } from './signing/sign-offline.ts';
 import { addFormats, addMessage } from './signing/signing.ts';
-
-const repeated = (value: string, before: readonly string[] = []): readonly string[] => [
-  ...before,
-  value,
-];
 
 const PASSPHRASE_FILES = [
   '--passphrase-file <file>',

@@ -249,6 +249,12 @@ export function parseTime(option: string, text: string): string {
 export const parseOptionalTime = (option: string, text: string | undefined): string | undefined =>
   text === undefined ? undefined : parseTime(option, text);
 
+/** Collects a repeated option whose values may contain commas. */
+export const repeated = (text: string, before: readonly string[] = []): readonly string[] => [
+  ...before,
+  text,
+];
+
 /** Parses a comma-separated list. The option may be repeated. */
 export const commaList = (text: string, before: readonly string[] = []): readonly string[] => [
   ...before,

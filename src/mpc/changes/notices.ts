@@ -3,6 +3,7 @@
  * undecided reshare, a certificate that is filling up, or another key with the same public key.
  * @module
  */
+import { memoizeWeak } from '../../base/memoize.ts';
 import type { KeyView } from '../api/responses.ts';
 import { historyUsage } from '../certificate/certificate.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
@@ -30,22 +31,20 @@ export function noticesOf(entry: KeyEntry, services: NoticeServices): Notices {
 }
 
 /** The keys of a list that can have a warning. Cached, because the status is polled. */
-const NOTABLE = new WeakMap<readonly KeyEntry[], readonly KeyEntry[]>();
+const notableAmong = memoizeWeak((entries: readonly KeyEntry[]): readonly KeyEntry[] =>
+  entries.filter(
+    (entry) =>
+      entry.retirement === undefined &&
+      (entry.reshareEpoch !== null || entry.key.imported || percentOf(entry) >= WARNING_PERCENT),
+  ),
+);
 
 /** For each warning of `bzzz status`, the text before "key NAME" and the keys that it concerns. */
 export function keysWithNotices(
   services: NoticeServices,
 ): readonly (readonly [string, readonly KeyEntry[]])[] {
   const { keyring } = services.deps;
-  const all = keyring.list();
-  const notable =
-    NOTABLE.get(all) ??
-    all.filter(
-      (entry) =>
-        entry.retirement === undefined &&
-        (entry.reshareEpoch !== null || entry.key.imported || percentOf(entry) >= WARNING_PERCENT),
-    );
-  NOTABLE.set(all, notable);
+  const notable = notableAmong(keyring.list());
   return [
     [
       'a failed reshare can still take effect for',

@@ -5,7 +5,7 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { type ErrorCode, toBzzzError } from '../../base/errors.ts';
+import type { ErrorCode } from '../../base/errors.ts';
 import type { ShareCondition } from '../redundancy/types.ts';
 import { connectedPeers } from '../runtime/presence.ts';
 import type { Failure, KeyInfo } from '../types.ts';
@@ -48,10 +48,7 @@ export class Contributors {
   /** Starts with all holders, except this host if it cannot read its share. */
   static async of(key: KeyInfo, context: ProtocolContext): Promise<Contributors> {
     const contributors = new Contributors(key, context);
-    const share = await context.shares.open(key).catch((thrown: unknown) => {
-      if (toBzzzError(thrown).code === 'SHARE_CORRUPT') return undefined;
-      throw thrown;
-    });
+    const share = await context.shares.open(key);
     share?.signingShare.wipe();
     if (share === undefined) contributors.#excluded.add(context.self);
     return contributors;

@@ -11,7 +11,6 @@ import { backoff } from '../../base/backoff.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
-import { Listeners } from '../../base/listeners.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
@@ -42,7 +41,6 @@ const requiredHolders = ({ parties, epoch }: KeyInfo): readonly PeerId[] =>
 export class Redundancy {
   readonly #deps: RedundancyDeps;
   readonly #state = createState();
-  readonly #listeners: Listeners;
   /** The running calls of {@link check}. */
   readonly #checks = new Map<ReadonlySet<KeyId>, () => void>();
   /** The peers that have challenged this host since they connected, and so understand hints. */
@@ -57,7 +55,6 @@ export class Redundancy {
 
   constructor(deps: RedundancyDeps) {
     this.#deps = deps;
-    this.#listeners = new Listeners(deps.log);
     this.#hintTimer = new Timer(deps.clock);
     this.#wakeTimer = new Timer(deps.clock);
   }
@@ -106,10 +103,6 @@ export class Redundancy {
   /** A counter that increases whenever a measurement may have changed. */
   get changes(): number {
     return this.#changes;
-  }
-
-  onChange(listener: () => void): Cancel {
-    return this.#listeners.add(listener);
   }
 
   /** Returns the latest results. The holders of a retired key stay `unknown`. */
@@ -285,7 +278,6 @@ export class Redundancy {
     }
     if (input.type === 'timer' || input.type === 'check' || input.type === 'daily') return;
     this.#changes++;
-    this.#listeners.emit();
   }
 
   async #ask(peer: PeerId, targets: readonly Target[]): Promise<void> {

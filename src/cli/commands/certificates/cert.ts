@@ -9,7 +9,7 @@
 import { BzzzError } from '../../../base/errors.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Command } from '../../terminal/examples.ts';
-import { commaList } from '../../terminal/input.ts';
+import { commaList, repeated } from '../../terminal/input.ts';
 import type { RequestOptions, RootOptions } from './authority.ts';
 import type { IssueOptions } from './issue.ts';
 import type { RevokeOptions } from './revoke.ts';
@@ -23,12 +23,6 @@ function parseDays(text: string): number {
     hint: `specify an integer from 1 to ${MAX_DAYS}`,
   });
 }
-
-/** Collects a repeated option whose values may contain commas. */
-const repeated = (text: string, before: readonly string[] = []): readonly string[] => [
-  ...before,
-  text,
-];
 
 const SUBJECT = 'Name of the CA, such as "O=Lab,CN=Lab CA"';
 const META = 'Unsigned note for approvers and policy programs';
