@@ -12,9 +12,9 @@ import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
 import { removePrompt } from './prompts.ts';
-import { type RecoverOptions, recover } from './recover.ts';
 import { type ReplaceOptions, replace } from './replace.ts';
 import { history } from './roster-history.ts';
+import { type RecoverOptions, recover } from './roster-recover.ts';
 
 function removedText(context: Context, { removed = [] }: RosterResponse): string {
   const rows = removed.map(({ peerId, name = '' }) => [context.id(peerId), name]);

@@ -2,33 +2,15 @@
  * Opens backup files for commands that take several of them, so every error names its file.
  * @module
  */
-import { equalBytes } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { readPassphrase } from '../../mpc/keys/keyfile.ts';
 import type { DecryptedBackup } from '../../node/backup/contents.ts';
 import { decryptBackup } from '../../node/backup/file.ts';
-import { checkReadable, fileSource } from '../../node/backup/file-io.ts';
+import { backupVersion, checkReadable, fileSource } from '../../node/backup/file-io.ts';
 import { notABackup } from '../../node/backup/key.ts';
 import type { Context } from '../terminal/context.ts';
 import { askPassphrase } from '../terminal/passphrase-prompt.ts';
-
-/** The CBOR with which each format version starts: a map with the fields `v` and `kdf`. */
-const HEADERS = [
-  { version: 1, offset: 0, bytes: Buffer.from('\xa4av\x01ckdf', 'latin1') },
-  { version: 2, offset: 2, bytes: Buffer.from('\xa3av\x02ckdf', 'latin1') },
-] as const;
-
-/** Identifies a regular file by its first bytes. @throws file system errors. */
-export async function backupVersion(file: string): Promise<1 | 2 | 'empty' | 'unknown'> {
-  for await (const start of fileSource(file)()) {
-    const header = HEADERS.find(({ offset, bytes }) =>
-      equalBytes(bytes, start.subarray(offset, offset + bytes.length)),
-    );
-    return header?.version ?? 'unknown';
-  }
-  return 'empty';
-}
 
 /**
  * Checks what can be checked without a passphrase, and returns the file's format version.

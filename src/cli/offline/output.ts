@@ -10,9 +10,9 @@ import { access, constants, open, realpath, rename, stat, writeFile } from 'node
 import { dirname, join } from 'node:path';
 import { Writable } from 'node:stream';
 import { BzzzError, systemCode } from '../../base/errors.ts';
+import { backupVersion } from '../../node/backup/file-io.ts';
 import type { Context } from '../terminal/context.ts';
 import { beforeFatalSignal } from '../terminal/fatal-signals.ts';
-import { backupVersion } from './backup-files.ts';
 import type { SourceOptions } from './open-key.ts';
 
 type Parts = AsyncIterable<Uint8Array> | readonly Uint8Array[];

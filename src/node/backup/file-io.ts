@@ -6,6 +6,7 @@
  */
 import { type FileHandle, open, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
 import { syncDir } from '../../system/atomic-write.ts';
 import {
@@ -91,6 +92,23 @@ export function fileSource(path: string): BackupSource {
       await file.close();
     }
   };
+}
+
+/** The CBOR with which each format version starts: a map with the fields `v` and `kdf`. */
+const HEADERS = [
+  { version: 1, offset: 0, bytes: Buffer.from('\xa4av\x01ckdf', 'latin1') },
+  { version: 2, offset: 2, bytes: Buffer.from('\xa3av\x02ckdf', 'latin1') },
+] as const;
+
+/** Identifies a regular file by its first bytes. @throws file system errors. */
+export async function backupVersion(file: string): Promise<1 | 2 | 'empty' | 'unknown'> {
+  for await (const start of fileSource(file)()) {
+    const header = HEADERS.find(({ offset, bytes }) =>
+      equalBytes(bytes, start.subarray(offset, offset + bytes.length)),
+    );
+    return header?.version ?? 'unknown';
+  }
+  return 'empty';
 }
 
 const DISK_FULL_CODES: readonly string[] = ['ENOSPC', 'EDQUOT', 'EFBIG'];

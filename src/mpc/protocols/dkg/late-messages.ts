@@ -14,8 +14,8 @@ import type { DkgProposal, SignedProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
 import { readInquiry } from './machine/inquiry.ts';
 import { pack, unpack } from './machine/messages.ts';
-import { resumeDkgSession } from './recover.ts';
 import { offerLink } from './reshare-session.ts';
+import { resumeDkgSession } from './resume.ts';
 
 /** Returns undefined unless the message is a certificate, or an inquiry that names this host. */
 export function handleLateMessage(

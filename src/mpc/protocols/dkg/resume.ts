@@ -190,7 +190,7 @@ async function attested(
  * At startup, resumes every DKG session that was running or that left a share without a
  * certificate.
  */
-export async function recoverSessions(context: DkgContext): Promise<void> {
+export async function resumeSessions(context: DkgContext): Promise<void> {
   const { deps, shares } = context;
   const { sessions, keystore, keyring, log } = deps;
   await pruneRefusals(deps);
