@@ -1,7 +1,9 @@
 /** Builds the input of a key's assessment, and of the risk report. Peer ids are host names. */
+
 import type { PeerId, SessionId } from '../../src/base/brands.ts';
+import type { LinkRef } from '../../src/mpc/keys/links.ts';
 import { assessKey, type KeyFacts } from '../../src/mpc/redundancy/assessment.ts';
-import type { BackupFacts, HolderReport, LinkRef } from '../../src/mpc/redundancy/types.ts';
+import type { BackupFacts, HolderReport } from '../../src/mpc/redundancy/types.ts';
 import type { KeySummary } from '../../src/mpc/service/key-summaries.ts';
 import type { Member } from '../../src/roster/types.ts';
 

@@ -23,6 +23,7 @@
  * (memory-shares.ts). A delegate keeps its share only briefly, so that its operator can export it.
  * @module
  */
+
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -38,6 +39,7 @@ import type { KeyInfo, KeyShare } from '../types.ts';
 import { isHolder } from './key-entry.ts';
 import type { KeyEntry, Keyring } from './keyring.ts';
 import { type Keystore, type RetainAs, type StoredShare, unlessCorrupt } from './keystore.ts';
+import { matchesLink } from './links.ts';
 import { isInMemoryOnly, MemoryShares } from './memory-shares.ts';
 import { displacedId, PendingShares } from './pending-shares.ts';
 import { copyShare } from './sharefile.ts';
@@ -532,12 +534,8 @@ export class ShareStore {
   #takeIfValid({ share, epoch }: StoredShare, key: KeyInfo): KeyShare | undefined {
     const { self, suites } = this.#deps;
     using _owned = share.signingShare;
-    const expected = key.verifyingShares[share.index - 1];
     const isValid =
-      epoch === key.epoch &&
-      key.parties[share.index - 1]?.peerId === self &&
-      expected !== undefined &&
-      equalBytes(suiteOf(key.suite, suites).verifyingShareOf(share), expected);
+      epoch === key.epoch && matchesLink(share, key, suiteOf(key.suite, suites), self);
     return isValid ? copyShare(share) : undefined;
   }
 

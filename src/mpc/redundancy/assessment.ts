@@ -10,12 +10,14 @@
  * their history merely because they ask for it.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { isHolder } from '../keys/key-entry.ts';
+import type { LinkRef } from '../keys/links.ts';
 import type { KeyInfo } from '../types.ts';
-import type { HolderReport, LinkRef, Measurement } from './types.ts';
+import type { HolderReport, Measurement } from './types.ts';
 
 /** `degraded` means that the key can be used, but not by all of its holders. */
 export const KEY_STATES = ['healthy', 'degraded', 'unusable'] as const;

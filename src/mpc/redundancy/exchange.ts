@@ -3,6 +3,7 @@
  * those of other hosts. Both sides yield between keys, so that a batch does not delay signing.
  * @module
  */
+
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Direct, Env } from '../../base/ports.ts';
@@ -10,6 +11,7 @@ import type { TagSupport } from '../../base/tags.ts';
 import { currentLink } from '../certificate/history.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { Keyring } from '../keys/keyring.ts';
+import { type LinkRef, linkRef } from '../keys/links.ts';
 import type { Inspection, ShareStore } from '../keys/share-store.ts';
 import { dkgPeers } from '../proposal.ts';
 import { suiteOf } from '../suites/index.ts';
@@ -26,7 +28,7 @@ import {
   receiptDigest,
   receiptsRpc,
 } from './receipt.ts';
-import type { BackupFacts, HolderReport, LinkRef, ShareCondition } from './types.ts';
+import type { BackupFacts, HolderReport, ShareCondition } from './types.ts';
 
 const REQUEST_MS = 15_000;
 
@@ -98,7 +100,7 @@ export async function* challengeHost(
 }
 
 const listed = (links: readonly LinkRef[]): readonly LinkRef[] =>
-  links.slice(0, MAX_LISTED_LINKS).map(({ sid, epoch, threshold }) => ({ sid, epoch, threshold }));
+  links.slice(0, MAX_LISTED_LINKS).map(linkRef);
 
 /** Reads this host's shares of a key from disk. The caller wipes the returned share. */
 async function ownClaim(

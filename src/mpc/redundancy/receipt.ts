@@ -8,9 +8,9 @@ import type { ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { TOPIC_BUDGETS } from '../../base/budgets.ts';
 import { taggedHash } from '../../base/bytes.ts';
 import { field, wireObject } from '../../base/codec.ts';
-import { LIMITS } from '../../base/limits.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
+import { linkRefSchema } from '../keys/links.ts';
 
 export const KEYS_PER_REQUEST = 64;
 export const NONCE_BYTES = 32;
@@ -20,16 +20,7 @@ const CLAIM_BYTES = 6_144;
 /** The latest time that a `Date` can represent. */
 const MAX_TIME_MS = 8.64e15;
 
-const links = z
-  .array(
-    wireObject({
-      sid: field.hash<SessionId>(),
-      epoch: field.uint,
-      threshold: z.int().min(2).max(LIMITS.parties),
-    }),
-  )
-  .max(MAX_LISTED_LINKS)
-  .readonly();
+const links = z.array(linkRefSchema).max(MAX_LISTED_LINKS).readonly();
 
 const claimSchema = wireObject({
   /** The responder's current link and configuration hash. Null if it does not know the key. */

@@ -7,6 +7,7 @@
  * it, and they challenge it again.
  * @module
  */
+
 import { backoff } from '../../base/backoff.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
@@ -15,6 +16,7 @@ import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
+import { earlierLinks } from '../keys/links.ts';
 import type { KeyInfo } from '../types.ts';
 import { challengeHost, type ExchangeDeps, issueReceipts, unknownReport } from './exchange.ts';
 import { type Answer, createState, type Input, isChecking, step, type Target } from './machine.ts';
@@ -199,9 +201,11 @@ export class Redundancy {
     );
   }
 
-  #targetOf({ key, configHash, earlierEpochs }: KeyEntry): Target {
-    const former = this.#deps.keyring.formerStates(key.keyId).map((entry) => entry.key);
-    const parties = [key, ...former, ...earlierEpochs].flatMap((link) => link.parties);
+  #targetOf(entry: KeyEntry): Target {
+    const { key, configHash } = entry;
+    const parties = [key, ...earlierLinks(entry, this.#deps.keyring)].flatMap(
+      (link) => link.parties,
+    );
     return {
       keyId: key.keyId,
       link: key.sid,

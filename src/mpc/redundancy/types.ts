@@ -2,15 +2,8 @@
  * The results of checking which hosts have shares of a key (service.ts).
  * @module
  */
-import type { PeerId, SessionId } from '../../base/brands.ts';
-
-/** Identifies one generation of a key's shares. A `KeyInfo` has these fields. */
-export interface LinkRef {
-  /** The session that dealt the shares. */
-  readonly sid: SessionId;
-  readonly epoch: number;
-  readonly threshold: number;
-}
+import type { PeerId } from '../../base/brands.ts';
+import type { LinkRef } from '../keys/links.ts';
 
 /** The contents of a host's newest backup, for one key. */
 export interface BackupFacts {

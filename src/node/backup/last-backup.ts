@@ -15,7 +15,8 @@ import type { Cancel, Clock, KeyValue } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import { type KeyAge, oldestAgeMs } from '../../mpc/keys/key-age.ts';
 import type { Keyring } from '../../mpc/keys/keyring.ts';
-import type { BackupFacts, LinkRef } from '../../mpc/redundancy/types.ts';
+import { earlierLinks, type LinkRef, linkRef, linkRefSchema } from '../../mpc/keys/links.ts';
+import type { BackupFacts } from '../../mpc/redundancy/types.ts';
 
 /** What a backup contains of one key. */
 export interface RecordedKey {
@@ -48,19 +49,12 @@ const epochsSchema = z.strictObject({
   createdAtMs: field.uint,
   epochs: z.array(z.tuple([id, field.uint])),
 });
-const linkSchema = z.strictObject({
-  sid: field.hash<SessionId>(),
-  epoch: field.uint,
-  threshold: field.uint,
-});
 const keysSchema = z.strictObject({
   v: z.literal(1),
   createdAtMs: field.uint,
-  keys: z.array(z.tuple([id, z.strictObject({ links: z.array(linkSchema), configHash: id })])),
+  keys: z.array(z.tuple([id, z.strictObject({ links: z.array(linkRefSchema), configHash: id })])),
   isInferred: z.literal(true).exactOptional(),
 });
-
-export const linkRef = ({ sid, epoch, threshold }: LinkRef): LinkRef => ({ sid, epoch, threshold });
 
 type Keys = Pick<Keyring, 'byId' | 'formerStates'>;
 
@@ -92,8 +86,7 @@ export async function lastBackup(
 function inferKey(keyId: KeyId, epoch: number, keyring: Keys): RecordedKey | undefined {
   const entry = keyring.byId(keyId);
   if (entry === undefined) return undefined;
-  const former = keyring.formerStates(keyId).map(({ key }) => key);
-  const known = [entry.key, ...former, ...entry.earlierEpochs].find((key) => key.epoch === epoch);
+  const known = [entry.key, ...earlierLinks(entry, keyring)].find((key) => key.epoch === epoch);
   // Certificates omit intermediate links. All hosts derive the same stand-in for such a link.
   const sid = taggedHashHex('bzzz/backup/epoch/1', keyId, String(epoch)) as SessionId;
   const link = known ?? { sid, epoch, threshold: entry.key.threshold };

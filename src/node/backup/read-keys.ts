@@ -4,15 +4,19 @@
  * certificate is verified.
  * @module
  */
+
 import { z } from 'zod';
 import type { KeyId, PeerId } from '../../base/brands.ts';
-import { compareText, equalBytes } from '../../base/bytes.ts';
+import { compareText } from '../../base/bytes.ts';
 import { decode, field } from '../../base/codec.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import type { CertificateDeps } from '../../mpc/certificate/link.ts';
+import { earlierStates } from '../../mpc/certificate/recovery.ts';
+import { createEntry } from '../../mpc/keys/key-entry.ts';
 import { type KeyEntry, Keyring } from '../../mpc/keys/keyring.ts';
+import { matchesLink } from '../../mpc/keys/links.ts';
 import { suiteOf } from '../../mpc/suites/index.ts';
 import type { Sharing } from '../../mpc/suites/types.ts';
 import type { KeyInfo, KeyShare } from '../../mpc/types.ts';
@@ -95,11 +99,11 @@ export async function readBackupKeys(
     for (const current of keyring.list()) {
       const { keyId } = current.key;
       const suite = suiteOf(current.key.suite, certificates.suites);
-      const states = [current, ...keyring.formerStates(keyId)].map((entry) => ({
-        entry,
-        share: byKey.get(keyId)?.find((saved) => isShareOf(saved, entry.key, suite))?.share,
-      }));
-      keys.set(keyId, { current, states });
+      const former = keyring.formerStates(keyId);
+      keys.set(keyId, {
+        current,
+        states: matchStates(current, former, byKey.get(keyId) ?? [], suite),
+      });
     }
     const damaged = [...new Set(listed)].filter((keyId) => !keys.has(keyId));
     return { keys, shares, damaged, [Symbol.dispose]: wipe };
@@ -109,12 +113,29 @@ export async function readBackupKeys(
   }
 }
 
-/** Whether a share matches its verifying share in the link that `key` describes. */
+function matchStates(
+  current: KeyEntry,
+  former: readonly KeyEntry[],
+  shares: readonly SavedShare[],
+  suite: Sharing,
+): readonly SavedState[] {
+  const match = (entry: KeyEntry): SavedState => ({
+    entry,
+    share: shares.find((saved) => isShareOf(saved, entry.key, suite))?.share,
+  });
+  const stored = [current, ...former].map(match);
+  const isUnmatched = ({ share }: Pick<SavedState, 'share'>): boolean =>
+    share !== undefined && !stored.some((state) => state.share === share);
+  if (!shares.some(isUnmatched)) return stored;
+  // Version 0.3 kept no former states, but the certificate may still have a stale share's link.
+  const earlier = earlierStates(current.state).map((state) => match(createEntry(state, current)));
+  return [...stored, ...earlier.filter(isUnmatched).reverse()];
+}
+
+/** Like `matchesLink`, but also checks the epoch, and returns false for an invalid scalar. */
 export function isShareOf({ epoch, share }: SavedShare, key: KeyInfo, suite: Sharing): boolean {
-  const expected = key.verifyingShares[share.index - 1];
-  if (epoch !== key.epoch || expected === undefined) return false;
   try {
-    return equalBytes(suite.verifyingShareOf(share), expected);
+    return epoch === key.epoch && matchesLink(share, key, suite);
   } catch (error) {
     if (error instanceof BzzzError && error.code === 'SHARE_CORRUPT') return false;
     throw error;

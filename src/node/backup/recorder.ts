@@ -5,11 +5,11 @@
  */
 import type { KeyId } from '../../base/brands.ts';
 import type { KeyEntry, Keyring } from '../../mpc/keys/keyring.ts';
-import type { LinkRef } from '../../mpc/redundancy/types.ts';
+import { earlierLinks, type LinkRef, linkRef } from '../../mpc/keys/links.ts';
 import { suiteOf } from '../../mpc/suites/index.ts';
 import type { Suites } from '../../mpc/suites/types.ts';
 import type { BackupItem } from './contents.ts';
-import { type BackupRecord, linkRef, type RecordedKey } from './last-backup.ts';
+import type { BackupRecord, RecordedKey } from './last-backup.ts';
 import { isShareOf, savedShare } from './read-keys.ts';
 
 type Keys = Pick<Keyring, 'list' | 'formerStates'>;
@@ -36,8 +36,7 @@ export class BackupRecorder {
     const before = this.#before.get(saved.keyId);
     if (before === undefined) return;
     const suite = suiteOf(before.key.suite, this.#suites);
-    const former = this.#keyring.formerStates(saved.keyId).map(({ key }) => key);
-    const link = [before.key, ...former, ...before.earlierEpochs].find((key) =>
+    const link = [before.key, ...earlierLinks(before, this.#keyring)].find((key) =>
       isShareOf(saved, key, suite),
     );
     if (link === undefined) return;

@@ -1,8 +1,10 @@
 /** Tests that retained shares and their states go through a backup and a restore. */
+
 import { expect, it, onTestFinished } from 'vitest';
 import { receiptsRpc } from '../../../src/mpc/redundancy/receipt.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
 import { lastBackup } from '../../../src/node/backup/last-backup.ts';
+import { readBackupKeys } from '../../../src/node/backup/read-keys.ts';
 import { BackupRecorder } from '../../../src/node/backup/recorder.ts';
 import { fillStore } from '../../../src/node/backup/restore.ts';
 import { forever } from '../../mpc/service/cluster.ts';
@@ -48,4 +50,17 @@ it('a restored host has its retained share, and the same record of the backup', 
   expect(await lastBackup(root.sub('node'))).toEqual(record);
   expect(await all(root.sub('shares').entries('p/'))).toHaveLength(1);
   expect(await all(root.sub('keys').entries('o/'))).toHaveLength(1);
+
+  // Without former states, as in a backup of version 0.3, the certificate describes the old share.
+  for (const row of a.disk.keys()) if (row.startsWith('keys!o/')) a.disk.delete(row);
+  using saved = await readBackupKeys({ head: backup().head, items: () => backup().items });
+  const states = saved.keys.get(entryAt(a).key.keyId)?.states ?? [];
+  expect(states.map(({ entry, share }) => share && entry.key.epoch)).toEqual([1, 0]);
+  const backups = states.map(({ entry, share }) => ({
+    certificate: entry.certificate,
+    config: entry.state.config,
+    share: share!,
+  }));
+  const participants = [a.peerId, c.peerId];
+  expect(await a.party.reviewRecovery({ key, participants, backups })).toMatchObject({ epoch: 1 });
 });

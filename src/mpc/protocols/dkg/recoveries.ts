@@ -13,6 +13,7 @@
  * With a single proposer, simultaneous commands cannot spend the consents on competing sessions.
  * @module
  */
+
 import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
 import { compareText, equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
@@ -25,6 +26,7 @@ import { currentLink, keyOf } from '../../certificate/history.ts';
 import { changesRules } from '../../certificate/recovery.ts';
 import { sameHolders, sameKeyConfig, samePeers } from '../../key-config.ts';
 import { isHolder } from '../../keys/key-entry.ts';
+import { linkRef } from '../../keys/links.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { asRecovery, isRecoveryOf } from '../../proposal.ts';
 import { checkSender, ownParticipant, redeemJoinToken } from '../../runtime/admit.ts';
@@ -309,7 +311,7 @@ export class Recoveries {
     return {
       current: encodeState(state),
       source: source === undefined ? null : encodeState(source),
-      shares: held.map(keyOf).map(({ sid, epoch, threshold }) => ({ sid, epoch, threshold })),
+      shares: held.map(keyOf).map(linkRef),
       highestEpoch: await highestEpoch(key, this.#context),
       isRetired: this.#shares.isRetired(keyId),
       isUsable: !isRestored && ['active', 'stopped'].includes(shares.status(keyId)),

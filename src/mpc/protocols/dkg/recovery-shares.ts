@@ -7,11 +7,11 @@
  * @module
  */
 import type { KeyId } from '../../../base/brands.ts';
-import { equalBytes } from '../../../base/bytes.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import { currentLink, type KeyHistory, keyOf, reopenHistory } from '../../certificate/history.ts';
 import { earlierStates } from '../../certificate/recovery.ts';
 import { sameHolders } from '../../key-config.ts';
+import { matchesLink } from '../../keys/links.ts';
 import { copyShare } from '../../keys/sharefile.ts';
 import type { SuppliedShare } from '../../keys/supplied-share.ts';
 import { badRequest } from '../../runtime/plan.ts';
@@ -49,13 +49,10 @@ export class RecoveryShares {
     const verified = supplied.map(({ certificate, config, share }) => {
       const state = reopenHistory(certificate, config, { clusterId, suites });
       const key = keyOf(state);
-      const expected = key.verifyingShares[share.index - 1];
       const isOwn =
         key.keyId === keyId &&
         sameHolders(config, key) &&
-        key.parties[share.index - 1]?.peerId === self &&
-        expected !== undefined &&
-        equalBytes(suiteOf(key.suite, suites).verifyingShareOf(share), expected);
+        matchesLink(share, key, suiteOf(key.suite, suites), self);
       if (isOwn) return { state, share };
       throw badRequest(
         `a supplied share is not this host's share of key ${name}`,

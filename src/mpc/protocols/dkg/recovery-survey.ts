@@ -3,6 +3,7 @@
  * recover from, and derives the plan (certificate/recovery.ts). It gives no consent.
  * @module
  */
+
 import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
 import { compareText, equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
@@ -13,10 +14,11 @@ import { configHash, currentLink, type KeyHistory, keyOf } from '../../certifica
 import { checkPlan, planRecovery, type RecoveryPlan } from '../../certificate/recovery.ts';
 import { sameKeyConfig } from '../../key-config.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
+import type { LinkRef } from '../../keys/links.ts';
 import { hasFlag } from '../../proposal.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
-import type { EncodedState, HeldLink, Inventory } from './recovery-wire.ts';
+import type { EncodedState, Inventory } from './recovery-wire.ts';
 
 /** Each participant's inventory, starting with this host's. */
 export type Inventories = ReadonlyMap<PeerId, Inventory>;
@@ -42,9 +44,9 @@ export const encodeState = (state: KeyHistory): EncodedState => ({
   configHash: configHash(state),
 });
 
-const linkId = ({ sid, epoch, threshold }: HeldLink): string => `${sid} ${epoch} ${threshold}`;
+const linkId = ({ sid, epoch, threshold }: LinkRef): string => `${sid} ${epoch} ${threshold}`;
 
-const holdersOf = (link: HeldLink, inventories: Inventories): readonly PeerId[] =>
+const holdersOf = (link: LinkRef, inventories: Inventories): readonly PeerId[] =>
   [...inventories]
     .filter(([, { shares }]) => shares.some(({ sid }) => sid === link.sid))
     .map(([peer]) => peer);
@@ -53,7 +55,7 @@ const holdersOf = (link: HeldLink, inventories: Inventories): readonly PeerId[] 
  * Returns the newest link of which the participants claim a threshold of shares.
  * @throws REFUSED_BY_POLICY if the key is retired; INSUFFICIENT_PARTIES.
  */
-function chooseSource({ name }: KeyInfo, inventories: Inventories): HeldLink {
+function chooseSource({ name }: KeyInfo, inventories: Inventories): LinkRef {
   for (const [peer, { isRetired }] of inventories) if (isRetired) throw retiredOn(peer, name);
   const claims = [...inventories.values()].flatMap(({ shares }) => [
     ...new Map(shares.map((link) => [link.sid, link])).values(),

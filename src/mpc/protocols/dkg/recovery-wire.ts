@@ -9,7 +9,7 @@ import { field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import { MAX_VOTE_BYTES } from '../../certificate/consents.ts';
-import { threshold } from '../../key-config.ts';
+import { linkRefSchema } from '../../keys/links.ts';
 
 /** A host reports its shares of at most this many links, newest first. */
 export const MAX_REPORTED_SHARES = 256;
@@ -26,14 +26,11 @@ const state = wireObject({
 });
 export type EncodedState = z.infer<typeof state>;
 
-const heldLink = wireObject({ sid, epoch: field.uint, threshold });
-export type HeldLink = z.infer<typeof heldLink>;
-
 const inventory = wireObject({
   current: state,
   /** The host's state at the requested link, if it has a share of that link. */
   source: state.nullable(),
-  shares: z.array(heldLink).max(MAX_REPORTED_SHARES).readonly(),
+  shares: z.array(linkRefSchema).max(MAX_REPORTED_SHARES).readonly(),
   /** Includes the epochs of unfinished sessions. */
   highestEpoch: field.uint,
   isRetired: z.boolean(),
