@@ -28,6 +28,10 @@ export const linkRefSchema = wireObject({
 /** Drops all other fields, for a message or a database row. */
 export const linkRef = ({ sid, epoch, threshold }: LinkRef): LinkRef => ({ sid, epoch, threshold });
 
+/** Equal for two reports only if they agree on all fields. */
+export const linkId = ({ sid, epoch, threshold }: LinkRef): string =>
+  `${sid} ${epoch} ${threshold}`;
+
 /** The key at the other links that this host has applied, newest first. A link may appear twice. */
 export function earlierLinks(
   { key, earlierEpochs }: KeyEntry,

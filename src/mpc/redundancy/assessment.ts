@@ -15,7 +15,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { isHolder } from '../keys/key-entry.ts';
-import type { LinkRef } from '../keys/links.ts';
+import { type LinkRef, linkId } from '../keys/links.ts';
 import type { KeyInfo } from '../types.ts';
 import type { HolderReport, Measurement } from './types.ts';
 
@@ -161,25 +161,26 @@ function assessHolder(report: HolderReport, facts: KeyFacts): AssessedHolder {
   return { ...report, share, isPersistent: role === 'persistent', problem: problem() };
 }
 
-interface Quorum {
+interface Quorum<Host = HolderReport> {
   readonly link: LinkRef;
-  readonly hosts: readonly HolderReport[];
+  readonly hosts: readonly Host[];
 }
 
 /**
- * Finds the newest link of which the hosts have a threshold of shares.
+ * Finds the newest link of which the hosts have a threshold of shares. `key recover` uses this too,
+ * so that it chooses the link that the remedy expects.
  * @param unknown the number of further hosts that may have a share of any link.
  */
-function newestQuorum(
-  hosts: readonly HolderReport[],
-  linksOf: (host: HolderReport) => readonly LinkRef[],
+export function newestQuorum<Host>(
+  hosts: readonly Host[],
+  linksOf: (host: Host) => readonly LinkRef[],
   unknown = 0,
-): Quorum | undefined {
-  const found = new Map<string, { readonly link: LinkRef; readonly hosts: HolderReport[] }>();
+): Quorum<Host> | undefined {
+  const found = new Map<string, { readonly link: LinkRef; readonly hosts: Host[] }>();
   for (const host of hosts) {
     for (const link of linksOf(host)) {
       // Reports are not proven, so a host that misstates a link must not be counted with the others.
-      const id = `${link.sid} ${link.epoch} ${link.threshold}`;
+      const id = linkId(link);
       const group = found.get(id) ?? { link, hosts: [] };
       if (!group.hosts.includes(host)) group.hosts.push(host);
       found.set(id, group);

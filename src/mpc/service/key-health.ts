@@ -3,6 +3,7 @@
  * facts, builds the API's view, and adds the remedy to the errors of key operations.
  * @module
  */
+
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, type ErrorCode } from '../../base/errors.ts';
 import type { RedundancyView } from '../api/responses.ts';
@@ -10,6 +11,7 @@ import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import type { KeyServices } from '../changes/services.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
+import { earlierLinks } from '../keys/links.ts';
 import { type Assessment, assessKey, lacksShare, type Remedy } from '../redundancy/assessment.ts';
 import { remedyText } from '../redundancy/remedy-text.ts';
 import type { HolderReport } from '../redundancy/types.ts';
@@ -34,11 +36,10 @@ export function assess(entry: KeyEntry, services: KeyServices): Assessment {
     backup: deps.lastBackup?.(key.keyId) ?? null,
   });
   const holders = measurement.holders.map((one) => (one.peerId === self ? updated(one) : one));
-  const former = deps.keyring.formerStates(key.keyId).map((state) => state.key);
   return assessKey({
     self,
     key,
-    earlier: [...former, ...entry.earlierEpochs].sort((a, b) => b.epoch - a.epoch),
+    earlier: earlierLinks(entry, deps.keyring),
     configHash,
     measurement: { ...measurement, holders },
     roster: deps.roster(),

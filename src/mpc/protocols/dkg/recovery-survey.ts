@@ -14,8 +14,9 @@ import { configHash, currentLink, type KeyHistory, keyOf } from '../../certifica
 import { checkPlan, planRecovery, type RecoveryPlan } from '../../certificate/recovery.ts';
 import { sameKeyConfig } from '../../key-config.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
-import type { LinkRef } from '../../keys/links.ts';
+import { type LinkRef, linkId } from '../../keys/links.ts';
 import { hasFlag } from '../../proposal.ts';
+import { newestQuorum } from '../../redundancy/assessment.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
 import type { EncodedState, Inventory } from './recovery-wire.ts';
@@ -44,8 +45,6 @@ export const encodeState = (state: KeyHistory): EncodedState => ({
   configHash: configHash(state),
 });
 
-const linkId = ({ sid, epoch, threshold }: LinkRef): string => `${sid} ${epoch} ${threshold}`;
-
 const holdersOf = (link: LinkRef, inventories: Inventories): readonly PeerId[] =>
   [...inventories]
     .filter(([, { shares }]) => shares.some(({ sid }) => sid === link.sid))
@@ -57,14 +56,10 @@ const holdersOf = (link: LinkRef, inventories: Inventories): readonly PeerId[] =
  */
 function chooseSource({ name }: KeyInfo, inventories: Inventories): LinkRef {
   for (const [peer, { isRetired }] of inventories) if (isRetired) throw retiredOn(peer, name);
-  const claims = [...inventories.values()].flatMap(({ shares }) => [
+  const source = newestQuorum([...inventories.values()], ({ shares }) => [
     ...new Map(shares.map((link) => [link.sid, link])).values(),
   ]);
-  const groups = Map.groupBy(claims, linkId);
-  const [source] = claims
-    .filter((link) => (groups.get(linkId(link))?.length ?? 0) >= link.threshold)
-    .sort((a, b) => b.epoch - a.epoch || compareText(b.sid, a.sid));
-  if (source !== undefined) return source;
+  if (source !== undefined) return source.link;
   const shares = [...inventories].map(([peerId, inventory]) => ({
     peerId,
     epochs: inventory.shares.map(({ epoch }) => epoch),
