@@ -6,7 +6,7 @@
  * otherwise.
  * @module
  */
-import { millis, type Term } from '../../base/brands.ts';
+import { millis, type PeerId, type Term } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { Wakeup } from '../../base/pause.ts';
 import type { Env } from '../../base/ports.ts';
@@ -15,7 +15,7 @@ import { type TransferWatch, transferTarget } from '../../election/machine/score
 import { planVoters } from '../../election/machine/voters.ts';
 import type { ElectionService } from '../../election/service.ts';
 import type { Network } from '../../net/network.ts';
-import type { Change } from '../../roster/entry.ts';
+import { type Change, majority } from '../../roster/entry.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { VoterRanking } from './voter-ranking.ts';
 
@@ -97,10 +97,15 @@ function nextChange({ roster, network }: VotersTaskDeps): Change | undefined {
   const { view, chain } = roster;
   const peers = new Map(network.peers().map((peer) => [peer.peerId, peer]));
   const connected = [...peers.values()].filter((peer) => peer.connected && peer.fresh);
+  // A restored host abstains until it restarts, so its promotion must not raise the quorum.
+  const raisesQuorum = majority(view.voters.length + 1) > majority(view.voters.length);
+  const isEligible = (peer: PeerId): boolean =>
+    network.announcer.isReady(peer) &&
+    !(raisesQuorum && peers.get(peer)?.announcement?.restored !== undefined);
   return planVoters({
     self: roster.self,
     voters: view.voters,
-    members: [...view.members.values()].filter(({ peerId }) => network.announcer.isReady(peerId)),
+    members: [...view.members.values()].filter(({ peerId }) => isEligible(peerId)),
     connected: new Set(connected.map(({ peerId }) => peerId)),
     epochOf: (peer) => peers.get(peer)?.announcement?.rosterEpoch,
     epoch: view.epoch,

@@ -1,7 +1,7 @@
 /**
  * Tests the real leader tasks under their watchdog, with the default limits and a virtual clock.
  */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { type ClusterId, millis, type PeerId, type Term } from '../../../src/base/brands.ts';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -92,12 +92,13 @@ describe('the key refresh task', () => {
 });
 
 describe('the voters task', () => {
+  type Propose = (clock: Clock) => Promise<unknown>;
   /**
    * Creates the task for a leader with two spare members, so that it keeps proposing a promotion.
    */
-  const task = (propose: (clock: Clock) => Promise<unknown>) => (clock: Clock) => {
+  const task = (propose: Propose, announced?: { restored: string }) => (clock: Clock) => {
     const members = new Map([A, B, C].map((peerId) => [peerId, { peerId, role: 'persistent' }]));
-    const announcement = { rosterEpoch: 2 };
+    const announcement = { rosterEpoch: 2, ...announced };
     const deps = {
       clock,
       log: quietLogger,
@@ -121,6 +122,12 @@ describe('the voters task', () => {
     };
     return votersTask({ autoPromote: () => true, minTermMs: 0 }, deps as unknown as VotersTaskDeps);
   };
+
+  it('does not raise the quorum with a restored host that still abstains', async () => {
+    const propose = vi.fn(never);
+    await faultsOf(task(propose, { restored: 'demoted' }));
+    expect(propose).not.toHaveBeenCalled();
+  });
 
   it('is healthy while a roster change times out', async () => {
     expect(await faultsOf(task((clock) => failAfter(clock, 15_000)))).toEqual([]);
