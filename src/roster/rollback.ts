@@ -126,6 +126,7 @@ function checkHosts(stored: Chain, base: Chain, request: RollbackRequest): void 
     }
     if (base.view.members.has(peer)) continue;
     throw new BzzzError('NOT_FOUND', `${peer} was not a member in roster epoch ${fromEpoch}`, {
+      why: '--from-epoch is the last epoch to keep, not the first to undo',
       hint: 'choose another epoch from `bzzz roster history`, or invite the host after the recovery',
     });
   }

@@ -192,10 +192,11 @@ export function notRestorableRisk(keys: Keys, naming: Naming): Risk {
     keys.flatMap(({ health }) => health?.backups.needed ?? []),
     naming,
   );
+  const show = `\`bzzz key show ${keys[0]?.health?.reference ?? 'NAME'}\``;
   return {
     id: 'key-backups',
     text: `${keysPhrase(keys, 'cannot', 'cannot')} be restored from the hosts' newest backups`,
-    remedy: `keep the previous backup files, and run ${hosts === '' ? '`bzzz key show NAME`' : `${BACKUP_COMMAND} on ${hosts}`}`,
+    remedy: `keep the previous backup files, and run ${hosts === '' ? show : `${BACKUP_COMMAND} on ${hosts}`}`,
   };
 }
 

@@ -16,9 +16,18 @@ import { BACKUP_COMMAND, ignoreCommand, listNames } from './risk-text.ts';
 
 /** @returns the risks that the operator has not turned off. */
 export function risksOf(facts: RiskFacts): readonly Risk[] {
-  const all = [...downHosts(facts), ...restoredHosts(facts), ...keyRisks(facts), ...backups(facts)];
+  const ofHosts = [...downHosts(facts), ...restoredHosts(facts), ...keyRisks(facts)];
+  // Only a pending roster rollback has no voters.
+  const isRollingBack = !facts.hosts.some(({ isVoter }) => isVoter);
+  const all = [...(isRollingBack ? ofHosts.map(duringRollback) : ofHosts), ...backups(facts)];
   return [...all.filter(({ id }) => !isIgnored(id, facts)), ...refreshRisks(facts)];
 }
+
+/** Hosts that have yet to roll back appear offline, so the usual remedies would not help. */
+const duringRollback = (risk: Risk): Risk =>
+  ['member-away', 'restored', 'key-cannot-sign', 'key-no-spare'].includes(risk.id)
+    ? { ...risk, remedy: 'first complete the pending `bzzz roster recover` on the other hosts' }
+    : risk;
 
 /** An operator who accepts having no backups also accepts that they cannot restore a key. */
 export const isIgnored = (id: Risk['id'], { ignored }: RiskFacts): boolean =>
@@ -87,7 +96,7 @@ function backups(facts: RiskFacts): readonly Risk[] {
   } else if (notInBackup.length > 0 && backupAtMs !== undefined) {
     const made = new Date(backupAtMs).toISOString();
     const text = `the last backup (${made}) does not contain the current shares or rules of ${listNames(notInBackup)}`;
-    out.push({ id: 'backup', text, remedy: command });
+    out.push({ id: 'backup', text, remedy: `run ${command}` });
   }
   const remedy = `run ${command} on each affected host`;
   const missing = hosts.filter(({ backup }) => backup === 'missing');

@@ -43,6 +43,7 @@ describe('key recover', () => {
       expect((await recover(line)).stderr).toMatch(
         /auto; was approve[\s\S]*denied or abandoned[\s\S]*would change the rules/,
       );
+    expect(await recover('release --dry-run -q')).toMatchObject({ code: 0, stdout: `${PLAN}\n` });
     expect(consents()).toEqual([]);
     expect(await recover(`release --plan ${PLAN}`)).toMatchObject({ code: 0 });
     expect(await recover('release', 'release\n')).toMatchObject({ code: 0 });
@@ -77,6 +78,7 @@ describe('key recover', () => {
       if (request.key === lost.keyId) throw new BzzzError('INSUFFICIENT_PARTIES', 'too few shares');
       return reviewRecovery(request);
     });
+    expect((await recover('--all --dry-run')).stderr).toContain('cannot recover 1 of 2 keys');
     const { code, stdout, stderr } = await recover('--all --yes all');
     expect(code).not.toBe(0);
     expect(stdout).toContain('Key release is recovered');

@@ -116,6 +116,15 @@ describe('holders', () => {
     ]);
   });
 
+  it('asks to complete a pending roster rollback before anything else', () => {
+    const away = { ...down, isVoter: false };
+    const hosts = { attic: { isVoter: false }, cellar: away, shed: away };
+    expect(lines({ hosts, keys: [key('ca')] })).toEqual([
+      expect.stringMatching(/^member-away .* complete the pending `bzzz roster recover`/),
+      expect.stringMatching(/^key-cannot-sign .* complete the pending `bzzz roster recover`/),
+    ]);
+  });
+
   it('leaves out keys that are stopped or being generated', () => {
     const keys = [key('stopped', 2, NAMES, 'stopped'), key('new', 2, NAMES, 'pending')];
     expect(risks({ keys })).toEqual([]);

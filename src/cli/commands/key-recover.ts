@@ -23,6 +23,7 @@ interface Options {
   readonly from?: readonly string[];
   readonly passphraseFile?: readonly string[];
   readonly plan?: readonly string[];
+  readonly dryRun?: boolean;
   readonly yes?: string;
 }
 
@@ -130,15 +131,27 @@ async function recover(
       });
       if (review.state === 'needed' && !context.json)
         context.io.err.write(recoveryPlanText(context, key, review, nameOf));
-      checkReviewed(context, key, review, options);
+      if (!options.dryRun) checkReviewed(context, key, review, options);
       reviews.set(key, review);
     });
+  }
+  if (options.dryRun) {
+    const plans = [...reviews].map(([{ name, keyId }, review]) => ({ name, keyId, ...review }));
+    if (failures.length === 0) {
+      context.result(
+        name === undefined ? { keys: plans } : plans[0],
+        () =>
+          `${counted(plans.filter(({ state }) => state === 'needed').length, 'key')} would be recovered.\n`,
+        () => plans.map(({ planHash }) => planHash),
+      );
+    }
+    return throwFailures(failures, plans);
   }
   await confirm(context, options.yes, async () => {
     const [key] = [...reviews].find(([, { state }]) => state === 'needed') ?? [];
     if (key === undefined) return undefined;
     return name === undefined
-      ? { text: 'These keys are the selection "all".\n', subject: 'selection', names: ['all'] }
+      ? { text: 'To recover every key above, enter "all".\n', subject: 'selection', names: ['all'] }
       : { text: '', subject: 'key', names: [key.name, key.keyId] };
   });
 
@@ -154,14 +167,19 @@ async function recover(
       );
     });
   }
-  const [first] = failures;
   // With --json, the error is the only document, and contains the results.
-  if (first === undefined || (!context.json && results.length > 0)) {
+  if (failures.length === 0 || (!context.json && results.length > 0)) {
     const command = `bzzz key recover ${name ?? '--all'} --participants ${options.participants.join(',')}`;
     context.result(name === undefined ? { keys: results } : results[0], () =>
       recoveryResultText(results, visible(command), nameOf),
     );
   }
+  throwFailures(failures, results);
+}
+
+/** @param results the outcomes of the keys that did not fail. */
+function throwFailures(failures: readonly Failure[], results: readonly object[]): void {
+  const [first] = failures;
   if (first === undefined) return;
   const reasons = failures.map(
     ({ key, error }) => `${key.name}: ${error.message}${error.reason ? ` (${error.reason})` : ''}`,
@@ -169,7 +187,7 @@ async function recover(
   const failed = failures.map(({ key, error }) => ({ keyId: key.keyId, error: error.toShape() }));
   throw new BzzzError(
     first.error.code,
-    `cannot recover ${failures.length} of ${counted(keys.length, 'key')}`,
+    `cannot recover ${failures.length} of ${counted(failures.length + results.length, 'key')}`,
     {
       why: reasons.join('; '),
       hint: first.error.hint,
@@ -197,7 +215,11 @@ export function addKeyRecover(key: Command, act: Act): void {
     .option('--from <file>', 'Also use the shares in a backup of this host (repeatable)', repeated)
     .option('--passphrase-file <file>', 'Passphrase of all backups, or repeated for each', repeated)
     .option('--plan <hash>', 'Accept the new rules of this plan without a prompt', commaList)
+    .option('--dry-run', 'Show the plan without consenting to it')
     .option(...YES)
-    .addHelpText('after', '\nRun the command on every participant, in any order, within an hour.')
+    .addHelpText(
+      'after',
+      '\nRun the command on every participant, in any order, within an hour.\nWithout a terminal, the command does not ask for confirmation.',
+    )
     .action(act<Options>((context, options, [name]) => recover(context, name, options)));
 }

@@ -20,11 +20,22 @@ const PASSPHRASE_FILES = [
   repeated,
 ] as const;
 
+/** A stray argument is either the input or a second backup, as in `--from *.backup`. */
+function rejectStrayFiles({ args }: { readonly args: readonly string[] }): void {
+  const stray = args[args[1] === '-' ? 2 : 1];
+  if (stray === undefined) return;
+  throw new BzzzError('BAD_USAGE', `unexpected argument ${stray}`, {
+    hint: 'put --from before each backup, and --file before the input',
+  });
+}
+
 const addSources = (command: Command): Command =>
   command
     .argument('<key>', 'Key name or ID')
     .requiredOption('--from <file>', 'Backup of a holder; repeat it for each holder', repeated)
-    .option(...PASSPHRASE_FILES);
+    .option(...PASSPHRASE_FILES)
+    .allowExcessArguments()
+    .hook('preAction', rejectStrayFiles);
 
 export function addOffline(program: Command, act: Act): void {
   const offline = program

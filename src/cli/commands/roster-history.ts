@@ -60,7 +60,10 @@ function planText(context: Context, plan: RollbackResponse): string {
     (more > 0 ? `and ${more} more, which \`bzzz roster history\` lists\n` : '') +
     `\nNew voters: ${hostList(context, membersAmong(plan, voters))}\n` +
     `Members: ${hostList(context, members)}\n` +
-    `Excluded: ${hostList(context, excluded)}\n`
+    `Excluded: ${hostList(context, excluded)}\n` +
+    (undoneCount > 0 && plan.without.length === 0
+      ? 'If you no longer trust the host that made these changes, add --without HOST.\n'
+      : '')
   );
 }
 
@@ -78,7 +81,7 @@ function resultText(context: Context, result: RollbackResponse): string {
     `If it keeps waiting, ${COMPARE_HASHES}.\n`;
   return (
     `${summary}\n${state === 'waiting' ? waiting : ''}` +
-    `Run this command on every other member:\n  ${recoverCommand(result)}\n`
+    `Run this command on every member on which you have not run it yet:\n  ${recoverCommand(result)}\n`
   );
 }
 

@@ -73,7 +73,7 @@ export async function openBackupFile(
       const damage = version === 1 ? 'modified' : 'truncated or modified';
       throw new BzzzError(code, `cannot decrypt backup ${file}`, {
         why: `the passphrase${source} is wrong, or the backup was ${damage}`,
-        hint: 'if the backups have different passphrases, specify --passphrase-file once for each, in the same order',
+        hint: 'use the passphrase that was given to `bzzz backup`; if the backups have different passphrases, specify --passphrase-file once for each, in the same order',
       });
     }
     if (message === notABackup().message) {

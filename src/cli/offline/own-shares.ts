@@ -35,7 +35,7 @@ export async function readOwnShares(
       if (backup.head.self !== peerId) {
         throw new BzzzError('BAD_USAGE', `${file} is a backup of another host`, {
           why: `it belongs to ${backup.head.self}, and no host may see another host's shares`,
-          hint: 'restore that host on a separate machine, and add it to --participants',
+          hint: 'give each participant only its own backups; if that host is lost, restore it on a separate machine',
         });
       }
       using saved = await readBackupKeys(backup, filter);

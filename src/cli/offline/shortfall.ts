@@ -36,7 +36,7 @@ function contribution(set: ShareSet, found: KeyShares, source: ShareSource): str
   return `${source.file} (${set.nameOf(source.host)}) has ${joinNames(shares) || 'no share'}`;
 }
 
-function remedy(set: ShareSet, link: LinkShares, isRetired: boolean): string {
+function remedy(set: ShareSet, link: LinkShares, { isRetired, links }: KeyShares): string {
   const names = missingHolders(link)
     .map((host) => set.nameOf(host))
     .sort();
@@ -47,7 +47,11 @@ function remedy(set: ShareSet, link: LinkShares, isRetired: boolean): string {
   const some = count === 1 ? names.join(' or ') : `${count} of ${joinNames(names)}`;
   const hosts = names.length === count ? joinNames(names) : some;
   const before = isRetired ? ', made before the key was retired and wiped' : '';
-  return `add ${count === 1 ? 'a backup' : 'backups'} of ${hosts} from epoch ${link.key.epoch}${before}`;
+  const hasOthers = links.some(
+    ({ key, shares }) => key.epoch !== link.key.epoch && shares.length > 0,
+  );
+  const otherwise = hasOthers ? ', or complete the set of another epoch' : '';
+  return `add ${count === 1 ? 'a backup' : 'backups'} of ${hosts} from epoch ${link.key.epoch}${before}${otherwise}`;
 }
 
 /** The error for a key that has no link with a threshold of shares. */
@@ -63,7 +67,7 @@ export function tooFewShares(set: ShareSet, found: KeyShares): BzzzError {
     `key ${name} needs ${needed}, but the backups have ${link.shares.length}`,
     {
       why: facts.join('; '),
-      hint: remedy(set, link, found.isRetired),
+      hint: remedy(set, link, found),
       details: { keyId, epoch, missing: missingHolders(link) },
     },
   );

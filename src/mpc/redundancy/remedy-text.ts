@@ -59,7 +59,11 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
       );
     case 'restore':
       return on.length === 0
-        ? run('bzzz restore FILE --passphrase-file FILE', '', ` to rebuild ${names(hosts)}`)
+        ? run(
+            'bzzz restore FILE --passphrase-file FILE',
+            '',
+            ` to rebuild ${names(hosts)}, or run \`bzzz key recover ${key} --participants HOST,... --from FILE\` on the other holders with their older backups`,
+          )
         : run(
             recover,
             caution,

@@ -171,10 +171,19 @@ describe('backup verify', () => {
     const signed = await run(`offline sign ed25519 ${from('a1', 'b0')} --message hi`);
     for (const { code, stderr } of [await check('@a1 @b0'), signed]) {
       expect(stderr).toContain('a1 (h0) has a share of epoch 1; b0 (h1) has a share of epoch 0');
-      expect(stderr).toMatch(/add a backup of .*h1.* from epoch 1/);
+      expect(stderr).toMatch(/add a backup of .*h1.* from epoch 1, or .* another epoch/);
       expect(code).toBe(5);
     }
   });
+
+  it.each(['sign ed25519 --from @a0 @b0', 'decrypt x25519 - --from @a0 @b0 @a1'])(
+    'asks for --from before each backup in offline %s',
+    async (line) => {
+      const { code, stderr } = await run(`offline ${line}`);
+      expect(stderr).toMatch(/unexpected argument b0[\s\S]*--from before each backup/);
+      expect(code).toBe(2);
+    },
+  );
 
   it('needs no shares of a retired key, and warns about outdated rules', async () => {
     const { code, key, stderr } = await check('@b2 @a3');

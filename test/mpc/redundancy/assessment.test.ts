@@ -62,7 +62,7 @@ it.each<[string, Hosts, RegExp]>([
   [
     'a damaged share and an offline helper',
     { cellar: empty, shed: gone },
-    /^bring shed back online; .*bzzz restore .* shed$/,
+    /^bring shed back online; .*bzzz restore .* shed, or .*key recover ca .*--from FILE/,
   ],
   [
     'unconfirmed restores',
