@@ -23,10 +23,6 @@ Options:
       file: 'keys/run-cluster.ts',
       summary: 'Forged certificates and forks, with whole party services',
     },
-    'keys-release': {
-      file: 'keys/run-release.ts',
-      summary: 'The key simulator against release 0.2.0, whose flaws it must find',
-    },
     lifecycle: {
       file: 'lifecycle/run.ts',
       summary: "A key's whole life, with backups and disasters; also --verbose and --no-shrink",

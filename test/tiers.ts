@@ -78,6 +78,7 @@ export const CI: readonly string[] = [
   'sim/key-mutants',
   'sim/keys',
   'sim/lifecycle',
+  'sim/lifecycle-mutants',
   'sim/mutants',
   'sim/roster',
   'sim/session-mutants',

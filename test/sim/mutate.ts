@@ -26,6 +26,8 @@ const FAR = 50;
 export interface Outcome {
   /** The first line of the violation, or undefined if none was found. */
   readonly violation: string | undefined;
+  /** The seed that found it. */
+  readonly seed: string | undefined;
   readonly output: string;
 }
 
@@ -50,5 +52,5 @@ export function runMutant({ name, edits, script, flags, from }: Search): Outcome
   const [, seed, violation] = /^seed (\d+): (.*)$/m.exec(stdout) ?? [];
   if (seed !== undefined && Number(seed) > from + FAR)
     console.warn(`${name}: detected by seed ${seed} instead of ${from}; update the recorded seed`);
-  return { violation, output };
+  return { violation, seed, output };
 }

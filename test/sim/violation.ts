@@ -33,9 +33,6 @@ export const INVARIANTS = [
   'A9',
   /** Properties of a key's history, which the simulator in keys/ defines. */
   'ROLLBACK',
-  'ROLLBACK_IN_RESHARE',
-  'ROLLBACK_WHEN_FULL',
-  'ROLLBACK_BY_REWRITE',
   'EPOCH',
   'FORGED',
   'EXPIRY',

@@ -70,9 +70,7 @@ export class Adversary {
     const certificate = encode({ v: 3, links, changes });
     for (const host of targets) {
       const [link, change] = [links.at(-1), changes.at(-1)];
-      // The old release trusted session results, which it checked elsewhere, so send only
-      // certificates.
-      const channel = world.version.isRelease ? 'certificate' : rng.pick(CHANNELS);
+      const channel = rng.pick(CHANNELS);
       if (channel === 'session' && link !== undefined) await world.conclude(host, link, change);
       else if (channel === 'change' && change !== undefined) await world.announce(host, change);
       else await world.send(host, certificate, rng.pick([...faulty]));

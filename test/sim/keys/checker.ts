@@ -15,13 +15,12 @@
  * | SPLIT     | honest holders were left with incompatible shares                             |
  * | DEALING   | a holder uses a share that was dealt under a configuration that it never had  |
  * | LIVENESS  | honest hosts cannot converge or cannot change the key; see recovery.ts        |
- *
- * Three known kinds of ROLLBACK have their own names. See {@link Checker.#rollback}.
  */
 import { CLOCK_TOLERANCE_MS } from '../../../src/mpc/certificate/consents.ts';
 import { type Invariant, Violation } from '../violation.ts';
 import { type Host, partsOf, type View } from './host.ts';
 import { type Change, type Config, describeLink, type Link, sameHolders } from './ledger.ts';
+import { MAX_BYTES } from './program.ts';
 import type { World } from './world.ts';
 
 /** An input that was given to a keyring. */
@@ -35,12 +34,6 @@ interface State {
   readonly config: Config;
   readonly link: Link;
 }
-
-/** A certificate with less free space than this cannot take another change. */
-const CHANGE_BYTES = 1_500;
-
-const sizeOf = (parts: readonly Uint8Array[]): number =>
-  parts.reduce((sum, { length }) => sum + length, 0);
 
 function fail(invariant: Invariant, message: string): never {
   throw new Violation(invariant, message);
@@ -85,7 +78,7 @@ export class Checker {
    */
   async checkShares(host: Host, isUpdated: boolean, isConfirmed: boolean): Promise<void> {
     const { name, view } = host;
-    if (view === undefined || this.#world.version.isRelease) return;
+    if (view === undefined) return;
     for (const link of host.storedLinks) {
       const isKept = await host.hasShare(link);
       const isPast = isConfirmed && link.epoch < view.link.epoch;
@@ -155,7 +148,7 @@ export class Checker {
   /** Checks the transition from the last observed state to `after`, and records it. */
   #checkStep(host: Host, after: View | undefined, evidence: Evidence): void {
     const world = this.#world;
-    const { ledger, version } = world;
+    const { ledger } = world;
     const { name, view: known } = host;
     if (after === undefined) fail('ROLLBACK', `${name} has forgotten the key`);
     const before: State = known ?? { config: ledger.firstConfig, link: ledger.firstLink };
@@ -172,13 +165,8 @@ export class Checker {
     const isExposed = [...reachable.values()].some(({ spec }) => world.isCaptured(spec));
     const isForged =
       link.attested.size === 0 || changes.some(({ consents }) => consents.size === 0);
-    if (version.isRelease && (known === undefined || isExposed || host.isMisled)) {
-      host.isMisled ||= isForged || !isStep;
-      return;
-    }
     if (!isStep) {
-      const kind = this.#rollback(known, after, evidence, isForged);
-      fail(kind, `${name} went from ${before.config.id} to ${config.id} without consents`);
+      fail('ROLLBACK', `${name} went from ${before.config.id} to ${config.id} without consents`);
     }
     if (link.epoch < before.link.epoch) fail('EPOCH', `${name} went back to ${describeLink(link)}`);
     if (!ledger.isComplete(link)) fail('FORGED', `${name} accepted a link that lacks a statement`);
@@ -201,38 +189,15 @@ export class Checker {
     }
   }
 
-  /** Classifies the ways in which release 0.2.0 lost agreed changes. */
-  #rollback(before: View | undefined, after: View, { certificate }: Evidence, isForged: boolean) {
-    if (before === undefined || certificate === undefined) return 'ROLLBACK';
-    const keepsHolders = sameHolders(after.link, before.link);
-    // Former holders signed an alternative history that ends with the current holders.
-    if (isForged && keepsHolders && after.changes.length >= before.changes.length) {
-      return 'ROLLBACK_BY_REWRITE';
-    }
-    const known = this.changesOf(before);
-    const kept = this.changesOf(after);
-    const isCut = kept.length < known.length && kept.every((change, i) => change === known[i]);
-    if (isForged || !isCut || after.link.epoch <= before.link.epoch) return 'ROLLBACK';
-    // The genuine link of an agreed reshare arrived without the changes.
-    if (after.link.change?.from.id === before.config.id) return 'ROLLBACK_IN_RESHARE';
-    // Genuine refresh links have displaced the changes.
-    const knownBytes = sizeOf(before.changes.flatMap(({ body, consents }) => [body, ...consents]));
-    const isFull = sizeOf(partsOf(certificate).links) + knownBytes > this.#world.version.maxBytes;
-    const isRefreshed = known.every(({ to }) => to.spec && sameHolders(to.spec, after.link));
-    return isFull && keepsHolders && isRefreshed ? 'ROLLBACK_WHEN_FULL' : 'ROLLBACK';
-  }
-
   /** Checks that a host stores at most two links per set of holders, and no surplus consents. */
   #checkGrowth(name: string, view: View, changes: readonly Change[]): void {
-    const { isRelease, maxBytes } = this.#world.version;
     const { length } = view.entry.certificate;
     const reshares = changes.filter(({ from, to }) => to.spec && !sameHolders(from.spec, to.spec));
     const hasSpareLinks = view.links.length > 2 * (reshares.length + 1);
-    if (hasSpareLinks && (!isRelease || length + CHANGE_BYTES > maxBytes)) {
+    if (hasSpareLinks) {
       fail('GROWTH', `${name} stores ${view.links.length} links in ${length} bytes`);
     }
-    if (isRelease) return;
-    if (length > maxBytes) fail('GROWTH', `${name} stores ${length} bytes, more than a record`);
+    if (length > MAX_BYTES) fail('GROWTH', `${name} stores ${length} bytes, more than a record`);
     for (const [i, { from }] of changes.entries()) {
       const count = view.changes[i]?.consents.length;
       if (count !== from.spec.threshold) fail('GROWTH', `${name} stores ${count} consents`);
@@ -248,7 +213,7 @@ export class Checker {
     const world = this.#world;
     const { ledger } = world;
     const change = this.changesOf(after).at(-1);
-    if (world.version.isRelease || after.config.id === before.config.id || !change) return;
+    if (after.config.id === before.config.id || !change) return;
     const { spec } = change.from;
     if (change.to.spec !== null && !sameHolders(change.to.spec, spec)) return;
     // Skip a change that a later agreed change builds on.

@@ -57,9 +57,6 @@ export const WRAPPERS = {
   },
 };
 
-/** The names that release 0.2.0 has for some of these functions. */
-const RELEASE_NAMES: Readonly<Record<string, string>> = { decodeChange: 'openChange' };
-
 registerHooks({
   load(url, context, next) {
     const loaded = next(url, context);
@@ -70,9 +67,8 @@ registerHooks({
     let source = typeof bytes === 'string' ? bytes : new TextDecoder().decode(bytes);
     source += `\nimport { WRAPPERS } from '${import.meta.url}';`;
     for (const name of Object.keys(wrappers)) {
-      const local = source.includes(name) ? name : (RELEASE_NAMES[name] ?? name);
-      source = source.replace(`export const ${local} =`, `export let ${local} =`);
-      source += `\n${local} = WRAPPERS['${path}'].${name}(${local});`;
+      source = source.replace(`export const ${name} =`, `export let ${name} =`);
+      source += `\n${name} = WRAPPERS['${path}'].${name}(${name});`;
     }
     return { ...loaded, source };
   },

@@ -7,13 +7,14 @@ import type { SessionId } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
+import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
 import type { StoredShare } from '../../../src/mpc/keys/keystore.ts';
 import { encodeAttestation } from '../../../src/mpc/protocols/dkg/attestation.ts';
 import { reveal, Secret } from '../../../src/mpc/secret.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
 import { Violation } from '../violation.ts';
 import { type Config, configOf, type Ledger, type Link, peerOf, specOf } from './ledger.ts';
-import type { Entry, Program, Version } from './program.ts';
+import { type Program, startProgram } from './program.ts';
 
 /** The encoded parts of a certificate. */
 export interface Parts {
@@ -29,7 +30,7 @@ export function partsOf(certificate: Uint8Array): Parts {
 
 /** A host's keyring entry, mapped to the ledger's objects. */
 export interface View extends Parts {
-  readonly entry: Entry;
+  readonly entry: KeyEntry;
   readonly config: Config;
   readonly link: Link;
 }
@@ -61,7 +62,6 @@ export class Host {
   /** Whether a write has failed since the process started. */
   hasFailed = false;
   backup: Backup | undefined;
-  readonly #version: Version;
   readonly #ledger: Ledger;
   #disk = new Map<string, Uint8Array>();
   #program: Program | undefined;
@@ -71,9 +71,8 @@ export class Host {
    */
   #fault: { after: number; readonly persists: boolean } | undefined;
 
-  constructor(name: string, version: Version, ledger: Ledger) {
+  constructor(name: string, ledger: Ledger) {
     this.name = name;
-    this.#version = version;
     this.#ledger = ledger;
     this.seenConfigs.add(ledger.firstConfig.id);
   }
@@ -87,7 +86,7 @@ export class Host {
   async start(): Promise<void> {
     this.#fault = undefined;
     this.hasFailed = false;
-    this.#program = await this.#version.start({
+    this.#program = await startProgram({
       self: peerOf(this.name),
       keyId: this.#ledger.keyId,
       kv: this.#failing(memoryKeyValue(this.#disk)),

@@ -1,32 +1,24 @@
-/**
- * The interface between the key simulator and the code under test: the keyring and share store of
- * either the current code or release 0.2.0.
- */
-import type { KeyId, PeerId } from '../../../src/base/brands.ts';
+/** The code under test in the key simulator: the keyring and the share store of one host. */
+import type { Epoch, KeyId, PeerId } from '../../../src/base/brands.ts';
 import type { Clock, KeyValue, Random } from '../../../src/base/ports.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import type { CertificateDeps } from '../../../src/mpc/certificate/link.ts';
-import type { Keystore } from '../../../src/mpc/keys/keystore.ts';
-import type { ShareStatus, ShareStore } from '../../../src/mpc/keys/share-store.ts';
-import type { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
-import type { KeyInfo } from '../../../src/mpc/types.ts';
+import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
+import { Keyring } from '../../../src/mpc/keys/keyring.ts';
+import { Keystore } from '../../../src/mpc/keys/keystore.ts';
+import { type ShareStatus, ShareStore } from '../../../src/mpc/keys/share-store.ts';
+import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
+import type { Member } from '../../../src/roster/types.ts';
 import { toyDkg } from '../../support/toy-dkg.ts';
 import { quietLogger } from '../../support/world.ts';
 import { openEnvelope } from '../sessions/envelope.ts';
-import { clusterId } from './ledger.ts';
+import { clusterId, NAMES, peerOf } from './ledger.ts';
 
 /** Fake signatures and the toy suite. Real cryptography would dominate the run time. */
 export const TOYS = {
   open: openEnvelope,
   suites: new Map([['ed25519', toyDkg()]] as const),
 } satisfies CertificateDeps;
-
-/** The fields of a keyring entry that both versions have. */
-export interface Entry {
-  readonly key: KeyInfo;
-  readonly certificate: Uint8Array;
-  readonly retirement: object | undefined;
-}
 
 /** The resources that a simulated host gives its process. */
 export interface Machine {
@@ -41,7 +33,7 @@ export interface Machine {
 export interface Program {
   readonly keystore: Pick<Keystore, 'putPending' | 'pending' | 'share'>;
   readonly shares: ShareStore;
-  entry(): Entry | undefined;
+  entry(): KeyEntry | undefined;
   changeCount(): number;
   shareStatus(): ShareStatus;
   /** The hash that a session's participants compare before they attest. */
@@ -55,30 +47,50 @@ export interface Program {
   updateShares(): Promise<void>;
 }
 
-export interface Version {
-  /**
-   * Whether this is release 0.2.0. That release allows one open session per epoch, and is
-   * checked only against the invariants that it promised.
-   */
-  readonly isRelease: boolean;
-  /** The record size limit, scaled down so that a run can reach it. */
-  readonly maxBytes: number;
-  start(machine: Machine): Promise<Program>;
+/** Enough for two links and all the changes of a run, but not for every intermediate link. */
+export const MAX_BYTES = 26_000;
+
+const members = new Map(
+  NAMES.map(peerOf).map((peerId): [typeof peerId, Member] => [
+    peerId,
+    { peerId, role: 'persistent', voter: false, noVoter: false, since: 0 as Epoch },
+  ]),
+);
+
+export async function startProgram(machine: Machine): Promise<Program> {
+  const { self, keyId, kv, clock } = machine;
+  const keyring = await Keyring.open({
+    kv: kv.sub('keys'),
+    self,
+    clusterId,
+    roster: () => ({ members, statusOf: () => 'member' }),
+    wallMs: clock.wallMs,
+    log: quietLogger,
+    certificates: { ...TOYS, maxBytes: MAX_BYTES },
+  });
+  const { keystore, shares } = await openShares(machine, keyring);
+  return {
+    keystore,
+    shares,
+    entry: () => keyring.byId(keyId),
+    changeCount: () => keyring.byId(keyId)?.changeCount ?? 0,
+    shareStatus: () => shares.status(keyId),
+    configHash: () => keyring.byId(keyId)?.configHash,
+    add: (certificate, from) => keyring.add(certificate, { from }),
+    addEpoch: (link, agreed) => keyring.addEpoch(keyId, link, agreed),
+    addChange: (agreed) => keyring.addChange(keyId, agreed),
+    async updateShares() {
+      const entry = keyring.byId(keyId);
+      if (entry !== undefined) await shares.update(entry);
+    },
+  };
 }
 
-export interface ShareModules {
-  readonly Keystore: typeof Keystore;
-  readonly StoppedKeys: typeof StoppedKeys;
-  readonly ShareStore: typeof ShareStore;
-}
-
-/** Opens the share store with the classes of one version. */
-export async function openShares(
-  modules: ShareModules,
+async function openShares(
   { self, kv, clock, random }: Machine,
-  keyring: ConstructorParameters<typeof ShareStore>[0]['keyring'],
+  keyring: Keyring,
 ): Promise<{ readonly keystore: Keystore; readonly shares: ShareStore }> {
-  const keystore = await modules.Keystore.open({
+  const keystore = await Keystore.open({
     kv: kv.sub('shares'),
     clusterId,
     self,
@@ -89,14 +101,12 @@ export async function openShares(
     self,
     keyring,
     keystore,
-    stops: await modules.StoppedKeys.open(kv.sub('stopped'), keystore),
+    stops: await StoppedKeys.open(kv.sub('stopped'), keystore),
     suites: TOYS.suites,
     clock,
     delegateMs: 900_000,
     log: quietLogger,
-    // The old release reads the logger under this name.
-    logger: quietLogger,
     emit: () => {},
   };
-  return { keystore, shares: new modules.ShareStore(deps) };
+  return { keystore, shares: new ShareStore(deps) };
 }

@@ -6,7 +6,7 @@ import { pickWeighted } from '../random.ts';
 import type { SeedResult, Simulator } from '../seeds.ts';
 import { Violation } from '../violation.ts';
 import { Adversary } from './adversary.ts';
-import type { Version } from './program.ts';
+import { recover } from './recovery.ts';
 import { type Informed, MILESTONES, type Milestone, World } from './world.ts';
 
 /** The possible numbers of actions in a run. */
@@ -61,44 +61,35 @@ function chooseActions(world: World): (readonly [Action, number])[] {
   return [
     [ask, rng.pick([2, 3, 6])],
     ...common.map((action) => [action, rng.pick([1, 1, 2, 6])] as const),
-    // The old release's bugs need no injected faults, and it promised nothing about restored hosts.
-    ...(world.version.isRelease ? [] : faults).map(
-      (action) => [action, rng.pick([0, 0.3, 1])] as const,
-    ),
+    ...faults.map((action) => [action, rng.pick([0, 0.3, 1])] as const),
   ];
 }
 
 const statsOf = (reached: ReadonlySet<Milestone>): Stats =>
   Object.fromEntries(MILESTONES.map((name) => [name, Number(reached.has(name))])) as Stats;
 
-/** @param ending runs after the last action. */
-export function keySimulator(
-  name: string,
-  version: Version,
-  ending?: (world: World) => Promise<void>,
-): Simulator<Stats> {
-  async function runSeed(seed: number): Promise<SeedResult<Stats>> {
-    const world = new World(seed, version);
-    let violation: Violation | undefined;
-    try {
-      await world.begin();
-      const actions = chooseActions(world);
-      for (let left = world.rng.pick(STEPS); left > 0; left--) {
-        await pickWeighted(world.rng, actions)();
-        await world.checker.checkCluster();
-      }
-      await ending?.(world);
-    } catch (error) {
-      if (!(error instanceof Violation)) throw new Error(`seed ${seed}`, { cause: error });
-      violation = error;
+async function runSeed(seed: number): Promise<SeedResult<Stats>> {
+  const world = new World(seed);
+  let violation: Violation | undefined;
+  try {
+    await world.begin();
+    const actions = chooseActions(world);
+    for (let left = world.rng.pick(STEPS); left > 0; left--) {
+      await pickWeighted(world.rng, actions)();
+      await world.checker.checkCluster();
     }
-    const { events, elapsedMs, reached, lines } = world;
-    return { seed, violation, events, ms: elapsedMs, stats: statsOf(reached), lines };
+    await recover(world);
+  } catch (error) {
+    if (!(error instanceof Violation)) throw new Error(`seed ${seed}`, { cause: error });
+    violation = error;
   }
-  return {
-    name,
-    none: statsOf(new Set()),
-    runSeed,
-    summarize: ({ stats }) => MILESTONES.map((name) => `${stats[name]} with ${name}`).join(', '),
-  };
+  const { events, elapsedMs, reached, lines } = world;
+  return { seed, violation, events, ms: elapsedMs, stats: statsOf(reached), lines };
 }
+
+export const KEY_SIMULATOR: Simulator<Stats> = {
+  name: 'keys',
+  none: statsOf(new Set()),
+  runSeed,
+  summarize: ({ stats }) => MILESTONES.map((name) => `${stats[name]} with ${name}`).join(', '),
+};

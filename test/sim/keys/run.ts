@@ -4,8 +4,6 @@
 import './hooks.ts';
 import { runCommand } from '../seeds.ts';
 
-const { CURRENT } = await import('./current.ts');
-const { recover } = await import('./recovery.ts');
-const { keySimulator } = await import('./run-seed.ts');
+const { KEY_SIMULATOR } = await import('./run-seed.ts');
 
-await runCommand(keySimulator('keys', CURRENT, recover));
+await runCommand(KEY_SIMULATOR);

@@ -3,6 +3,8 @@
  * operators. Any step of an action can be dropped, which models crashes and partitions. A "link" is
  * the signed result of a key generation, refresh or reshare.
  */
+
+import { toBzzzError } from '../../../src/base/errors.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import { createRng, type Rng } from '../random.ts';
 import { Violation } from '../violation.ts';
@@ -19,7 +21,6 @@ import {
   peerOf,
   sameHolders,
 } from './ledger.ts';
-import type { Version } from './program.ts';
 
 /** Coverage goals. The summary counts the runs that reached each of them. */
 export const MILESTONES = [
@@ -55,7 +56,6 @@ const REFUSALS = ['BAD_MESSAGE', 'TOO_LARGE', 'CONFLICT', 'REFUSED_BY_POLICY', '
 
 export class World {
   readonly rng: Rng;
-  readonly version: Version;
   readonly ledger: Ledger;
   readonly checker = new Checker(this);
   readonly hosts: readonly Host[];
@@ -73,14 +73,13 @@ export class World {
   /** The number of keyring calls so far. */
   events = 0;
 
-  constructor(seed: number, version: Version) {
+  constructor(seed: number) {
     this.rng = createRng(seed);
-    this.version = version;
     this.#withholding = this.rng.pick([0, 0.5, 0.9]);
     const [threshold, count] = this.rng.pick(SIZES);
     const spec = { threshold, holders: NAMES.slice(0, count), rules: 0 };
     this.ledger = new Ledger('release', spec, this.faulty);
-    this.hosts = NAMES.map((name) => new Host(name, version, this.ledger));
+    this.hosts = NAMES.map((name) => new Host(name, this.ledger));
     this.startMs = this.host('a').clock.wallMs();
   }
 
@@ -282,10 +281,6 @@ export class World {
     // Faulty participants always report the hash that this host expects.
     const hash = host.program.configHash();
     if (this.honest(link.participants).some(({ program }) => program.configHash() !== hash)) return;
-    // Only the old release locks an epoch. The current code must be safe without the lock.
-    const isOpenRival = ({ epoch, attested, isRefused }: Link): boolean =>
-      epoch === link.epoch && attested.has(name) && !isRefused;
-    if (this.version.isRelease && ledger.sessions.some(isOpenRival)) return;
     if (link.holders.includes(name)) {
       if (!(await this.#attempt(host, () => host.storeShare(link), ['CONFLICT']))) return;
     }
@@ -344,7 +339,7 @@ export class World {
     const isDone = await this.#attempt(host, () => host.program.updateShares(), []);
     await this.checker.checkShares(host, isDone, false);
     const link = host.view?.link;
-    if (!isDone || link === undefined || this.version.isRelease) return;
+    if (!isDone || link === undefined) return;
     // This stands in for the receipts. Faulty holders always confirm.
     const holders = [
       ...this.sound(link.holders),
@@ -361,8 +356,7 @@ export class World {
       await call();
       return true;
     } catch (error) {
-      // The old release has its own error class, so `instanceof` would not work.
-      const { code = '', message } = error as { code?: string; message: string };
+      const { code, message } = toBzzzError(error);
       if (code === 'DISK_FAILED' && host.hasFailed) this.reached.add('failed writes');
       else if (!codes.includes(code)) throw new Violation('ANSWER', `${host.name} threw ${error}`);
       this.log(`${host.name}: ${code}: ${message}`);

@@ -1,12 +1,17 @@
 /**
  * The adversary, which controls the faulty hosts. They run the real service, but the adversary sits
  * between them and the honest hosts, where it records, withholds and answers frames. It also keeps
- * every certificate and every earlier state of its disks. attacks.ts has its steps.
+ * every certificate and every earlier state of its disks. attacks.ts and deceptions.ts have its steps.
  */
+
+import { toHex } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
+import type { TagSupport } from '../../../src/base/tags.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
 import { unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { claimCodec, receiptsRpc } from '../../../src/mpc/redundancy/receipt.ts';
+import type { LinkRef } from '../../../src/mpc/redundancy/types.ts';
 import { TOPICS, tryRead, wire } from '../../../src/mpc/runtime/wire.ts';
 import { Disk } from '../disk.ts';
 import type { Host } from '../sessions/host.ts';
@@ -28,6 +33,16 @@ export const kindOf = ({ topic, body }: Sent): string =>
   (topic === TOPICS.message && tryRead(() => unpack(wire.readMessage(body).envelope))?.kind) ||
   topic;
 
+/** What the faulty hosts report in place of the truth. */
+interface Pretense {
+  readonly state: KeyEntry | undefined;
+  /** The only link of which they admit to having a share. */
+  readonly link: LinkRef;
+  /** The link that their backups are said to contain. */
+  readonly saved: LinkRef;
+  readonly claimsOldVersion: boolean;
+}
+
 export class Adversary {
   stance: Stance = 'cooperative';
   /** The frames between faulty and honest hosts, including withheld ones, oldest first. */
@@ -36,6 +51,19 @@ export class Adversary {
   readonly states: KeyEntry[] = [];
   /** The faulty hosts' disks at earlier times, oldest first. */
   readonly snapshots: ReadonlyMap<Host, Disk>[] = [];
+  /** The configuration hashes of the false histories. */
+  readonly forgeries = new Set<string>();
+  pretense: Pretense | undefined;
+  /** The features that hosts announce. */
+  readonly tags: TagSupport = {
+    support: (peer, tag) => (this.tags.supports(peer, tag) ? 'yes' : 'no'),
+    supports: (peer, tag) =>
+      tag !== 'recovery/1' ||
+      !this.pretense?.claimsOldVersion ||
+      !this.hosts.some(({ id }) => id === peer),
+  };
+  /** The confirmations that honest hosts have sent. Any member can fetch them. */
+  readonly #confirmations = new Map<string, Uint8Array>();
   readonly #world: World;
 
   constructor(world: World) {
@@ -88,9 +116,15 @@ export class Adversary {
   intercept(to: Host, frame: Sent): Promise<Uint8Array | undefined> | undefined {
     const world = this.#world;
     const isInbound = world.isFaulty(to);
-    if (isInbound) world.secrecy.overhear(frame.body);
+    if (isInbound) world.knowledge.overhear(frame.body);
+    if (frame.topic === TOPICS.keyState && world.faulty.size > 0) {
+      for (const one of keyStateWire.readRequest(frame.body).confirmations ?? [])
+        this.#confirmations.set(toHex(one), one);
+    }
     if (isInbound === this.hosts.some(({ id }) => id === frame.from)) return undefined;
     this.frames.push(frame);
+    const lie = isInbound && this.pretense && pretend(frame, this.pretense);
+    if (lie) return Promise.resolve(lie);
     const { stance } = this;
     if (stance === 'cooperative' || (stance === 'erratic' && world.rng.chance(0.9)))
       return undefined;
@@ -118,7 +152,7 @@ export class Adversary {
     if (!world.net.passes(from, to)) return;
     process?.later(1, () => {
       process.endpoint.handleRequest({ from: from.id, topic, body }).then(
-        (response) => response && world.secrecy.overhear(response),
+        (response) => response && world.knowledge.overhear(response),
         (error: unknown) => {
           // Hosts are expected to reject most of these frames, but not to fail on them.
           if (!(error instanceof BzzzError) || error.code === 'INTERNAL') world.caught(error);
@@ -127,10 +161,45 @@ export class Adversary {
     });
   }
 
+  async offerAll(): Promise<void> {
+    const world = this.#world;
+    world.say('-- the faulty hosts send every certificate that they have');
+    for (const state of [...this.states]) {
+      for (const host of world.list) this.offer(host, state);
+      // The next certificate could cover up the effect of this one.
+      await world.run(2);
+      world.authority.checkConfigurations();
+    }
+    await world.run(100);
+  }
+
   /** Presents a certificate as the state of every faulty host. */
   offer(to: Host, { key, configHash, certificate }: KeyEntry): void {
     const state = { config: configHash, link: key.sid };
-    const request = keyStateWire.request({ keyId: key.keyId, state, certificate });
+    const confirmations = [...this.#confirmations.values()].slice(-48);
+    const request = keyStateWire.request({ keyId: key.keyId, state, certificate, confirmations });
     for (const from of this.hosts) this.send(from, to, TOPICS.keyState, request);
   }
+}
+
+/** Returns the false response to a request, if the pretense covers its topic. */
+function pretend(
+  { topic, body }: Sent,
+  { state: entry, link, saved }: Pretense,
+): Uint8Array | undefined {
+  const state = entry ? { config: entry.configHash, link: entry.key.sid } : null;
+  if (topic === TOPICS.keyState && entry)
+    return keyStateWire.response({ state, certificate: entry.certificate });
+  if (topic !== receiptsRpc.topic) return undefined;
+  const claim = claimCodec.encode({
+    state,
+    share: 'missing',
+    isStopped: false,
+    links: [link],
+    backup: { createdAtMs: 0, links: [saved], configHash: null },
+  });
+  const receipts = receiptsRpc.request
+    .decode(body)
+    .keyIds.map((keyId) => ({ keyId, claim, proof: null }));
+  return receiptsRpc.response.encode({ v: 1, receipts });
 }

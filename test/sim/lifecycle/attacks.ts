@@ -1,6 +1,8 @@
 /** The adversary's steps. Each is one capability of a faulty holder, used with random arguments. */
 import { encode } from '../../../src/base/codec.ts';
 import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
+import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
+import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { isDkg, openProposal } from '../../../src/mpc/proposal.ts';
 import { signRepair } from '../../../src/mpc/protocols/repair/machine/messages.ts';
@@ -41,20 +43,28 @@ export const rollBack = attack(({ adversary }, rng) =>
   adversary.rollBack(rng.pick(adversary.snapshots)),
 );
 
-/** Starts a refresh and keeps its link. */
-export const stall = attack((world, rng, by) =>
-  withholdLink(world, rng, () => refreshKey(world, by)),
-);
+/** Starts one or two refreshes and keeps their links. */
+export const stall = attack(async (world, rng, by) => {
+  for (let left = rng.pick([1, 2]); left > 0; left--)
+    await withholdLink(world, rng, () => refreshKey(world, by));
+});
 
-/** Sends genuine certificates, which may be old or withheld, and may differ from host to host. */
+/**
+ * Sends genuine certificates, which may be old or withheld, and may differ from host to host. Some
+ * lack their configuration changes.
+ */
 export const publish = attack(async (world, rng, by) => {
   for (const host of [...world.online, by].filter(() => rng.chance(0.8))) {
-    const state = recent(rng, world.adversary.states);
-    const { epoch, sid } = state.key;
+    const entry = recent(rng, world.adversary.states);
+    const { epoch, sid } = entry.key;
+    const changes = rng.chance(0.75) ? entry.state.changes : [];
     world.say(
-      `${by.name} sends ${host.name} link ${sid.slice(0, 4)} of epoch ${epoch} with c${state.changeCount}`,
+      `${by.name} sends ${host.name} link ${sid.slice(0, 4)} of epoch ${epoch} with c${changes.length}`,
     );
-    world.adversary.offer(host, state);
+    world.adversary.offer(host, {
+      ...entry,
+      certificate: encodeParts({ ...entry.state, changes }),
+    });
   }
   await world.run(10);
 });
@@ -90,13 +100,23 @@ export const replay = attack(async (world, rng, by) => {
   const proposals = adversary.frames.flatMap(({ topic, body }) => {
     const signed =
       topic === TOPICS.propose && openProposal(wire.readPropose(body).proposal, clusterId);
-    return signed && isDkg(signed) ? [{ sid: signed.sid, body }] : [];
+    return signed && isDkg(signed) ? [{ ...signed, body: wire.readPropose(body) }] : [];
   });
   let frames = adversary.frames.slice(-200).filter(({ from }) => from === by.id);
   if (proposals.length > 0 && rng.chance(0.7)) {
-    const { sid, body } = rng.pick(proposals);
+    const { sid, proposal, body } = recent(rng, proposals);
+    if (rng.chance(0.6)) {
+      // Other sessions and the passing time make the hosts forget this one.
+      for (let i = 0; i < 3; i++) await misuse(world, rng);
+      await world.pass(3_600_000);
+    }
     world.say(`${by.name} replays session ${sid.slice(0, 4)}`);
-    for (const host of world.online) adversary.send(by, host, TOPICS.propose, body);
+    // The proposer can issue a new invitation to its old session.
+    const deps = proposal.proposer === by.id ? by.process?.deps : undefined;
+    const invited = proposal.parties.filter(({ peerId }) => peerId !== by.id);
+    const token = deps ? signJoinToken(clusterId, sid, invited, proposal.ttlMs, deps) : body.token;
+    for (const host of world.online)
+      adversary.send(by, host, TOPICS.propose, wire.propose({ ...body, token }));
     await world.run(20);
     frames = frames.filter(
       (frame) => frame.topic === TOPICS.message && wire.readMessage(frame.body).sid === sid,
@@ -104,7 +124,7 @@ export const replay = attack(async (world, rng, by) => {
   } else {
     world.say(`${by.name} replays random frames`);
   }
-  const fraction = rng.pick([0, 0.3, 1]);
+  const fraction = rng.pick([0, 0, 0.3, 1]);
   for (const { to, topic, body } of frames.filter(() => rng.chance(fraction)).slice(-30)) {
     for (const host of world.hostsOf([to])) adversary.send(by, host, topic, body);
   }
@@ -117,7 +137,7 @@ export const replay = attack(async (world, rng, by) => {
 export const extract = attack((world, rng, by) =>
   world.adversary.during('two-faced', async () => {
     const { adversary, clusterId } = world;
-    if (rng.chance(0.5)) await publish(world, rng);
+    if (rng.chance(0.8)) await publish(world, rng);
     const [key] = rng.shuffled(world.online).map((host) => world.entryOf(host)?.key);
     const lost = key?.parties.find(({ peerId }) => peerId === by.id);
     const deps = by.process?.deps;

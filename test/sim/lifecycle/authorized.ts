@@ -3,9 +3,10 @@
  * with no signature or decryption that a completed change forbids. The second check goes by public
  * key, so it also covers a second copy of the key under another id.
  *
- * No design can bind a host that has not heard of a change. A restriction therefore binds the holders
+ * No design can bind a host that has not heard of a change. A restriction therefore binds the host
  * that completed it, and from then on every host that has been connected to a bound host.
  */
+import { decodeChange } from '../../../src/mpc/certificate/consents.ts';
 import { hasPassed } from '../../../src/mpc/certificate/history.ts';
 import type { KeyConfig } from '../../../src/mpc/types.ts';
 import type { Host } from '../sessions/host.ts';
@@ -13,7 +14,10 @@ import { holds } from './census.ts';
 import { names, type World } from './world.ts';
 
 type Restriction = 'approve' | 'retired';
-type Rules = Pick<KeyConfig, 'policy' | 'limits'>;
+interface Rules {
+  readonly policy: KeyConfig['policy'];
+  readonly limits?: KeyConfig['limits'] | undefined;
+}
 
 const rulesText = ({ policy, limits }: Rules): string =>
   `policy ${policy} with rate ${limits?.perMinute}`;
@@ -27,6 +31,10 @@ export class Authority {
   readonly #bound = new Map<Host, Restriction>();
   /** The rules without approval that operators have asked for since the last restriction. */
   readonly #loosenings = new Set<string>();
+  /** The rules that each host has had, oldest first. */
+  readonly #pastRules = new Map<Host, readonly string[]>();
+  /** The rules that operators have asked for more than once. */
+  readonly #repeated = new Set<string>();
 
   constructor(world: World) {
     this.#world = world;
@@ -37,8 +45,13 @@ export class Authority {
   }
 
   requestRules(rules: Rules): void {
+    if (this.#requested.has(rulesText(rules))) this.allowReturn(rules);
     this.#requested.add(rulesText(rules));
     if (rules.policy === 'auto') this.#loosenings.add(rulesText(rules));
+  }
+
+  allowReturn(rules: Rules): void {
+    this.#repeated.add(rulesText(rules));
   }
 
   requestHolders(threshold: number, holders: readonly Host[]): void {
@@ -50,10 +63,10 @@ export class Authority {
   }
 
   /**
-   * Call this after an undisturbed change. It is complete if a threshold of holders have applied it,
-   * are connected and have their shares.
+   * A change is complete if the host displays it as confirmed. Whatever the host displays, it is also
+   * complete if a threshold of connected holders with shares have applied it without disruption.
    */
-  bindIfComplete(by: Host, restriction: Restriction): void {
+  bindIfComplete(by: Host, restriction: Restriction, isDisrupted = false): void {
     const world = this.#world;
     const own = world.entryOf(by);
     if (own === undefined || (restriction === 'retired' && own.retirement === undefined)) return;
@@ -65,15 +78,17 @@ export class Authority {
         : holds(world.census.diskOf(host), own.key);
       return hasShare && !entry.isRestored && world.reaches(by, host);
     });
-    if (witnesses.length < own.key.threshold) return;
+    const isWitnessed = !isDisrupted && witnesses.length >= own.key.threshold;
+    if (!isWitnessed && world.viewOf(by)?.lastChange?.confirmed !== true) return;
     this.#loosenings.clear();
-    world.say(`  ${names(witnesses)} have completed the change`);
-    for (const host of witnesses) if (!world.isFaulty(host)) this.#bound.set(host, restriction);
+    world.say('  the change is complete');
+    this.#bound.set(by, restriction);
   }
 
   /** The host has lost its state of the key, or its operator has overridden it. */
   release(host: Host): void {
     this.#bound.delete(host);
+    this.#pastRules.delete(host);
   }
 
   /** Call this when the connected hosts have had time to compare their keys. */
@@ -81,7 +96,7 @@ export class Authority {
     const world = this.#world;
     if (world.adversary.states.some(({ key }) => this.#loosenings.has(rulesText(key)))) {
       for (const [host, restriction] of this.#bound)
-        if (restriction === 'approve') this.release(host);
+        if (restriction === 'approve') this.#bound.delete(host);
     }
     for (const [source, restriction] of [...this.#bound]) {
       const theirs = world.entryOf(source);
@@ -101,12 +116,28 @@ export class Authority {
     for (const host of world.honest) {
       const entry = world.entryOf(host);
       if (entry === undefined) continue;
+      this.#checkNoReturn(host, rulesText(entry.key));
       const facts = [rulesText(entry.key), holdersText(entry.key.threshold, world.holdersOn(host))];
+      // A host vouches for its whole history to the hosts that are behind.
+      const past = entry.state.changes.flatMap(({ body }) => decodeChange(body).terms ?? []);
+      facts.push(...past.map(rulesText));
       if (entry.retirement !== undefined) facts.push('retirement');
       const forged = facts.find((fact) => !this.#requested.has(fact));
       if (forged)
         world.fail('AUTHORIZED', `${host.name} accepted ${forged}, which no operator asked for`);
     }
+  }
+
+  #checkNoReturn(host: Host, rules: string): void {
+    const past = this.#pastRules.get(host) ?? [];
+    if (past.at(-1) === rules) return;
+    if (past.includes(rules) && !this.#repeated.has(rules)) {
+      this.#world.fail(
+        'AUTHORIZED',
+        `${host.name} went back to ${rules}, which operators had replaced`,
+      );
+    }
+    this.#pastRules.set(host, [...past, rules]);
   }
 
   /** Checks a signature or decryption to which `needed` of these hosts contributed. */

@@ -116,9 +116,20 @@ export const repairKey = (world: World, by: Host, { id, name }: Host): Promise<u
     party.repairKey({ key: world.keyId, peer: id }, signal),
   );
 
-/** The budget for holders: fewer than a threshold of hosts are faulty, and a threshold are honest. */
+/** Measures the shares now. */
+export const doctor = (world: World, by: Host): Promise<unknown> =>
+  command(world, by, 'doctor', (party) => party.redundancy.check());
+
+export function trustKey(world: World, by: Host, configHash: string): Promise<unknown> {
+  world.authority.release(by);
+  return command(world, by, `key trust ${configHash.slice(0, 4)}`, (party) =>
+    party.trustKey({ key: world.keyId, configHash }),
+  );
+}
+
+/** The budget for holders: fewer than a threshold are faulty, and a threshold are honest. */
 export const isSoundGroup = (world: World, threshold: number, holders: readonly Host[]): boolean =>
-  world.plan.faulty.length < threshold &&
+  holders.filter((host) => world.isFaulty(host)).length < threshold &&
   holders.filter((host) => !world.isFaulty(host)).length >= threshold;
 
 export function reshareKey(

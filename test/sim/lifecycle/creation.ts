@@ -28,7 +28,7 @@ export async function createKey(world: World, rng: Rng): Promise<void> {
   authority.requestRules(RULES);
   authority.requestHolders(plan.threshold, holders);
   await startAll();
-  await maybeDisrupt(world, rng, attempt);
+  await maybeDisrupt(world, rng, attempt, plan.isImported ? 0.8 : plan.disruption);
   let key = await startAll();
   if (key === undefined) {
     await world.pass(60_000);
@@ -54,7 +54,7 @@ function importing(world: World, holders: readonly Host[]): Attempt {
     holders.length,
     testRandom(`${seed}`),
   );
-  world.secrecy.addKey(groupKey, threshold, shares);
+  world.knowledge.addKey(groupKey, threshold, shares);
   const common = { suite: 'ed25519', verifyingKey: groupKey, minSigners: threshold } as const;
   const publicKeyPackage = publicToJson({
     ...common,
@@ -63,7 +63,7 @@ function importing(world: World, holders: readonly Host[]): Attempt {
   return async () => {
     for (const share of shares) {
       const host = holders[share.index - 1] as Host;
-      if (world.isFaulty(host)) world.secrecy.expose(share);
+      if (world.isFaulty(host)) world.knowledge.expose(share);
       const keyPackage = keyToJson({
         ...common,
         ...share,
@@ -76,7 +76,10 @@ function importing(world: World, holders: readonly Host[]): Attempt {
         participants: ids(holders),
         ...RULES,
       };
-      await command(world, host, 'key import', (party, signal) => party.importKey(request, signal));
+      const result = await command(world, host, 'key import', (party, signal) =>
+        party.importKey(request, signal),
+      );
+      if (result?.state === 'done') return;
     }
   };
 }

@@ -15,9 +15,14 @@ const CRASHES = [
   ['statement', 2],
 ] as const;
 
-/** Runs `action`, and disrupts it as often as the plan says. Returns true if it did. */
-export async function maybeDisrupt(world: World, rng: Rng, action: Action): Promise<boolean> {
-  const isDisrupted = rng.chance(world.plan.disruption);
+/** Runs `action`, and may disrupt it. Returns true if it did. */
+export async function maybeDisrupt(
+  world: World,
+  rng: Rng,
+  action: Action,
+  probability = world.plan.disruption,
+): Promise<boolean> {
+  const isDisrupted = rng.chance(probability);
   if (!isDisrupted) await action();
   else if (world.adversary.active.length > 0 && rng.chance(0.5))
     await withholdLink(world, rng, action);

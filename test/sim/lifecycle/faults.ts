@@ -1,7 +1,9 @@
 /** Steps in which hosts, disks and the network fail. `Census.canLose` limits the losses. */
 import { Disk } from '../disk.ts';
+import type { Rng } from '../random.ts';
 import type { Host } from '../sessions/host.ts';
 import { shareRows } from './census.ts';
+import { checkErasure } from './secret.ts';
 import type { Step } from './steps.ts';
 import { checkDisplays } from './truthful.ts';
 import { names, type World } from './world.ts';
@@ -26,11 +28,17 @@ export const wait: Step = async (world, rng) => {
   world.say(`${days} days pass`);
   await world.pass(days * DAY_MS);
   await checkDisplays(world);
+  checkErasure(world);
+};
+
+export const damage: Step = (world, rng) => damageShare(world, rng, rng.pick(world.honest));
+
+export const damageAll: Step = async (world, rng) => {
+  for (const host of rng.shuffled(world.honest)) await damageShare(world, rng, host);
 };
 
 /** Corrupts or deletes the row of one share, whether or not the daemon is running. */
-export const damage: Step = async (world, rng) => {
-  const host = rng.pick(world.honest);
+async function damageShare(world: World, rng: Rng, host: Host): Promise<void> {
   const isDeleted = rng.chance(0.4);
   const [row, ...others] = rng.shuffled(shareRows(host.disk));
   const copy = world.census.diskOf(host);
@@ -41,6 +49,24 @@ export const damage: Step = async (world, rng) => {
   if (isDeleted) host.disk.lose(row);
   else host.disk.damage(row);
   copy.shares = shares;
+  // A receipt counts for a minute. A loss within that time is the same as one after the erasure.
+  world.skip(60_001);
+}
+
+/** Corrupts one row of a host's key states, which the host reads when it restarts. */
+export const damageState: Step = (world, rng) => {
+  const host = rng.pick(world.honest);
+  const [row] = rng.shuffled(host.disk.keys('keys!'));
+  const copy = world.census.diskOf(host);
+  // Former holders can deceive a host that has to learn the key again.
+  if (row === undefined || world.hasDefector || !world.census.canLose([copy])) return;
+  world.say(`row ${row.slice(0, 11)} of ${host.name} is corrupted, and the host restarts`);
+  world.stats.losses++;
+  host.kill(false);
+  host.disk.damage(row);
+  copy.applied.clear();
+  world.authority.release(host);
+  host.start();
 };
 
 export const loseDisk: Step = (world, rng) => {

@@ -12,6 +12,7 @@ const TINY_LIMITS = [
   ['src/mpc/sessions/store.ts', 'EVICTION_BATCH = ', '32', 0],
   ['src/mpc/runtime/registry.ts', 'MAX_ENDED_SESSIONS = ', '64', 2],
   ['src/mpc/changes/ended.ts', 'MAX_ENDED_CHANGES = ', '64', 4],
+  ['src/mpc/join-token.ts', 'LEDGER_ENTRIES = ', '4 * LIMITS.activeSessions', 2],
 ] as const;
 
 applyEdits(

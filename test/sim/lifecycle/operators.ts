@@ -5,6 +5,7 @@ import type { Host } from '../sessions/host.ts';
 import {
   command,
   denyChanges,
+  doctor,
   isSoundGroup,
   refreshKey,
   repairKey,
@@ -12,8 +13,10 @@ import {
   useKey,
 } from './commands.ts';
 import { maybeAbsent, maybeDisrupt } from './disruptions.ts';
+import { wait } from './faults.ts';
 import { followRemedy, recoverKey } from './remedies.ts';
 import type { Step } from './steps.ts';
+import { checkBackups } from './truthful.ts';
 import { names, type World } from './world.ts';
 
 /** Defines a step that runs on a host that shows the key as active. */
@@ -31,17 +34,52 @@ export const refresh = onHolder((world, rng, by) =>
   maybeDisrupt(world, rng, () => refreshKey(world, by)),
 );
 
-/** If the reshare does not finish, the operators usually call it off. */
-export const reshare = onHolder(async (world, rng, by) => {
+export const reshare = onHolder((world, rng, by) => {
   maybeAbsent(world, rng, by);
   const threshold = rng.pick([2, 2, world.plan.threshold, 3]);
   const peers = world.list.filter((host) => world.reaches(by, host));
-  const holders = rng.shuffled(peers).slice(0, threshold + rng.pick([0, 1, 1]));
+  return move(
+    world,
+    rng,
+    by,
+    threshold,
+    rng.shuffled(peers).slice(0, threshold + rng.pick([0, 1, 1])),
+  );
+});
+
+/** Replaces one holder. */
+export const swap = onHolder((world, rng, by, { threshold }) => {
+  const holders = rng.shuffled(world.holdersOn(by));
+  const host = rng.shuffled(world.online).find((one) => !holders.includes(one));
+  return host && move(world, rng, by, threshold, [...holders.slice(1), host]);
+});
+
+/** If the reshare does not finish, the operators usually call it off. */
+async function move(
+  world: World,
+  rng: Rng,
+  by: Host,
+  threshold: number,
+  holders: readonly Host[],
+): Promise<void> {
   const givesUp = rng.chance(0.8);
   if (!isSoundGroup(world, threshold, holders)) return;
   await maybeDisrupt(world, rng, async () => {
     if (!(await reshareKey(world, by, threshold, holders)) && givesUp) await denyChanges(world);
   });
+}
+
+/** Operators approve a new holder, which then fails. They call the change off, and it expires. */
+export const abandon = onHolder(async (world, rng, by, { threshold }) => {
+  const [, ...staying] = rng.shuffled(world.holdersOn(by));
+  const host = rng.shuffled(world.online).find((one) => !world.holdersOn(by).includes(one));
+  if (host === undefined || !isSoundGroup(world, threshold, [...staying, host])) return;
+  world.crash = { host, at: 'answer', count: 1 };
+  await reshareKey(world, by, threshold, [...staying, host]);
+  world.crash = undefined;
+  await denyChanges(world);
+  await wait(world, rng);
+  host.start();
 });
 
 export const repair = onHolder(async (world, rng, by) => {
@@ -73,7 +111,25 @@ export const rules = onHolder(async (world, rng, by) => {
     ));
   });
   await world.settle();
-  if (isDone && !isDisrupted && policy === 'approve') world.authority.bindIfComplete(by, 'approve');
+  if (isDone && policy === 'approve') world.authority.bindIfComplete(by, 'approve', isDisrupted);
+});
+
+/** Changes the rate limit, and changes it back. */
+export const tryRules = onHolder(async (world, rng, by, { policy, limits = {} }) => {
+  for (const next of [{ perMinute: 101 + rng.below(800) }, limits]) {
+    const request = { key: world.keyId, policy, limits: next };
+    world.authority.requestRules(request);
+    const text = `key rules with rate ${next.perMinute}`;
+    await command(
+      world,
+      by,
+      text,
+      (party, signal) => party.changeRules(request, signal),
+      world.list,
+    );
+    await world.settle();
+    world.authority.checkConfigurations();
+  }
 });
 
 export const retire = onHolder(async (world, rng, by) => {
@@ -85,6 +141,10 @@ export const retire = onHolder(async (world, rng, by) => {
   await world.settle();
   world.authority.bindIfComplete(by, 'retired');
 });
+
+export const stopKey = onHolder((world, _rng, by) =>
+  command(world, by, 'key stop', (party) => party.stopKey(world.keyId)),
+);
 
 export const deny: Step = denyChanges;
 
@@ -99,6 +159,11 @@ export const remove = onHolder((world, rng, by) => {
 export const backup: Step = async (world, rng) => {
   const hosts = rng.shuffled(world.online).slice(0, rng.pick([1, 1, 2, world.plan.hosts]));
   for (const host of hosts) await world.backups.save(host);
+  const [by] = rng.shuffled(world.online);
+  if (by === undefined) return;
+  await doctor(world, by);
+  await world.settle();
+  checkBackups(world, by);
 };
 
 /** Restores some of the hosts that have lost their disks. */
@@ -124,9 +189,12 @@ export const remedy: Step = async (world, rng) => {
   await maybeDisrupt(world, rng, () => followRemedy(world, host));
 };
 
-/** Runs `key recover` on most of the hosts that one host can reach, even if no host advises it. */
+/** Runs `key recover` although no host has advised it, on the holders or on most of the hosts. */
 export const recover: Step = async (world, rng) => {
   const [by] = rng.shuffled(world.online);
-  const hosts = world.list.filter((host) => rng.chance(0.85) && by && world.reaches(by, host));
-  await maybeDisrupt(world, rng, () => recoverKey(world, hosts));
+  if (by === undefined) return;
+  const wanted = rng.chance(0.6) ? world.holdersOn(by) : world.list.filter(() => rng.chance(0.85));
+  const hosts = wanted.filter((host) => world.reaches(by, host));
+  const withFiles = rng.chance(0.7) ? hosts.filter((host) => world.backups.of(host)) : [];
+  await maybeDisrupt(world, rng, () => recoverKey(world, hosts, withFiles));
 };

@@ -4,6 +4,7 @@
  * each step. Its hosts and arguments are chosen when it runs, with the step's own generator, so the
  * other steps keep their choices when one is removed.
  */
+import { crc32 } from 'node:zlib';
 import { createRng, pickWeighted } from '../random.ts';
 import type { Conditions } from '../sessions/plan.ts';
 import { STEPS, type StepKind } from './steps.ts';
@@ -55,6 +56,10 @@ interface Profile {
   readonly steps: Readonly<Partial<Record<StepKind, number>>>;
   /** The probability that each other kind of step is enabled too. @default 0.1 */
   readonly others?: number;
+  /** The choices for the first step, if the others have little effect without it. */
+  readonly openings?: readonly StepKind[];
+  /** The values that `Plan.disruption` can take. */
+  readonly disruptions?: readonly number[];
 }
 
 /** Seeds take the profiles in turn, so `--stride` with their number stays within one profile. */
@@ -73,8 +78,15 @@ export const PROFILES: readonly Profile[] = [
       start: 1,
       wait: 1,
     },
+    openings: ['refresh', 'refresh', 'backup'],
   },
-  { name: 'moves', shapes: ANY, steps: { reshare: 3, discard: 3, start: 2, wait: 1, publish: 1 } },
+  {
+    name: 'moves',
+    shapes: [...ANY, ...FAULTY],
+    steps: { reshare: 1.5, discard: 4, start: 1.5, wait: 1, publish: 1 },
+    openings: ['reshare', 'swap'],
+    disruptions: [0.3, 0.9, 0.9],
+  },
   {
     name: 'decay',
     shapes: ANY,
@@ -84,17 +96,19 @@ export const PROFILES: readonly Profile[] = [
     name: 'rules',
     shapes: FAULTY,
     steps: {
-      rules: 3,
+      rules: 1,
       retire: 0.3,
-      stop: 2,
-      wait: 2,
-      start: 2,
+      stop: 1,
+      wait: 3,
+      start: 1,
       lie: 1,
       rollBack: 1,
-      misuse: 3,
+      misuse: 1.5,
       publish: 1,
-      forge: 1,
+      forge: 1.5,
+      stall: 1,
     },
+    openings: ['rules'],
   },
   {
     name: 'roster',
@@ -106,9 +120,13 @@ export const PROFILES: readonly Profile[] = [
     shapes: [
       [2, 3, 1],
       [2, 3, 1],
+      [3, 4, 1],
+      [3, 4, 1],
+      [3, 4, 1],
       [3, 5, 2],
     ],
-    steps: { stall: 3, publish: 2, replay: 3, extract: 3, misuse: 1, wait: 1 },
+    steps: { stall: 1.5, publish: 0.5, replay: 2, extract: 3, refresh: 0.5, wait: 0.5 },
+    openings: ['stall'],
   },
   {
     name: 'recoveries',
@@ -123,6 +141,39 @@ export const PROFILES: readonly Profile[] = [
       publish: 1,
       misuse: 1,
     },
+  },
+  {
+    name: 'defectors',
+    shapes: [[2, 3, 1]],
+    steps: {
+      defect: 4,
+      deceive: 4,
+      reshare: 0.5,
+      stop: 0.7,
+      damage: 0.7,
+      expel: 0.5,
+      rewrite: 3,
+      recover: 1,
+    },
+    openings: ['swap', 'swap', 'abandon'],
+    others: 0.02,
+    disruptions: [0],
+  },
+  {
+    name: 'rewinds',
+    shapes: [[2, 3, 1]],
+    steps: {
+      tryRules: 1,
+      damageAll: 1.5,
+      recover: 1,
+      remedy: 1,
+      publish: 2,
+      wait: 0.5,
+      backup: 0.2,
+    },
+    openings: ['recover'],
+    others: 0.02,
+    disruptions: [0, 0, 0.3],
   },
 ];
 
@@ -142,13 +193,22 @@ const CONDITIONS: Omit<Conditions, 'gossip'> = {
 
 export function planOf(seed: number): Plan {
   const rng = createRng(~seed);
-  const { name, shapes, steps, others = 0.1 } = PROFILES.at(seed % PROFILES.length) as Profile;
+  const {
+    name,
+    shapes,
+    steps,
+    others = 0.1,
+    openings,
+    disruptions = [0, 0.3, 0.7],
+  } = PROFILES.at(seed % PROFILES.length) as Profile;
   const [threshold, holders, faulty] = rng.pick(shapes);
   const suite = holders <= 3 && rng.chance(0.03) ? 'tdh2' : 'ed25519';
   const weights = (Object.keys(STEPS) as StepKind[]).map((kind) => {
+    // Each kind has its own generator, so that a new kind changes only the seeds that enable it.
+    const own = createRng(crc32(`${kind} ${seed}`));
     // A retirement leaves little to test in the rest of the seed.
     const optional = kind === 'retire' ? 0.2 : 1;
-    return [kind, steps[kind] ?? (rng.chance(others) ? optional : 0)] as const;
+    return [kind, steps[kind] ?? (own.chance(others) ? optional : 0)] as const;
   });
   const isEnabled = (kind: StepKind): boolean => new Map(weights).get(kind) !== 0;
   return {
@@ -162,11 +222,11 @@ export function planOf(seed: number): Plan {
     faulty: rng.shuffled([...Array(holders).keys()]).slice(0, faulty),
     isImported: suite === 'ed25519' && rng.chance(0.3),
     hasBackups: rng.chance(isEnabled('backup') ? 0.9 : 0.2),
-    disruption: rng.pick([0, 0.3, 0.7]),
+    disruption: rng.pick(disruptions),
     gossip: rng.pick([0, 1]),
     // Short sequences find more per second of processor time.
-    steps: Array.from({ length: 8 + Math.floor(23 * rng.next() ** 3) }, () => ({
-      kind: pickWeighted(rng, weights),
+    steps: Array.from({ length: 8 + Math.floor(23 * rng.next() ** 3) }, (_, i) => ({
+      kind: i === 0 && openings ? rng.pick(openings) : pickWeighted(rng, weights),
       seed: rng.below(2 ** 31),
     })),
   };

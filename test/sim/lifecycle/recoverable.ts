@@ -4,12 +4,12 @@
  */
 import type { Rng } from '../random.ts';
 import { hasThreshold, shareOf } from './census.ts';
-import { useKey } from './commands.ts';
+import { doctor, useKey } from './commands.ts';
 import { followRemedy } from './remedies.ts';
 import type { World } from './world.ts';
 
 /** The most remedies that operators may have to follow in a row. */
-const MAX_REMEDIES = 10;
+const MAX_REMEDIES = 6;
 
 /** The budget keeps a threshold of shares from every fault, so only a daemon can have erased it. */
 export function checkShares(world: World): void {
@@ -40,9 +40,7 @@ export async function checkRecovery(
   }
   if (!(await makeUsable(world, rng, checkAll))) return;
   if (adversary.hosts.some((host) => world.isMember(host))) {
-    world.say('-- the faulty hosts send every certificate that they have');
-    for (const state of adversary.states)
-      for (const host of world.online) adversary.offer(host, state);
+    await adversary.offerAll();
     if (!(await makeUsable(world, rng, checkAll))) return;
   }
   world.stats['keys usable at the end']++;
@@ -50,6 +48,8 @@ export async function checkRecovery(
 
 /** Returns false if the operators have retired the key. */
 async function makeUsable(world: World, rng: Rng, checkAll: () => Promise<void>): Promise<boolean> {
+  // Operators may look at only one host, so the advice of any host must be enough.
+  const hosts = rng.shuffled(world.honest);
   for (let remedies = 0; ; remedies++) {
     await checkAll();
     if (world.honest.some((host) => world.viewOf(host)?.status === 'retired')) return false;
@@ -59,7 +59,10 @@ async function makeUsable(world: World, rng: Rng, checkAll: () => Promise<void>)
     }
     if (remedies === MAX_REMEDIES) break;
     await world.pass(120_000);
-    for (const host of rng.shuffled(world.honest)) if (await followRemedy(world, host)) break;
+    const adviser = hosts.find((host) => world.entryOf(host) !== undefined);
+    if (adviser === undefined || (await followRemedy(world, adviser))) continue;
+    // The advice may rest on a measurement that is up to a day old.
+    await doctor(world, adviser);
   }
   return world.fail(
     'RECOVERABLE',

@@ -4,7 +4,7 @@
  */
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import type { Host } from '../sessions/host.ts';
-import { command, isSoundGroup, repairKey, reshareKey } from './commands.ts';
+import { command, isSoundGroup, repairKey, reshareKey, trustKey } from './commands.ts';
 import { ids, names, type World } from './world.ts';
 
 type Remedy = NonNullable<NonNullable<KeyView['redundancy']>['remedy']>;
@@ -62,8 +62,6 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
     case 'recover-roster':
       return readmit(world, by, remedy.fromEpoch);
     case 'wait':
-      await command(world, by, 'doctor', (party) => party.redundancy.check());
-      return false;
     case 'none':
       return false;
   }
@@ -82,10 +80,7 @@ async function onEach(
 /** As the guide says, the operator first checks the hash on a trusted host. */
 async function trust(world: World, host: Host, configHash: string): Promise<unknown> {
   if (!world.online.some((other) => world.viewOf(other)?.configHash === configHash)) return false;
-  world.authority.release(host);
-  return command(world, host, 'key trust', (party) =>
-    party.trustKey({ key: world.keyId, configHash }),
-  );
+  return trustKey(world, host, configHash);
 }
 
 /** The operators settle a conflict in favor of the trusted host with the newest shares. */
@@ -137,6 +132,7 @@ export async function recoverKey(
       const { config, planHash } = await party.reviewRecovery(request, signal);
       if (!isSoundGroup(world, config.threshold, hosts)) return { state: 'declined' };
       world.authority.requestHolders(config.threshold, hosts);
+      world.authority.allowReturn(config);
       return party.recoverKey({ ...request, planHash }, signal);
     });
     if (result?.state === 'done') {

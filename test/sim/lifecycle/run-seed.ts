@@ -6,7 +6,9 @@ import type { Violation } from '../violation.ts';
 import { createKey } from './creation.ts';
 import type { Plan } from './plan.ts';
 import { checkRecovery, checkShares } from './recoverable.ts';
+import { checkSecrecy, stealShares } from './secret.ts';
 import { STEPS } from './steps.ts';
+import { checkAdvice } from './truthful.ts';
 import { type Detail, type Stats, World } from './world.ts';
 
 /** A failure of the code under test is returned as a violation, never thrown. */
@@ -50,13 +52,18 @@ async function finish(world: World, rng: Rng): Promise<void> {
     host.start();
   }
   await checkAll(world);
-  if (world.authority.isRestricted) {
+  if (world.authority.isRestricted && adversary.active.length > 0) {
+    await STEPS.publish(world, rng);
     await STEPS.misuse(world, rng);
     // A faulty host's own service obeys the rules that it knows.
     await adversary.rollBack(adversary.snapshots[0]);
     await STEPS.misuse(world, rng);
+    await adversary.offerAll();
+    await STEPS.misuse(world, rng);
   }
   await checkRecovery(world, rng, () => checkAll(world));
+  stealShares(world, rng);
+  checkSecrecy(world);
 }
 
 async function checkAll(world: World): Promise<void> {
@@ -64,10 +71,10 @@ async function checkAll(world: World): Promise<void> {
   await world.census.update();
   world.sayStates();
   checkShares(world);
-  if (world.secrecy.isKeyExposed)
-    world.fail('SECRET', 'the faulty hosts can compute the private key');
+  checkSecrecy(world);
   world.authority.checkConfigurations();
   world.authority.spread();
+  checkAdvice(world);
 }
 
 /** Delta debugging: removes ever shorter runs of steps while the same violation remains. */

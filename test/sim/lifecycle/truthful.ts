@@ -21,8 +21,43 @@ export async function checkDisplays(world: World): Promise<void> {
     const shown = world.viewOf(host)?.redundancy;
     if (key === undefined || shown === undefined) continue;
     world.stats['displays checked']++;
-    const falsehood = aboutShares(world, host, key, shown) ?? aboutBackups(world, host, key, shown);
+    const falsehood = aboutShares(world, host, key, shown);
     if (falsehood !== undefined) world.fail('TRUTHFUL', `${host.name} shows ${falsehood}`);
+    checkBackups(world, host);
+  }
+}
+
+/** Call this after the host has measured. */
+export function checkBackups(world: World, host: Host): void {
+  const key = world.entryOf(host)?.key;
+  const shown = world.viewOf(host)?.redundancy;
+  const falsehood = key && shown && aboutBackups(world, host, key, shown);
+  if (falsehood !== undefined) world.fail('TRUTHFUL', `${host.name} shows ${falsehood}`);
+}
+
+/** No host advises a command that would put the key into the adversary's hands. */
+export function checkAdvice(world: World): void {
+  const { adversary } = world;
+  if (adversary.hosts.length === 0) return;
+  for (const host of world.online) {
+    const { threshold = 0, redundancy } = world.viewOf(host) ?? {};
+    for (const step of [redundancy?.remedy, redundancy?.fallback]) {
+      if (step === undefined) continue;
+      const named = adversary.hosts.filter(({ id }) => step.command?.includes(id));
+      // No host can tell whether the holders of an earlier link are still honest. It must ask.
+      const isCautious =
+        step.returning !== undefined &&
+        world.census.links.some((link) =>
+          world.hostsOf(step.on).every((one) => shareOf(one, link) !== ''),
+        );
+      const isHarmful =
+        adversary.forgeries.has(step.configHash ?? '') ||
+        (step.action === 'replace' && named.some(({ id }) => !step.hosts.includes(id))) ||
+        (step.command?.startsWith('bzzz key recover') &&
+          !isCautious &&
+          named.length >= Math.max(threshold, world.plan.threshold));
+      if (isHarmful) world.fail('TRUTHFUL', `${host.name} gives harmful advice: ${step.command}`);
+    }
   }
 }
 
@@ -52,9 +87,13 @@ function aboutBackups(
   { backups }: Shown,
 ): string | undefined {
   const isKnown = (one: Host): boolean => !world.isFaulty(one) && world.reaches(host, one);
+  const hasNeverSaved = (one: Host): boolean =>
+    !world.isFaulty(one) && !one.staysDown && !world.backups.of(one);
   const mayRestore = (link: KeyInfo): boolean =>
     world.list.filter((one) =>
-      isKnown(one) ? holds(world.backups.of(one), link) : shareOf(one, link) !== '',
+      isKnown(one) || hasNeverSaved(one)
+        ? holds(world.backups.of(one), link)
+        : shareOf(one, link) !== '',
     ).length >= link.threshold;
   const { state, epoch } = backups;
   if (state === 'current' || state === 'earlier') {

@@ -18,9 +18,9 @@ import { Adversary, kindOf } from './adversary.ts';
 import { Authority } from './authorized.ts';
 import { Backups } from './backups.ts';
 import { Census } from './census.ts';
+import { Knowledge } from './knowledge.ts';
 import type { Plan } from './plan.ts';
 import { RosterLog } from './roster.ts';
-import { Secrecy } from './secret.ts';
 
 export const NO_STATS = {
   links: 0,
@@ -62,7 +62,9 @@ export class World extends Cluster {
   readonly backups: Backups = new Backups(this);
   readonly census: Census = new Census(this);
   readonly authority: Authority = new Authority(this);
-  readonly secrecy = new Secrecy();
+  readonly knowledge = new Knowledge();
+  /** The indices of the faulty hosts. */
+  readonly faulty: Set<number>;
   /** Empty until the key has been created. */
   keyId = '' as KeyId;
   crash: PlannedCrash | undefined;
@@ -74,6 +76,7 @@ export class World extends Cluster {
   constructor(plan: Plan, detail: Detail) {
     super(plan.seed, detail === 'logs', MAX_EVENTS);
     this.plan = plan;
+    this.faulty = new Set(plan.faulty);
     this.#detail = detail;
     this.suite = plan.suite === 'tdh2' ? tdh2Suite : ledgerSuite((...what) => this.fail(...what));
     this.suites = new Map([[plan.suite, this.suite]]);
@@ -95,7 +98,11 @@ export class World extends Cluster {
   }
 
   isFaulty(host: Host): boolean {
-    return this.plan.faulty.includes(host.index);
+    return this.faulty.has(host.index);
+  }
+
+  get hasDefector(): boolean {
+    return this.faulty.size > this.plan.faulty.length;
   }
 
   isMember(host: Host): boolean {
@@ -155,12 +162,13 @@ export class World extends Cluster {
   // The cluster's extension points
 
   suitesOf(host: Host): Suites {
-    return new Map([[this.plan.suite, this.secrecy.track(this.suite, this.isFaulty(host))]]);
+    return new Map([[this.plan.suite, this.knowledge.track(this.suite, this.isFaulty(host))]]);
   }
 
   override depsOf(process: Process, deps: PartyServiceDeps): PartyServiceDeps {
     const { host } = process;
     const observe = (entry: KeyEntry): void => {
+      if (this.adversary.forgeries.has(entry.configHash)) return;
       this.adversary.collect(entry);
       if (!this.isFaulty(host)) this.census.onApplied(host, entry.key);
     };
@@ -168,6 +176,7 @@ export class World extends Cluster {
     deps.keyring.onChange(observe);
     return {
       ...deps,
+      tags: this.adversary.tags,
       lastBackup: (keyId) => this.backups.factsOf(host, keyId),
       removedAt: (peer) => this.rosterLog.removedAt(peer),
     };

@@ -1,0 +1,219 @@
+/**
+ * Faults to plant in the program. Each restores a flaw that it once had, and names the outcome that
+ * must fail. README.md says how to add one.
+ */
+import type { Edit } from '../mutants.ts';
+
+export interface LifecycleMutant {
+  readonly name: string;
+  readonly edits: readonly Edit[];
+  readonly expects: 'RECOVERABLE' | 'SECRET' | 'AUTHORIZED' | 'TRUTHFUL';
+  /** A seed that detects the mutant. If it no longer does, later seeds of its profile are tried. */
+  readonly seed: number;
+}
+
+const edit = (file: string, snippet: string, replacement: string): Edit => ({
+  file: `src/${file}`,
+  snippet,
+  replacement,
+});
+
+export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
+  // Fixed in 0.3.0
+  {
+    name: 'the helpers of a repair mix shares of two links',
+    edits: [
+      edit('mpc/protocols/repair/machine/machine.ts', 'if (link !== key.sid) {', 'if (false) {'),
+    ],
+    expects: 'SECRET',
+    seed: 86,
+  },
+  {
+    name: 'fewer holders than the threshold can change the rules',
+    edits: [
+      edit('mpc/certificate/consents.ts', '[consent.by, consent]', '[consent, consent]'),
+      edit(
+        'mpc/keys/keyring.ts',
+        'holders.filter(vouches).length >= before.threshold',
+        'holders.some(vouches)',
+      ),
+    ],
+    expects: 'AUTHORIZED',
+    seed: 54,
+  },
+  {
+    name: 'a certificate with a newer link replaces the agreed changes',
+    edits: [
+      edit(
+        'mpc/certificate/history.ts',
+        'const steps = followChanges(known, evidence, deps);',
+        `const first = { ...known, config: initialHistory(known).config, changes: [] };
+        const isNewer = offered.some((link) => epochOf(link) > epochOf(current));
+        if (isNewer && sameHolders(first.config, known.config)) known = first;
+        const steps = followChanges(known, evidence, deps);`,
+      ),
+    ],
+    expects: 'AUTHORIZED',
+    seed: 114,
+  },
+  {
+    name: 'competing links leave holders without matching shares',
+    edits: [
+      edit(
+        'mpc/keys/share-store.ts',
+        'this.#rivals.add(keyId);',
+        'await this.#deps.keystore.dropPending(...left.filter((one) => one.epoch === epoch).map(({ id }) => id));',
+      ),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 26,
+  },
+  {
+    name: 'a replayed refresh erases the share of its first run',
+    edits: [
+      edit('mpc/protocols/dkg/kind.ts', 'await hasAttested(signed.sid, context)', 'false'),
+      edit('mpc/runtime/inbound.ts', ' || sessions.refusals.has(signed.sid)', ''),
+      edit('mpc/protocols/dkg/session.ts', 'if (!this.#hasWritten) return;', ''),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 26,
+  },
+  {
+    name: 'a failed import can complete as a second key',
+    edits: [
+      edit('mpc/keys/share-store.ts', 'await this.pending.eraseImportsOf(groupKey);', ''),
+      edit('mpc/protocols/dkg/imports.ts', 'await shares.dropPending(id);', ''),
+    ],
+    expects: 'AUTHORIZED',
+    seed: 64,
+  },
+
+  // Fixed in 0.4.0
+  {
+    name: 'removed hosts cannot recover the roster',
+    edits: [
+      edit(
+        'roster/rollback.ts',
+        'checkRecover(base.membership,',
+        'checkRecover(stored.membership,',
+      ),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 5,
+  },
+  {
+    name: 'old shares are erased without receipts',
+    edits: [
+      edit(
+        'mpc/keys/share-store.ts',
+        'this.#setStatus(key, status, condition);',
+        `this.#setStatus(key, status, condition);
+        if (epoch > 0 && ['active', 'none'].includes(status)) await this.#eraseBefore(key, epoch);`,
+      ),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 22,
+  },
+  {
+    name: 'a key cannot go back to the shares of an earlier link',
+    edits: [
+      edit(
+        'mpc/protocols/dkg/recovery-shares.ts',
+        'held.push(state);',
+        'if (keyOf(state).sid === entry.key.sid) held.push(state);',
+      ),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 41,
+  },
+  {
+    name: 'a share that does not decrypt counts as intact',
+    edits: [
+      edit(
+        'mpc/keys/share-store.ts',
+        "reading ?? { condition: 'damaged' }",
+        "reading ?? { condition: 'verified' }",
+      ),
+      edit('mpc/redundancy/exchange.ts', "share === 'verified' && !isProven", 'false'),
+    ],
+    expects: 'TRUTHFUL',
+    seed: 23,
+  },
+  {
+    name: 'shares are not checked daily',
+    edits: [edit('mpc/redundancy/service.ts', "this.#step({ type: 'daily' })", 'undefined')],
+    expects: 'TRUTHFUL',
+    seed: 13,
+  },
+  {
+    name: 'backups of different links are counted together',
+    edits: [edit('mpc/redundancy/assessment.ts', 'found.get(id) ??', '[...found.values()][0] ??')],
+    expects: 'TRUTHFUL',
+    seed: 11,
+  },
+  {
+    name: 'a completed change expires',
+    edits: [
+      edit(
+        'mpc/keys/keyring.ts',
+        'confirmations.some((one) => one.by === peer && one.configHash === hash)',
+        'false',
+      ),
+    ],
+    expects: 'AUTHORIZED',
+    seed: 24,
+  },
+
+  // Found in the review of key recovery
+  {
+    name: 'the advice to recover names the holders of several links',
+    edits: [edit('mpc/redundancy/assessment.ts', 'groupsOf(present)', '[present]')],
+    expects: 'TRUTHFUL',
+    seed: 38,
+  },
+  {
+    name: 'a recovery extends a history that only one participant has',
+    edits: [edit('mpc/certificate/recovery.ts', 'applied.every((hashes)', 'applied.some((hashes)')],
+    expects: 'AUTHORIZED',
+    seed: 108,
+  },
+  {
+    name: 'a change that a recovery discarded can be replayed',
+    edits: [edit('mpc/keys/keyring.ts', 'await this.#discarded.put(keyId, record);', ';')],
+    expects: 'AUTHORIZED',
+    seed: 209,
+  },
+  {
+    name: 'a host advises trusting the history of former holders',
+    edits: [edit('mpc/redundancy/assessment.ts', 'vouching.length >=', 'hosts.length >=')],
+    expects: 'TRUTHFUL',
+    seed: 38,
+  },
+  {
+    name: 'the holders of a forged link confirm it by claiming an old version',
+    edits: [edit('mpc/redundancy/exchange.ts', '(hasSigned ||', '(true ||')],
+    expects: 'RECOVERABLE',
+    seed: 228,
+  },
+  {
+    name: 'a host suggests any member as the successor of a removed holder',
+    edits: [
+      edit(
+        'mpc/redundancy/assessment.ts',
+        "step('replace', removed, usable)",
+        "{ ...step('replace', removed, usable), next: [...facts.online].find((id) => !isHolder(key, id)) }",
+      ),
+      edit('mpc/redundancy/remedy-text.ts', "() => 'NEW'", "() => remedy.next ?? 'NEW'"),
+    ],
+    expects: 'TRUTHFUL',
+    seed: 198,
+  },
+  {
+    name: 'former holders can claim backups of the current shares',
+    edits: [
+      edit('mpc/redundancy/assessment.ts', 'sid !== key.sid || isHolder(key, host.peerId)', 'true'),
+    ],
+    expects: 'TRUTHFUL',
+    seed: 38,
+  },
+];
