@@ -247,14 +247,16 @@ function remedyOf(holders: readonly AssessedHolder[], spare: number, facts: KeyF
  * Applies if a threshold of hosts have newer shares under a history that this host rejected. Former
  * holders can forge one, so `key trust` is suggested only if a threshold of the holders report it.
  */
-function followOthers({ conflicts, key, self }: KeyFacts): Remedy | undefined {
+function followOthers({ conflicts, key, self, online }: KeyFacts): Remedy | undefined {
   const newer = conflicts.filter(({ epoch = -1 }) => epoch > key.epoch);
   let disputed: Remedy | undefined;
   for (const [configHash, reports] of Map.groupBy(newer, (report) => report.configHash)) {
     const hosts = reports.map(({ peer }) => peer).sort(compareText);
     const vouching = hosts.filter((peer) => isHolder(key, peer));
     if (vouching.length >= key.threshold) return { action: 'trust', hosts, on: [self], configHash };
-    if (hosts.length >= key.threshold) disputed = { action: 'resolve', hosts, on: [] };
+    // Only a host can withdraw its own report, so an offline one could hide every other remedy.
+    const isOpen = hosts.length >= key.threshold && hosts.some((peer) => online.has(peer));
+    if (isOpen) disputed = { action: 'resolve', hosts, on: [] };
   }
   return disputed;
 }

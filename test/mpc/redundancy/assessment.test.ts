@@ -204,3 +204,14 @@ describe('hosts that do not hold the key', () => {
     expect(assess(hosts).backups.state).not.toBe('current');
   });
 });
+
+it('a dispute with hosts that have gone offline does not hide the remedy', () => {
+  const forger = { conflict: { configHash: 'forged', epoch: 3 }, isOffline: true };
+  const hosts = {
+    attic: {},
+    cellar: { isStopped: true },
+    shed: forger,
+    barn: { ...forger, isFormer: true },
+  };
+  expect(assessKey(keyFacts(hosts)).remedy).toMatchObject({ action: 'start-key', on: ['cellar'] });
+});
