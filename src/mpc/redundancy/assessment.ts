@@ -225,7 +225,7 @@ export const needsBackups = ({ backups, holders }: Assessment, threshold: number
 
 const step = (
   action: Remedy['action'],
-  hosts: readonly HolderReport[],
+  hosts: readonly Pick<HolderReport, 'peerId'>[],
   on: readonly HolderReport[] = [],
 ): Remedy => ({ action, hosts: ids(hosts), on: ids(on) });
 
@@ -348,11 +348,25 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
       .find((found) => found?.hosts.every(isMember) === false);
     return quorum && recoverRoster(quorum.hosts, facts);
   };
+  // A holder that was removed before the key moved on has never reported, and may still have its share.
+  const fromUnreported = (): Remedy | undefined => {
+    const older = (host: HolderReport): readonly LinkRef[] =>
+      anywhere(host).filter(({ epoch }) => epoch < key.epoch);
+    for (const link of facts.earlier) {
+      const removed = link.parties.filter(
+        ({ peerId }) => roster.formerMembers.has(peerId) && !ids(known).includes(peerId),
+      );
+      const others = present.filter(({ peerId }) => isHolder(link, peerId));
+      if (removed.length > 0 && newestQuorum(others, older, removed.length))
+        return recoverRoster(removed, facts);
+    }
+    return undefined;
+  };
   const startHosts = (hosts: readonly HolderReport[]): Remedy => {
     const restorable = hosts.filter((one) => one.backup === undefined || inBackup(one).length > 0);
     const restore = restorable.length > 0 ? step('restore', restorable) : undefined;
     const survivors = known.filter((host) => !offline.includes(host));
-    const otherwise = fromPresent() ?? fromRemoved(survivors) ?? restore;
+    const otherwise = fromPresent() ?? fromRemoved(survivors) ?? restore ?? fromUnreported();
     return { ...step('start-host', hosts), ...(otherwise && { otherwise }) };
   };
   const fromUnheard = (): Remedy | undefined => {
@@ -375,6 +389,7 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
     fromPresent() ??
     fromRemoved() ??
     fromUnheard() ??
+    fromUnreported() ??
     step(conflicting.length > 0 ? 'resolve' : 'none', conflicting)
   );
 }
@@ -383,7 +398,7 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
  * Names no voters, because only the operators know whether a removed host is a victim or stolen.
  * @param hosts the hosts whose shares are needed.
  */
-function recoverRoster(hosts: readonly HolderReport[], facts: KeyFacts): Remedy {
+function recoverRoster(hosts: readonly Pick<HolderReport, 'peerId'>[], facts: KeyFacts): Remedy {
   const { self, roster, removedAt } = facts;
   const removed = hosts.filter(({ peerId }) => !roster.members.has(peerId));
   const removals = [self, ...ids(removed)].flatMap((peer) => removedAt(peer) ?? []);

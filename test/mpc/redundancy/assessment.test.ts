@@ -215,3 +215,14 @@ it('a dispute with hosts that have gone offline does not hide the remedy', () =>
   };
   expect(assessKey(keyFacts(hosts)).remedy).toMatchObject({ action: 'start-key', on: ['cellar'] });
 });
+
+it('suggests a removed former holder that never reported, if its old share is the last resort', () => {
+  const fallback = (attic: HostState) => {
+    const shed = { isOffline: true, backup: null };
+    const facts = keyFacts({ attic, cellar: {}, shed, barn: { isFormer: true, removedAt: 7 } });
+    const measurement = { ...facts.measurement, formerHolders: [] };
+    return assessKey({ ...facts, measurement }).remedy?.otherwise;
+  };
+  expect(fallback(old)).toMatchObject({ action: 'recover-roster', hosts: ['barn'], fromEpoch: 6 });
+  expect(fallback(empty)).toBeUndefined();
+});
