@@ -7,9 +7,9 @@
 import { z } from 'zod';
 import type { ChangeId } from '../../base/brands.ts';
 import { field } from '../../base/codec.ts';
-import { type Consent, decodeChange } from './consents.ts';
+import { CLOCK_TOLERANCE_MS, type Consent, decodeChange, openConsent } from './consents.ts';
 import { MAX_CHANGES } from './encoding.ts';
-import { type ChangeStep, configHash, type KeyHistory } from './history.ts';
+import { type ChangeStep, configHash, type HistoryDeps, type KeyHistory } from './history.ts';
 
 const MAX_DISCARDED = 4 * MAX_CHANGES;
 
@@ -31,13 +31,20 @@ export function discard(
   known: KeyHistory,
   next: KeyHistory,
   nowMs: number,
+  { clusterId, open }: HistoryDeps,
 ): Discarded | undefined {
   const kept = new Set(idsOf(next));
   const dropped = idsOf(known).filter((id) => !kept.has(id));
   if (dropped.length === 0) return undefined;
   const others = (earlier?.changes ?? []).filter((id) => !dropped.includes(id));
   const changes = [...others, ...dropped].slice(-MAX_DISCARDED);
-  return { changes, atMs: Math.floor(nowMs), configHash: configHash(next) };
+  // A consent has its author's time, which may be ahead of this host's clock, or false.
+  const signedBefore = known.changes
+    .filter(({ body }) => !kept.has(decodeChange(body).id))
+    .flatMap(({ consents }) => consents.map((one) => openConsent(one, clusterId, open).timeMs + 1))
+    .filter((timeMs) => timeMs <= nowMs + CLOCK_TOLERANCE_MS);
+  const atMs = Math.floor(Math.max(nowMs, earlier?.atMs ?? 0, ...signedBefore));
+  return { changes, atMs, configHash: configHash(next) };
 }
 
 /** Whether a consent was given to a change before that change was discarded. */

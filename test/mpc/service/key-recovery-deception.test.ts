@@ -1,7 +1,8 @@
 /** Faulty hosts that try to turn a recovery, or the advice to run one, against the key. */
 import { expect, it } from 'vitest';
 import { signConfirmation } from '../../../src/mpc/certificate/confirmation.ts';
-import { decodeChange } from '../../../src/mpc/certificate/consents.ts';
+import { decodeChange, openConsent } from '../../../src/mpc/certificate/consents.ts';
+import { discard, isSpent } from '../../../src/mpc/certificate/discarded.ts';
 import { decodeParts, encodeParts } from '../../../src/mpc/certificate/encoding.ts';
 import { configHashAfter } from '../../../src/mpc/certificate/history.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
@@ -154,4 +155,14 @@ it('a host keeps its share if the holders of a link that it never signed prove n
   cluster.net.tamper = () => 'pass';
   await a.party.redundancy.check();
   await until('the share is erased', () => shareCount(a) === 0);
+});
+
+it('a host whose clock is behind treats the consents of a discarded change as spent', async () => {
+  const { a } = await start();
+  const before = entryAt(a).state;
+  await setRate(a, 99);
+  const { state } = entryAt(a);
+  const record = discard(undefined, state, before, a.deps.clock.wallMs() - 300_000, { clusterId });
+  const consents = state.changes[0]!.consents.map((one) => openConsent(one, clusterId));
+  expect(consents.map((one) => isSpent(one, record))).toEqual([true, true]);
 });
