@@ -35,7 +35,11 @@ describe('crash recovery', () => {
     await until('active', () => statuses().join() === 'active,active,active');
     for (const node of cluster.nodes) await restart(node);
     expect(statuses()).toEqual(['active', 'active', 'active']);
-    expect(cluster.node(1).party.key('release')).toEqual({ ...key, createdAt: expect.anything() });
+    expect(cluster.node(1).party.key('release')).toEqual({
+      ...key,
+      createdAt: expect.anything(),
+      redundancy: expect.anything(),
+    });
     expect(cluster.node(0).party.sessions.get(key.sessionId).state).toBe('completed');
     expect((await sign(cluster.node(2), 'after')).publicKey).toBe(key.publicKey);
   });

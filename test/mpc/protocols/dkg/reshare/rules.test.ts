@@ -67,7 +67,6 @@ function outcomeOf(
 describe('the rules for refresh and reshare', () => {
   it.each([
     ['a refresh by a holder', 'allowed', proposal()],
-    ['a refresh by any member', 'allowed', proposal({ proposer: nonParticipant })],
     ['a reshare with consent', 'allowed', proposal({}, [a, b, c])],
     [
       'the same reshare proposed by another host',
@@ -91,6 +90,18 @@ describe('the rules for refresh and reshare', () => {
     ['a party that is not a member', 'NOT_A_MEMBER', proposal({}, [a, b, nonParticipant])],
   ])('%s: %s', (_what, expected, wanted) => {
     expect(outcomeOf(wanted)).toBe(expected);
+  });
+
+  it('allow a refresh by any persistent member, but not by an observer', () => {
+    const refreshBy = (role: Role) => () =>
+      checkReshare(
+        proposal({ proposer: nonParticipant }),
+        { key: made, linkHash: hash, reshareEpoch: null },
+        { members: new Map([...roster(peers).members, ...roster([nonParticipant], role).members]) },
+        true,
+      );
+    expect(refreshBy('persistent')).not.toThrow();
+    expect(refreshBy('observer')).toThrow('is not allowed to refresh');
   });
 
   it('K2: reject a proposal for an older epoch with STALE_EPOCH', () => {
