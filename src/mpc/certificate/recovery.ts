@@ -179,7 +179,7 @@ export const changesRules = ({ config }: RecoveryPlan, own: KeyConfig): boolean 
  * Checks a plan against the states that this host has applied. Former holders can forge a history,
  * so a host with a share requires the plan's rules to follow from a configuration that it has
  * applied, and whose holders are its current ones or the source's. A host without a share relies
- * on the dealers, of which at least one is honest.
+ * on those that proved theirs, of which at least one is honest.
  * @param source this host's state at the source link, if it has a share of that link.
  * @throws CONFLICT.
  */

@@ -367,11 +367,16 @@ export const topics: Record<string, Samples> = {
     ),
   },
   'mpc/inventory': {
-    request: sample({ keyId, link: sid }, inventoryRpc.request.encode, inventoryRpc.request.decode),
+    request: sample(
+      { keyId, link: sid, nonce: bytes(32) },
+      inventoryRpc.request.encode,
+      inventoryRpc.request.decode,
+    ),
     response: sample(
       {
         current: { certificate: bytes(9), configHash: 'ab'.repeat(32) },
         source: { certificate: bytes(8), configHash: 'cd'.repeat(32) },
+        proof: bytes(64),
         shares: [{ sid, epoch: 1, threshold: 2 }],
         highestEpoch: 1_800_000_000,
         isRetired: false,

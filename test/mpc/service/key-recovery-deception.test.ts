@@ -1,17 +1,31 @@
 /** Faulty hosts that try to turn a recovery, or the advice to run one, against the key. */
 import { expect, it } from 'vitest';
+import { encode } from '../../../src/base/codec.ts';
 import { signConfirmation } from '../../../src/mpc/certificate/confirmation.ts';
-import { decodeChange, openConsent } from '../../../src/mpc/certificate/consents.ts';
+import {
+  createChange,
+  decodeChange,
+  openConsent,
+  signConsent,
+} from '../../../src/mpc/certificate/consents.ts';
 import { discard, isSpent } from '../../../src/mpc/certificate/discarded.ts';
 import { decodeParts, encodeParts } from '../../../src/mpc/certificate/encoding.ts';
-import { configHashAfter } from '../../../src/mpc/certificate/history.ts';
+import { configHashAfter, currentLink, keyOf } from '../../../src/mpc/certificate/history.ts';
+import { encodeCertificate, openLink } from '../../../src/mpc/certificate/link.ts';
+import { keygenDomain } from '../../../src/mpc/certificate/statement.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
+import { linkRef } from '../../../src/mpc/keys/links.ts';
+import { signProposal } from '../../../src/mpc/proposal.ts';
+import { encodeState } from '../../../src/mpc/protocols/dkg/recovery-survey.ts';
+import { inventoryRpc } from '../../../src/mpc/protocols/dkg/recovery-wire.ts';
 import { claimCodec, receiptsRpc } from '../../../src/mpc/redundancy/receipt.ts';
+import { keyFields, proposalHeader } from '../../../src/mpc/runtime/plan.ts';
 import { link } from '../../support/key-facts.ts';
+import { testSettings } from '../../support/settings.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import { consented, converged, entryAt, idsOf, key } from './key-fixture.ts';
-import { recover, review, savedShare, shareCount, start } from './recovery-fixture.ts';
+import { lie, recover, review, savedShare, shareCount, start } from './recovery-fixture.ts';
 
 const WEEK_MS = 7 * 86_400_000;
 
@@ -165,4 +179,51 @@ it('a host whose clock is behind treats the consents of a discarded change as sp
   const record = discard(undefined, state, before, a.deps.clock.wallMs() - 300_000, { clusterId });
   const consents = state.changes[0]!.consents.map((one) => openConsent(one, clusterId));
   expect(consents.map((one) => isSpent(one, record))).toEqual([true, true]);
+});
+
+it('two holders of a 3-of-5 key cannot recover from a link forged under its old threshold', async () => {
+  const { a, b, c, d, e } = await start(5);
+  const { key: old, state, linkHash } = entryAt(a);
+  await a.party.changeKey({ key, threshold: 3, participants: idsOf([a, b, c, d, e]) }, forever());
+  await converged([a, b, c, d, e], 1);
+
+  const faulty = [b, c];
+  const parties = faulty.map(({ peerId }, i) => ({ ...old.parties[i]!, peerId }));
+  const holders = { threshold: 2, parties, requesters: idsOf(faulty).sort() };
+  const { sid, envelope } = signProposal(
+    {
+      ...proposalHeader(20_000, { settings: testSettings(), boot: 1 }, b.deps),
+      ...keyFields({ ...old, epoch: 4_000_000_000 }),
+      ...holders,
+      kind: 'reshare',
+      previous: linkHash,
+      dealers: idsOf(faulty).sort(),
+      witnesses: [],
+      removed: [a.peerId],
+    },
+    b.signer,
+  );
+  const verifyingShares = old.verifyingShares.slice(0, 2);
+  const statement = encode({ ...currentLink(state).statement, sid, verifyingShares });
+  const signed = faulty.map(({ signer }) =>
+    signer.seal(keygenDomain(clusterId, 'statement'), statement),
+  );
+  const config = keyConfigOf({ ...old, ...holders });
+  const links = [...state.links, openLink(encodeCertificate(envelope, signed), clusterId)];
+  // The forged change is backdated, so that the plan shows the true rules and threshold.
+  const { id, body } = createChange(old, 0, config);
+  const consents = faulty.map(({ signer }) => signConsent(id, 0, clusterId, signer).envelope);
+  const forged = { ...state, links, config, changes: [{ body, consents }] };
+  for (const liar of faulty)
+    lie(liar, a, { source: encodeState(forged), shares: [linkRef(keyOf(forged))] });
+  await expect(review(a, [a, b, c, d])).rejects.toThrow(/cannot verify what/);
+});
+
+it('a participant cannot reuse a share proof', async () => {
+  const { a, b } = await start();
+  const { keyId, sid } = entryAt(a).key;
+  const request = { keyId, link: sid, nonce: new Uint8Array(32) };
+  const { proof } = await inventoryRpc.call(a.deps.direct, b.peerId, request);
+  lie(b, a, { proof: proof! });
+  await expect(review(a, [a, b])).rejects.toThrow(`cannot verify what ${b.peerId}`);
 });

@@ -8,7 +8,6 @@ import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { asRecovery, dkgParticipants, withFlag } from '../../../src/mpc/proposal.ts';
 import { pack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { encodeState } from '../../../src/mpc/protocols/dkg/recovery-survey.ts';
-import { type Inventory, inventoryRpc } from '../../../src/mpc/protocols/dkg/recovery-wire.ts';
 import { proposalHeader, signPlan } from '../../../src/mpc/runtime/plan.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { ReshareProposal } from '../../../src/mpc/types.ts';
@@ -16,19 +15,17 @@ import { testSettings } from '../../support/settings.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import { decrypt, encrypt, refusedBy, SECRET } from './decryption-fixture.ts';
 import { consented, converged, entryAt, idsOf, key, send } from './key-fixture.ts';
-import { consent, recover, review, savedShare, shareCount, start } from './recovery-fixture.ts';
+import {
+  consent,
+  lie,
+  recover,
+  review,
+  savedShare,
+  shareCount,
+  start,
+} from './recovery-fixture.ts';
 
 const unixTime = (): number => Math.floor(Date.now() / 1_000);
-
-/** Alters the inventory that `victim` receives from `liar`. */
-function lie(liar: TestNode, { deps: { direct } }: TestNode, claims: Partial<Inventory>): void {
-  const request = direct.request.bind(direct);
-  direct.request = async (to, topic, ...rest) => {
-    const bytes = await request(to, topic, ...rest);
-    if (to !== liar.peerId || topic !== inventoryRpc.topic) return bytes;
-    return inventoryRpc.response.encode({ ...inventoryRpc.response.decode(bytes), ...claims });
-  };
-}
 
 /** Proposes a recovery to the current holders, and returns the receiver's refusal. */
 async function propose(

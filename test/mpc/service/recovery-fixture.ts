@@ -2,6 +2,7 @@
 import { onTestFinished } from 'vitest';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
 import type { SuppliedShare } from '../../../src/mpc/keys/supplied-share.ts';
+import { type Inventory, inventoryRpc } from '../../../src/mpc/protocols/dkg/recovery-wire.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { type ClusterOptions, forever, restoreDisk, type TestNode, until } from './cluster.ts';
 import { converged, entryAt, idsOf, KeyFixture, key } from './key-fixture.ts';
@@ -20,6 +21,20 @@ export async function recover(...group: readonly TestNode[]): Promise<readonly s
   const states: string[] = [];
   for (const node of group) states.push((await consent(node, group)).state);
   return states;
+}
+
+/** Alters the inventory that `victim` receives from `liar`. */
+export function lie(
+  liar: TestNode,
+  { deps: { direct } }: TestNode,
+  claims: Partial<Inventory>,
+): void {
+  const request = direct.request.bind(direct);
+  direct.request = async (to, topic, ...rest) => {
+    const bytes = await request(to, topic, ...rest);
+    if (to !== liar.peerId || topic !== inventoryRpc.topic) return bytes;
+    return inventoryRpc.response.encode({ ...inventoryRpc.response.decode(bytes), ...claims });
+  };
 }
 
 /** Returns what a backup file that is taken now would supply. */

@@ -9,8 +9,9 @@ import { BzzzError } from '../../../src/base/errors.ts';
 import type { TagSupport } from '../../../src/base/tags.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
-import type { LinkRef } from '../../../src/mpc/keys/links.ts';
+import { type LinkRef, linkRef } from '../../../src/mpc/keys/links.ts';
 import { unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { inventoryRpc } from '../../../src/mpc/protocols/dkg/recovery-wire.ts';
 import { claimCodec, receiptsRpc } from '../../../src/mpc/redundancy/receipt.ts';
 import { TOPICS, tryRead, wire } from '../../../src/mpc/runtime/wire.ts';
 import { Disk } from '../disk.ts';
@@ -190,6 +191,19 @@ function pretend(
   const state = entry ? { config: entry.configHash, link: entry.key.sid } : null;
   if (topic === TOPICS.keyState && entry)
     return keyStateWire.response({ state, certificate: entry.certificate });
+  if (topic === inventoryRpc.topic && entry) {
+    const current = { certificate: entry.certificate, configHash: entry.configHash };
+    return inventoryRpc.response.encode({
+      current,
+      source: current,
+      proof: new Uint8Array(64),
+      shares: [linkRef(entry.key)],
+      highestEpoch: entry.key.epoch,
+      isRetired: false,
+      isUsable: true,
+      consented: null,
+    });
+  }
   if (topic !== receiptsRpc.topic) return undefined;
   const claim = claimCodec.encode({
     state,

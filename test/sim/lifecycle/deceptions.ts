@@ -28,7 +28,7 @@ import { shareRows } from './census.ts';
 import { command, doctor, trustKey } from './commands.ts';
 import { maybeAbsent } from './disruptions.ts';
 import type { Step } from './steps.ts';
-import { checkAdvice, checkBackups } from './truthful.ts';
+import { checkAdvice, checkBackups, checkSources } from './truthful.ts';
 import { ids, type World } from './world.ts';
 
 /**
@@ -100,6 +100,7 @@ export const deceive: Step = async (world, rng) => {
       await world.settle();
     }
   });
+  if (state) await checkSources(world, victim);
   adversary.pretense = undefined;
 };
 

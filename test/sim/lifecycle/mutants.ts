@@ -178,6 +178,12 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     seed: 108,
   },
   {
+    name: 'a recovery starts from a link whose shares nobody proves',
+    edits: [edit('mpc/protocols/dkg/recovery-survey.ts', '!isProven(peer)', 'false')],
+    expects: 'TRUTHFUL',
+    seed: 38,
+  },
+  {
     name: 'a change that a recovery discarded can be replayed',
     edits: [edit('mpc/keys/keyring.ts', 'await this.#discarded.put(keyId, record);', ';')],
     expects: 'AUTHORIZED',

@@ -7,7 +7,8 @@ import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import type { Host } from '../sessions/host.ts';
 import { holds, shareOf } from './census.ts';
-import type { World } from './world.ts';
+import { command } from './commands.ts';
+import { ids, type World } from './world.ts';
 
 type Shown = NonNullable<KeyView['redundancy']>;
 
@@ -59,6 +60,16 @@ export function checkAdvice(world: World): void {
       if (isHarmful) world.fail('TRUTHFUL', `${host.name} gives harmful advice: ${step.command}`);
     }
   }
+}
+
+/** The faulty hosts never have a threshold of shares, so no plan may rest on theirs alone. */
+export async function checkSources(world: World, host: Host): Promise<void> {
+  const request = { key: world.keyId, participants: ids([host, ...world.adversary.active]) };
+  const plan = await command(world, host, 'key recover --dry-run', (party, signal) =>
+    party.reviewRecovery(request, signal),
+  );
+  if (plan?.sources.includes(host.id) === false)
+    world.fail('TRUTHFUL', `${host.name} offers a recovery from shares that do not exist`);
 }
 
 function aboutShares(world: World, host: Host, key: KeyInfo, shown: Shown): string | undefined {

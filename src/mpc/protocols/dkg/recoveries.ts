@@ -14,7 +14,7 @@
  * @module
  */
 
-import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
+import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { compareText, equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { KeyQueue } from '../../../base/key-queue.ts';
@@ -49,6 +49,7 @@ import {
 } from './recovery-survey.ts';
 import {
   type Inventory,
+  type InventoryRequest,
   inventoryRpc,
   keyRecoveryRpc,
   MAX_REPORTED_SHARES,
@@ -94,7 +95,7 @@ export class Recoveries {
 
   start(): void {
     const { direct } = this.#context.deps;
-    inventoryRpc.handle(direct, (_from, { keyId, link }) => this.#inventory(keyId, link));
+    inventoryRpc.handle(direct, (from, request) => this.#inventory(from, request));
     keyRecoveryRpc.handle(direct, async (from, message) => ({
       consent: (await this.#respond(from, message)) ?? null,
     }));
@@ -270,7 +271,7 @@ export class Recoveries {
     for (const { certificate } of backups) await deps.keyring.add(certificate, { keyId });
     await Promise.all(peers.map((peer) => peer !== self && states.compare(keyId, peer)));
     const ports = {
-      inventories: (link: SessionId | null) => this.#inventories(keyId, peers, link),
+      inventories: (request?: InventoryRequest) => this.#inventories(keyId, peers, request),
       ownStates: () => this.#shares.states(keyId),
     };
     // An earlier consent of this host can take effect during the survey, and outdate its results.
@@ -286,19 +287,19 @@ export class Recoveries {
   async #inventories(
     keyId: KeyId,
     peers: readonly PeerId[],
-    link: SessionId | null = null,
+    request: InventoryRequest = { keyId, link: null },
   ): Promise<Inventories> {
     const { self, deps } = this.#context;
     const ask = async (peer: PeerId): Promise<[PeerId, Inventory]> => [
       peer,
-      await inventoryRpc.call(deps.direct, peer, { keyId, link }, REQUEST_MS),
+      await inventoryRpc.call(deps.direct, peer, request, REQUEST_MS),
     ];
     const others = await Promise.all(peers.filter((peer) => peer !== self).map(ask));
-    return new Map([[self, await this.#inventory(keyId, link)], ...others]);
+    return new Map([[self, await this.#inventory(self, request)], ...others]);
   }
 
-  async #inventory(keyId: KeyId, link: SessionId | null): Promise<Inventory> {
-    const { deps, shares } = this.#context;
+  async #inventory(asker: PeerId, { keyId, link, nonce }: InventoryRequest): Promise<Inventory> {
+    const { clusterId, deps, shares } = this.#context;
     if (this.isRunning(keyId)) {
       const ended = new AbortController();
       const stop = this.#consents.get(keyId)?.session?.onEnd(() => ended.abort());
@@ -307,10 +308,13 @@ export class Recoveries {
     }
     const held = (await this.#shares.states(keyId)).slice(0, MAX_REPORTED_SHARES);
     const source = held.find((state) => currentLink(state).signed.sid === link);
+    const proof =
+      source && nonce && (await this.#shares.prove(source, { clusterId, asker, nonce }));
     const { state, key, isRestored } = deps.keyring.get(keyId);
     return {
       current: encodeState(state),
       source: source === undefined ? null : encodeState(source),
+      ...(proof && { proof }),
       shares: held.map(keyOf).map(linkRef),
       highestEpoch: await highestEpoch(key, this.#context),
       isRetired: this.#shares.isRetired(keyId),

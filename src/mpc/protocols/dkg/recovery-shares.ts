@@ -14,10 +14,12 @@ import { sameHolders } from '../../key-config.ts';
 import { matchesLink } from '../../keys/links.ts';
 import { copyShare } from '../../keys/sharefile.ts';
 import type { SuppliedShare } from '../../keys/supplied-share.ts';
+import type { Challenge } from '../../redundancy/receipt.ts';
 import { badRequest } from '../../runtime/plan.ts';
 import type { Services } from '../../runtime/services.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { KeyInfo, KeyShare } from '../../types.ts';
+import { inventoryDigest } from './recovery-wire.ts';
 
 /** How long a consent to a recovery, and a share from a backup file, are kept. */
 export const RECOVERY_TTL_MS = 3_600_000;
@@ -109,6 +111,17 @@ export class RecoveryShares {
       ({ state }) => currentLink(state).signed.sid === key.sid,
     );
     return supplied === undefined ? this.#services.shares.openAny(key) : copyShare(supplied.share);
+  }
+
+  /** Returns a share proof for one of {@link states}, unless the share has been erased since. */
+  async prove(source: KeyHistory, challenge: Challenge): Promise<Uint8Array | undefined> {
+    const { suites, random } = this.#services.deps;
+    const key = keyOf(source);
+    const share = await this.open(key);
+    if (share === undefined) return undefined;
+    using _owned = share.signingShare;
+    const digest = inventoryDigest(challenge, source, share.index);
+    return suiteOf(key.suite, suites).proveShare(share, digest, random);
   }
 
   #supplied(keyId: KeyId): Supply['shares'] {

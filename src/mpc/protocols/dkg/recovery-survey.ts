@@ -1,10 +1,14 @@
 /**
  * The first step of `key recover`: asks every participant for its inventory, chooses the link to
  * recover from, and derives the plan (certificate/recovery.ts). It gives no consent.
+ *
+ * The participants must prove their shares of that link. Former holders can forge a link, and deal
+ * from it without any share if fewer than a threshold of the receivers are honest. A threshold of
+ * proofs takes the private key or an honest holder, which checks the plan against its own history.
  * @module
  */
 
-import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
+import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { compareText, equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { checkRecoveryFits } from '../../certificate/certificate.ts';
@@ -17,9 +21,16 @@ import type { KeyEntry } from '../../keys/key-entry.ts';
 import { type LinkRef, linkId } from '../../keys/links.ts';
 import { hasFlag } from '../../proposal.ts';
 import { newestQuorum } from '../../redundancy/assessment.ts';
+import { NONCE_BYTES } from '../../redundancy/receipt.ts';
+import { suiteOf } from '../../suites/index.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
-import type { EncodedState, Inventory } from './recovery-wire.ts';
+import {
+  type EncodedState,
+  type Inventory,
+  type InventoryRequest,
+  inventoryDigest,
+} from './recovery-wire.ts';
 
 /** Each participant's inventory, starting with this host's. */
 export type Inventories = ReadonlyMap<PeerId, Inventory>;
@@ -35,7 +46,7 @@ export interface Survey {
 }
 
 export interface SurveyPorts {
-  inventories(link: SessionId | null): Promise<Inventories>;
+  inventories(request?: InventoryRequest): Promise<Inventories>;
   /** This host's states at the links of which it has a share. */
   ownStates(): Promise<readonly KeyHistory[]>;
 }
@@ -97,12 +108,13 @@ const unverifiable = (peer: PeerId, name: string): BzzzError =>
 export async function survey(
   keyId: KeyId,
   ports: SurveyPorts,
-  { deps, clusterId }: ProtocolContext,
+  { self, deps, clusterId }: ProtocolContext,
 ): Promise<Survey> {
   const { keyring, suites } = deps;
   const { key } = keyring.get(keyId);
-  const link = chooseSource(key, await ports.inventories(null));
-  const inventories = await ports.inventories(link.sid);
+  const link = chooseSource(key, await ports.inventories());
+  const nonce = deps.random.bytes(NONCE_BYTES);
+  const inventories = await ports.inventories({ keyId, link: link.sid, nonce });
   const own = (await ports.ownStates()).find((state) => keyOf(state).sid === link.sid);
   const entry = keyring.get(keyId);
 
@@ -129,6 +141,16 @@ export async function survey(
 
   const historyDeps = { clusterId, suites };
   const plan = planRecovery(states, historyDeps);
+  // All proofs must be for the plan's link, because forged links can have the same session id.
+  const { parties, verifyingShares } = keyOf(plan.base);
+  const isProven = (peer: PeerId): boolean => {
+    const index = parties.find(({ peerId }) => peerId === peer)?.index ?? 0;
+    const [point, proof] = [verifyingShares[index - 1], inventories.get(peer)?.proof];
+    if (point === undefined || proof === undefined) return false;
+    const digest = inventoryDigest({ clusterId, asker: self, nonce }, plan.base, index);
+    return suiteOf(key.suite, suites).verifyShareProof(point, digest, proof);
+  };
+  for (const peer of sources) if (!isProven(peer)) throw unverifiable(peer, key.name);
   checkPlan(plan, entry.state, own, historyDeps);
   const isDone =
     hasFlag(currentLink(plan.base).signed.proposal, 'recover') &&

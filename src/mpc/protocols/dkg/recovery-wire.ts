@@ -5,11 +5,14 @@
  */
 import { z } from 'zod';
 import type { KeyId, SessionId } from '../../../base/brands.ts';
+import { taggedHash } from '../../../base/bytes.ts';
 import { field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import { MAX_VOTE_BYTES } from '../../certificate/consents.ts';
+import { currentLink, type KeyHistory } from '../../certificate/history.ts';
 import { linkRefSchema } from '../../keys/links.ts';
+import { type Challenge, NONCE_BYTES } from '../../redundancy/receipt.ts';
 
 /** A host reports its shares of at most this many links, newest first. */
 export const MAX_REPORTED_SHARES = 256;
@@ -30,6 +33,8 @@ const inventory = wireObject({
   current: state,
   /** The host's state at the requested link, if it has a share of that link. */
   source: state.nullable(),
+  /** A share proof for that link, if the request has a nonce. */
+  proof: bytesUpTo(128).exactOptional(),
   shares: z.array(linkRefSchema).max(MAX_REPORTED_SHARES).readonly(),
   /** Includes the epochs of unfinished sessions. */
   highestEpoch: field.uint,
@@ -41,10 +46,32 @@ const inventory = wireObject({
 });
 export type Inventory = z.infer<typeof inventory>;
 
+const inventoryRequest = wireObject({
+  keyId,
+  link: sid.nullable(),
+  nonce: (field.bytes(NONCE_BYTES) as z.ZodType<Uint8Array>).exactOptional(),
+});
+export type InventoryRequest = z.infer<typeof inventoryRequest>;
+
+/** Returns the message that an inventory's share proof signs. */
+export const inventoryDigest = (
+  { clusterId, asker, nonce }: Challenge,
+  source: KeyHistory,
+  index: number,
+): Uint8Array =>
+  taggedHash(
+    'bzzz/key/inventory/1',
+    clusterId,
+    currentLink(source).hash,
+    String(index),
+    asker,
+    nonce,
+  );
+
 /** Asks a host what it has and knows of a key. */
 export const inventoryRpc = rpc(
   'mpc/inventory',
-  messageCodec('inventory request', wireObject({ keyId, link: sid.nullable() }), SMALL_BYTES),
+  messageCodec('inventory request', inventoryRequest, SMALL_BYTES),
   messageCodec('inventory', inventory, LIMITS.directFrameBytes),
 );
 
