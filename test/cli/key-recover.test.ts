@@ -64,6 +64,17 @@ describe('key recover', () => {
     expect((await recover('release')).stderr).toContain('will be added to the holders');
   });
 
+  it('warns about holders that are left out', async () => {
+    const { reviewRecovery } = h.node;
+    h.node.set('reviewRecovery', async (...args) => {
+      const review = await reviewRecovery(...args);
+      const config = { ...review.config, parties: [] };
+      const parties = [{ peerId: PEER_B, index: 1, role: 'persistent' as const }];
+      return { ...review, config, localConfig: { ...config, parties } };
+    });
+    expect((await recover('release')).stderr).toContain('will no longer hold the key');
+  });
+
   it('with --all, continues after a key that cannot be recovered, and then fails', async () => {
     const held = { ...KEY, parties: [{ peerId: PEER_B, index: 1, role: 'persistent' as const }] };
     const lost = { ...held, name: 'lost', keyId: '11'.repeat(32) };

@@ -43,9 +43,14 @@ export function recoveryPlanText(
   const added = parties.flatMap(({ peerId }) =>
     localConfig.parties.some((party) => party.peerId === peerId) ? [] : peerId,
   );
+  const dropped = localConfig.parties.flatMap(({ peerId }) =>
+    parties.some((party) => party.peerId === peerId) ? [] : peerId,
+  );
   const warnings = [
     added.length > 0 &&
       `${hostList(added, nameOf)} will be added to the holders, and any ${threshold} holders can compute the private key`,
+    dropped.length > 0 &&
+      `${hostList(dropped, nameOf)} will no longer hold the key, so you must trust ${threshold} of the participants to keep their new shares; back up every participant first`,
     changesRules &&
       'this host cannot verify that the new rules ever took effect; they may have been denied or abandoned',
   ].flatMap((text) => (text ? `warning: ${text}\n` : []));
