@@ -4,10 +4,10 @@
  * interfaces, so the simulator can substitute fakes.
  * @module
  */
-import type { ClusterId, PeerId } from '../base/brands.ts';
+import type { ClusterId, PeerId, Term } from '../base/brands.ts';
 import type { Direct, Signer } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
-import type { Chain } from '../roster/chain.ts';
+import { type Chain, isCheckpointReached } from '../roster/chain.ts';
 import { assembleEntry, hashBody, openSignature, signBody } from '../roster/entry.ts';
 import { checkChange } from '../roster/membership.ts';
 import { storedChain } from '../roster/rollback.ts';
@@ -33,11 +33,13 @@ export function rosterFacts(chain: () => Chain): () => RosterFacts {
 
 function factsOf(chain: Chain): RosterFacts {
   const { genesis, membership, view } = chain;
+  // A joining host may still have a former voter's entries, whose term would outlast them.
+  const isTrusted = isCheckpointReached(chain);
   return {
     epoch: view.epoch,
-    term: view.term,
+    term: isTrusted ? view.term : (0 as Term),
     head: view.head,
-    voters: view.voters,
+    voters: isTrusted ? view.voters : [],
     branch: storedChain(chain).rollback?.serial ?? 0,
     members: view.members,
     check: (change, invitationId) => checkChange(membership, genesis.policy, change, invitationId),

@@ -263,23 +263,29 @@ export interface ExtendedWithRollback extends Extended {
  * Like {@link extendChain}, but may roll back the chain of a host that is still joining. Such a
  * host accepts recoveries before its checkpoint without consent, so a peer can feed it a forged
  * recovery. If conflicting entries arrive later, the chain is cut before its first recovery and
- * extended with those entries instead. Only the genuine roster can reach the checkpoint, so there
- * are no rollbacks after that.
+ * extended with those entries instead. Former voters can also feed it ordinary entries, such as
+ * those that a rollback has undone, so any entry after `trustedEpoch` gives way to a conflicting
+ * one. Only the genuine roster can reach the checkpoint, so there are no rollbacks after that.
+ * @param trustedEpoch the last epoch that this host has from an earlier membership.
  * @throws the same errors as {@link extendChain}.
  */
 export function extendWithRollback(
   chain: Chain,
   entries: readonly Entry[],
   consented: ConsentCheck,
+  trustedEpoch: number = chain.view.epoch,
 ): ExtendedWithRollback {
   try {
     return { ...extendChain(chain, entries, consented), dropped: [] };
   } catch (thrown) {
+    const isFork = thrown instanceof BzzzError && thrown.code === 'ROSTER_FORK';
+    if (!isFork || isCheckpointReached(chain)) throw thrown;
     // The owner has vouched for the recovery that follows a rollback, and for all before it.
     const vouched = chain.rollback === undefined ? 0 : chain.rollback.epoch + 1;
-    const first = chain.view.recoveries.find((epoch) => epoch > vouched);
-    const isFork = thrown instanceof BzzzError && thrown.code === 'ROSTER_FORK';
-    if (!isFork || first === undefined || isCheckpointReached(chain)) throw thrown;
+    const forked = Number(thrown.details.epoch);
+    const isUnconfirmed = forked > Math.max(trustedEpoch, vouched) && forked <= chain.view.epoch;
+    const first = isUnconfirmed ? forked : chain.view.recoveries.find((epoch) => epoch > vouched);
+    if (first === undefined) throw thrown;
     const base = withRollback(truncate(chain, first - 1), chain.rollback);
     const extended = extendChain(base, entries, consented);
     const dropped = chain.links.slice(first - 1).map((link) => link.entry.body.epoch);

@@ -13,6 +13,7 @@
  * @module
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
+import { toHex } from '../base/bytes.ts';
 import type { Change } from './entry.ts';
 import { type Membership, placeholderId } from './membership.ts';
 import type { Member } from './types.ts';
@@ -73,7 +74,10 @@ export function nextExclusion(
   const [blocked] = blockedMembers(membership, by);
   if (blocked !== undefined)
     return { change: { kind: 'remove', peer: blocked.peerId, reason: 'removed' } };
-  const [unlisted] = unlistedHosts(membership, by);
+  // A faulty voter may have used a placeholder's ID. That host is excluded without an entry.
+  const unlisted = unlistedHosts(membership, by).find(
+    ({ peerId }) => !membership.invitations.has(toHex(placeholderId(peerId))),
+  );
   if (unlisted === undefined) return undefined;
   const { peerId: peer, role, noVoter, name } = unlisted;
   return {

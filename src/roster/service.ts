@@ -35,7 +35,7 @@ import {
 } from './entry.ts';
 import { checkRecover } from './membership.ts';
 import { type Consent, isConsented, recoveryBody } from './recovery-rules.ts';
-import { planRollback, type RollbackRequest } from './rollback.ts';
+import { planRollback, type RollbackRequest, storedChain } from './rollback.ts';
 import { type ChangeRequest, mayCertifyAlone, soleVoterBody } from './sole-voter.ts';
 import {
   type LoadedRoster,
@@ -78,6 +78,8 @@ export class RosterService {
   readonly #deps: RosterDeps;
   readonly #listeners = new Set<RosterListener>();
   #chain: Chain;
+  /** See {@link extendWithRollback}. It matters only until the checkpoint is reached. */
+  #trustedEpoch: number;
   #signed: Entry | undefined;
   #consent: Consent | undefined;
   #certifier: Certifier | undefined;
@@ -92,6 +94,7 @@ export class RosterService {
     this.#signed = signed;
     this.#consent = rollbackConsent(chain) ?? consent;
     this.#deps = deps;
+    this.#trustedEpoch = this.status === 'stranger' ? 0 : storedChain(chain).view.epoch;
   }
 
   /**
@@ -216,6 +219,7 @@ export class RosterService {
 
   /**
    * Starts or corrects a rollback (rollback.ts), in one atomic write. Call it only for the owner.
+   * It is exempt from the limit of the write queue, which peers can fill.
    * @param prepare runs under the write lock before entries are undone.
    * @throws DISK_FAILED, or the errors of {@link planRollback}.
    */
@@ -229,7 +233,7 @@ export class RosterService {
         { ...request, undone: undone.length, hint: 'run the same command on each remaining host' },
         'an operator rolled back the roster on this host',
       );
-    });
+    }, Number.POSITIVE_INFINITY);
   }
 
   /**
@@ -352,7 +356,7 @@ export class RosterService {
     await this.#writes.idle();
   }
 
-  #enqueue<T>(work: () => Promise<T>): Promise<T> {
+  #enqueue<T>(work: () => Promise<T>, limit: number = LIMITS.rosterQueue): Promise<T> {
     if (this.#closed) {
       return Promise.reject(
         new BzzzError('INTERRUPTED', 'the daemon is shutting down', {
@@ -360,7 +364,7 @@ export class RosterService {
         }),
       );
     }
-    if (this.#waiting >= LIMITS.rosterQueue) {
+    if (this.#waiting >= limit) {
       return Promise.reject(
         new BzzzError('CONFLICT', `too many pending membership changes (${this.#waiting})`, {
           hint: 'try again in a moment',
@@ -391,7 +395,8 @@ export class RosterService {
   async #append(entries: readonly Entry[], signed?: Entry): Promise<readonly Entry[]> {
     const before = this.#chain;
     const consented = (body: EntryBody) => isConsented(this.#consent, body);
-    const { chain, added, dropped } = extendWithRollback(before, entries, consented);
+    const trusted = this.#trustedEpoch;
+    const { chain, added, dropped } = extendWithRollback(before, entries, consented, trusted);
     if (added.length === 0) return added;
     await saveRoster(this.#deps.store, {
       entries: added,
@@ -404,6 +409,7 @@ export class RosterService {
     this.#consent = undefined;
     this.#refused = undefined;
     this.#chain = chain;
+    this.#trustedEpoch = Math.min(trusted, chain.view.epoch - added.length);
     this.#signed = before.abandoned === undefined ? (signed ?? this.#signed) : undefined;
     this.#logNotableChanges(before, added, dropped, consent);
     this.#notify(added);

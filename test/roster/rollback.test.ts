@@ -8,6 +8,7 @@ import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { KeyValue, Signer } from '../../src/base/ports.ts';
 import { planVoters } from '../../src/election/machine/voters.ts';
+import { rosterFacts } from '../../src/election/machine-adapters.ts';
 import {
   type Chain,
   createChain,
@@ -198,6 +199,24 @@ describe('a voter that prepares for the rollback', () => {
     expect(() => plan(chain, { fromEpoch })).toThrow(`removal of ${dov.peerId}`);
   });
 
+  test('cannot stall the exclusions by using the invitation ID of a placeholder', () => {
+    const kept = extended(good, [remove(dov)]);
+    const used = extended(kept, [admit(dov)], { invitationId: placeholderId(eve.peerId) });
+    const request = { fromEpoch: 7, without: ids(cyd, dov) };
+    const { chain } = plan(extended(used, [admit(eve), admit(fay)]), request);
+    const done = extendChain(chain, [recoveryAfter(chain, [ada, ben])]).chain;
+    const { membership, view } = [...recording(done)].at(-1)!;
+    expect([...membership.removed.keys()].sort()).toEqual(ids(cyd, dov, fay));
+    expect(view.statusOf(eve.peerId)).toBe('removed');
+  });
+
+  test('cannot block the command by filling the write queue', async () => {
+    const { roster } = await openNode(ada, { entries: bytesOf(taken) });
+    const queued = Array.from({ length: LIMITS.rosterQueue }, () => roster.extend([]));
+    await Promise.all([...queued, roster.rollBack(REQUEST, nothing)]);
+    expect(roster.view.epoch).toBe(5);
+  });
+
   test('cannot have a remaining host promoted automatically', () => {
     const next = ({ view }: Chain) =>
       planVoters({
@@ -261,6 +280,49 @@ describe('a voter that prepares for the rollback', () => {
 });
 
 const reopen = ({ signer, disk }: TestNode) => openNode(signer, { disk });
+
+describe('a host that joins after the rollback', () => {
+  const checkpoint = { epoch: recorded.view.epoch, head: recorded.view.head };
+  const undone = extended(good, [remove(ben), remove(ada)], { term: term(LIMITS.term - 2) });
+
+  test.each([
+    ['the undone entries', undone, false],
+    ['the undone entries before a restart', undone, true],
+    ['its own admission', extended(good, [admit(fay)]), false],
+    ['another first entry', chainWith([admit(eve)]), false],
+  ])('reaches the new roster although the old voters sent %s', async (_, sent, restarts) => {
+    let node = await openNode(fay, { checkpoint });
+    await node.roster.extend(bytesOf(sent));
+    if (restarts) node = await reopen(node);
+    await node.roster.extend(bytesOf(recorded));
+    expect((await refusalOf(node.roster.extend(bytesOf(sent)))).code).toBe('ROSTER_FORK');
+    expect((await reopen(node)).roster.view.head).toEqual(checkpoint.head);
+  });
+
+  test('does not follow the terms and voters of unconfirmed entries', () => {
+    const factsOf = (chain: Chain) => rosterFacts(() => ({ ...chain, checkpoint }))();
+    expect(factsOf(undone)).toMatchObject({ term: 0, voters: [] });
+    expect(factsOf(recorded)).toMatchObject({ term: recorded.view.term, voters: ids(ada, ben) });
+  });
+
+  test('keeps the entries of its earlier membership', async () => {
+    const { disk } = await openNode(ben, { entries: bytesOf(undone) });
+    const { roster } = await openNode(ben, { disk, checkpoint });
+    for (const other of [recorded, chainWith([admit(eve)])])
+      expect((await refusalOf(roster.extend(bytesOf(other)))).code).toBe('ROSTER_FORK');
+  });
+
+  test('gets back a recovery that the old voters displaced', async () => {
+    const { disk } = await openNode(dov, {
+      entries: bytesOf(recovered),
+      checkpoint: { epoch: recovered.view.epoch, head: recovered.view.head },
+    });
+    const { roster } = await openNode(dov, { disk, checkpoint });
+    await roster.extend(bytesOf(undone));
+    await roster.extend(bytesOf(recorded));
+    expect(roster.view.head).toEqual(checkpoint.head);
+  });
+});
 
 describe('the stored roster', () => {
   test('can be corrected and canceled after a restart', async () => {

@@ -85,4 +85,12 @@ export const ROSTER_MUTANTS: readonly RosterMutant[] = [
     expects: 'AUTHORIZED',
     seed: 1,
   },
+  {
+    name: 'a joining host keeps the undone entries',
+    file: 'src/roster/chain.ts',
+    snippet: 'isUnconfirmed ? forked',
+    replacement: 'false ? forked',
+    expects: 'RECOVERABLE',
+    seed: 1,
+  },
 ];

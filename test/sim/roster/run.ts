@@ -8,8 +8,9 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { planVoters } from '../../../src/election/machine/voters.ts';
+import { type Chain, createChain, extendWithRollback } from '../../../src/roster/chain.ts';
 import { planRollback } from '../../../src/roster/rollback.ts';
-import { promote } from '../../roster/support.ts';
+import { entriesOf, promote } from '../../roster/support.ts';
 import { createRng } from '../random.ts';
 import { runCommand } from '../seeds.ts';
 import { Violation } from '../violation.ts';
@@ -41,14 +42,27 @@ function check({ hosts }: World, banned: readonly PeerId[]): void {
   }
 }
 
+/** A new host is invited, and the faulty voter reaches it first with the undone entries. */
+function checkJoin(current: Chain, undone: Chain): void {
+  const { epoch, head } = current.view;
+  let chain = createChain(current.genesis, { epoch, head });
+  for (const entries of [entriesOf(undone).slice(0, epoch - 1), entriesOf(current)]) {
+    const extended = attempt(() => extendWithRollback(chain, entries, () => false, 0));
+    if (!(extended instanceof BzzzError)) chain = extended.chain;
+  }
+  if (chain.view.epoch !== epoch) throw new Violation('RECOVERABLE', 'a new host cannot join');
+}
+
 async function run(world: World): Promise<void> {
   const [first] = world.hosts;
   found(world);
   const founded = first.chain.view.epoch;
   takeOver(world);
   const request = await agree(world, suggestion(world, founded), FAULTY.peerId);
+  const undone = first.chain;
   rollBack(world, request);
   check(world, ids([FAULTY, STOLEN]));
+  checkJoin(first.chain, undone);
 
   // An operator promotes a remaining host by mistake. The operators first retry their last command.
   const { members, epoch } = first.chain.view;
