@@ -284,6 +284,20 @@ describe('an imported key', () => {
     expect(await importShare(2)).toMatchObject({ state: 'done' });
   });
 
+  it('keeps its share if the command is repeated just as the import completes', async () => {
+    const { bring: importShare, nodeOf } = externalKey('raced', 'ed25519');
+    const { deps, party } = cluster.node(nodeOf(0));
+    const add = deps.keyring.add.bind(deps.keyring);
+    const arrival = Promise.withResolvers<void>();
+    deps.keyring.add = (...args) => arrival.promise.then(() => add(...args));
+    for (const index of [0, 1]) await importShare(index);
+    expect(await importShare(2)).toMatchObject({ state: 'done' });
+    setTimeout(arrival.resolve, 300);
+    await expect(importShare(0)).rejects.toThrow('already imported as raced');
+    Reflect.deleteProperty(deps.keyring, 'add');
+    expect(party.key('raced').status).toBe('active');
+  });
+
   it('can be imported only once, unless the first key was retired', async () => {
     const { bring: importShare, nodeOf } = externalKey('once', 'ed25519');
     for (const index of [0, 1, 2]) await importShare(index);

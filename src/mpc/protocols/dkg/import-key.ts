@@ -6,12 +6,24 @@
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { pause } from '../../../base/pause.ts';
 import type { ImportKeyRequest } from '../../api/requests.ts';
 import { type ImportConfig, parsePackages } from '../../keys/import-config.ts';
+import { throwIfAborted } from '../../runtime/wait.ts';
 import type { DkgContext } from './context.ts';
 import { runKeygen } from './create-key.ts';
 import { isNameTaken, KeygenSession } from './keygen-session.ts';
 import { planImport, planImportConfig } from './plan-key.ts';
+
+/**
+ * How long a repeated import waits for an attempt that may already be complete on other holders.
+ * The wait is bounded, because a faulty holder can keep an attempt open forever.
+ */
+const COMPLETION_MS = 5_000;
+const POLL_MS = 100;
+
+const awaitsCertificate = ({ attestation, ended, pending }: KeygenSession): boolean =>
+  attestation !== undefined && (!ended || pending);
 
 /**
  * Imports this host's share, and creates the key if all other holders have imported theirs.
@@ -38,12 +50,21 @@ export async function importKey(
         hint: 'import the share on that host, or list the holders in the order of their shares',
       });
     }
+    const attempts = (): readonly KeygenSession[] =>
+      registry.listOf(KeygenSession).filter((session) => session.imports(groupKey));
+    const untilMs = deps.clock.now() + COMPLETION_MS;
     await imports.checkRetry(config);
+    // If the attempt completes, `clearImportsOf` rejects this import and the share is kept. No await
+    // may separate the last check from `abandon`, or the host could attest in between.
+    while (attempts().some(awaitsCertificate) && deps.clock.now() < untilMs) {
+      await pause(deps.clock, POLL_MS, signal);
+      throwIfAborted(signal);
+      await imports.checkRetry(config);
+    }
     // This import replaces all earlier attempts. Nothing is lost, because the operator has the
     // files.
     imports.drop(groupKey);
-    for (const session of registry.listOf(KeygenSession)) {
-      if (!session.imports(groupKey)) continue;
+    for (const session of attempts()) {
       session.abandon({ code: 'CANCELLED', message: 'an operator restarted the import' });
     }
     await shares.clearImportsOf(groupKey);
