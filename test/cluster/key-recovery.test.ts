@@ -5,6 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { Cluster, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
+import { loseShare } from '../support/lost-share.ts';
 import { steps } from '../support/pages.ts';
 
 it('recovers a refreshed key from older backups, without a leader', async () => {
@@ -53,4 +54,37 @@ it('recovers a refreshed key from older backups, without a leader', async () => 
   });
   await office.start();
   await until('office follows', async () => (await keyOn(office)).epoch === epoch);
+});
+
+it('waits for the other backup file if two hosts need one', async () => {
+  const cluster = await Cluster.start(2);
+  onTestFinished(() => cluster.stop());
+  const [attic, cellar] = [cluster.node(0), cluster.node(1)];
+  const file = 'own.backup --passphrase-file backup.pass';
+  await type(attic, 'bzzz key create release --threshold 2 --parties 2');
+  for (const node of [attic, cellar]) {
+    await until(
+      'the share is active',
+      async () => (await node.get<KeyView>('/v1/keys/release')).status === 'active',
+    );
+    writeFileSync(join(node.home, 'backup.pass'), 'five random words\n', { mode: 0o600 });
+    await type(node, `bzzz backup ${file}`);
+  }
+  const { keyId } = await attic.get<KeyView>('/v1/keys/release');
+  for (const node of [attic, cellar]) await loseShare(node, keyId);
+  await until(
+    'the hosts are connected',
+    async () => (await attic.get<{ peers: number }>('/v1/status')).peers > 0,
+  );
+  const recover = `bzzz key recover release --participants ${attic.name},${cellar.name} --from ${file}`;
+  await expect(type(attic, `${recover} --timeout 3s`)).rejects.toThrow(
+    /Waiting up to[\s\S]*do not have enough shares/,
+  );
+  const reviews = async () =>
+    (await type(attic, 'bzzz audit --json')).split('key.recover-review').length;
+  const before = await reviews();
+  const first = type(attic, recover);
+  await until('attic has found too few shares', async () => (await reviews()) > before);
+  const printed = await Promise.all([first, type(cellar, recover)]);
+  expect(printed.join()).toContain('is recovered: 2 of 2');
 });

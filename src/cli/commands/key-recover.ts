@@ -3,7 +3,9 @@
  * shares. The owner of each participant reviews the plan and consents to it.
  * @module
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { counted } from '../../base/counted.ts';
+import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { KeyView, RecoveryReview, ResolveResponse } from '../../mpc/api/responses.ts';
 import { resolveMember } from '../../net/members/reference.ts';
@@ -42,6 +44,30 @@ const KEY_ERRORS: ReadonlySet<string> = new Set([
   'SESSION_FAILED',
   'TOO_LARGE',
 ]);
+
+/** How long a host that has supplied a backup file waits for the other participants' files. */
+const FILES_WAIT_MS = 60_000;
+const POLL_MS = 2_000;
+
+const lacksShares = (thrown: unknown): boolean =>
+  toBzzzError(thrown).code === 'INSUFFICIENT_PARTIES';
+
+/** Retries a review until the participants have enough shares, or the deadline has passed. */
+async function waitForShares(
+  review: () => Promise<void>,
+  untilMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  for (;;) {
+    try {
+      return await review();
+    } catch (thrown) {
+      const leftMs = untilMs - performance.now();
+      if (!lacksShares(thrown) || leftMs <= 0) throw thrown;
+      await sleep(Math.min(POLL_MS, leftMs), undefined, { signal });
+    }
+  }
+}
 
 function checkUsage(
   name: string | undefined,
@@ -122,19 +148,37 @@ async function recover(
     });
 
   const reviews = new Map<KeyView, RecoveryReview>();
-  for (const key of keys) {
-    await forKey(key, async () => {
-      const review = await client.invoke('POST /v1/keys/:name/recover/review', {
-        params: { name: key.keyId },
-        json: { participants, backups: supplied?.get(key.keyId) },
-        timeoutMs,
-      });
-      if (review.state === 'needed' && !context.json)
-        context.io.err.write(recoveryPlanText(context, key, review, nameOf));
-      if (!options.dryRun) checkReviewed(context, key, review, options);
-      reviews.set(key, review);
+  const reviewKey = async (key: KeyView, backups?: readonly string[]): Promise<void> => {
+    const review = await client.invoke('POST /v1/keys/:name/recover/review', {
+      params: { name: key.keyId },
+      json: { participants, backups },
+      timeoutMs,
     });
+    if (review.state === 'needed' && !context.json)
+      context.io.err.write(recoveryPlanText(context, key, review, nameOf));
+    if (!options.dryRun) checkReviewed(context, key, review, options);
+    reviews.set(key, review);
+  };
+  // Supply the shares of all keys before waiting for any, so that hosts never wait for each other.
+  const incomplete: KeyView[] = [];
+  for (const key of keys) {
+    const backups = supplied?.get(key.keyId);
+    await forKey(key, () =>
+      reviewKey(key, backups).catch((thrown: unknown) => {
+        if (!backups?.length || !lacksShares(thrown)) throw thrown;
+        incomplete.push(key);
+      }),
+    );
   }
+  const waitMs = context.timeoutMs ?? FILES_WAIT_MS;
+  const untilMs = performance.now() + waitMs;
+  if (incomplete.length > 0 && !context.json && !context.quiet) {
+    context.io.err.write(
+      `Not enough shares yet. Waiting up to ${durationText(waitMs)} for other participants to run the command with --from FILE...\n`,
+    );
+  }
+  for (const key of incomplete)
+    await forKey(key, () => waitForShares(() => reviewKey(key), untilMs, context.signal));
   if (options.dryRun) {
     const plans = [...reviews].map(([{ name, keyId }, review]) => ({ name, keyId, ...review }));
     if (failures.length === 0) {
