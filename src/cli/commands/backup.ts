@@ -119,19 +119,17 @@ async function* fileFrom(
   }
 }
 
+const UNRECORDED =
+  'the daemon did not record this backup, probably because it restarted, and cannot confirm that the file has every share; check the file with `bzzz backup verify`, or create a new backup';
+
 /** Tells the daemon that the backup was stored. Older daemons lack this route, or its report. */
 function confirmStored(
   client: ControlClient,
   { createdAt }: BackupSummary,
 ): Promise<Partial<BackupReport>> {
   return client.invoke('POST /v1/backup/kept', { json: { createdAt } }).catch((thrown) => {
-    // If a current daemon has forgotten the backup, it is unknown whether the file has all shares.
-    const isOldDaemon =
-      thrown instanceof BzzzError &&
-      thrown.code === 'NOT_FOUND' &&
-      !('createdAt' in thrown.details);
-    if (!isOldDaemon) throw thrown;
-    return {};
+    if (!(thrown instanceof BzzzError) || thrown.code !== 'NOT_FOUND') throw thrown;
+    return 'createdAt' in thrown.details ? { warnings: [UNRECORDED] } : {};
   });
 }
 

@@ -69,6 +69,16 @@ describe('bzzz backup', () => {
     expect(h.node.calls).toEqual([]);
   });
 
+  it('warns if the daemon has restarted since it sent the file', async () => {
+    h.node.set('backupFile', async () => streamOf(await fileOf(items())));
+    h.node.set('keepBackup', async () => {
+      throw new BzzzError('NOT_FOUND', 'no record of this backup', { details: { createdAt } });
+    });
+    const made = await run(h.path, 'backup', join(h.dir, 'b'));
+    expect(made.code, made.stderr).toBe(0);
+    expect(JSON.parse(made.stdout).warnings).toEqual([expect.stringContaining('backup verify')]);
+  });
+
   it('fails if a share cannot be decrypted', async () => {
     h.node.set('backupFile', async () => {
       throw new BzzzError('SHARE_CORRUPT', 'cannot open active share ab');
