@@ -1,4 +1,4 @@
-/** Tests how `status`, `doctor` and `config diff` print conditions that are not problems. */
+/** Tests how `status`, `doctor` and `config diff` print notes and warnings. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
@@ -20,6 +20,15 @@ it('`status` has a note only if a host keeps the election from resting', async (
   expect((await run('status')).stdout).toMatch(
     /^note +1 host keeps the election from resting, .*; run `bzzz doctor` for details$/m,
   );
+});
+
+it('`status` prints a remedy once, and keeps the warnings apart in JSON', async () => {
+  const warnings = ['a: run x', 'b', 'c: run y', 'd: run x', 'e'];
+  const before = await h.node.status();
+  h.node.set('status', async () => ({ ...before, warnings }));
+  const rows = (await run('status')).stdout.matchAll(/^warning +(.*)$/gm);
+  expect([...rows].map(([, text]) => text)).toEqual(['a; d: run x', 'b', 'c: run y', 'e']);
+  expect(JSON.parse((await run('status --json')).stdout)).toMatchObject({ warnings });
 });
 
 it('`doctor` prints its notes and exits with 0', async () => {

@@ -143,7 +143,7 @@ describe('backup and restore', () => {
     });
     const { stdout } = await cluster.founder.cli(['status']);
     expect(stdout).toMatch(
-      /warning +the last backup of n3 does not contain the current key shares or rules: .*on each affected host/,
+      /warning .*the last backup of n3 does not contain the current key shares or rules: .*on each affected host/,
     );
   });
 

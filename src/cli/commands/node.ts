@@ -68,8 +68,21 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ['version', s.version],
     ...versionsRow(s.versions ?? {}),
     ...restRow(s.restBlockedBy ?? []),
-    ...s.warnings.map((text) => ['warning', text] as const),
+    ...mergeByRemedy(s.warnings).map((text) => ['warning', text] as const),
   ]) + (s.components.length === 0 ? '' : `\n${healthText(s.components)}`);
+
+/** Joins the warnings of the form `problem: remedy` that have the same remedy. */
+function mergeByRemedy(warnings: readonly string[]): readonly string[] {
+  const merged: { readonly problems: string[]; readonly remedy: string }[] = [];
+  for (const text of warnings) {
+    const [problem = ''] = text.split(': ', 1);
+    const remedy = text.slice(problem.length);
+    const same = merged.find((one) => remedy !== '' && one.remedy === remedy);
+    if (same === undefined) merged.push({ problems: [problem], remedy });
+    else same.problems.push(problem);
+  }
+  return merged.map(({ problems, remedy }) => problems.join('; ') + remedy);
+}
 
 /** Shown only if hosts run different versions, as during a rolling upgrade. */
 function versionsRow(versions: StatusResponse['versions']): readonly (readonly [string, string])[] {
