@@ -7,6 +7,9 @@
 import { toHex } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { TagSupport } from '../../../src/base/tags.ts';
+import { encodeParts, MAX_LINKS } from '../../../src/mpc/certificate/encoding.ts';
+import { currentLink } from '../../../src/mpc/certificate/history.ts';
+import { epochOf } from '../../../src/mpc/certificate/link.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
 import { type LinkRef, linkRef } from '../../../src/mpc/keys/links.ts';
@@ -166,12 +169,27 @@ export class Adversary {
     const world = this.#world;
     world.say('-- the faulty hosts send every certificate that they have');
     for (const state of [...this.states]) {
-      for (const host of world.list) this.offer(host, state);
+      const certificate = this.certificateOf(state);
+      for (const host of world.list) this.offer(host, { ...state, certificate });
       // The next certificate could cover up the effect of this one.
       await world.run(2);
       world.authority.checkConfigurations();
     }
     await world.run(100);
+  }
+
+  /** Encodes a state. In some seeds, it includes as many links of earlier epochs as fit. */
+  certificateOf({ key, state }: KeyEntry, changes = state.changes): Uint8Array {
+    const links = new Map(state.links.map((link) => [epochOf(link), link]));
+    for (const old of this.#world.plan.isPadding ? this.states : []) {
+      const { keyId, epoch } = old.key;
+      if (keyId === key.keyId && epoch < key.epoch && !links.has(epoch) && links.size < MAX_LINKS)
+        links.set(epoch, currentLink(old.state));
+    }
+    return encodeParts({
+      links: [...links.values()].sort((a, b) => epochOf(a) - epochOf(b)),
+      changes,
+    });
   }
 
   /** Presents a certificate as the state of every faulty host. */

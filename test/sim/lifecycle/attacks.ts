@@ -1,7 +1,7 @@
 /** The adversary's steps. Each is one capability of a faulty holder, used with random arguments. */
 import { encode } from '../../../src/base/codec.ts';
 import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
-import { encodeParts } from '../../../src/mpc/certificate/encoding.ts';
+import { MAX_LINKS } from '../../../src/mpc/certificate/encoding.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { isDkg, openProposal } from '../../../src/mpc/proposal.ts';
@@ -16,7 +16,7 @@ import type { Rng } from '../random.ts';
 import type { Host } from '../sessions/host.ts';
 import { STANCES } from './adversary.ts';
 import { refreshKey, useKey } from './commands.ts';
-import { withholdLink } from './disruptions.ts';
+import { maybeDisrupt, withholdLink } from './disruptions.ts';
 import type { Step } from './steps.ts';
 import { names, type World } from './world.ts';
 
@@ -49,6 +49,16 @@ export const stall = attack(async (world, rng, by) => {
     await withholdLink(world, rng, () => refreshKey(world, by));
 });
 
+/** Refreshes the key many times, which needs nobody's consent. */
+export const churn = attack(async (world, rng, by) => {
+  if (world.plan.suite !== 'ed25519' || world.census.links.length > MAX_LINKS) return;
+  for (let left = rng.pick([3, MAX_LINKS]); left > 0; left--) {
+    if (!(await refreshKey(world, by))) return;
+    await world.settle();
+  }
+  await maybeDisrupt(world, rng, () => refreshKey(world, by), 0.8);
+});
+
 /**
  * Sends genuine certificates, which may be old or withheld, and may differ from host to host. Some
  * lack their configuration changes.
@@ -63,7 +73,7 @@ export const publish = attack(async (world, rng, by) => {
     );
     world.adversary.offer(host, {
       ...entry,
-      certificate: encodeParts({ ...entry.state, changes }),
+      certificate: world.adversary.certificateOf(entry, changes),
     });
   }
   await world.run(10);

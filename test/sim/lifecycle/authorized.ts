@@ -44,6 +44,13 @@ export class Authority {
     return this.#bound.size > 0;
   }
 
+  /** Runs an action that would otherwise release the host from its restriction. */
+  async keepBound(host: Host, action: () => Promise<void>): Promise<void> {
+    const restriction = this.#bound.get(host);
+    await action();
+    if (restriction !== undefined) this.#bound.set(host, restriction);
+  }
+
   requestRules(rules: Rules): void {
     if (this.#requested.has(rulesText(rules))) this.allowReturn(rules);
     this.#requested.add(rulesText(rules));

@@ -6,6 +6,7 @@ import { dealToyKey } from '../../support/toy-suite.ts';
 import { testRandom } from '../../support/world.ts';
 import type { Rng } from '../random.ts';
 import type { Host } from '../sessions/host.ts';
+import { shareRows } from './census.ts';
 import { command } from './commands.ts';
 import { maybeDisrupt } from './disruptions.ts';
 import { ids, type World } from './world.ts';
@@ -36,6 +37,9 @@ export async function createKey(world: World, rng: Rng): Promise<void> {
   }
   if (key === undefined) world.fail('ANSWER', 'the key cannot be created without faults');
   world.keyId = key.keyId as KeyId;
+  for (const row of world.list.flatMap(({ disk }) => shareRows(disk))) {
+    if (!row.endsWith(key.keyId) && !row.endsWith(`${key.sessionId}`)) world.unrelatedRows.add(row);
+  }
   // Without gossip, the other members would not learn of the key until they reconnect.
   for (const { process } of world.list.slice(plan.holders)) process?.party?.peerConnected(by.id);
 }
@@ -76,10 +80,7 @@ function importing(world: World, holders: readonly Host[]): Attempt {
         participants: ids(holders),
         ...RULES,
       };
-      const result = await command(world, host, 'key import', (party, signal) =>
-        party.importKey(request, signal),
-      );
-      if (result?.state === 'done') return;
+      await command(world, host, 'key import', (party, signal) => party.importKey(request, signal));
     }
   };
 }

@@ -1,7 +1,7 @@
 /**
  * Module hooks of the lifecycle simulator. Import this file before the code under test. It installs
  * the other simulators' stand-ins for expensive functions, and lowers some limits so far that hosts
- * evict sessions and changes within one seed.
+ * evict sessions and changes, and a certificate can fill up, within one seed.
  */
 import '../keys/hooks.ts';
 import '../sessions/hooks.ts';
@@ -13,6 +13,7 @@ const TINY_LIMITS = [
   ['src/mpc/runtime/registry.ts', 'MAX_ENDED_SESSIONS = ', '64', 2],
   ['src/mpc/changes/ended.ts', 'MAX_ENDED_CHANGES = ', '64', 4],
   ['src/mpc/join-token.ts', 'LEDGER_ENTRIES = ', '4 * LIMITS.activeSessions', 2],
+  ['src/mpc/certificate/encoding.ts', 'MAX_LINKS = ', '256', 16],
 ] as const;
 
 applyEdits(

@@ -87,8 +87,52 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     expects: 'AUTHORIZED',
     seed: 64,
   },
+  {
+    name: 'one holder can block changes by filling the certificate',
+    edits: [
+      edit(
+        'mpc/certificate/history.ts',
+        'links: linksToKeep(known, steps, usable, link),',
+        `links: evidence.links.length > 2 && evidence.links.at(-1) === link
+          ? evidence.links : linksToKeep(known, steps, usable, link),`,
+      ),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 106,
+  },
+  {
+    name: 'a holder can block its own removal',
+    edits: [
+      edit('mpc/protocols/dkg/reshare-key.ts', 'obstructors(end, request, context.deps)', '[]'),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 16,
+  },
+  {
+    name: 'a restored host uses the rules of its backup',
+    edits: [edit('mpc/keys/key-rows.ts', 'mayBeOutdated = isRestored ||', 'mayBeOutdated =')],
+    expects: 'AUTHORIZED',
+    seed: 334,
+  },
+  {
+    name: 'a wipe leaves the shares of unfinished sessions',
+    edits: [
+      edit('mpc/keys/share-store.ts', '(entry.key, Infinity)', '(entry.key, entry.key.epoch)'),
+    ],
+    expects: 'SECRET',
+    seed: 16,
+  },
 
   // Fixed in 0.4.0
+  {
+    name: 'a repair keeps choosing a helper without a share',
+    edits: [
+      edit('mpc/protocols/contributors.ts', '[refuserOf(failure)]', '[]'),
+      edit('mpc/protocols/contributors.ts', ' || preference(a) - preference(b)', ''),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 10353,
+  },
   {
     name: 'removed hosts cannot recover the roster',
     edits: [

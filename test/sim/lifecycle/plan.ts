@@ -26,6 +26,8 @@ export interface Plan extends Conditions {
   /** The probability that a crash or a faulty host disrupts a command. */
   readonly disruption: number;
   readonly steps: readonly { readonly kind: StepKind; readonly seed: number }[];
+  /** Whether the adversary adds superfluous links to the genuine certificates that it sends. */
+  readonly isPadding: boolean;
 }
 
 /** Fewer than a threshold of holders are faulty, and at least a threshold are honest. */
@@ -229,5 +231,6 @@ export function planOf(seed: number): Plan {
       kind: i === 0 && openings ? rng.pick(openings) : pickWeighted(rng, weights),
       seed: rng.below(2 ** 31),
     })),
+    isPadding: rng.chance(0.5),
   };
 }

@@ -4,6 +4,7 @@ import type { SeedResult } from '../seeds.ts';
 import { asViolation } from '../sessions/cluster.ts';
 import type { Violation } from '../violation.ts';
 import { createKey } from './creation.ts';
+import { runDrills } from './drills.ts';
 import type { Plan } from './plan.ts';
 import { checkRecovery, checkShares } from './recoverable.ts';
 import { checkSecrecy, stealShares } from './secret.ts';
@@ -64,6 +65,7 @@ async function finish(world: World, rng: Rng): Promise<void> {
   await checkRecovery(world, rng, () => checkAll(world));
   stealShares(world, rng);
   checkSecrecy(world);
+  await runDrills(world, rng);
 }
 
 async function checkAll(world: World): Promise<void> {

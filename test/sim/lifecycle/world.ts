@@ -2,6 +2,7 @@
 import type { KeyId } from '../../../src/base/brands.ts';
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
+import type { AnnouncedParty } from '../../../src/mpc/pool.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { tdh2Suite } from '../../../src/mpc/suites/decryption.ts';
 import type { Suite, Suites } from '../../../src/mpc/suites/types.ts';
@@ -35,6 +36,7 @@ export const NO_STATS = {
   'key recoveries': 0,
   'roster recoveries': 0,
   'keys usable at the end': 0,
+  drills: 0,
 };
 export type Stats = typeof NO_STATS;
 
@@ -67,6 +69,8 @@ export class World extends Cluster {
   readonly faulty: Set<number>;
   /** Empty until the key has been created. */
   keyId = '' as KeyId;
+  /** The share rows of failed attempts to create the key, which belong to other keys. */
+  readonly unrelatedRows = new Set<string>();
   crash: PlannedCrash | undefined;
   /** The hosts on one side of a network partition. */
   partition: readonly Host[] = [];
@@ -160,6 +164,12 @@ export class World extends Cluster {
   }
 
   // The cluster's extension points
+
+  /** A process reads this only once, so it includes removed hosts, which may be readmitted. */
+  override get announced(): readonly AnnouncedParty[] {
+    const state = { suites: [this.plan.suite], ready: true, draining: false, fresh: true };
+    return this.list.map(({ id }) => ({ peerId: id, role: 'persistent', ...state }));
+  }
 
   suitesOf(host: Host): Suites {
     return new Map([[this.plan.suite, this.knowledge.track(this.suite, this.isFaulty(host))]]);
