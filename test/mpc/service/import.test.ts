@@ -275,7 +275,7 @@ describe('an imported key', () => {
     faulty.deps.keystore.putPending = () => new Promise(() => {});
     await importShare(0);
     await importShare(2);
-    const first = codeOf(importShare(1));
+    const first = codeOf(importShare(1, { timeoutMs: 120_000 }));
     await expect.poll(() => pendingAt(0), { timeout: 30_000 }).toHaveLength(1);
     for (const index of [0, 1]) await importShare(index);
     expect(await first).toBe('CANCELLED');
