@@ -50,7 +50,7 @@ export const stall = attack(async (world, rng, by) => {
 });
 
 /** Refreshes the key many times, which needs nobody's consent. */
-export const churn = attack(async (world, rng, by) => {
+export const exhaustKey = attack(async (world, rng, by) => {
   if (world.plan.suite !== 'ed25519' || world.census.links.length > MAX_LINKS) return;
   for (let left = rng.pick([3, MAX_LINKS]); left > 0; left--) {
     if (!(await refreshKey(world, by))) return;
