@@ -85,6 +85,15 @@ async function evictFaulty(world: World, rng: Rng): Promise<void> {
   world.say(`the faulty hosts return, and are ${world.adversary.stance}`);
   startFaulty(world);
   await world.settle();
+  // A reshare needs a majority of the holders that are members, so operators remove the rest first.
+  const others = (): readonly Host[] =>
+    world.holdersOn(by).filter((host) => world.isMember(host) && !holders.includes(host));
+  if (others().length >= holders.length) {
+    for (const host of faulty().filter((one) => world.isMember(one)))
+      world.rosterLog.remove(by, host);
+    await world.settle();
+    if (others().length >= holders.length) return;
+  }
   await insist(
     world,
     `remove ${names(faulty())} from the key`,
