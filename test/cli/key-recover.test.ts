@@ -64,6 +64,30 @@ describe('key recover', () => {
     expect((await recover('release')).stderr).toContain('will be added to the holders');
   });
 
+  it('refuses any plan but the one in --plan', async () => {
+    const { stderr } = await recover(`release --plan ${'cd'.repeat(32)}`);
+    expect(stderr).toContain('does not match --plan');
+    expect(consents()).toEqual([]);
+  });
+
+  it('lets a script add a holder only by its peer ID or with the plan', async () => {
+    const { reviewRecovery } = h.node;
+    const party = (peerId: typeof PEER_B) => ({ peerId, index: 1, role: 'persistent' as const });
+    let added = 'the host that took the name' as typeof PEER_B;
+    h.node.set('keys', () => [{ ...KEY, parties: [party(PEER_B)] }]);
+    h.node.set('reviewRecovery', async (...args) => {
+      const review = await reviewRecovery(...args);
+      const config = { ...review.config, parties: [party(added)] };
+      return { ...review, sources: [], config, localConfig: { ...config, parties: [] } };
+    });
+    expect((await recover('release --yes release')).stderr).toContain('would add a holder');
+    added = PEER_B;
+    expect((await recover('--all --yes all')).stderr).toContain('would add a holder');
+    expect(consents()).toEqual([]);
+    expect(await recover('release')).toMatchObject({ code: 0 });
+    expect(await recover(`--all --plan ${PLAN}`)).toMatchObject({ code: 0 });
+  });
+
   it('warns about holders that are left out', async () => {
     const { reviewRecovery } = h.node;
     h.node.set('reviewRecovery', async (...args) => {

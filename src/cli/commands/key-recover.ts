@@ -100,24 +100,54 @@ async function selectKeys(
   );
 }
 
-/** A script cannot review rules, so it accepts new ones only if it names their plan. */
+/**
+ * Whether a plan gives a share to a host that the operator may not have meant. A faulty voter can
+ * give a holder's name to a host of its own, and `--all` combines the holders of different keys.
+ * Participants that all have a share of the source link gain nothing.
+ */
+function addsUnknownHolder(
+  { config, localConfig, sources }: RecoveryReview,
+  { all, participants }: Options,
+): boolean {
+  if (config.parties.every(({ peerId }) => sources.includes(peerId))) return false;
+  const known = [...localConfig.parties.map(({ peerId }) => peerId), ...(all ? [] : participants)];
+  return config.parties.some(({ peerId }) => !known.includes(peerId));
+}
+
+/** A script cannot review new rules or holders, so it accepts them only if it names their plan. */
 function checkReviewed(
   context: Context,
-  key: KeyView,
+  { name }: KeyView,
   review: RecoveryReview,
-  { plan, yes }: Options,
+  options: Options,
 ): void {
-  const isPrompted = yes === undefined && context.interactive && !context.json;
-  if (!review.changesRules || isPrompted || plan?.includes(review.planHash)) return;
-  throw new BzzzError(
-    'CONFLICT',
-    `the recovery would change the rules of key ${key.name} on this host`,
-    {
-      why: 'another participant reports newer rules, which this host has not accepted',
-      hint: `if those rules are correct, run the command again with --plan ${review.planHash}`,
+  const { plan, yes } = options;
+  if (review.state === 'done' || plan?.includes(review.planHash)) return;
+  const refusal = (message: string, why: string): BzzzError =>
+    new BzzzError('CONFLICT', message, {
+      why,
+      hint: `if the plan is correct, run the command again with --plan ${review.planHash}`,
       details: { review },
-    },
-  );
+    });
+  const isPrompted = yes === undefined && context.interactive && !context.json;
+  if (!isPrompted && review.changesRules) {
+    throw refusal(
+      `the recovery would change the rules of key ${name} on this host`,
+      'another participant reports newer rules, which this host has not accepted',
+    );
+  }
+  if (!isPrompted && addsUnknownHolder(review, options)) {
+    throw refusal(
+      `the recovery would add a holder to key ${name}`,
+      'a host name can change hands, so the peer IDs of new holders must be checked',
+    );
+  }
+  if (plan !== undefined) {
+    throw refusal(
+      `the plan for key ${name} does not match --plan`,
+      'its shares, holders or rules have changed since the review',
+    );
+  }
 }
 
 async function recover(
@@ -258,7 +288,7 @@ export function addKeyRecover(key: Command, act: Act): void {
     )
     .option('--from <file>', 'Also use the shares in a backup of this host (repeatable)', repeated)
     .option('--passphrase-file <file>', 'Passphrase of all backups, or repeated for each', repeated)
-    .option('--plan <hash>', 'Accept the new rules of this plan without a prompt', commaList)
+    .option('--plan <hash>', 'Accept only this plan, including new rules or holders', commaList)
     .option('--dry-run', 'Show the plan without consenting to it')
     .option(...YES)
     .addHelpText(

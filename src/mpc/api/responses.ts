@@ -117,7 +117,7 @@ const redundancy = z.strictObject({
   retainedFor: z.array(peerId).optional(),
   /** The next step. Absent if the key is healthy. */
   remedy: remedy.optional(),
-  /** The step to take if the remedy is to start hosts that are permanently lost. */
+  /** The step to take if the remedy needs hosts that cannot return. */
   fallback: remedy.optional(),
 });
 export type RedundancyView = ViewOf<typeof redundancy>;

@@ -64,7 +64,7 @@ export interface Remedy {
   readonly fromEpoch?: number;
   /** For `recover-key` and `restore`: the former holders that would become holders again. */
   readonly returning?: readonly PeerId[];
-  /** For `start-host`: the step to take if the hosts cannot be started. */
+  /** For `start-host` and `recover-roster`: the step to take if the hosts cannot return. */
   readonly otherwise?: Remedy;
 }
 
@@ -339,8 +339,13 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
   };
   const fromPresent = (): Remedy | undefined => {
     const [remedy] = groupsOf(present).flatMap((one) => fromDisks(one) ?? fromBackups(one) ?? []);
-    const returning = remedy?.on.filter((peer) => !isHolder(key, peer)) ?? [];
-    return remedy && { ...remedy, ...(returning.length > 0 && { returning }) };
+    if (remedy === undefined || remedy.action === 'wait') return remedy;
+    const returning = remedy.on.filter((peer) => !isHolder(key, peer));
+    const recovery = { ...remedy, ...(returning.length > 0 && { returning }) };
+    // A faulty holder may have removed the others, so that the recovered key would depend on it.
+    const omitted = holders.filter((one) => one.isPersistent && !isMember(one));
+    if (omitted.length === 0) return recovery;
+    return { ...recoverRoster(omitted, facts), otherwise: recovery };
   };
   const fromRemoved = (hosts = known): Remedy | undefined => {
     const quorum = groupsOf(hosts)

@@ -79,7 +79,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
           without: ['HOST,...'],
         }),
         'invite the removed holders that you trust again and rejoin them with their data directories; if no trusted voter can, check `bzzz roster history` and ',
-        ' on every trusted host',
+        ` on every trusted host${fallbackText(otherwise, key, naming)}`,
       );
     case 'wait':
       return run(
@@ -96,6 +96,6 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
   }
 }
 
-/** Continues the advice to start hosts with the step to take if they are lost. */
+/** Continues the advice to bring hosts back with the step to take if they are lost. */
 export const fallbackText = (remedy: Remedy | undefined, key: string, naming: Naming): string =>
   remedy === undefined ? '' : `; if that is not possible, ${remedyText(remedy, key, naming).text}`;

@@ -70,7 +70,7 @@ export function redundancyView(entry: KeyEntry, services: KeyServices): Redundan
     })),
     ...(retainedFor.length > 0 && { retainedFor }),
     ...(remedy && { remedy: stepView(remedy) }),
-    ...(remedy?.otherwise && { fallback: stepView(remedy.otherwise) }),
+    ...(remedy?.otherwise && { fallback: stepView(lastResort(remedy)) }),
   };
 }
 
@@ -98,3 +98,5 @@ export function withRemedy(thrown: unknown, nameOrId: string, services: KeyServi
   if (remedy === undefined || !isExplained) return thrown;
   return new BzzzError(code, message, { ...(why && { why }), hint: remedy.text, details, cause });
 }
+
+const lastResort = (step: Remedy): Remedy => (step.otherwise ? lastResort(step.otherwise) : step);

@@ -108,6 +108,11 @@ it.each<[string, Hosts, RegExp]>([
     { cellar: rival(9), shed: rival(9) },
     /key trust ca other`$/,
   ],
+  [
+    'a removed holder and a second share only in a backup',
+    { cellar: damaged, shed: { removedAt: 5 } },
+    /^invite the removed holders .*; if that is not possible, run `bzzz key recover/,
+  ],
   ['a refresh that this host missed', { cellar: ahead, shed: ahead }, /^run `bzzz doctor`/],
   ['a lost and a removed holder', { cellar: gone, shed: { removedAt: 5 } }, /online; .*-epoch 4/],
   ['one share of each epoch', { cellar: old, shed: empty }, /too few shares.*backup verify/],

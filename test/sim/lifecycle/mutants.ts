@@ -259,6 +259,12 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     seed: 198,
   },
   {
+    name: 'a recovery is advised before the readmission of a removed holder',
+    edits: [edit('mpc/redundancy/assessment.ts', 'omitted.length === 0', 'true')],
+    expects: 'TRUTHFUL',
+    seed: 148,
+  },
+  {
     name: 'former holders can claim backups of the current shares',
     edits: [
       edit('mpc/redundancy/assessment.ts', 'sid !== key.sid || isHolder(key, host.peerId)', 'true'),

@@ -42,6 +42,8 @@ export function checkAdvice(world: World): void {
   if (adversary.hosts.length === 0) return;
   for (const host of world.online) {
     const { threshold = 0, redundancy } = world.viewOf(host) ?? {};
+    if (leavesKeyToFaulty(world, host, redundancy?.remedy))
+      world.fail('TRUTHFUL', `${host.name} advises a recovery that depends on a faulty host`);
     for (const step of [redundancy?.remedy, redundancy?.fallback]) {
       if (step === undefined) continue;
       const named = adversary.hosts.filter(({ id }) => step.command?.includes(id));
@@ -60,6 +62,16 @@ export function checkAdvice(world: World): void {
       if (isHarmful) world.fail('TRUTHFUL', `${host.name} gives harmful advice: ${step.command}`);
     }
   }
+}
+
+/** Whether a recovery has too few honest participants, and omits an honest holder that was removed. */
+function leavesKeyToFaulty(world: World, by: Host, remedy: Shown['remedy']): boolean {
+  if (!remedy?.command?.startsWith('bzzz key recover')) return false;
+  const honest = world.hostsOf(remedy.on).filter((host) => !world.isFaulty(host));
+  return (
+    honest.length < (world.viewOf(by)?.threshold ?? 0) &&
+    world.holdersOn(by).some((host) => host.up && !world.isFaulty(host) && !world.isMember(host))
+  );
 }
 
 /** The faulty hosts never have a threshold of shares, so no plan may rest on theirs alone. */

@@ -50,7 +50,7 @@ export function recoveryPlanText(
     added.length > 0 &&
       `${hostList(added, nameOf)} will be added to the holders, and any ${threshold} holders can compute the private key`,
     dropped.length > 0 &&
-      `${hostList(dropped, nameOf)} will no longer hold the key, so you must trust ${threshold} of the participants to keep their new shares; back up every participant first`,
+      `${hostList(dropped, nameOf)} will no longer hold the key, so you must trust ${threshold} of the participants to keep their new shares; first back up every holder that you trust, including those left out`,
     changesRules &&
       'this host cannot verify that the new rules ever took effect; they may have been denied or abandoned',
   ].flatMap((text) => (text ? `warning: ${text}\n` : []));
@@ -87,7 +87,7 @@ export function recoveryResultText(
   }
   if (done.length > 0)
     lines.push(
-      'Run `bzzz backup` on every holder, and keep the old backups until you have done so.',
+      'Run `bzzz backup` on every holder, and keep the old backups until you have verified the new ones.',
     );
   return `${lines.join('\n')}\n`;
 }
