@@ -42,6 +42,7 @@ function contextOf(fake: FakeNode): NodeContext {
       roster: {
         self: PEER_A as PeerId,
         status: 'member',
+        chain: { genesis: {}, links: [] },
         view: {
           clusterName: fake.roster().cluster,
           members: new Map(members().map((member) => [member.peerId, member])),
@@ -52,7 +53,7 @@ function contextOf(fake: FakeNode): NodeContext {
         remove: (peer: string) => entry(fake.removeMember(peer)),
       },
       network: {
-        names: { list: members, removed: () => [] },
+        names: { list: members, removed: () => [], of: (peerId: string) => ({ peerId }) },
         direct: { connected: () => members().map(({ peerId }) => peerId) },
         membershipRequests: { leave: async () => (await fake.leave()).epoch },
       },

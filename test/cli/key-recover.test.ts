@@ -72,20 +72,47 @@ describe('key recover', () => {
 
   it('lets a script add a holder only by its peer ID or with the plan', async () => {
     const { reviewRecovery } = h.node;
-    const party = (peerId: typeof PEER_B) => ({ peerId, index: 1, role: 'persistent' as const });
-    let added = 'the host that took the name' as typeof PEER_B;
+    const party = (peerId: string) => ({ peerId, index: 1, role: 'persistent' as const });
+    let added = 'the host that took the name';
     h.node.set('keys', () => [{ ...KEY, parties: [party(PEER_B)] }]);
     h.node.set('reviewRecovery', async (...args) => {
       const review = await reviewRecovery(...args);
       const config = { ...review.config, parties: [party(added)] };
-      return { ...review, sources: [], config, localConfig: { ...config, parties: [] } };
+      return { ...review, sources: [added], config, localConfig: { ...config, parties: [] } };
     });
-    expect((await recover('release --yes release')).stderr).toContain('would add a holder');
+    expect((await recover('release --yes release')).stderr).toContain('new or renamed host');
     added = PEER_B;
-    expect((await recover('--all --yes all')).stderr).toContain('would add a holder');
+    expect((await recover('--all --yes all')).stderr).toContain('new or renamed host');
     expect(consents()).toEqual([]);
     expect(await recover('release')).toMatchObject({ code: 0 });
     expect(await recover(`--all --plan ${PLAN}`)).toMatchObject({ code: 0 });
+  });
+
+  it('does not let a renamed holder stand in for another in a script', async () => {
+    const { reviewRecovery } = h.node;
+    const [impostor, victim] = ['impostor', 'victim'];
+    let renamed = [impostor];
+    h.node.set('reviewRecovery', async (...args) => {
+      const review = await reviewRecovery(...args);
+      const heldBy = (...peers: string[]) => ({
+        ...review.config,
+        parties: peers.map((peer) => ({
+          peerId: peer,
+          index: 1,
+          role: 'persistent' as const,
+        })),
+      });
+      return {
+        ...review,
+        renamed,
+        config: heldBy(impostor),
+        localConfig: heldBy(impostor, victim),
+      };
+    });
+    expect((await recover('release')).stderr).toContain('new or renamed host');
+    expect(consents()).toEqual([]);
+    renamed = [];
+    expect(await recover('release')).toMatchObject({ code: 0 });
   });
 
   it('warns about holders that are left out', async () => {

@@ -87,4 +87,13 @@ it('waits for the other backup file if two hosts need one', async () => {
   await until('attic has found too few shares', async () => (await reviews()) > before);
   const printed = await Promise.all([first, type(cellar, recover)]);
   expect(printed.join()).toContain('is recovered: 2 of 2');
+
+  await cellar.kill();
+  await cellar.start({ BZZZ_NODE_NAME: 'impostor' });
+  const { renamed } = await until('attic knows the new name', () =>
+    attic.post<{ renamed?: string[] }>('/v1/keys/release/recover/review', {
+      participants: [attic.name, 'impostor'],
+    }),
+  );
+  expect(renamed).toEqual([cellar.peerId]);
 });

@@ -10,6 +10,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import * as s from '../../mpc/api/requests.ts';
 import { forgotten, key, recoveryReview, resolution } from '../../mpc/api/responses.ts';
 import { decodeSuppliedShare, type SuppliedShare } from '../../mpc/keys/supplied-share.ts';
+import { firstNames } from '../../roster/rollback.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
@@ -127,7 +128,13 @@ const reviewRecovery = operation({
     try {
       for (const text of body.backups ?? []) backups.push(decodeSuppliedShare(text));
       const request = { key: params.name ?? '', participants, backups };
-      return await memberParty(node).reviewRecovery(request, signal);
+      const review = await memberParty(node).reviewRecovery(request, signal);
+      const first = firstNames(node.roster.chain);
+      const renamed = participants.filter((peer) => {
+        const { name, formerName = name } = node.network.names.of(peer);
+        return name !== first.get(peer) || formerName !== name;
+      });
+      return renamed.length === 0 ? review : { ...review, renamed };
     } finally {
       for (const { share } of backups) share.signingShare.wipe();
     }

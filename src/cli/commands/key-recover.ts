@@ -101,17 +101,20 @@ async function selectKeys(
 }
 
 /**
- * Whether a plan gives a share to a host that the operator may not have meant. A faulty voter can
- * give a holder's name to a host of its own, and `--all` combines the holders of different keys.
- * Participants that all have a share of the source link gain nothing.
+ * Whether a plan has a holder that the operator may not have meant. A faulty voter can take a
+ * holder's name or give it to another host, and `--all` combines the holders of different keys.
  */
-function addsUnknownHolder(
-  { config, localConfig, sources }: RecoveryReview,
-  { all, participants }: Options,
+function hasUncheckedHolder(
+  { config, localConfig, renamed = [] }: RecoveryReview,
+  { all = false, participants }: Options,
 ): boolean {
-  if (config.parties.every(({ peerId }) => sources.includes(peerId))) return false;
-  const known = [...localConfig.parties.map(({ peerId }) => peerId), ...(all ? [] : participants)];
-  return config.parties.some(({ peerId }) => !known.includes(peerId));
+  const holders = localConfig.parties.map(({ peerId }) => peerId);
+  const omitsHolder = holders.some((peer) => !config.parties.some(({ peerId }) => peerId === peer));
+  return config.parties.some(({ peerId }) => {
+    const isByName = !participants.includes(peerId);
+    if (!holders.includes(peerId)) return isByName || all;
+    return isByName && omitsHolder && renamed.includes(peerId);
+  });
 }
 
 /** A script cannot review new rules or holders, so it accepts them only if it names their plan. */
@@ -136,10 +139,10 @@ function checkReviewed(
       'another participant reports newer rules, which this host has not accepted',
     );
   }
-  if (!isPrompted && addsUnknownHolder(review, options)) {
+  if (!isPrompted && hasUncheckedHolder(review, options)) {
     throw refusal(
-      `the recovery would add a holder to key ${name}`,
-      'a host name can change hands, so the peer IDs of new holders must be checked',
+      `the recovery would give key ${name} to a new or renamed host`,
+      'a host name can change hands, so the peer ID of that host must be checked',
     );
   }
   if (plan !== undefined) {

@@ -155,6 +155,7 @@ export interface KeysRoutes {
       config: KeyTerms;
       localConfig: KeyTerms;
       changesRules: boolean;
+      renamed?: string[];
     };
   };
   'POST /v1/keys/{name}/recover': {

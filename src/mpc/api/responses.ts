@@ -117,7 +117,7 @@ const redundancy = z.strictObject({
   retainedFor: z.array(peerId).optional(),
   /** The next step. Absent if the key is healthy. */
   remedy: remedy.optional(),
-  /** The step to take if the remedy needs hosts that cannot return. */
+  /** The last resort if the remedy needs hosts that cannot return. `remedy.text` has every step. */
   fallback: remedy.optional(),
 });
 export type RedundancyView = ViewOf<typeof redundancy>;
@@ -233,6 +233,8 @@ export const recoveryReview = z.strictObject({
   localConfig: keyConfig,
   /** Whether the rules come from another participant and differ from those on this host. */
   changesRules: z.boolean(),
+  /** The participants that have another name than when they first joined. Absent if there are none. */
+  renamed: z.array(peerId).optional(),
 });
 export type RecoveryReview = ViewOf<typeof recoveryReview>;
 
