@@ -91,7 +91,7 @@ describe('key recover', () => {
   it('does not let a renamed holder stand in for another in a script', async () => {
     const { reviewRecovery } = h.node;
     const [impostor, victim] = ['impostor', 'victim'];
-    let renamed = [impostor];
+    const firstNames: Record<string, string> = { [impostor]: 'another name' };
     h.node.set('reviewRecovery', async (...args) => {
       const review = await reviewRecovery(...args);
       const heldBy = (...peers: string[]) => ({
@@ -104,14 +104,15 @@ describe('key recover', () => {
       });
       return {
         ...review,
-        renamed,
+        firstNames,
         config: heldBy(impostor),
         localConfig: heldBy(impostor, victim),
       };
     });
     expect((await recover('release')).stderr).toContain('new or renamed host');
     expect(consents()).toEqual([]);
-    renamed = [];
+    // The command line names its participant with this text.
+    firstNames[impostor] = PEER_B;
     expect(await recover('release')).toMatchObject({ code: 0 });
   });
 

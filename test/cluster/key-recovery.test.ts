@@ -90,10 +90,10 @@ it('waits for the other backup file if two hosts need one', async () => {
 
   await cellar.kill();
   await cellar.start({ BZZZ_NODE_NAME: 'impostor' });
-  const { renamed } = await until('attic knows the new name', () =>
-    attic.post<{ renamed?: string[] }>('/v1/keys/release/recover/review', {
+  const { firstNames } = await until('attic knows the new name', () =>
+    attic.post<{ firstNames: object }>('/v1/keys/release/recover/review', {
       participants: [attic.name, 'impostor'],
     }),
   );
-  expect(renamed).toEqual([cellar.peerId]);
+  expect(firstNames).toEqual({ [attic.peerId]: attic.name, [cellar.peerId]: cellar.name });
 });

@@ -129,12 +129,10 @@ const reviewRecovery = operation({
       for (const text of body.backups ?? []) backups.push(decodeSuppliedShare(text));
       const request = { key: params.name ?? '', participants, backups };
       const review = await memberParty(node).reviewRecovery(request, signal);
-      const first = firstNames(node.roster.chain);
-      const renamed = participants.filter((peer) => {
-        const { name, formerName = name } = node.network.names.of(peer);
-        return name !== first.get(peer) || formerName !== name;
-      });
-      return renamed.length === 0 ? review : { ...review, renamed };
+      const names = [...firstNames(node.roster.chain)].flatMap(([peer, name]) =>
+        participants.includes(peer) && name !== undefined ? [[peer, name] as const] : [],
+      );
+      return names.length === 0 ? review : { ...review, firstNames: Object.fromEntries(names) };
     } finally {
       for (const { share } of backups) share.signingShare.wipe();
     }

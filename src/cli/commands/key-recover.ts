@@ -105,7 +105,7 @@ async function selectKeys(
  * holder's name or give it to another host, and `--all` combines the holders of different keys.
  */
 function hasUncheckedHolder(
-  { config, localConfig, renamed = [] }: RecoveryReview,
+  { config, localConfig, firstNames = {} }: RecoveryReview,
   { all = false, participants }: Options,
 ): boolean {
   const holders = localConfig.parties.map(({ peerId }) => peerId);
@@ -113,7 +113,7 @@ function hasUncheckedHolder(
   return config.parties.some(({ peerId }) => {
     const isByName = !participants.includes(peerId);
     if (!holders.includes(peerId)) return isByName || all;
-    return isByName && omitsHolder && renamed.includes(peerId);
+    return isByName && omitsHolder && !participants.includes(firstNames[peerId] ?? peerId);
   });
 }
 

@@ -155,7 +155,7 @@ export interface KeysRoutes {
       config: KeyTerms;
       localConfig: KeyTerms;
       changesRules: boolean;
-      renamed?: string[];
+      firstNames?: Record<string, string>;
     };
   };
   'POST /v1/keys/{name}/recover': {

@@ -233,8 +233,8 @@ export const recoveryReview = z.strictObject({
   localConfig: keyConfig,
   /** Whether the rules come from another participant and differ from those on this host. */
   changesRules: z.boolean(),
-  /** The participants that have another name than when they first joined. Absent if there are none. */
-  renamed: z.array(peerId).optional(),
+  /** The name with which each participant first joined, by peer ID. No voter can change it. */
+  firstNames: z.record(z.string(), z.string()).optional(),
 });
 export type RecoveryReview = ViewOf<typeof recoveryReview>;
 
