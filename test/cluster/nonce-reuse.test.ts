@@ -27,18 +27,22 @@ beforeAll(async () => {
   ({ clusterId } = await cluster.founder.get<{ clusterId: ClusterId }>('/v1/status'));
   const make = ['key', 'create', 'main', '--suite', 'ed25519', '--threshold', '2'];
   await cluster.founder.json([...make, '--parties', '3']);
-  for (const node of cluster.nodes) {
-    await until('all hold it', async () => {
-      const { status } = await node.get<{ status: string }>('/v1/keys/main');
-      return status === 'active';
-    });
-  }
+  await keyIsActive();
 });
 afterAll(async () => {
   if (twin?.running) await twin.kill();
   await cluster?.stop();
   rmSync(dir, { recursive: true, force: true });
 });
+
+async function keyIsActive(): Promise<void> {
+  for (const node of cluster.nodes) {
+    await until(`the key is active on ${node.name}`, async () => {
+      const { status } = await node.get<{ status: string }>('/v1/keys/main');
+      return status === 'active';
+    });
+  }
+}
 
 /** Requests a signature. It may fail with an error while two hosts have the same identity. */
 async function sign(node: TestNode): Promise<string> {
@@ -151,7 +155,7 @@ it('N1: no nonce is reused after a disk rollback', async () => {
   await b.start();
   await cluster.meshed();
   const ends = await burst(cluster.nodes);
-  expect(signed(ends)).toBe(ends.length);
+  expect(ends).toEqual(ends.map(() => 'signed'));
   await expectOneShareEach('gone back', a);
 });
 
@@ -167,7 +171,9 @@ it('N1: no nonce is reused after a restore, while other hosts still have its com
   await c.json(['restore', file, '--passphrase-file', passphrase]);
   await c.start();
   await cluster.meshed();
+  // A restored host refuses to sign until both other holders have confirmed the key.
+  await keyIsActive();
   const ends = await burst(cluster.nodes);
-  expect(signed(ends)).toBe(ends.length);
+  expect(ends).toEqual(ends.map(() => 'signed'));
   await expectOneShareEach('restored', a);
 });
