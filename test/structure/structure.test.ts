@@ -259,8 +259,9 @@ it('the daemon imports nothing on demand, because an upgrade deletes its files w
       layerOf(file) <= LAYERS.indexOf('frontends') &&
       !file.startsWith('src/frontends/age-plugin/'),
   );
-  // The daemon loads the YAML parser at startup.
+  // The daemon loads the YAML parser at startup, and the age library with its recovery list.
   expect(served.filter((file) => /\bimport\(/.test(codeOnly(read(file))))).toEqual([
     'src/config/yaml-file.ts',
+    'src/mpc/protection/seal.ts',
   ]);
 });

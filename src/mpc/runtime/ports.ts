@@ -14,6 +14,8 @@ import type { Keystore } from '../keys/keystore.ts';
 import type { StoppedKeys } from '../keys/stopped-keys.ts';
 import type { PolicyHook } from '../policy/policy-program.ts';
 import type { PartyPool } from '../pool.ts';
+import type { Protection } from '../protection/protection.ts';
+import type { Sealer } from '../protection/seal.ts';
 import type { BackupFacts } from '../redundancy/types.ts';
 import type { SessionStore } from '../sessions/store.ts';
 import type { PartySettings } from '../settings.ts';
@@ -90,6 +92,9 @@ export interface PartyDeps {
    */
   readonly tags: TagSupport;
   readonly keystore: Keystore;
+  /** This host's recovery list and pass. */
+  readonly protection: Protection;
+  readonly sealer: Sealer;
   /** The keys that the operator has stopped on this host. */
   readonly stops: StoppedKeys;
   /** Stores proposed key changes. */

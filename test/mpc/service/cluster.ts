@@ -11,6 +11,8 @@ import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import type { PolicyHook } from '../../../src/mpc/policy/policy-program.ts';
 import { type AnnouncedParty, createPool } from '../../../src/mpc/pool.ts';
+import { Protection } from '../../../src/mpc/protection/protection.ts';
+import { ageSealer } from '../../../src/mpc/protection/seal.ts';
 import type { ProtocolContext } from '../../../src/mpc/protocols/context.ts';
 import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
 import type { SessionKind } from '../../../src/mpc/runtime/kind.ts';
@@ -257,6 +259,16 @@ export class TestCluster {
       random,
       source,
     });
+    const sealer = ageSealer;
+    const protection = await Protection.open({
+      store: kv,
+      keystore,
+      sealer,
+      clusterId,
+      self: peerId,
+      clock,
+      log: logger,
+    });
     const deps: PartyServiceDeps = {
       roster: () => this.roster(),
       direct,
@@ -281,6 +293,8 @@ export class TestCluster {
       },
       tags: this.#setup.tags?.(name) ?? allTagsSupported,
       keystore,
+      protection,
+      sealer,
       stops: await StoppedKeys.open(kv.sub('stopped'), keystore),
       changes: kv.sub('changes'),
       replacements: kv.sub('replacements'),

@@ -10,6 +10,8 @@ import type { KeySource } from '../../../src/mpc/keys/keyfile.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
+import { Protection } from '../../../src/mpc/protection/protection.ts';
+import { ageSealer } from '../../../src/mpc/protection/seal.ts';
 import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { Party } from '../../../src/mpc/service/party.ts';
@@ -140,6 +142,16 @@ export class Process {
       random,
       source: KEY_SOURCE,
     });
+    const sealer = ageSealer;
+    const protection = await Protection.open({
+      store: kv,
+      keystore,
+      sealer,
+      clusterId,
+      self,
+      clock,
+      log: logger,
+    });
     const deps: PartyServiceDeps = {
       roster: () => world.roster,
       direct: this.endpoint.direct,
@@ -157,6 +169,8 @@ export class Process {
       },
       tags: allTagsSupported,
       keystore,
+      protection,
+      sealer,
       stops: await StoppedKeys.open(kv.sub('stopped'), keystore),
       changes: kv.sub('changes'),
       replacements: kv.sub('replacements'),

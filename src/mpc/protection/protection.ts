@@ -1,0 +1,294 @@
+/**
+ * This host's recovery list and pass. Only the host's owner changes them, and nothing here depends
+ * on the roster or on a peer's announcements, which a thief of identity keys controls.
+ *
+ * A key is protected once the list covers all its holders. If it later has an unlisted holder, it
+ * is pinned as protected until the owner empties the list.
+ * @module
+ */
+import { z } from 'zod';
+import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
+import { decode, encode, field } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Cancel, Clock, KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
+import type { Secret } from '../secret.ts';
+import { expiryOf, type IssuedPass, PASS_BYTES, passProof, passProofProblem } from './pass.ts';
+import { checkRecoveryList, MAX_RECOVERY_LIST_BYTES, type RecoveryEntry } from './recovery-list.ts';
+import type { Sealer } from './seal.ts';
+
+/** The table with the list and the pinned keys. Backups include all its rows. */
+export const RECOVERY_TABLE = 'recovery';
+const LIST_ROW = 'list';
+const PIN_PREFIX = 'k/';
+/** The table and row of a pass that must survive a restart. Backups exclude it. */
+const STORED_PASS = 'pass';
+
+const rowSchema = z.array(
+  z.object({ peerId: field.peerId, recipient: z.string(), passKey: z.string() }),
+);
+
+export interface ProtectionDeps {
+  /** The root of the store. */
+  readonly store: KeyValue;
+  readonly keystore: {
+    wrap(secret: Secret, context: Uint8Array): Uint8Array;
+    unwrap(wrapped: Uint8Array, context: Uint8Array): Secret | undefined;
+  };
+  readonly sealer: Sealer;
+  readonly clusterId: ClusterId;
+  readonly self: PeerId;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+interface HeldKey {
+  readonly keyId: KeyId;
+  readonly parties: readonly { readonly peerId: PeerId }[];
+}
+
+type Row = readonly [string, Uint8Array];
+type List = ReadonlyMap<PeerId, RecoveryEntry>;
+
+const byPeer = (entries: readonly RecoveryEntry[]): List =>
+  new Map(entries.map((entry) => [entry.peerId, entry]));
+
+const covers = (list: List, { parties }: HeldKey): boolean =>
+  list.size > 0 && parties.every(({ peerId }) => list.has(peerId));
+
+const pin = (keyId: KeyId): KeyValueOp => ({
+  type: 'put',
+  key: PIN_PREFIX + keyId,
+  value: Uint8Array.of(1),
+});
+
+/**
+ * Returns the list in the rows of {@link RECOVERY_TABLE}.
+ * @throws STORE_CORRUPT, because ignoring a damaged list would end the protection.
+ */
+export function readRecoveryList(rows: readonly Row[]): RecoveryEntry[] {
+  const row = rows.find(([key]) => key === LIST_ROW)?.[1];
+  try {
+    return row ? decode('recovery list', rowSchema, row, MAX_RECOVERY_LIST_BYTES) : [];
+  } catch (cause) {
+    throw new BzzzError('STORE_CORRUPT', 'the stored recovery list is corrupt', { cause });
+  }
+}
+
+/** Sessions forward only an error's message, so the message includes the remedy. */
+export const passRequired = (host: string): BzzzError =>
+  new BzzzError(
+    'REFUSED_BY_POLICY',
+    `${host} needs a pass; run \`bzzz recovery unlock -i FILE\` on that host`,
+    {
+      why: 'the key is protected, so an identity key alone cannot obtain a share',
+      hint: `unlock ${host} with its recovery key, and repeat this command within an hour`,
+    },
+  );
+
+export class Protection {
+  readonly #deps: ProtectionDeps;
+  readonly #writes = new SerialQueue();
+  readonly #changes: Listeners;
+  readonly #unlocks: Listeners;
+  readonly #pinned = new Set<KeyId>();
+  #list: List;
+  #pass: (IssuedPass & { readonly cancelExpiry: Cancel }) | undefined;
+
+  private constructor(deps: ProtectionDeps, rows: readonly Row[]) {
+    this.#deps = deps;
+    this.#changes = new Listeners(deps.log);
+    this.#unlocks = new Listeners(deps.log);
+    this.#list = byPeer(readRecoveryList(rows));
+    for (const [key] of rows)
+      if (key.startsWith(PIN_PREFIX)) this.#pinned.add(key.slice(PIN_PREFIX.length) as KeyId);
+  }
+
+  /** @throws STORE_CORRUPT. */
+  static async open(deps: ProtectionDeps): Promise<Protection> {
+    const rows: Row[] = [];
+    for await (const row of deps.store.sub(RECOVERY_TABLE).entries()) rows.push(row);
+    const protection = new Protection(deps, rows);
+    if (protection.#list.size === 0) return protection;
+    await deps.sealer.load?.();
+    await protection.#loadPass();
+    return protection;
+  }
+
+  get list(): readonly RecoveryEntry[] {
+    return [...this.#list.values()];
+  }
+
+  recipientOf(peer: PeerId): string | undefined {
+    return this.#list.get(peer)?.recipient;
+  }
+
+  isProtected(key: HeldKey): boolean {
+    return covers(this.#list, key) || this.#pinned.has(key.keyId);
+  }
+
+  unlisted(peers: readonly PeerId[]): PeerId[] {
+    return peers.filter((peer) => !this.#list.has(peer));
+  }
+
+  /** @throws REFUSED_BY_POLICY if the key is protected and one of `hosts` is not listed. */
+  requireListed(
+    key: HeldKey,
+    hosts: readonly PeerId[],
+    nameOf: (peer: PeerId) => string = String,
+  ): void {
+    const [missing] = this.isProtected(key) ? this.unlisted(hosts) : [];
+    if (missing === undefined) return;
+    throw new BzzzError(
+      'REFUSED_BY_POLICY',
+      `${nameOf(missing)} is not on the recovery list of ${nameOf(this.#deps.self)}; add it with \`bzzz recovery set FILE\``,
+      {
+        why: 'only listed hosts can receive a share of a protected key',
+        hint: 'create its recovery key with `bzzz recovery keygen`, and set the new list on every host',
+      },
+    );
+  }
+
+  /**
+   * Replaces the list. The caller must be the host's owner.
+   * @param keys all known keys. Those that are protected stay so, unless the new list is empty.
+   * @throws BAD_REQUEST, DISK_FAILED.
+   */
+  async setList(entries: readonly RecoveryEntry[], keys: readonly HeldKey[] = []): Promise<void> {
+    const plain = entries.map(({ peerId, recipient, passKey }) => ({ peerId, recipient, passKey }));
+    checkRecoveryList(plain);
+    await this.#deps.sealer.load?.();
+    await this.#writes.run(async () => {
+      const list = byPeer(plain);
+      const isEmpty = list.size === 0;
+      const pins = keys.filter((key) => !isEmpty && this.isProtected(key) && !covers(list, key));
+      const ops = pins.map(({ keyId }) => pin(keyId));
+      if (isEmpty) {
+        ops.push({ type: 'del', key: LIST_ROW });
+        for (const keyId of this.#pinned) ops.push({ type: 'del', key: PIN_PREFIX + keyId });
+      } else ops.push({ type: 'put', key: LIST_ROW, value: encode(plain) });
+      await this.#deps.store.sub(RECOVERY_TABLE).batch(ops, { sync: true });
+      this.#list = list;
+      if (isEmpty) this.#pinned.clear();
+      for (const { keyId } of pins) this.#pinned.add(keyId);
+    });
+    if (this.#pass && this.#ownPassProblem(this.#pass) !== undefined) await this.#dropPass();
+    this.#changes.emit();
+  }
+
+  /** Must complete before a key's new state is stored, so that no certificate ends the protection. */
+  async keepProtected(before: HeldKey, after: HeldKey): Promise<void> {
+    if (this.#list.size === 0) return;
+    await this.#writes.run(async () => {
+      if (!this.isProtected(before) || this.isProtected(after)) return;
+      await this.#deps.store.sub(RECOVERY_TABLE).batch([pin(after.keyId)], { sync: true });
+      this.#pinned.add(after.keyId);
+    });
+  }
+
+  /** Calls `listener` after each {@link setList}. */
+  onChange(listener: () => void): Cancel {
+    return this.#changes.add(listener);
+  }
+
+  onUnlock(listener: () => void): Cancel {
+    return this.#unlocks.add(listener);
+  }
+
+  /**
+   * Uses a pass until it expires. Takes ownership of the secret, which must have 32 bytes.
+   * @param options.persist keeps the pass across restarts, encrypted like a share.
+   * @throws REFUSED_BY_POLICY, DISK_FAILED.
+   */
+  async unlock(
+    pass: Uint8Array,
+    oneTimeSecret: Secret,
+    options: { readonly persist?: boolean } = {},
+  ): Promise<void> {
+    using secret = oneTimeSecret;
+    const why = this.#ownPassProblem({ pass, oneTimeSecret });
+    if (why !== undefined) {
+      throw new BzzzError('REFUSED_BY_POLICY', 'cannot unlock this host', {
+        why,
+        hint: "use this host's own recovery key, or list a new one with `bzzz recovery set FILE` on every host",
+      });
+    }
+    if (options.persist) {
+      const row = Uint8Array.of(...pass, ...this.#deps.keystore.wrap(secret, pass));
+      await this.#deps.store.sub(STORED_PASS).put(STORED_PASS, row, { sync: true });
+    }
+    this.#usePass(pass, secret.copy());
+    this.#unlocks.emit();
+  }
+
+  /** The wall-clock time at which this host's pass expires, or undefined if it has none. */
+  get unlockedUntilMs(): number | undefined {
+    return this.#validPass()?.expiresMs;
+  }
+
+  /** @param digest a tagged hash that states the purpose of the proof. */
+  proveWithPass(digest: Uint8Array): Uint8Array | undefined {
+    const pass = this.#validPass();
+    return pass && passProof(pass, digest);
+  }
+
+  verifyPassProof(peer: PeerId, digest: Uint8Array, proof: Uint8Array): boolean {
+    return this.passProblem(peer, digest, proof) === undefined;
+  }
+
+  /** Returns the reason why a host's proof is invalid, or undefined if it is valid. */
+  passProblem(host: PeerId, digest: Uint8Array, proof: Uint8Array): string | undefined {
+    const { clusterId, clock } = this.#deps;
+    const passKey = this.#list.get(host)?.passKey;
+    if (passKey === undefined) return 'the host is not on the recovery list';
+    return passProofProblem(passKey, { clusterId, host, nowMs: clock.wallMs() }, digest, proof);
+  }
+
+  /** Wipes the pass from memory. */
+  close(): void {
+    this.#pass?.cancelExpiry();
+    this.#pass?.oneTimeSecret.wipe();
+    this.#pass = undefined;
+  }
+
+  /** Checks the wall clock too, because timers do not advance while a host is suspended. */
+  #validPass(): IssuedPass | undefined {
+    return this.#pass && this.#deps.clock.wallMs() < this.#pass.expiresMs ? this.#pass : undefined;
+  }
+
+  #ownPassProblem(pass: Omit<IssuedPass, 'expiresMs'>): string | undefined {
+    const probe = new Uint8Array();
+    return this.passProblem(this.#deps.self, probe, passProof(pass, probe));
+  }
+
+  #usePass(pass: Uint8Array, oneTimeSecret: Secret): void {
+    const { clock } = this.#deps;
+    this.close();
+    const expiresMs = expiryOf(pass);
+    const cancelExpiry = clock.after(expiresMs - clock.wallMs(), () => void this.#dropPass());
+    this.#pass = { pass, oneTimeSecret, expiresMs, cancelExpiry };
+  }
+
+  /** A change of passphrase makes the stored pass unreadable. The owner then unlocks again. */
+  async #loadPass(): Promise<void> {
+    const { store, keystore } = this.#deps;
+    const row = await store.sub(STORED_PASS).get(STORED_PASS);
+    if (row === undefined) return;
+    const pass = new Uint8Array(row.subarray(0, PASS_BYTES));
+    using oneTimeSecret = keystore.unwrap(row.subarray(PASS_BYTES), pass);
+    if (oneTimeSecret && this.#ownPassProblem({ pass, oneTimeSecret }) === undefined)
+      this.#usePass(pass, oneTimeSecret.copy());
+    else await this.#dropPass();
+  }
+
+  async #dropPass(): Promise<void> {
+    const { store, log } = this.#deps;
+    this.close();
+    try {
+      await store.sub(STORED_PASS).del(STORED_PASS);
+    } catch (err) {
+      log.debug({ err }, 'could not delete an invalid pass; the next startup retries');
+    }
+  }
+}
