@@ -40,7 +40,7 @@ import {
   membershipOf,
   mutableCopy,
 } from './membership.ts';
-import { assertRecoveryFollows, keptTerm, unconfirmed } from './recovery-rules.ts';
+import { alreadyRecovered, assertRecoveryFollows, keptTerm, unconfirmed } from './recovery-rules.ts';
 import type { Member, RosterView } from './types.ts';
 
 /** An entry, together with the voters that were entitled to sign it. */
@@ -67,6 +67,12 @@ export interface Rollback extends Exclusions {
   readonly serial: number;
   /** Hashes of the recoveries that this host has undone. */
   readonly retracted: readonly Uint8Array[];
+  /**
+   * Set by `snapshot restore --hosts`. A recovery's entry depends only on the head and the voters, so
+   * a second restore would accept the first one's entry, and vote with no record of its votes since.
+   * A new voter is therefore `waiting` until another one asks it to sign, and only then `ready`.
+   */
+  readonly restore?: 'waiting' | 'ready';
 }
 
 export interface Chain {
@@ -245,6 +251,7 @@ function assertAgreed(rollback: Rollback, { epoch, term, change }: EntryBody): v
     hasTermsLeft &&
     !change.voters.some((peer) => without.includes(peer))
   ) {
+    if (rollback.restore === 'waiting') throw alreadyRecovered(epoch);
     if (change.voters.join() === voters.join()) return;
     throw unconfirmed(epoch, change, { fromEpoch, without, readmit });
   }

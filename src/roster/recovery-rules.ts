@@ -99,3 +99,14 @@ export function unconfirmed(
     },
   );
 }
+
+export const RESTORE_TO_REJOIN =
+  'to rejoin a running cluster, stop the daemon and run `bzzz snapshot restore` again with --force and without --hosts';
+
+/** Returns the error for a recovery that was completed before this host was restored. */
+export const alreadyRecovered = (epoch: Epoch): BzzzError =>
+  new BzzzError('RECOVERY_UNCONFIRMED', 'the cluster was already recovered from this snapshot', {
+    why: 'another host still runs the result of an earlier restore',
+    hint: `restore that host again too; or, ${RESTORE_TO_REJOIN}`,
+    details: { epoch },
+  });

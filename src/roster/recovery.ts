@@ -227,7 +227,7 @@ export class RecoveryService {
     const { consent } = roster;
     if (consent === undefined) return false;
     const known = this.#signaturesFor(consent);
-    if (consent.voters.some((voter) => !known.has(voter))) return false;
+    if (this.#isWaiting() || consent.voters.some((voter) => !known.has(voter))) return false;
     const body = entryBodyOf(roster.chain, consent);
     const { clusterId } = roster.view;
     const entry = assembleEntry(clusterId, body, body.term, [...known.values()]);
@@ -245,7 +245,8 @@ export class RecoveryService {
       this.#signaturesKey = key;
       this.#signatures = new Map();
     }
-    if (consent.voters.includes(roster.self) && !this.#signatures.has(roster.self)) {
+    const maySign = consent.voters.includes(roster.self) && !this.#isWaiting();
+    if (maySign && !this.#signatures.has(roster.self)) {
       // The signature need not be stored: it can be recreated from the consent on disk.
       const body = entryBodyOf(roster.chain, consent);
       const own = signBody(roster.view.clusterId, signer, body, body.term);
@@ -302,11 +303,19 @@ export class RecoveryService {
         hint: `run \`${command}\` on that host`,
       });
     }
+    if (this.#isWaiting() && consent.voters.includes(from)) {
+      await roster.markRestoreReady();
+      this.#resume();
+    }
     this.#addSignatures(consent, signatures);
     const known = [...this.#signaturesFor(consent).values()];
     if (await this.#finish())
       log.info({ from }, 'received the last signature required for the recovery');
     return known;
+  }
+
+  #isWaiting(): boolean {
+    return this.#deps.roster.chain.rollback?.restore === 'waiting';
   }
 
   #resume(): void {

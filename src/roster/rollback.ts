@@ -112,8 +112,34 @@ export function planRollback(chain: Chain, self: PeerId, request: RollbackReques
     dropped: droppedHosts(stored, base, self),
     serial: serial + 1,
     retracted: [...retracted, ...recoveries].slice(-MAX_RETRACTED),
+    ...(chain.abandoned && chain.rollback?.restore && { restore: 'ready' }),
   };
   return { chain: rollBack(stored, rollback), rollback, undone: later };
+}
+
+/**
+ * Returns the rollback with which `hosts` restart a lost cluster. It undoes nothing, but suspends the
+ * old voters, so the restored hosts never vote in an epoch whose votes they have forgotten.
+ * @throws the errors of {@link checkRecover}.
+ */
+export function planRestore(chain: Chain, self: PeerId, hosts: readonly PeerId[]): Rollback {
+  const { view, membership, genesis, rollback } = chain;
+  const willing = hosts.filter((peer) => !membership.members.get(peer)?.noVoter);
+  const voters = (willing.length > 0 ? willing : hosts)
+    .toSorted(compareText)
+    .slice(0, genesis.policy.maxVoters);
+  checkRecover(membership, genesis.policy, { kind: 'recover', voters });
+  const { serial = 0, retracted = [], dropped = [], without = [] } = rollback ?? {};
+  return {
+    epoch: view.epoch,
+    voters,
+    without: without.filter((peer) => membership.members.has(peer) && !view.members.has(peer)),
+    readmit: [],
+    dropped,
+    serial: serial + 1,
+    retracted,
+    restore: voters.length > 1 && voters.includes(self) ? 'waiting' : 'ready',
+  };
 }
 
 function checkHosts(stored: Chain, base: Chain, request: RollbackRequest): void {

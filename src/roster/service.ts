@@ -34,7 +34,7 @@ import {
   signBody,
 } from './entry.ts';
 import { checkRecover } from './membership.ts';
-import { type Consent, isConsented, recoveryBody } from './recovery-rules.ts';
+import { type Consent, isConsented, RESTORE_TO_REJOIN, recoveryBody } from './recovery-rules.ts';
 import { planRollback, type RollbackRequest, storedChain } from './rollback.ts';
 import { type ChangeRequest, mayCertifyAlone, soleVoterBody } from './sole-voter.ts';
 import {
@@ -238,7 +238,7 @@ export class RosterService {
 
   /**
    * Returns to the roster before the pending rollback, and returns its epoch.
-   * @throws NOT_FOUND, DISK_FAILED.
+   * @throws NOT_FOUND, CONFLICT, DISK_FAILED.
    */
   cancelRollback(): Promise<Epoch> {
     return this.#enqueue(async () => {
@@ -248,8 +248,27 @@ export class RosterService {
           hint: 'to correct a completed rollback, run the command again with other arguments',
         });
       }
+      if (this.#chain.rollback?.restore !== undefined) {
+        throw new BzzzError('CONFLICT', 'the recovery after a restore cannot be canceled', {
+          why: 'this host has no record of the votes that it cast under the old voters',
+          hint: RESTORE_TO_REJOIN,
+        });
+      }
       await this.#switchTo(abandoned, { pending: null });
       return abandoned.view.epoch;
+    });
+  }
+
+  /**
+   * Records that another new voter has not completed the recovery either. See `Rollback.restore`.
+   * @throws DISK_FAILED.
+   */
+  markRestoreReady(): Promise<void> {
+    return this.#enqueue(async () => {
+      if (this.#chain.rollback?.restore !== 'waiting') return;
+      const rollback = { ...this.#chain.rollback, restore: 'ready' } as const;
+      await saveRoster(this.#deps.store, { entries: [], pending: rollback });
+      this.#chain = { ...this.#chain, rollback };
     });
   }
 

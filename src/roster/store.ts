@@ -56,6 +56,7 @@ const rollbackSchema = z.strictObject({
     .max(LIMITS.rosterMembers),
   serial: field.uint,
   retracted: z.array(rosterField.hash).max(MAX_RETRACTED),
+  restore: z.enum(['waiting', 'ready']).exactOptional(),
 });
 const ROLLBACK_BYTES = 131_072;
 /** Entries are verified in batches of this size while loading, to bound memory use. */

@@ -79,7 +79,7 @@ const planReplacement = operation({
   budget: API_BUDGETS.read,
   query: s.replacementHosts,
   response: s.replacement,
-  run: ({ node }, { query }) => node.party.replacements.plan(resolveHosts(node, query)),
+  run: ({ node }, { query }) => node.party.replacements.review(resolveHosts(node, query)),
 });
 
 const startReplacement = operation({

@@ -51,6 +51,12 @@ const key = z.strictObject({
 });
 export type ReplacementKeyView = ViewOf<typeof key>;
 
+const preparation = z.strictObject({
+  peerId,
+  command: z.enum(['recovery set', 'recovery unlock']),
+});
+export type Preparation = ViewOf<typeof preparation>;
+
 export const replacement = z.strictObject({
   id: hex,
   hosts: z.array(z.strictObject({ old: peerId, new: peerId })),
@@ -68,5 +74,8 @@ export const replacement = z.strictObject({
     }),
   ),
   keys: z.array(key),
+  preparations: z.array(preparation).exactOptional().meta({
+    description: 'Commands that must run on hosts before the protected keys can move',
+  }),
 });
 export type ReplacementView = ViewOf<typeof replacement>;

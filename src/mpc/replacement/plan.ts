@@ -1,7 +1,8 @@
 /**
  * Plans what a host replacement does to one key. A replacement maps lost (old) hosts to new ones.
- * It needs up to two ordinary key changes: a reshare if an old host is a holder, and then a change
- * of rules if an old host is still a requester, because a reshare cannot edit that list.
+ * It needs up to two ordinary key changes: a reshare if an old host is a holder, or was until a
+ * recovery left it out, and then a change of rules if an old host is still a requester, because a
+ * reshare cannot edit that list.
  *
  * The ID of a key change is the hash of the old and the new configuration. Every host therefore
  * computes the same IDs, and an operator can approve the changes before they are proposed. Pure.
@@ -21,6 +22,7 @@ import { firstLink } from '../certificate/history.ts';
 import { keyAtLink } from '../certificate/link.ts';
 import { keyConfigOf, nextRequesters, withKeyConfig } from '../key-config.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
+import { hasFlag, isRecoveryOf } from '../proposal.ts';
 import type { KeyConfig } from '../types.ts';
 
 export interface HostPair {
@@ -61,7 +63,8 @@ export function planKey(
 ): KeyPlan {
   const { key, changeCount } = entry;
   const isOld = (peer: PeerId): boolean => hosts.some(({ old }) => old === peer);
-  if (!hosts.some(({ old }) => mentions(key, old))) {
+  const added = successors(entry, hosts);
+  if (added.length === 0 && !hosts.some(({ old }) => mentions(key, old))) {
     return { state: wasReplaced(entry, hosts) ? 'done' : 'unaffected' };
   }
   if (entry.retirement !== undefined) return { state: 'retired' };
@@ -83,8 +86,8 @@ export function planKey(
     after = config;
   };
   const holders = key.parties.map(({ peerId }) => peerId);
-  if (holders.some(isOld)) {
-    const next = substitute(holders);
+  if (holders.some(isOld) || added.length > 0) {
+    const next = substitute([...holders, ...added]);
     const unfit = next.find((peer) => members.get(peer)?.role !== 'persistent');
     if (unfit !== undefined) {
       const role = members.get(unfit)?.role;
@@ -103,6 +106,28 @@ export function planKey(
   }
   if (after.requesters.some(isOld)) addStep({ ...after, requesters: substitute(after.requesters) });
   return { state: 'planned', steps: steps as [Step, ...Step[]], after };
+}
+
+/**
+ * Returns the new hosts that take the place of holders that a recovery left out, unless the key has
+ * regained its number of holders since. A recovery keeps the threshold of the shares that it uses.
+ */
+function successors({ key, state }: KeyEntry, hosts: readonly HostPair[]): readonly PeerId[] {
+  const recoveries = state.links.filter(({ signed }) => hasFlag(signed.proposal, 'recover'));
+  if (recoveries.length === 0) return [];
+  const changes = state.changes.map(({ body }) => decodeChange(body));
+  const configs = [keyAtLink(key, firstLink(state)), ...changes.flatMap(({ terms }) => terms ?? [])];
+  const found = changes.flatMap(({ id }, i) => {
+    const [before = key, ...later] = configs.slice(i);
+    if (!recoveries.some(({ signed }) => isRecoveryOf(signed.proposal, id))) return [];
+    if (later.some(({ parties }) => parties.length >= before.parties.length)) return [];
+    return hosts
+      .filter(({ old }) => isHolder(before, old) && !later.some((config) => isHolder(config, old)))
+      .flatMap((pair) => (isHolder(key, pair.new) ? [] : pair.new))
+      .sort(compareText)
+      .slice(0, Math.max(0, before.parties.length - key.parties.length));
+  });
+  return [...new Set(found)];
 }
 
 /** Whether the key names a new host, and named the corresponding old host earlier. */

@@ -1,13 +1,14 @@
 /**
  * Wire format of the topic `mpc/replace`, on which a host reports its own operator's decision on a
- * host replacement. The host also stores its own decision in this format.
+ * host replacement. The host also stores its own decision in this format. On `mpc/protection`, a
+ * host reports whether it can receive protected keys.
  * @module
  */
 import { z } from 'zod';
 import type { ChangeId } from '../../base/brands.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { messageCodec } from '../../base/rpc.ts';
+import { messageCodec, rpc } from '../../base/rpc.ts';
 import { MAX_REPLACED_HOSTS, MAX_REPLACEMENT_CHANGES } from '../api/replacements.ts';
 import { callerSchema, reasonSchema } from '../sessions/approver.ts';
 
@@ -31,3 +32,16 @@ const schema = wireObject({
 export type ReplacementMessage = z.infer<typeof schema>;
 
 export const replacementMessage = messageCodec('replacement', schema, LIMITS.directFrameBytes);
+
+const protectionReport = wireObject({
+  /** The hosts on the sender's recovery list. */
+  listed: z.array(field.peerId).max(LIMITS.rosterMembers),
+  isUnlocked: z.boolean(),
+});
+export type ProtectionReport = z.infer<typeof protectionReport>;
+
+export const protectionRpc = rpc(
+  'mpc/protection',
+  messageCodec('protection request', wireObject({}), 4_096),
+  messageCodec('protection report', protectionReport, 65_536),
+);

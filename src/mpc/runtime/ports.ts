@@ -101,6 +101,8 @@ export interface PartyDeps {
   readonly changes: KeyValue;
   /** Stores the operator's decisions on host replacements. */
   readonly replacements: KeyValue;
+  /** The work that `snapshot restore` has left for the daemon. */
+  readonly restoration?: KeyValue;
   readonly keyring: Keyring;
   readonly sessions: SessionStore;
   readonly records: RecordsPort;

@@ -71,6 +71,19 @@ const decisionsText = ({ decisions }: ReplacementView, nameOf: NameLookup): stri
     })
     .join('');
 
+const PREPARATIONS = [
+  ['recovery set', "FILE, with the new host's line from `bzzz recovery keygen` in the file"],
+  ['recovery unlock', '-i FILE'],
+] as const;
+
+function preparationsText({ preparations = [] }: ReplacementView, nameOf: NameLookup): string {
+  const lines = PREPARATIONS.flatMap(([command, rest]) => {
+    const hosts = preparations.flatMap((one) => (one.command === command ? one.peerId : []));
+    return hosts.length === 0 ? [] : `  on ${hostList(hosts, nameOf)}: bzzz ${command} ${rest}\n`;
+  });
+  return lines.length === 0 ? '' : `Protected keys will move once you have run\n${lines.join('')}`;
+}
+
 /** The list that an operator reviews. */
 export function planText(view: ReplacementView, nameOf: NameLookup): string {
   const pairs = view.hosts.map(
@@ -80,7 +93,7 @@ export function planText(view: ReplacementView, nameOf: NameLookup): string {
   const list = groups(remaining, (key) =>
     key.changes.length > 0 ? changeText(key, nameOf) : stateText(key, nameOf),
   );
-  return pairs.join('') + (list || 'No keys need to be moved.\n') + decisionsText(view, nameOf);
+  return pairs.join('') + (list || 'No keys need to be moved.\n') + preparationsText(view, nameOf) + decisionsText(view, nameOf);
 }
 
 function movedText({ keys }: ReplacementView): string {
@@ -102,6 +115,6 @@ export function resultText(view: ReplacementView, nameOf: NameLookup): string {
   const reminder =
     holders.size === 0
       ? ''
-      : `Back up ${hostList([...holders], nameOf)} now with \`bzzz backup\`: earlier backups lack the new shares.\n`;
+      : `Back up ${hostList([...holders], nameOf)} now with \`bzzz backup\`: earlier backups lack the new shares. With recovery keys, run \`bzzz snapshot save\` on one host instead.\n`;
   return `${movedText(view)}\n${groups(others, (key) => stateText(key, nameOf))}${decisionsText(view, nameOf)}${reminder}`;
 }

@@ -29,6 +29,8 @@ import { isHolder } from '../../keys/key-entry.ts';
 import { linkRef } from '../../keys/links.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { asRecovery, isRecoveryOf } from '../../proposal.ts';
+import { passRequired } from '../../protection/protection.ts';
+import { NONCE_BYTES } from '../../redundancy/receipt.ts';
 import { checkSender, ownParticipant, redeemJoinToken } from '../../runtime/admit.ts';
 import { badRequest, type Plan, proposalHeader, signPlan, timeoutOf } from '../../runtime/plan.ts';
 import { planWithRetry, waitForPeers } from '../../runtime/presence.ts';
@@ -54,6 +56,7 @@ import {
   keyRecoveryRpc,
   MAX_REPORTED_SHARES,
   type RecoverMessage,
+  reportDigest,
 } from './recovery-wire.ts';
 import { openDkgSession } from './session.ts';
 
@@ -94,8 +97,13 @@ export class Recoveries {
   }
 
   start(): void {
-    const { direct } = this.#context.deps;
-    inventoryRpc.handle(direct, (from, request) => this.#inventory(from, request));
+    const { direct, protection } = this.#context.deps;
+    inventoryRpc.handle(direct, async (from, request) => {
+      const inventory = await this.#inventory(from, request);
+      const passProof =
+        request.nonce && protection.proveWithPass(reportDigest(from, request, inventory));
+      return passProof === undefined ? inventory : { ...inventory, passProof };
+    });
     keyRecoveryRpc.handle(direct, async (from, message) => ({
       consent: (await this.#respond(from, message)) ?? null,
     }));
@@ -115,6 +123,11 @@ export class Recoveries {
       if (session.signed.proposal.keyId === keyId)
         session.abandon({ code: 'CANCELLED', message: 'the key was stopped on this host' });
     }
+  }
+
+  /** Whether the owner's consent is waiting for the other participants, or is in use. */
+  hasConsent(keyId: KeyId): boolean {
+    return this.isRunning(keyId) || this.#unused(keyId) !== undefined;
   }
 
   isRunning(keyId: KeyId): boolean {
@@ -152,7 +165,8 @@ export class Recoveries {
     if (found.isDone) return DONE;
     const { plan, entry } = found;
     const { keyId } = entry.key;
-    if ((request.planHash ?? plan.hash) !== plan.hash) throw changedSinceReview(entry.key);
+    if ((request.planHash ?? plan.hash) !== plan.hash)
+      throw changedSinceReview(entry.key, { rule: 'plan' });
     throwIfAborted(signal);
     const consent = this.#consent(found);
     const peers = peersOf(plan.config);
@@ -266,6 +280,9 @@ export class Recoveries {
     const { backups = [] } = request;
     const peers = request.participants as readonly PeerId[];
     await checkParticipants(peers, signal, this.#context);
+    deps.protection.requireListed(key, peers, deps.nameOf);
+    if (deps.protection.isProtected(key) && deps.protection.unlockedUntilMs === undefined)
+      throw passRequired(deps.nameOf?.(self) ?? self);
     if (backups.length > 0) this.#shares.supply(key, backups);
     // Catch up first. Otherwise the next exchange of certificates would void the consent.
     for (const { certificate } of backups) await deps.keyring.add(certificate, { keyId });
@@ -290,10 +307,20 @@ export class Recoveries {
     request: InventoryRequest = { keyId, link: null },
   ): Promise<Inventories> {
     const { self, deps } = this.#context;
-    const ask = async (peer: PeerId): Promise<[PeerId, Inventory]> => [
-      peer,
-      await inventoryRpc.call(deps.direct, peer, request, REQUEST_MS),
-    ];
+    const { protection, keyring, random, direct } = deps;
+    // A stolen identity could hide a share or a retirement, or invent rules. A share proof would not
+    // do either, because old shares may be stolen too.
+    const needsPass = protection.isProtected(keyring.get(keyId).key);
+    const sent = needsPass ? { nonce: random.bytes(NONCE_BYTES), ...request } : request;
+    const ask = async (peer: PeerId): Promise<[PeerId, Inventory]> => {
+      const inventory = await inventoryRpc.call(direct, peer, sent, REQUEST_MS);
+      const { passProof } = inventory;
+      const isVouched = (): boolean =>
+        passProof !== undefined &&
+        protection.verifyPassProof(peer, reportDigest(self, sent, inventory), passProof);
+      if (needsPass && !isVouched()) throw passRequired(deps.nameOf?.(peer) ?? peer);
+      return [peer, inventory];
+    };
     const others = await Promise.all(peers.filter((peer) => peer !== self).map(ask));
     return new Map([[self, await this.#inventory(self, request)], ...others]);
   }

@@ -164,7 +164,8 @@ export async function survey(
   return { entry, plan, sources: sources.toSorted(compareText), isDone };
 }
 
-export const changedSinceReview = ({ name }: KeyInfo): BzzzError =>
+export const changedSinceReview = ({ name }: KeyInfo, details: { rule?: 'plan' } = {}): BzzzError =>
   new BzzzError('CONFLICT', `key ${name} has changed since its recovery was reviewed`, {
     hint: 'run `bzzz key recover` again on every participant',
+    details,
   });

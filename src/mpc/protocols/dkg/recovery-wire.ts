@@ -4,14 +4,15 @@
  * @module
  */
 import { z } from 'zod';
-import type { KeyId, SessionId } from '../../../base/brands.ts';
+import type { KeyId, PeerId, SessionId } from '../../../base/brands.ts';
 import { taggedHash } from '../../../base/bytes.ts';
-import { field, wireObject } from '../../../base/codec.ts';
+import { encode, field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import { MAX_VOTE_BYTES } from '../../certificate/consents.ts';
 import { currentLink, type KeyHistory } from '../../certificate/history.ts';
 import { linkRefSchema } from '../../keys/links.ts';
+import { PASS_PROOF_BYTES } from '../../protection/pass.ts';
 import { type Challenge, NONCE_BYTES } from '../../redundancy/receipt.ts';
 
 /** A host reports its shares of at most this many links, newest first. */
@@ -43,6 +44,8 @@ const inventory = wireObject({
   isUsable: z.boolean(),
   /** The plan to which the host's operator has given a consent that is still unused. */
   consented: planHash.nullable(),
+  /** Signs {@link reportDigest} with the host's pass, if it has one and the request has a nonce. */
+  passProof: bytesUpTo(PASS_PROOF_BYTES).exactOptional(),
 });
 export type Inventory = z.infer<typeof inventory>;
 
@@ -66,6 +69,18 @@ export const inventoryDigest = (
     String(index),
     asker,
     nonce,
+  );
+
+/** Returns the message that an inventory's pass proof signs. */
+export const reportDigest = (
+  asker: PeerId,
+  { keyId, link, nonce }: InventoryRequest,
+  { current, source, shares, highestEpoch, isRetired, isUsable, consented }: Inventory,
+): Uint8Array =>
+  taggedHash(
+    'bzzz/key/inventory-report/1',
+    encode([asker, keyId, link, nonce ?? null]),
+    encode([current, source, shares, highestEpoch, isRetired, isUsable, consented]),
   );
 
 /** Asks a host what it has and knows of a key. */

@@ -1,0 +1,67 @@
+/**
+ * Finds the hosts whose owners must act before a protected key can move: every holder must list all
+ * the others, and a new holder needs a pass. The reports are unproven. They only delay a change and
+ * tell operators what to do, and the reshare makes its own checks.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { errorText } from '../../base/errors.ts';
+import type { Preparation } from '../api/replacements.ts';
+import { isHolder } from '../keys/key-entry.ts';
+import type { PartyDeps } from '../runtime/ports.ts';
+import type { KeyConfig, KeyInfo } from '../types.ts';
+import { type ProtectionReport, protectionRpc } from './wire.ts';
+
+const REQUEST_MS = 2_000;
+
+export class Preparations {
+  readonly #deps: PartyDeps;
+  readonly #reports = new Map<PeerId, ProtectionReport>();
+  #askedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: PartyDeps) {
+    this.#deps = deps;
+  }
+
+  start(): void {
+    protectionRpc.handle(this.#deps.direct, () => this.#ownReport());
+  }
+
+  /** Asks the listed hosts and `newHosts`, unless the reports are newer than `maxAgeMs`. */
+  async update(newHosts: readonly PeerId[], maxAgeMs = 0): Promise<void> {
+    const { protection, direct, tags, clock, log } = this.#deps;
+    if (protection.list.length === 0 || clock.now() - this.#askedAtMs < maxAgeMs) return;
+    const wanted = new Set([...newHosts, ...this.#ownReport().listed]);
+    const ask = async (peer: PeerId): Promise<void> => {
+      try {
+        this.#reports.set(peer, await protectionRpc.call(direct, peer, {}, REQUEST_MS));
+      } catch (thrown) {
+        log.debug({ peer, error: errorText(thrown) }, 'failed to ask a host for its recovery list');
+      }
+    };
+    const peers = direct.connected().filter((peer) => wanted.has(peer));
+    await Promise.all(peers.filter((peer) => tags.supports(peer, 'recovery/1')).map(ask));
+    this.#askedAtMs = clock.now();
+  }
+
+  /** Returns the commands that must run before `key` can be reshared to the holders of `next`. */
+  missing(key: KeyInfo, next: KeyConfig): readonly Preparation[] {
+    const { protection, signer } = this.#deps;
+    if (!protection.isProtected(key)) return [];
+    const holders = next.parties.map(({ peerId }) => peerId);
+    return holders.flatMap((peerId) => {
+      const report = peerId === signer.peerId ? this.#ownReport() : this.#reports.get(peerId);
+      const missing: Preparation[] = [];
+      if (report !== undefined && holders.some((peer) => !report.listed.includes(peer)))
+        missing.push({ peerId, command: 'recovery set' });
+      if (report?.isUnlocked === false && !isHolder(key, peerId))
+        missing.push({ peerId, command: 'recovery unlock' });
+      return missing;
+    });
+  }
+
+  #ownReport(): ProtectionReport {
+    const { list, unlockedUntilMs } = this.#deps.protection;
+    return { listed: list.map(({ peerId }) => peerId), isUnlocked: unlockedUntilMs !== undefined };
+  }
+}

@@ -1,0 +1,206 @@
+/**
+ * Makes the keys usable after `snapshot restore`. It is the shell around machine.ts, and runs the
+ * commands that the owner would otherwise type for each key: `key recover --plan` if the cluster
+ * was lost, and `key repair` if this host rejoins a living one.
+ *
+ * A stored consent ends when the key is usable, stopped or retired on this host.
+ * @module
+ */
+import type { KeyId, PeerId } from '../../base/brands.ts';
+import { counted } from '../../base/counted.ts';
+import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
+import type { Cancel, KeyValue } from '../../base/ports.ts';
+import { Task, type TaskContext } from '../../base/task.ts';
+import { currentLink } from '../certificate/history.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
+import { isRecoveryOf } from '../proposal.ts';
+import type { Recoveries } from '../protocols/dkg/recoveries.ts';
+import type { RepairKind } from '../protocols/repair/kind.ts';
+import { connectedPeers } from '../runtime/presence.ts';
+import type { Services } from '../runtime/services.ts';
+import { type Condition, type Effect, type Input, type Job, type Jobs, step } from './machine.ts';
+import { deleteConsent, deleteRestore, loadRestore } from './rows.ts';
+
+const TICK_MS = 1_000;
+const MAX_WARNINGS = 4;
+
+export class Restoration {
+  readonly #services: Services;
+  readonly #recoveries: Recoveries;
+  readonly #repairs: RepairKind;
+  readonly #unsubscribe: Cancel[] = [];
+  #task: Task | undefined;
+  #restore: Awaited<ReturnType<typeof loadRestore>>;
+  #jobs: Jobs = new Map();
+
+  constructor(services: Services, recoveries: Recoveries, repairs: RepairKind) {
+    this.#services = services;
+    this.#recoveries = recoveries;
+    this.#repairs = repairs;
+  }
+
+  /** The restore that was unfinished when the daemon started, if any. */
+  get restore(): { readonly isRejoining: boolean } | undefined {
+    return this.#restore;
+  }
+
+  async start(): Promise<void> {
+    const { restoration: kv, clock, direct, protection } = this.#services.deps;
+    this.#restore = kv && (await loadRestore(kv).catch((thrown) => this.#diskFailed(thrown)));
+    if (kv === undefined || this.#restore === undefined) return;
+    this.#step({ type: 'added', keyIds: [...this.#restore.consents.keys()] });
+    const retry = (): void => void this.#step({ type: 'changed' });
+    this.#unsubscribe.push(direct.onPeer(retry), protection.onUnlock(retry));
+    this.#task = new Task(clock, (context) => this.#loop(kv, context));
+    this.#task.start();
+  }
+
+  async stop(): Promise<void> {
+    for (const stop of this.#unsubscribe.splice(0)) stop();
+    await this.#task?.stop();
+  }
+
+  includes(keyId: KeyId): boolean {
+    return this.#jobs.has(keyId);
+  }
+
+  /** Says what the remaining keys are waiting for. Empty if there are none. */
+  warnings(): readonly string[] {
+    const { deps } = this.#services;
+    if (this.#jobs.size === 0) return [];
+    const online = connectedPeers(deps);
+    const left = [...this.#jobs.keys()]
+      .flatMap((keyId) => deps.keyring.byId(keyId) ?? [])
+      .filter((entry) => this.#needsWork(entry));
+    const groups = Map.groupBy(
+      left,
+      (entry) => this.#blocker(entry, online) ?? this.#jobs.get(entry.key.keyId)?.obstacle,
+    );
+    return [...groups].slice(0, MAX_WARNINGS).map(([text = 'is in progress', [first, ...more]]) => {
+      const keys = more.length === 0 ? `key ${first?.key.name}` : counted(more.length + 1, 'key');
+      return `the restore of ${keys} ${text}`;
+    });
+  }
+
+  async #loop(kv: KeyValue, { wait, signal }: TaskContext): Promise<void> {
+    const { keyring, protection } = this.#services.deps;
+    const isRejoining = this.#restore?.isRejoining === true;
+    do {
+      // A rejoining host also learns of keys that were created after the snapshot.
+      const found = isRejoining ? keyring.list().filter((entry) => this.#needsWork(entry)) : [];
+      this.#step({ type: 'added', keyIds: found.map(({ key }) => key.keyId) });
+      for (const { type, keyId } of this.#step({ type: 'tick' })) {
+        if (type === 'run') void this.#run(keyId, signal);
+        else if (this.#restore?.consents.delete(keyId)) {
+          await deleteConsent(kv, keyId).catch((thrown) => this.#diskFailed(thrown));
+        }
+      }
+      if (this.#jobs.size === 0 && !(isRejoining && protection.unlockedUntilMs !== undefined))
+        return deleteRestore(kv).catch((thrown) => this.#diskFailed(thrown));
+    } while (await wait(TICK_MS));
+  }
+
+  #step(input: Input): readonly Effect[] {
+    const { deps } = this.#services;
+    const online = connectedPeers(deps);
+    const conditionOf = (keyId: KeyId): Condition => {
+      const entry = deps.keyring.byId(keyId);
+      if (entry === undefined || !this.#needsWork(entry)) return 'over';
+      if (this.#blocker(entry, online) !== undefined) return 'blocked';
+      return this.#recoveries.hasConsent(keyId) ? 'offered' : 'ready';
+    };
+    const { state, effects } = step(this.#jobs, input, { nowMs: deps.clock.now(), conditionOf });
+    this.#jobs = state;
+    return effects;
+  }
+
+  #needsWork({ key: { keyId }, isRestored, retirement }: KeyEntry): boolean {
+    const { shares } = this.#services;
+    if (retirement !== undefined || shares.isStopped(keyId)) return false;
+    if (this.#restore?.isRejoining !== true) return isRestored;
+    return ['stopped', 'stale', 'lost'].includes(shares.status(keyId));
+  }
+
+  /** Returns the reason why a run cannot succeed yet. */
+  #blocker(entry: KeyEntry, online: ReadonlySet<PeerId>): string | undefined {
+    const { protection, roster } = this.#services.deps;
+    const consent = this.#restore?.consents.get(entry.key.keyId);
+    if (this.#hasResult(entry)) return undefined;
+    if (consent === undefined && entry.isRestored)
+      return 'is waiting for the other holders to confirm the rules: start them, or if too many are lost, restore again with --force and --hosts';
+    if (protection.unlockedUntilMs === undefined && protection.isProtected(entry.key))
+      return 'has paused because the pass has expired: run `bzzz recovery unlock -i FILE` on this host';
+    if (consent === undefined) return undefined;
+    if (roster().voters.length === 0) return 'is waiting for the recovery of the roster';
+    const away = consent.participants.filter((peer) => !online.has(peer));
+    return away.length === 0 ? undefined : `is waiting for ${this.#names(away)} to connect`;
+  }
+
+  /** Whether the key has the result of the consented recovery, which a restart interrupted here. */
+  #hasResult({ key, state, configHash }: KeyEntry): boolean {
+    const consent = this.#restore?.consents.get(key.keyId);
+    return (
+      consent?.configHash === configHash &&
+      isRecoveryOf(currentLink(state).signed.proposal, consent.changeId) &&
+      this.#services.shares.status(key.keyId) === 'stopped'
+    );
+  }
+
+  async #run(keyId: KeyId, signal: AbortSignal): Promise<void> {
+    const outcome = await this.#attempt(keyId, signal).catch((thrown: unknown) => {
+      const error = toBzzzError(thrown);
+      const obstacle = `will be retried: ${this.#explain(keyId, error)}`;
+      if (obstacle !== this.#jobs.get(keyId)?.obstacle)
+        this.#services.deps.log.info({ keyId }, `failed to restore a key: ${error.message}`);
+      return { obstacle, hasFailed: true };
+    });
+    this.#step({ type: 'ended', keyId, ...outcome });
+    this.#task?.wake();
+  }
+
+  async #attempt(key: KeyId, signal: AbortSignal): Promise<Pick<Job, 'obstacle'>> {
+    const { self, deps, shares } = this.#services;
+    const consent = this.#restore?.consents.get(key);
+    await shares.update(deps.keyring.get(key));
+    if (consent === undefined) await this.#repairs.repair({ key, peer: self }, signal);
+    else if (this.#hasResult(deps.keyring.get(key))) await deps.keyring.confirm(key);
+    else {
+      const { participants, planHash } = consent;
+      const outcome = await this.#recoveries.recover({ key, participants, planHash }, signal);
+      if (outcome.state === 'waiting') {
+        const names = this.#names(outcome.waitingFor as readonly PeerId[]);
+        return {
+          obstacle: `is waiting for consent from ${names}: check \`bzzz status\` there; a host that was not restored must run ${this.#command(participants)}`,
+        };
+      }
+    }
+    return {};
+  }
+
+  #explain(keyId: KeyId, { code, message, hint, details }: BzzzError): string {
+    const consent = this.#restore?.consents.get(keyId);
+    if (this.#restore === undefined || consent === undefined) return `${message}; ${hint}`;
+    const time = new Date(this.#restore.createdAtMs).toISOString();
+    const again = `restore all hosts from the newest snapshot with --force (this host used the one from ${time})`;
+    if (code === 'INSUFFICIENT_PARTIES' || code === 'NOT_FOUND')
+      return `the hosts have no shares of the same epoch; ${again}`;
+    if (details.rule === 'plan')
+      return `another host has other rules or shares than you reviewed; ${again}, or run ${this.#command(consent.participants)} on each`;
+    return `${message}; ${hint}`;
+  }
+
+  #command(participants: readonly PeerId[]): string {
+    return `\`bzzz key recover --all --participants ${this.#names(participants)}\``;
+  }
+
+  #names(peers: readonly PeerId[]): string {
+    const names = peers.map((peer) => this.#services.deps.nameOf?.(peer) ?? peer);
+    return names.sort().join(',');
+  }
+
+  #diskFailed(thrown: unknown): undefined {
+    const fields = { error: errorText(thrown), hint: CHECK_DISK };
+    this.#services.deps.log.error(fields, 'failed to access the progress of the restore');
+  }
+}
