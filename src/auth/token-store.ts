@@ -1,7 +1,7 @@
 /**
  * Stores the bearer tokens that this host has issued. A token is valid on this host only. If tokens
  * were valid across the cluster, one host could use them to approve signatures on behalf of the
- * others. Only the hash of each secret is stored, and backups do not include tokens.
+ * others. Only the hash of each secret is stored.
  *
  * | key | value |
  * | --- | --- |
@@ -9,6 +9,9 @@
  *
  * Tokens that may `decrypt` or `replace` have their own namespace. Older releases refuse to start
  * if they find a scope that they do not know, and they never read that namespace.
+ *
+ * A restored token is *suspended* until the owner resumes it, because it may have been revoked after
+ * the backup. Suspended tokens have a third namespace, so older releases never accept them.
  * @module
  */
 
@@ -21,16 +24,22 @@ import { decode, encode, field } from '../base/codec.ts';
 import { durationText } from '../base/duration-text.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { Listeners } from '../base/listeners.ts';
 import type { Cancel, Env, KeyValue } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import { every, Timer } from '../base/task.ts';
 import { parseBearer, type TokenText } from '../base/token-text.ts';
 import type { Permission, TokenGrant } from './scope.ts';
+
+export const SUSPENDED_TOKENS = 'suspended-tokens';
 
 export interface TokenStoreDeps extends Env {
   /** A namespace for this store alone. */
   readonly kv: KeyValue;
   /** A second namespace, for the tokens that older releases cannot read. */
   readonly decryptKv: KeyValue;
+  /** The namespace {@link SUSPENDED_TOKENS}. */
+  readonly suspendedKv: KeyValue;
 }
 
 export interface NewToken {
@@ -47,6 +56,7 @@ export interface TokenInfo extends Omit<NewToken, 'ttlMs'> {
   readonly expiresMs: number;
   /** Null before the first use. It is saved once a minute. */
   readonly usedMs: number | null;
+  readonly isSuspended: boolean;
 }
 
 interface TokenEntry {
@@ -93,11 +103,23 @@ const DUMMY_HASH = sha256(new Uint8Array());
 export const mayDecrypt = ({ may }: Pick<TokenInfo, 'may'>): boolean =>
   may.some(({ scope }) => scope === 'decrypt');
 
+/** @throws BAD_MESSAGE. */
+export const decodeToken = (bytes: Uint8Array): z.infer<typeof storedToken> =>
+  decode('token', storedToken, bytes, STORED_BYTES);
+
+const encodeToken = (
+  { name, may, createdMs, expiresMs, usedMs }: TokenInfo,
+  hash: Uint8Array,
+): Uint8Array => encode({ v: 1, hash, name, may, createdMs, expiresMs, usedMs });
+
 export class TokenStore {
   readonly #deps: TokenStoreDeps;
   readonly #entries: Map<string, TokenEntry>;
   readonly #stopSweep: Cancel;
   readonly #expiry: Timer;
+  readonly #listeners = new Listeners();
+  /** Keeps a resumption from interleaving with another change of the same token or name. */
+  readonly #changes = new SerialQueue();
 
   private constructor(deps: TokenStoreDeps, entry: Map<string, TokenEntry>) {
     this.#deps = deps;
@@ -113,21 +135,30 @@ export class TokenStore {
   /** @throws DISK_FAILED; BAD_MESSAGE if a stored token is corrupt. */
   static async open(deps: TokenStoreDeps): Promise<TokenStore> {
     const entry = new Map<string, TokenEntry>();
-    for (const kv of [deps.kv, deps.decryptKv]) {
+    for (const kv of [deps.kv, deps.decryptKv, deps.suspendedKv]) {
+      const isSuspended = kv === deps.suspendedKv;
       for await (const [id, bytes] of kv.entries()) {
-        const { v: _, hash, ...info } = decode('token', storedToken, bytes, STORED_BYTES);
-        entry.set(id, { info: { id, ...info }, hash, end: new AbortController(), isDirty: false });
+        // An interrupted resumption leaves both rows. The owner had already approved the token.
+        if (entry.has(id)) continue;
+        const { v: _, hash, ...stored } = decodeToken(bytes);
+        const info = { id, ...stored, isSuspended };
+        entry.set(id, { info, hash, end: new AbortController(), isDirty: false });
       }
     }
     return new TokenStore(deps, entry);
   }
 
   /**
+   * Creates a token. It replaces a suspended token of the same name.
    * @returns the id and the secret, which cannot be retrieved later.
    * @throws BAD_USAGE if the TTL is out of range; CONFLICT if the name is taken or the store is
    * full.
    */
-  async create({ name, may, ttlMs }: NewToken): Promise<Pick<TokenText, 'id' | 'secret'>> {
+  create(token: NewToken): Promise<Pick<TokenText, 'id' | 'secret'>> {
+    return this.#change(() => this.#create(token));
+  }
+
+  async #create({ name, may, ttlMs }: NewToken): Promise<Pick<TokenText, 'id' | 'secret'>> {
     const { random, clock } = this.#deps;
     if (!(ttlMs >= MIN_TTL_MS && ttlMs <= LIMITS.tokenTtlMs)) {
       throw new BzzzError('BAD_USAGE', `invalid token lifetime ${durationText(ttlMs)}`, {
@@ -140,25 +171,20 @@ export class TokenStore {
     const createdMs = Math.floor(clock.wallMs());
     const expiresMs = Math.floor(createdMs + ttlMs);
     const created: TokenEntry = {
-      info: { id, name, may, createdMs, expiresMs, usedMs: null },
+      info: { id, name, may, createdMs, expiresMs, usedMs: null, isSuspended: false },
       hash: sha256(utf8Bytes(secret)),
       end: new AbortController(),
       isDirty: false,
     };
-    // Reserve the name before any await, so that two concurrent requests cannot both take it.
+    await this.#pruneExpired(name);
+    await this.#save(created);
     this.#entries.set(id, created);
-    try {
-      await this.#pruneExpired(name);
-      await this.#save(created);
-    } catch (thrown) {
-      this.#entries.delete(id);
-      throw thrown;
-    }
+    await this.#prune((other) => other.isSuspended && other.name === name);
     this.#expire();
     return { id, secret };
   }
 
-  /** Returns the valid tokens, ordered by expiry. */
+  /** Returns the unexpired tokens, including suspended ones, ordered by expiry. */
   list(): readonly TokenInfo[] {
     return [...this.#entries.values()]
       .map(({ info }) => info)
@@ -170,18 +196,45 @@ export class TokenStore {
    * Revokes a token and aborts the requests that use it.
    * @throws NOT_FOUND; DISK_FAILED, in which case the token is invalid only until the next restart.
    */
-  async revoke(idOrName: string): Promise<TokenInfo> {
-    const found = this.list().find(({ id, name }) => id === idOrName || name === idOrName);
-    const entry = found && this.#entries.get(found.id);
-    if (entry === undefined) {
-      throw new BzzzError('NOT_FOUND', `token ${idOrName} not found on this host`, {
-        hint: 'run `bzzz token ls` on the host that issued the token',
-      });
-    }
-    this.#entries.delete(entry.info.id);
-    this.#end(entry);
-    await this.#kvOf(entry.info).del(entry.info.id, { sync: true });
-    return entry.info;
+  revoke(idOrName: string): Promise<TokenInfo> {
+    return this.#change(async () => {
+      const entry = this.#find(idOrName);
+      this.#entries.delete(entry.info.id);
+      this.#end(entry);
+      await this.#delete(entry.info);
+      return entry.info;
+    });
+  }
+
+  /**
+   * Reactivates a suspended token. Idempotent.
+   * @throws NOT_FOUND; CONFLICT if an active token has its name or the store is full; DISK_FAILED.
+   */
+  resume(id: string): Promise<void> {
+    return this.#changes.run(async () => {
+      const entry = this.#find(id);
+      if (!entry.info.isSuspended) return;
+      this.#checkCapacity(entry.info.name);
+      const info = { ...entry.info, isSuspended: false };
+      await this.#save({ ...entry, info });
+      entry.info = info;
+      await this.#deps.suspendedKv.del(id);
+    });
+  }
+
+  /**
+   * Returns the rows that a restore writes to {@link SUSPENDED_TOKENS}, latest expiry first. They
+   * omit the time of last use, so they change only when a token is created or revoked.
+   */
+  export(): [id: string, value: Uint8Array][] {
+    return [...this.#entries.values()]
+      .sort(({ info: a }, { info: b }) => b.expiresMs - a.expiresMs || compareText(a.id, b.id))
+      .map(({ info, hash }) => [info.id, encodeToken({ ...info, usedMs: null }, hash)]);
+  }
+
+  /** Calls `listener` after each attempt to create or revoke a token. */
+  onChange(listener: () => void): Cancel {
+    return this.#listeners.add(listener);
   }
 
   /**
@@ -189,6 +242,7 @@ export class TokenStore {
    * @param queuedBy the token ids of the program that queued a write, if the caller only delivers
    * that write. The first of these tokens that this host knows, expired or not, must also allow the
    * write.
+   * @throws NO_TOKEN if the secret is correct but the token is suspended.
    */
   check(bearer: string, queuedBy: readonly string[] = []): TokenGrant | undefined {
     const given = parseBearer(bearer);
@@ -196,6 +250,13 @@ export class TokenStore {
     const hash = sha256(utf8Bytes(given?.secret ?? ''));
     const matches = timingSafeEqual(hash, entry?.hash ?? DUMMY_HASH);
     if (entry === undefined || !matches || this.#isExpired(entry.info)) return undefined;
+    if (entry.info.isSuspended) {
+      throw new BzzzError('NO_TOKEN', `the API token ${entry.info.name} is suspended`, {
+        why: 'the host was restored, and its owner has not reviewed the restored tokens yet',
+        hint: 'run `bzzz resume` on the host',
+        details: { suspended: true },
+      });
+    }
     // An aborted signal means that a wrong wall clock made the token look expired. Replace it.
     if (entry.end.signal.aborted) entry.end = new AbortController();
     entry.info = { ...entry.info, usedMs: Math.floor(this.#deps.clock.wallMs()) };
@@ -220,8 +281,23 @@ export class TokenStore {
       end.abort(new BzzzError('DRAINING', 'the daemon is shutting down'));
   }
 
+  #change<T>(work: () => Promise<T>): Promise<T> {
+    return this.#changes.run(work).finally(() => this.#listeners.emit());
+  }
+
+  /** If an older release reused the name of a suspended token, the name means the active token. */
+  #find(idOrName: string): TokenEntry {
+    const named = this.list().filter(({ id, name }) => id === idOrName || name === idOrName);
+    const found = named.find(({ isSuspended }) => !isSuspended) ?? named[0];
+    const entry = found && this.#entries.get(found.id);
+    if (entry !== undefined) return entry;
+    throw new BzzzError('NOT_FOUND', `token ${idOrName} not found on this host`, {
+      hint: 'run `bzzz token ls` on the host that issued the token',
+    });
+  }
+
   #checkCapacity(name: string): void {
-    const valid = this.list();
+    const valid = this.list().filter(({ isSuspended }) => !isSuspended);
     if (valid.some((token) => token.name === name)) {
       throw new BzzzError('CONFLICT', `a token named ${name} already exists`, {
         hint: `choose a different --name, or run \`bzzz token revoke ${name}\` first`,
@@ -237,14 +313,23 @@ export class TokenStore {
    * Deletes the expired token with this name, or all expired tokens if the store is full. Other
    * expired tokens stay on disk, because a wrong wall clock can make a valid token look expired.
    */
-  async #pruneExpired(name: string): Promise<void> {
-    const expired = [...this.#entries.values()].filter(({ info }) => this.#isExpired(info));
-    const isFull = this.#entries.size > LIMITS.tokens;
-    const obsolete = expired.filter(({ info }) => isFull || info.name === name);
-    for (const { info } of obsolete) {
-      await this.#kvOf(info).del(info.id);
+  #pruneExpired(name: string): Promise<void> {
+    const isFull = this.#entries.size >= LIMITS.tokens;
+    return this.#prune((info) => this.#isExpired(info) && (isFull || info.name === name));
+  }
+
+  async #prune(isObsolete: (token: TokenInfo) => boolean): Promise<void> {
+    for (const { info } of [...this.#entries.values()]) {
+      if (!isObsolete(info)) continue;
+      await this.#delete(info, false);
       this.#entries.delete(info.id);
     }
+  }
+
+  /** Deletes both rows, because an interrupted resumption leaves two. */
+  async #delete(token: TokenInfo, sync = true): Promise<void> {
+    await this.#deps.suspendedKv.del(token.id);
+    await this.#kvOf(token).del(token.id, { sync });
   }
 
   #kvOf(token: Pick<TokenInfo, 'may'>): KeyValue {
@@ -283,7 +368,7 @@ export class TokenStore {
     this.#deps.log.warn({ err: failed.reason }, 'failed to save the last-used times of tokens');
   }
 
-  #save({ info: { id, ...info }, hash }: TokenEntry, sync = true): Promise<void> {
-    return this.#kvOf(info).put(id, encode({ v: 1, hash, ...info }), { sync });
+  #save({ info, hash }: TokenEntry, sync = true): Promise<void> {
+    return this.#kvOf(info).put(info.id, encodeToken(info, hash), { sync });
   }
 }

@@ -62,6 +62,8 @@ export const LIMITS = {
   /** The maximum lifetime of an API token. */
   tokenTtlMs: 10 * 365 * 24 * 3_600_000,
   tokens: 1_024,
+  /** The plaintext of a host seal. Tokens that do not fit are left out. */
+  hostStateBytes: 524_288,
   invitationAddresses: 8,
   /**
    * The highest valid election term. At one election per ms, it would be reached after 9,000 years.

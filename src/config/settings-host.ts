@@ -122,7 +122,7 @@ export const HOST = {
     'BZZZ_KEY_PASSPHRASE_FILE',
     optional(is.path),
     undefined,
-    'File with the passphrase that encrypts the key shares',
+    'File with the passphrase that encrypts the key shares and, optionally, the identity key',
     { secret: true },
   ),
   listen: defineSetting(

@@ -29,8 +29,9 @@ import { Node } from '../node/node.ts';
 import { waitForAddresses } from '../node/setup/late-addresses.ts';
 import { startNotifications } from '../status/notify/notifier.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
-import { prepareDataDir } from '../storage/datadir.ts';
+import { dataDirPaths, prepareDataDir } from '../storage/datadir.ts';
 import { clearFailure, saveFailure } from '../storage/last-failure.ts';
+import { keySource } from '../storage/shares.ts';
 import { EventLog } from '../system/log/events.ts';
 import { openLog } from '../system/log/log.ts';
 import { systemClock, systemRandom } from '../system/system.ts';
@@ -109,6 +110,9 @@ async function run(
   const access = await openNetworkAccess(config, {
     clock,
     log: log.child({ component: 'control' }),
+    source:
+      found?.source ??
+      keySource(dataDirPaths(config.dataDir), config.keyPassphraseFile, systemRandom),
     check: async (bearer, queuedBy) =>
       requireNode(await context()).node.tokens.check(bearer, queuedBy),
   });

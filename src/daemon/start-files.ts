@@ -4,7 +4,7 @@
  * accept files that the daemon would reject.
  *
  * It does not check the bootstrap peer list, which is optional, or anything that needs the open
- * database, such as whether the passphrase is correct.
+ * database. Only the daemon decrypts the identity, because other commands may lack the passphrase.
  * @module
  */
 
@@ -14,25 +14,43 @@ import { readPassphrase } from '../mpc/keys/keyfile.ts';
 import { checkSocketPath } from '../node/control-socket/socket.ts';
 import { loadGenesis, loadInvitation, type NodeFiles } from '../storage/cluster.ts';
 import { checkPrivateDir, dataDirPaths, exists } from '../storage/datadir.ts';
-import { loadIdentity } from '../storage/identity.ts';
+import { loadIdentity, loadPeerId } from '../storage/identity.ts';
+import { keySource } from '../storage/shares.ts';
 import { checkPolicyProgram } from '../system/policy-program-check.ts';
+import { systemRandom } from '../system/system.ts';
+
+type PublicFiles = Omit<NodeFiles, 'key' | 'source'>;
 
 /**
- * Loads the node's files and checks the paths in the settings.
- * @param notSetUp called if neither `bzzz init` nor `bzzz join` has run. Its result is returned in
- * place of the files.
- * @throws BAD_CONFIG, LOOSE_PERMISSIONS, DISK_FAILED, BAD_MESSAGE, INVALID_INVITATION;
- * KEYSTORE_LOCKED for the passphrase file; PATH_TOO_LONG and CONFLICT for the control sockets.
+ * Runs {@link checkStartFiles}, and loads the identity.
+ * @throws the errors of that function and of {@link loadIdentity}.
  */
 export async function loadStartFiles<T>(
   effective: EffectiveConfig,
   notSetUp: () => T,
 ): Promise<NodeFiles | T> {
+  const files = await checkStartFiles(effective, notSetUp);
+  if (files === undefined) return notSetUp();
+  const source = keySource(files.paths, effective.config.keyPassphraseFile, systemRandom);
+  const key = await loadIdentity(files.paths, source);
+  return key === undefined ? notSetUp() : { ...files, key, source };
+}
+
+/**
+ * Loads the files that need no passphrase, and checks the paths in the settings.
+ * @param notSetUp called if neither `bzzz init` nor `bzzz join` has run. It may throw.
+ * @throws BAD_CONFIG, LOOSE_PERMISSIONS, DISK_FAILED, BAD_MESSAGE, INVALID_INVITATION;
+ * KEYSTORE_LOCKED for the passphrase file; PATH_TOO_LONG and CONFLICT for the control sockets.
+ */
+export async function checkStartFiles(
+  effective: EffectiveConfig,
+  notSetUp?: () => unknown,
+): Promise<PublicFiles | undefined> {
   const { dataDir, keyPassphraseFile, policyProgram, controlSocket, groupSocket } =
     effective.config;
   const found = await loadNodeFiles(dataDir);
-  const files = found ?? notSetUp();
-  if (found !== undefined) {
+  if (found === undefined) notSetUp?.();
+  else {
     checkAgainstRoster(effective, { clusterName: found.genesis.name, role: undefined });
   }
   if (keyPassphraseFile !== undefined) {
@@ -41,14 +59,14 @@ export async function loadStartFiles<T>(
   if (policyProgram !== undefined) await checkPolicyProgram(policyProgram);
   await checkSocketPath({ path: controlSocket, access: 'owner' });
   if (groupSocket !== 'off') await checkSocketPath({ path: groupSocket, access: 'group' });
-  return files;
+  return found;
 }
 
-async function loadNodeFiles(dir: string): Promise<NodeFiles | undefined> {
+async function loadNodeFiles(dir: string): Promise<PublicFiles | undefined> {
   if (!(await exists(dir))) return undefined;
   await checkPrivateDir(dir);
   const paths = dataDirPaths(dir);
-  const [key, genesis] = [await loadIdentity(paths), await loadGenesis(paths)];
-  if (key === undefined || genesis === undefined) return undefined;
-  return { paths, key, genesis, invitation: await loadInvitation(paths) };
+  const [peerId, genesis] = [await loadPeerId(paths), await loadGenesis(paths)];
+  if (peerId === undefined || genesis === undefined) return undefined;
+  return { paths, genesis, invitation: await loadInvitation(paths) };
 }

@@ -5,12 +5,14 @@
  * data directory never moves to another cluster.
  * @module
  */
+
 import { randomBytes } from 'node:crypto';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { utf8Bytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import type { KeySource } from '../mpc/keys/keyfile.ts';
 import { createGenesis, decodeGenesis, type Genesis } from '../roster/genesis.ts';
 import { type Invitation, parseInvitation } from '../roster/invitation.ts';
 import { corruptData } from './corrupt-data.ts';
@@ -21,6 +23,8 @@ import { readPrivateFile, removePrivateFile, writePrivateFile } from './datadir.
 export interface NodeFiles {
   readonly paths: DataDirPaths;
   readonly key: Ed25519PrivateKey;
+  /** Opens the shares, and the host's keys if they are encrypted. */
+  readonly source: KeySource;
   readonly genesis: Genesis;
   /** Present until this node is admitted. */
   readonly invitation: Invitation | undefined;

@@ -8,45 +8,71 @@
  * the key shares.
  * @module
  */
+import type { Ed25519PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import type { KeyValue } from '../base/ports.ts';
+import { systemRandom } from '../system/system.ts';
 import type { NodeFiles } from './cluster.ts';
 import { loadGenesis } from './cluster.ts';
 import { type DataDirPaths, exists, removePrivateFile } from './datadir.ts';
-import { formatFile, formatRows, lastRun, writeFormat } from './format.ts';
-import { loadIdentity, newIdentity, peerIdOf, saveIdentity } from './identity.ts';
+import { formatFile, formatRows, lastRun, raiseFormat, writeFormat } from './format.ts';
+import { type Encryption, encryptExistingTlsKey } from './host-keys.ts';
+import { loadPeerId, newIdentity, peerIdOf, saveIdentity } from './identity.ts';
+import { keySource } from './shares.ts';
 import { openStore, type Store } from './store.ts';
 
 /**
  * Creates a data directory, or completes an interrupted creation.
  * @param writeCluster writes the cluster's files. It runs after the store is created and before the
  * identity is saved.
+ * @param passphrase the passphrase file that encrypts a new identity.
  * @throws ALREADY_INITIALISED if a used store exists without its identity or genesis; the errors of
  * {@link openStore}.
  */
 export async function createNode<T>(
   paths: DataDirPaths,
   writeCluster: (self: PeerId) => Promise<T>,
+  passphrase?: string,
 ): Promise<{ readonly peerId: PeerId; readonly written: T }> {
-  const isComplete =
-    (await loadIdentity(paths)) !== undefined && (await loadGenesis(paths)) !== undefined;
+  const known = await loadPeerId(paths);
+  if (known !== undefined && (await loadGenesis(paths)) !== undefined) {
+    return { peerId: known, written: await writeCluster(known) };
+  }
   // Keep the store open until the identity is saved: its lock excludes a concurrent creation.
-  const store = isComplete ? undefined : await createStore(paths);
+  const store = await createStore(paths);
   try {
-    const existing = await loadIdentity(paths);
-    if (existing === undefined) {
-      // Remove the leftovers of an interrupted creation, whose identity was never saved.
-      await removePrivateFile(paths.genesis);
-      await removePrivateFile(paths.invitation);
-    }
-    const key = existing ?? (await newIdentity());
+    const existing = await loadPeerId(paths);
+    if (existing !== undefined) return { peerId: existing, written: await writeCluster(existing) };
+    // Remove the leftovers of an interrupted creation, whose identity was never saved.
+    await removePrivateFile(paths.genesis);
+    await removePrivateFile(paths.invitation);
+    const key = await newIdentity();
     const peerId = peerIdOf(key);
     const written = await writeCluster(peerId);
-    if (existing === undefined) await saveIdentity(paths, key);
+    const source = keySource(paths, passphrase, systemRandom);
+    await installIdentity(paths, store.root, key, { source, random: systemRandom, peerId });
     return { peerId, written };
   } finally {
-    await store?.close();
+    await store.close();
   }
+}
+
+/**
+ * Saves the identity, which completes a new or restored data directory. With a passphrase, both of
+ * the host's keys are encrypted.
+ */
+export async function installIdentity(
+  paths: DataDirPaths,
+  root: KeyValue,
+  key: Ed25519PrivateKey,
+  encryption: Encryption,
+): Promise<void> {
+  if (encryption.source.kind === 'passphrase') {
+    await raiseFormat(root, formatFile(paths.db), 'identity');
+    await encryptExistingTlsKey(paths, encryption);
+  }
+  await saveIdentity(paths, key, encryption);
 }
 
 async function createStore(paths: DataDirPaths): Promise<Store> {

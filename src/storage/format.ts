@@ -5,12 +5,15 @@
  * | location | content | read |
  * | --- | --- | --- |
  * | the file `format` | `bzzz-data N` | before opening the store, since that writes |
- * | the row `node!format` | {v, boot}, DAG-CBOR | after opening; overrides the file |
+ * | the row `node!format` | {v, boot, features?}, DAG-CBOR | after opening; overrides the file |
  * | the row `node!boot` | run counter, DAG-CBOR | by every release |
  *
  * Format 1 has only the run counter. In the format row, `boot` is the number of the run that wrote
  * the row. If the counter is higher than that, a release that knows only format 1 has run since
  * then, so the data is treated as format 1 again.
+ *
+ * Format 3 needs no migration. A directory has it only while it uses an opt-in feature that older
+ * releases would mishandle, so other hosts can still be downgraded.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -28,7 +31,21 @@ const MAGIC = 'bzzz-data';
 const FORMAT_KEY = 'node!format';
 const BOOT_KEY = 'node!boot';
 /** Not strict, so that the version can be read even if a later format adds fields. */
-const rowSchema = z.object({ v: field.uint, boot: field.uint });
+const rowSchema = z.object({
+  v: field.uint,
+  boot: field.uint,
+  features: z.array(z.string()).default([]),
+});
+type FormatRow = z.infer<typeof rowSchema>;
+
+/** The newest format that this release opens. */
+export const NEWEST_FORMAT = 3;
+
+/** The opt-in features that need format 3: an encrypted identity key, and a recovery list. */
+type Feature = 'identity' | 'recovery';
+
+const formatFor = (features: readonly string[]): number =>
+  features.length > 0 ? NEWEST_FORMAT : DATA_FORMAT;
 
 /** The path of the format file, next to the store directory `db`. */
 export const formatFile = (db: string): string => join(dirname(db), 'format');
@@ -67,16 +84,17 @@ export async function beginRun(
   migrations: readonly Migration[] = MIGRATIONS,
 ): Promise<number> {
   const last = await lastRun(root);
-  const from = await formatOf(root, last);
+  const { v, boot: writtenIn, features } = await readRow(root);
+  const from = writtenIn === last ? v : 1;
   // Write the file before migrating. Otherwise, after a crash, an older release could misread the
   // migrated data.
-  if ((await readFormat(file)) !== DATA_FORMAT) await writeFormat(file);
+  if ((await readFormat(file)) !== formatFor(features)) await writeFormat(file, features);
   const changes: KeyValueOp[] = [];
   for (const { to, changes: changesOf } of migrations) {
     if (to > from) changes.push(...(await changesOf(root)));
   }
   const boot = last + 1;
-  await root.batch([...changes, ...formatRows(boot)], { sync: true });
+  await root.batch([...changes, ...formatRows(boot, features)], { sync: true });
   return boot;
 }
 
@@ -93,25 +111,58 @@ export async function lastRun(root: KeyValue): Promise<number> {
  * Writes the current format to the format file.
  * @throws DISK_FAILED.
  */
-export const writeFormat = (file: string): Promise<void> =>
-  writePrivateFile(file, utf8Bytes(`${MAGIC} ${DATA_FORMAT}\n`), 'replace');
+export const writeFormat = (file: string, features: readonly string[] = []): Promise<void> =>
+  writePrivateFile(file, utf8Bytes(`${MAGIC} ${formatFor(features)}\n`), 'replace');
 
 /**
  * The rows that record the current format and the run counter.
  * @param boot the current run.
  */
-export const formatRows = (boot: number): readonly KeyValueOp[] => [
+export const formatRows = (
+  boot: number,
+  features: readonly string[] = [],
+): readonly KeyValueOp[] => [
   { type: 'put', key: BOOT_KEY, value: encode(boot) },
-  { type: 'put', key: FORMAT_KEY, value: encode({ v: DATA_FORMAT, boot }) },
+  { type: 'put', key: FORMAT_KEY, value: encodeFormatRow(boot, features) },
 ];
 
-/** @param last the number of the last run by any release. */
-async function formatOf(root: KeyValue, last: number): Promise<number> {
+/** The value of the row `node!format`. Older releases read at most 64 bytes of it. */
+export const encodeFormatRow = (boot: number, features: readonly string[]): Uint8Array =>
+  encode({ v: formatFor(features), boot, ...(features.length > 0 ? { features } : {}) });
+
+/**
+ * Makes older releases refuse the directory. Call it before storing the feature's data. Idempotent.
+ * @throws SCHEMA_TOO_NEW, BAD_MESSAGE, DISK_FAILED.
+ */
+export async function raiseFormat(root: KeyValue, file: string, feature: Feature): Promise<void> {
+  const { boot, features } = await readRow(root);
+  await setFeatures(root, file, boot, [...new Set([...features, feature])]);
+}
+
+/** Reverses {@link raiseFormat}. Call it after the feature's data is gone. */
+export async function lowerFormat(root: KeyValue, file: string, feature: Feature): Promise<void> {
+  const { boot, features } = await readRow(root);
+  const rest = features.filter((other) => other !== feature);
+  if (features.includes(feature)) await setFeatures(root, file, boot, rest);
+}
+
+/** The row is written last, so that a repeated call sees that an interrupted one did not finish. */
+async function setFeatures(
+  root: KeyValue,
+  file: string,
+  boot: number,
+  features: readonly string[],
+): Promise<void> {
+  await writeFormat(file, features);
+  await root.put(FORMAT_KEY, encodeFormatRow(boot, features), { sync: true });
+}
+
+async function readRow(root: KeyValue): Promise<FormatRow> {
   const bytes = await root.get(FORMAT_KEY);
-  if (bytes === undefined) return 1;
-  const { v, boot } = read(FORMAT_KEY, rowSchema, bytes);
-  requireKnownFormat(v, 'the database');
-  return boot === last ? v : 1;
+  if (bytes === undefined) return { v: 1, boot: 0, features: [] };
+  const row = read(FORMAT_KEY, rowSchema, bytes);
+  requireKnownFormat(row.v, 'the database');
+  return row;
 }
 
 function read<T>(row: string, schema: z.ZodType<T>, bytes: Uint8Array): T {
@@ -123,8 +174,8 @@ function read<T>(row: string, schema: z.ZodType<T>, bytes: Uint8Array): T {
 }
 
 function requireKnownFormat(format: number, where: string): number {
-  if (format <= DATA_FORMAT) return format;
+  if (format <= NEWEST_FORMAT) return format;
   throw new BzzzError('SCHEMA_TOO_NEW', `${where} uses unsupported data format ${format}`, {
-    why: `this version of bzzz supports formats up to ${DATA_FORMAT}`,
+    why: `this version of bzzz supports formats up to ${NEWEST_FORMAT}`,
   });
 }

@@ -3,15 +3,15 @@
  * never overwritten, and no error message may contain key bytes.
  * @module
  */
+
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { Ed25519PrivateKey, PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import type { KeySource } from '../mpc/keys/keyfile.ts';
 import type { DataDirPaths } from './datadir.ts';
-import { readPrivateFile, writePrivateFile } from './datadir.ts';
-
-/** A size limit. The protobuf encoding has a 4-byte header and 64 bytes of key. */
-const KEY_FILE_BYTES = 128;
+import { writePrivateFile } from './datadir.ts';
+import { type Encryption, encodeHostKey, encryptedFor, readHostKey } from './host-keys.ts';
 
 /** Returns the peer id of `key`, which also identifies the node in threshold protocols. */
 export const peerIdOf = (key: Ed25519PrivateKey): PeerId => key.publicKey.toString() as PeerId;
@@ -23,21 +23,38 @@ export const newIdentity = (): Promise<Ed25519PrivateKey> => generateKeyPair('Ed
  * Saves an identity durably.
  * @throws CONFLICT if one already exists.
  */
-export async function saveIdentity(paths: DataDirPaths, key: Ed25519PrivateKey): Promise<void> {
+export async function saveIdentity(
+  paths: DataDirPaths,
+  key: Ed25519PrivateKey,
+  encryption?: Encryption,
+): Promise<void> {
   const bytes = privateKeyToProtobuf(key);
   try {
-    await writePrivateFile(paths.identityKey, bytes, 'create');
+    const file = await encodeHostKey('identityKey', bytes, encryption);
+    await writePrivateFile(paths.identityKey, file, 'create');
   } finally {
     bytes.fill(0);
   }
 }
 
+/** Like {@link loadIdentity}, but returns only the peer id and needs no passphrase. */
+export async function loadPeerId(paths: DataDirPaths): Promise<PeerId | undefined> {
+  const stated = await encryptedFor(paths, 'identityKey');
+  if (stated !== undefined) return stated;
+  const key = await loadIdentity(paths);
+  return key && peerIdOf(key);
+}
+
 /**
+ * @param source needed if the file is encrypted.
  * @returns undefined if the directory has no identity.
- * @throws LOOSE_PERMISSIONS; DISK_FAILED if the file is not an Ed25519 key.
+ * @throws DISK_FAILED if the file is not an Ed25519 key; the errors of {@link readHostKey}.
  */
-export async function loadIdentity(paths: DataDirPaths): Promise<Ed25519PrivateKey | undefined> {
-  const bytes = await readPrivateFile(paths.identityKey, KEY_FILE_BYTES);
+export async function loadIdentity(
+  paths: DataDirPaths,
+  source?: KeySource,
+): Promise<Ed25519PrivateKey | undefined> {
+  const bytes = await readHostKey(paths, 'identityKey', source);
   if (bytes === undefined) return undefined;
   let key: PrivateKey;
   try {

@@ -12,13 +12,14 @@ import type { Role } from '../roster/types.ts';
 import { acceptInvitation, createCluster } from './cluster.ts';
 import { createNode } from './creation.ts';
 import { prepareDataDir, writePrivateFile } from './datadir.ts';
-import { loadIdentity } from './identity.ts';
+import { loadPeerId } from './identity.ts';
 
 /** Creates or completes the data directory of a cluster's first member. */
 export async function initNode(
   dir: string,
   cluster: string,
   nodeName: string,
+  passphraseFile?: string,
 ): Promise<{
   readonly peerId: string;
   readonly cluster: string;
@@ -27,8 +28,10 @@ export async function initNode(
   readonly created: boolean;
 }> {
   const paths = await prepareDataDir(dir);
-  const { peerId, written } = await createNode(paths, (founder) =>
-    createCluster(paths, { cluster, founder, founderName: nodeName }),
+  const { peerId, written } = await createNode(
+    paths,
+    (founder) => createCluster(paths, { cluster, founder, founderName: nodeName }),
+    passphraseFile,
   );
   const { genesis, created } = written;
   const { name, clusterId } = genesis;
@@ -39,6 +42,7 @@ export async function initNode(
 export async function joinNode(
   dir: string,
   text: string,
+  passphraseFile?: string,
 ): Promise<{
   readonly peerId: string;
   readonly cluster: string;
@@ -52,8 +56,8 @@ export async function joinNode(
   // Parse first, so that an invalid invitation leaves no partial node behind.
   const { genesis, token } = parseInvitation(text);
   const paths = await prepareDataDir(dir);
-  const existed = (await loadIdentity(paths)) !== undefined;
-  const { peerId } = await createNode(paths, () => acceptInvitation(paths, text));
+  const existed = (await loadPeerId(paths)) !== undefined;
+  const { peerId } = await createNode(paths, () => acceptInvitation(paths, text), passphraseFile);
   // Write the cluster's name last. If it were left behind by a failed creation, it would block
   // joining another cluster.
   await nameCluster(paths.config, genesis.name);

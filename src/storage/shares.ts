@@ -4,6 +4,7 @@
  * key passphrase`.
  * @module
  */
+
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Logger, Random } from '../base/ports.ts';
 import { type KeySource, keyFile, passphraseFile } from '../mpc/keys/keyfile.ts';
@@ -11,10 +12,13 @@ import { Keystore, type KeystoreDeps } from '../mpc/keys/keystore.ts';
 import { dropUnusedKek, type RotationResult, rotateKek } from '../mpc/keys/rotate-kek.ts';
 import { loadGenesis } from './cluster.ts';
 import { type DataDirPaths, exists, removePrivateFile } from './datadir.ts';
-import { loadIdentity, peerIdOf } from './identity.ts';
+import { formatFile, lowerFormat, raiseFormat } from './format.ts';
+import { commitHostKeys, encryptedFor, stageHostKeys } from './host-keys.ts';
+import { loadPeerId } from './identity.ts';
 import { openStore, type Store } from './store.ts';
 
 /**
+ * The result caches derived keys, so use one object for the shares and the host's keys.
  * @param passphrase the path of the configured passphrase file, or undefined to use the key file.
  */
 export const keySource = (
@@ -22,7 +26,9 @@ export const keySource = (
   passphrase: string | undefined,
   random: Random,
 ): KeySource =>
-  passphrase === undefined ? keyFile(paths.shareKey, random) : passphraseFile(passphrase);
+  passphrase === undefined
+    ? keyFile(paths.shareKey, random)
+    : { ...passphraseFile(passphrase), derived: [] };
 
 /** @throws the errors of {@link Keystore.open}. */
 export async function openShares(
@@ -52,30 +58,50 @@ export async function openShares(
   return keystore;
 }
 
+export interface PassphraseChange {
+  /** The configured passphrase file. */
+  readonly current: string | undefined;
+  /** The new passphrase file, or undefined to use a key file. */
+  readonly wanted: string | undefined;
+  /** Whether the passphrase also encrypts the host's keys. By default, that does not change. */
+  readonly identity?: boolean | undefined;
+}
+
 /**
  * Re-encrypts the shares under another passphrase file, or under a new key file. The daemon must be
- * stopped.
- * @param current the configured passphrase file.
- * @param wanted the new passphrase file, or undefined to use a key file.
- * @throws NOT_INITIALISED; the errors of {@link openStore} and {@link rotateKek}.
+ * stopped. The host's keys are staged before the shares change and renamed afterward, so repeating
+ * the call completes an interrupted one.
+ * @throws NOT_INITIALISED; the errors of {@link openStore}, {@link rotateKek} and
+ * {@link stageHostKeys}.
  */
 export async function changePassphrase(
   paths: DataDirPaths,
-  { current, wanted }: Readonly<Record<'current' | 'wanted', string | undefined>>,
+  { current, wanted, identity }: PassphraseChange,
   random: Random,
 ): Promise<RotationResult> {
-  const [key, genesis] = [await loadIdentity(paths), await loadGenesis(paths)];
-  if (key === undefined || genesis === undefined) {
+  const [peerId, genesis] = [await loadPeerId(paths), await loadGenesis(paths)];
+  if (peerId === undefined || genesis === undefined) {
     throw new BzzzError('NOT_INITIALISED', `data directory ${paths.dir} is not initialized`);
   }
   const store = await openStore(paths.db, 'existing');
   try {
     const to = keySource(paths, wanted, random);
-    const owner = { clusterId: genesis.clusterId, self: peerIdOf(key) };
+    const old = current === wanted ? to : keySource(paths, current, random);
+    const wasEncrypted = (await encryptedFor(paths, 'identityKey')) !== undefined;
+    const encrypts = wanted !== undefined && (identity ?? wasEncrypted);
+    const prepare = async (): Promise<void> => {
+      // If the shares already use the new passphrase, the old file may have been deleted.
+      const sources = (await exists(old.path)) ? [old, to] : [to];
+      await stageHostKeys(paths, sources, encrypts ? { source: to, random, peerId } : undefined);
+      if (encrypts) await raiseFormat(store.root, formatFile(paths.db), 'identity');
+    };
+    const owner = { clusterId: genesis.clusterId, self: peerId };
     const done = await rotateKek(
       { ...owner, random, kv: store.root.sub('shares'), sweep: () => store.sweep('shares') },
-      { from: (kind) => keySource(paths, kind === 'file' ? undefined : current, random), to },
+      { from: (kind) => (kind === 'file' ? keyFile(paths.shareKey, random) : old), to, prepare },
     );
+    await commitHostKeys(paths);
+    if (!encrypts) await lowerFormat(store.root, formatFile(paths.db), 'identity');
     await dropKeyFile(paths, to);
     return done;
   } finally {

@@ -82,6 +82,7 @@ export class NetworkHarness {
     const tokens = await TokenStore.open({
       kv: memoryKeyValue(),
       decryptKv: memoryKeyValue(),
+      suspendedKv: memoryKeyValue(),
       clock: systemClock,
       random: systemRandom,
       log,

@@ -33,7 +33,7 @@ describe.skipIf(lacks('openssl'))("an operator's certificate", () => {
     await symlink(path('first.key'), path('link.key'));
     await copyFile(path('first.pem'), path('live.pem'));
     const clock = testClock(Date.now());
-    const files = { ownKey: path('own'), certificate: path('live.pem'), key: path('link.key') };
+    const files = { dataDir: path('own'), certificate: path('live.pem'), key: path('link.key') };
     const watch = await TlsIdentityWatcher.open(files, { clock, log: quietLogger });
     expect([watch.current.names, watch.warnings]).toEqual([['first'], []]);
     clock.skew(80 * 86_400_000);

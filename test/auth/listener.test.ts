@@ -1,6 +1,7 @@
 /** The HTTP listener retries a busy port, and reissues its certificate. */
-import { randomBytes } from 'node:crypto';
+
 import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,8 +15,9 @@ import { quietLogger, testClock } from '../support/world.ts';
 
 const DAY = 86_400_000;
 const clock = testClock(Date.UTC(1970, 0, 3));
-const ownKey = join(tmpdir(), `bzzz-http-${randomBytes(8).toString('hex')}.key`);
-const identity = await loadTlsIdentity({ ownKey });
+const dataDir = await mkdtemp(join(tmpdir(), 'bzzz-http-'));
+const identity = await loadTlsIdentity({ dataDir });
+await rm(dataDir, { recursive: true });
 let listener: HttpListener | undefined;
 afterEach(() => listener?.stop(0));
 

@@ -18,6 +18,7 @@ async function open(
   const tokens = await TokenStore.open({
     kv,
     decryptKv: memoryKeyValue(decryptRows),
+    suspendedKv: memoryKeyValue(),
     clock,
     random: testRandom('tokens'),
     log: quietLogger,
@@ -118,6 +119,7 @@ describe('tokens', () => {
     const deps = {
       kv,
       decryptKv: memoryKeyValue(),
+      suspendedKv: memoryKeyValue(),
       clock: testClock(),
       random: testRandom('tokens'),
       log: quietLogger,

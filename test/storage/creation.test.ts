@@ -2,6 +2,7 @@
  * Tests that a store is created only with a new identity, and that a missing store is never
  * replaced with an empty one.
  */
+
 import {
   mkdtemp,
   readdir,
@@ -24,11 +25,12 @@ import {
 } from '../../src/storage/cluster.ts';
 import { createNode, openNodeStore } from '../../src/storage/creation.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
-import { beginRun, formatFile } from '../../src/storage/format.ts';
+import { beginRun, formatFile, NEWEST_FORMAT } from '../../src/storage/format.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
-import { DATA_FORMAT } from '../../src/storage/migrations.ts';
 import { initNode, joinNode } from '../../src/storage/setup.ts';
+import { keySource } from '../../src/storage/shares.ts';
 import { openStore } from '../../src/storage/store.ts';
+import { systemRandom } from '../../src/system/system.ts';
 import { invitationTo } from '../cli/invitation.ts';
 
 let dir: string;
@@ -44,7 +46,8 @@ async function files(): Promise<NodeFiles> {
   const paths = dataDirPaths(dir);
   const [key, genesis] = [await loadIdentity(paths), await loadGenesis(paths)];
   if (key === undefined || genesis === undefined) throw new Error('not initialised');
-  return { paths, key, genesis, invitation: await loadInvitation(paths) };
+  const source = keySource(paths, undefined, systemRandom);
+  return { paths, key, source, genesis, invitation: await loadInvitation(paths) };
 }
 
 /** Opens the store as the daemon does at startup, and returns the run number. */
@@ -148,7 +151,7 @@ describe('starting the daemon', () => {
     ['without a store', () => rm(inDir('db'), { recursive: true }), 'STORE_MISSING'],
     [
       'on a newer format',
-      () => writeFile(inDir('format'), `bzzz-data ${DATA_FORMAT + 1}\n`),
+      () => writeFile(inDir('format'), `bzzz-data ${NEWEST_FORMAT + 1}\n`),
       'SCHEMA_TOO_NEW',
     ],
   ])('%s is refused without modifying any file', async (_, damage, code) => {

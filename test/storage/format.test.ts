@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
-import { beginRun, formatFile, lastRun } from '../../src/storage/format.ts';
+import { beginRun, formatFile, lastRun, NEWEST_FORMAT } from '../../src/storage/format.ts';
 import { DATA_FORMAT, inNamespace, type Migration } from '../../src/storage/migrations.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { memoryKeyValue } from '../support/world.ts';
@@ -106,14 +106,14 @@ it('to the newest format is documented in docs/reference/data-directory.md', asy
 describe('a newer format', () => {
   it('in the store is refused, regardless of the format file', async () => {
     const store = memoryKeyValue();
-    await store.put('node!format', encode({ v: DATA_FORMAT + 1, boot: 0, more: true }));
+    await store.put('node!format', encode({ v: NEWEST_FORMAT + 1, boot: 0, more: true }));
     await expect(beginRun(store, file)).rejects.toMatchObject({ code: 'SCHEMA_TOO_NEW' });
     expect(await lastRun(store)).toBe(0);
   });
 
   it.each([
-    [`bzzz-data ${DATA_FORMAT + 1}\n`, 'SCHEMA_TOO_NEW'],
-    [`bzzz-data ${DATA_FORMAT + 1} compressed\n`, 'SCHEMA_TOO_NEW'],
+    [`bzzz-data ${NEWEST_FORMAT + 1}\n`, 'SCHEMA_TOO_NEW'],
+    [`bzzz-data ${NEWEST_FORMAT + 1} compressed\n`, 'SCHEMA_TOO_NEW'],
     ['', 'DISK_FAILED'],
     ['bzzz-data two\n', 'DISK_FAILED'],
   ])('in the format file (%j) is refused before the store is opened', async (text, code) => {

@@ -8,7 +8,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import type { Config } from '../../config/config.ts';
 import { parseHttpListen, sharesPort } from '../../config/http-listen.ts';
-import { dataDirPaths } from '../../storage/datadir.ts';
+import type { KeySource } from '../../mpc/keys/keyfile.ts';
 import type { TokenGrant } from '../scope.ts';
 import { ConnectionRateLimiter, type ConnectionRateLimits } from './connection-rate.ts';
 import { HostNames } from './host-names.ts';
@@ -33,6 +33,8 @@ export interface NetworkAccessDeps {
   readonly log: Logger;
   /** Returns the rights of a bearer token, or undefined if it is invalid. */
   readonly check: NetworkAccess['check'];
+  /** Needed if the host's keys are encrypted. */
+  readonly source?: KeySource;
   readonly limits?: ConnectionRateLimits;
   readonly setupMs?: number | undefined;
 }
@@ -46,13 +48,14 @@ export async function openNetworkAccess(
     Config,
     'dataDir' | 'httpListen' | 'httpNames' | 'httpCertificate' | 'httpKey' | 'listen'
   >,
-  { clock, log, check, limits, setupMs }: NetworkAccessDeps,
+  { clock, log, check, source, limits, setupMs }: NetworkAccessDeps,
 ): Promise<NetworkAccess | undefined> {
   const listenAddress = parseHttpListen(config.httpListen);
   if (listenAddress === undefined) return undefined;
   const watch = await TlsIdentityWatcher.open(
     {
-      ownKey: dataDirPaths(config.dataDir).httpKey,
+      dataDir: config.dataDir,
+      source,
       certificate: config.httpCertificate,
       key: config.httpKey,
     },

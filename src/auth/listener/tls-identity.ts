@@ -4,6 +4,7 @@
  * operator can supply a key and certificate instead.
  * @module
  */
+
 import {
   createPrivateKey,
   generateKeyPairSync,
@@ -13,12 +14,17 @@ import {
 } from 'node:crypto';
 import { readFile, realpath } from 'node:fs/promises';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { readPrivateFile, writePrivateFile } from '../../storage/datadir.ts';
+import type { KeySource } from '../../mpc/keys/keyfile.ts';
+import { dataDirPaths, readPrivateFile, writePrivateFile } from '../../storage/datadir.ts';
+import { encodeHostKey, encryptedFor, readHostKey } from '../../storage/host-keys.ts';
+import { systemRandom } from '../../system/system.ts';
 import { authorityCertificate, hostCertificate, pinOf } from './certificate.ts';
 
 export interface TlsFiles {
-  /** The path of the generated key, in the data directory. The file is created if it is missing. */
-  readonly ownKey: string;
+  /** The directory of `http.key`. The file is created if it is missing. */
+  readonly dataDir: string;
+  /** Needed if the host's keys are encrypted. */
+  readonly source?: KeySource | undefined;
   /** The paths of the operator's PEM files. Either both are set or neither. */
   readonly certificate?: string | undefined;
   readonly key?: string | undefined;
@@ -51,7 +57,7 @@ export async function loadTlsIdentity(files: TlsFiles): Promise<TlsIdentity> {
       hint: 'set both variables, or unset both to use a self-signed certificate',
     });
   }
-  const own = await ownKey(files.ownKey);
+  const own = await ownKey(files);
   return {
     pin: pinOf(own),
     key: pemOf(own),
@@ -65,11 +71,17 @@ export async function loadTlsIdentity(files: TlsFiles): Promise<TlsIdentity> {
 
 const pemOf = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
 
-async function ownKey(path: string): Promise<KeyObject> {
-  const stored = await readPrivateFile(path, FILE_BYTES);
+async function ownKey({ dataDir, source }: TlsFiles): Promise<KeyObject> {
+  const paths = dataDirPaths(dataDir);
+  const path = paths.httpKey;
+  const stored = await readHostKey(paths, 'httpKey', source);
   if (stored !== undefined) return readKey(Buffer.from(stored), path);
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  await writePrivateFile(path, Buffer.from(pemOf(privateKey)), 'create');
+  // A new key is encrypted if the identity is.
+  const peerId = await encryptedFor(paths, 'identityKey');
+  const encryption = peerId && source && { source, random: systemRandom, peerId };
+  const file = await encodeHostKey('httpKey', Buffer.from(pemOf(privateKey)), encryption);
+  await writePrivateFile(path, file, 'create');
   return privateKey;
 }
 

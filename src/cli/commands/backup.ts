@@ -5,6 +5,7 @@
  */
 
 import { BzzzError } from '../../base/errors.ts';
+import type { Config } from '../../config/config.ts';
 import type { BackupSummary, DecryptedBackup } from '../../node/backup/contents.ts';
 import type { BackupSource } from '../../node/backup/format-v2.ts';
 import type { BackupReport } from '../../node/schemas/schemas.ts';
@@ -147,6 +148,15 @@ async function open(source: BackupSource, passphraseFile: string): Promise<Decry
   return decryptBackup(source, passphrases).finally(() => wipe(passphrases));
 }
 
+async function clientWarnings(opened: DecryptedBackup, config: Config): Promise<readonly string[]> {
+  const { hostStateOfBackup, restoreWarnings, wipeHostState } = await import(
+    '../../node/backup/host-state.ts'
+  );
+  const state = await hostStateOfBackup(opened);
+  wipeHostState(state);
+  return restoreWarnings(state, config);
+}
+
 async function restore(context: Context, file: string, options: Options): Promise<void> {
   const [{ summaryOf }, { checkReadable, fileSource }, { restoreBackup }, { keySource }, system] =
     await Promise.all([
@@ -175,7 +185,10 @@ async function restore(context: Context, file: string, options: Options): Promis
     });
     const summary = { ...summaryOf(opened.head, opened.shares), file, dataDir: paths.dir };
     const outdated = `the rules of the restored keys date from ${summary.createdAt} and may be outdated; check them with \`bzzz key show NAME\` before you use the keys`;
-    const warnings = opened.shares > 0 ? [outdated] : [];
+    const warnings = [
+      ...(opened.shares > 0 ? [outdated] : []),
+      ...(await clientWarnings(opened, config)),
+    ];
     context.result(
       { ...summary, replaced: movedTo ?? null, warnings },
       (s) =>

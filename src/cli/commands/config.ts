@@ -44,9 +44,9 @@ async function checkConfig(context: Context): Promise<void> {
   const { dataDir, configFile } = effective.config;
   // Only the service's own user can read its files.
   const isUnreadable = isOfService && !(await isOwner(dataDir));
-  const { loadStartFiles } = await import('../../daemon/start-files.ts');
+  const { checkStartFiles } = await import('../../daemon/start-files.ts');
   if (!isUnreadable) {
-    await loadStartFiles(effective, () => undefined).catch((thrown: unknown) => {
+    await checkStartFiles(effective).catch((thrown: unknown) => {
       throw asConfigError(thrown, effective);
     });
   }

@@ -46,7 +46,12 @@ async function init(context: Context): Promise<void> {
       });
     }
     const { initNode } = await import('../../storage/setup.ts');
-    made = await initNode(config.dataDir, config.cluster, config.nodeName);
+    made = await initNode(
+      config.dataDir,
+      config.cluster,
+      config.nodeName,
+      await usablePassphrase(context),
+    );
   }
   context.result(
     made,
@@ -66,6 +71,26 @@ async function init(context: Context): Promise<void> {
     const invite = `run ${bzzz('invite')} to add another host`;
     return isRunning ? invite : `start the daemon with ${start}, then ${invite}`;
   });
+}
+
+/**
+ * Returns the passphrase file that will encrypt a new identity. An unreadable file is only a
+ * warning, because it may exist only for the daemon, as a systemd credential does.
+ */
+async function usablePassphrase(context: Context): Promise<string | undefined> {
+  const { keyPassphraseFile: file, dataDir } = (await context.settings()).config;
+  if (file === undefined || (await hasIdentity(dataDir))) return undefined;
+  const { readPassphrase } = await import('../../mpc/keys/keyfile.ts');
+  try {
+    for (const encoding of await readPassphrase(file)) encoding.fill(0);
+    return file;
+  } catch (thrown) {
+    if (!(thrown instanceof BzzzError)) throw thrown;
+    context.inform(
+      `warning: ${thrown.message}, so the identity key is not encrypted; run \`bzzz key passphrase --identity\` later`,
+    );
+    return undefined;
+  }
 }
 
 /** The maximum length of an invitation string. */
@@ -132,7 +157,11 @@ async function joinOffline(context: Context, text: string): Promise<JoinResponse
     import('../../storage/setup.ts'),
     import('../../storage/cluster.ts'),
   ]);
-  const { existed, ...joined } = await joinNode(config.dataDir, text);
+  const { existed, ...joined } = await joinNode(
+    config.dataDir,
+    text,
+    await usablePassphrase(context),
+  );
   const running = existed ? await runningAs(context, joined.peerId) : undefined;
   if (running === 'member') await dropInvitation(dataDirPaths(config.dataDir));
   return { ...joined, running: running ?? null };

@@ -10,7 +10,7 @@ import type { Logger } from '../../base/ports.ts';
 import { isBusyOrStarting, isListening } from '../../client/node/busy-daemon.ts';
 import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
-import { loadStartFiles } from '../../daemon/start-files.ts';
+import { checkStartFiles } from '../../daemon/start-files.ts';
 import type { DaemonFacts } from '../../net/diagnostics/types.ts';
 import {
   findSocket,
@@ -138,7 +138,7 @@ function stateOf(error: BzzzError): DaemonFacts['is'] {
 async function startFacts(
   effective: EffectiveConfig,
 ): Promise<Pick<DaemonFacts, 'obstacle' | 'lastFailure'>> {
-  const obstacle = await loadStartFiles(effective, () => undefined).then(() => undefined, shapeOf);
+  const obstacle = await checkStartFiles(effective).then(() => undefined, shapeOf);
   const last = await lastFailure(effective.config.dataDir);
   return {
     ...(obstacle === undefined ? {} : { obstacle }),

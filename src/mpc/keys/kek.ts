@@ -8,13 +8,13 @@
 import { type KeyObject, timingSafeEqual } from 'node:crypto';
 import { z } from 'zod';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
-import { utf8Bytes } from '../../base/bytes.ts';
+import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { deriveKek, KDF, type KdfParameters, RESTORE_BACKUP_HINT } from './kdf.ts';
-import type { KeySource } from './keyfile.ts';
+import type { DerivedKek, KeySource } from './keyfile.ts';
 import { decrypt, encrypt, takeKey, wipe } from './sharefile.ts';
 
 /** Database key of the header row, in the same namespace as the shares. */
@@ -30,15 +30,17 @@ export interface Owner {
 const CHECK_PLAINTEXT = utf8Bytes('bzzz key check');
 const NO_KDF = { name: 'none', salt: new Uint8Array(0), memoryKiB: 0, passes: 0 } as const;
 
+export const kdfSchema = z.strictObject({
+  name: z.enum(['argon2id', 'none']),
+  salt: field.bytesUpTo(64),
+  memoryKiB: z.int().min(0).max(1_048_576),
+  passes: z.int().min(0).max(64),
+});
+
 const rowSchema = z.strictObject({
   v: z.literal(1),
   kind: z.enum(['passphrase', 'file']),
-  kdf: z.strictObject({
-    name: z.enum(['argon2id', 'none']),
-    salt: field.bytesUpTo(64),
-    memoryKiB: z.int().min(0).max(1_048_576),
-    passes: z.int().min(0).max(64),
-  }),
+  kdf: kdfSchema,
   check: field.bytesUpTo(256),
 });
 
@@ -52,11 +54,19 @@ export async function createKek(
   owner: Owner,
   random: Random,
 ): Promise<{ readonly kek: KeyObject; readonly row: Uint8Array }> {
-  const kdf = source.kind === 'passphrase' ? { ...KDF, salt: random.bytes(16) } : NO_KDF;
-  const kek = await findKek(source, kdf, await source.read(true), () => true);
-  if (kek === undefined) throw wrongKey(source);
+  const { kek, kdf } = await kekForWriting(source, random);
   const check = encrypt(kek, CHECK_PLAINTEXT, associatedData(owner), random);
   return { kek, row: encode({ v: 1, kind: source.kind, kdf, check }) };
+}
+
+/** Returns the source's first cached key, or derives one with a new salt. */
+export async function kekForWriting(source: KeySource, random: Random): Promise<DerivedKek> {
+  const [cached] = source.derived ?? [];
+  if (cached !== undefined) return cached;
+  const kdf = source.kind === 'passphrase' ? { ...KDF, salt: random.bytes(16) } : NO_KDF;
+  const kek = await findKek(source, kdf, () => true, true);
+  if (kek === undefined) throw wrongKey(source);
+  return { kek, kdf };
 }
 
 /**
@@ -71,7 +81,7 @@ export async function unlockKek(
 ): Promise<KeyObject> {
   const { kind, kdf, check } = decodeRow(row);
   if (kind !== source.kind) throw wrongSourceKind(kind, source);
-  const kek = await findKek(source, kdf, await source.read(false), (key) => {
+  const kek = await findKek(source, kdf, (key) => {
     const opened = decrypt(key, check, associatedData(owner));
     return opened?.length === CHECK_PLAINTEXT.length && timingSafeEqual(opened, CHECK_PLAINTEXT);
   });
@@ -87,20 +97,28 @@ export const kekSourceKind = (row: Uint8Array): KeySource['kind'] => decodeRow(r
 
 /**
  * Derives a key from each candidate (a possible encoding of the secret) until `isCorrect` accepts
- * the key. Each derivation from a passphrase takes about half a second. Wipes all candidates.
+ * the key. Each derivation from a passphrase takes about half a second.
+ * @param create whether to create a missing key file.
  */
-async function findKek(
+export async function findKek(
   source: KeySource,
   kdf: KdfParameters,
-  candidates: readonly Uint8Array[],
   isCorrect: (key: KeyObject) => boolean,
+  create = false,
 ): Promise<KeyObject | undefined> {
+  const cached = source.derived?.find(
+    (derived) => equalBytes(encode(derived.kdf), encode(kdf)) && isCorrect(derived.kek),
+  );
+  if (cached !== undefined) return cached.kek;
+  const candidates = await source.read(create);
   try {
     for (const candidate of candidates) {
       const key = takeKey(
         source.kind === 'passphrase' ? await deriveKek(candidate, kdf) : candidate,
       );
-      if (isCorrect(key)) return key;
+      if (!isCorrect(key)) continue;
+      source.derived?.push({ kek: key, kdf });
+      return key;
     }
     return undefined;
   } finally {

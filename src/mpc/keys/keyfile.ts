@@ -7,22 +7,31 @@
  * been encrypted under it yet.
  * @module
  */
+import type { KeyObject } from 'node:crypto';
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
+import type { KdfParameters } from './kdf.ts';
 import { passphraseCandidates } from './passphrase.ts';
 import { KEY_BYTES, wipe } from './sharefile.ts';
 
 /** Maximum size of a passphrase file. */
 const MAX_PASSPHRASE_BYTES = 4_096;
 
+export interface DerivedKek {
+  readonly kek: KeyObject;
+  readonly kdf: KdfParameters;
+}
+
 /** The file that the KEK is derived from. */
 export interface KeySource {
   readonly kind: 'passphrase' | 'file';
   /** Used in error messages. */
   readonly path: string;
+  /** If present, it caches the keys that were derived from this passphrase and proved correct. */
+  readonly derived?: DerivedKek[];
   /**
    * Reads the secret. The caller wipes the result.
    * @param create whether to create a missing key file. Pass true only if nothing is encrypted yet.

@@ -52,6 +52,8 @@ export interface KekSources {
   readonly from: (kind: KeySource['kind']) => KeySource;
   /** The new source. If it already unlocks the keystore, only the last step runs. */
   readonly to: KeySource;
+  /** Runs after the sources have been checked, and before any row changes. */
+  readonly prepare?: () => Promise<void>;
 }
 
 /**
@@ -61,7 +63,7 @@ export interface KekSources {
  */
 export async function rotateKek(
   deps: RotateKekDeps,
-  { from, to }: KekSources,
+  { from, to, prepare }: KekSources,
 ): Promise<RotationResult> {
   const { kv, random, sweep } = deps;
   const row = await kv.get(KEK_HEADER_ROW);
@@ -76,8 +78,9 @@ export async function rotateKek(
       { type: 'put', key: KEK_HEADER_ROW, value: created.row },
       { type: 'put', key: SWEEP_MARKER_ROW, value: SWEEP_MARKER_VALUE },
     ] as const;
+    await prepare?.();
     await kv.batch([...shares, ...headerWrites], { sync: true });
-  }
+  } else await prepare?.();
   await (await Erasure.open(kv, sweep)).swept();
   return result;
 }

@@ -22,6 +22,7 @@ import type { KeyId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock, KeyValue } from '../../base/ports.ts';
 import type { Keystore, StoredShare } from '../../mpc/keys/keystore.ts';
+import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';
 import { SESSION_PREFIXES } from '../../mpc/sessions/store.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { NodeFiles } from '../../storage/cluster.ts';
@@ -39,6 +40,8 @@ export interface CollectDeps {
   readonly files: Pick<NodeFiles, 'key' | 'genesis'>;
   readonly boot: number;
   readonly clock: Clock;
+  /** Supplies the TLS key and the tokens. Undefined for a simulated host, which has no API. */
+  readonly hostState?: { backupItems(): AsyncIterable<BackupItem> };
 }
 
 /**
@@ -51,6 +54,7 @@ const ROWS: readonly (readonly [table: string, prefix: string])[] = [
   ['sessions', 'k/'],
   ['sessions', 'r/'],
   ['roster', ''],
+  [RECOVERY_TABLE, ''],
   // Key certificates, and the former states that describe retained shares.
   ['keys', ''],
   // Keys disabled on this host. Their shares are backed up as active, and the first start after a
@@ -87,7 +91,7 @@ export function collect(deps: CollectDeps, onCorrupt?: OnCorrupt): Backup {
 }
 
 async function* itemsOf(
-  { store, keystore, roster }: CollectDeps,
+  { store, keystore, roster, hostState }: CollectDeps,
   onCorrupt: OnCorrupt | undefined,
 ): AsyncGenerator<BackupItem> {
   const sessions = store.sub('sessions');
@@ -100,6 +104,7 @@ async function* itemsOf(
       if (table === 'sessions' && prefix === 'k/') yield* sessionOf(sessions, key.slice(2));
     }
   }
+  yield* hostState?.backupItems() ?? [];
   const written = new Set<SessionId>();
   async function* pendingShares(): AsyncGenerator<BackupItem> {
     for (const id of await keystore.pendingSessions()) {

@@ -25,7 +25,7 @@ export function setupHandlers(
   effective: EffectiveConfig,
   status: () => 'member' | 'guest' | null,
 ): SetupServices {
-  const { dataDir, cluster: configured, nodeName: ownName } = effective.config;
+  const { dataDir, cluster: configured, nodeName: ownName, keyPassphraseFile } = effective.config;
   const checkSettings = (clusterName: string, role: Role | undefined): void => {
     // Skip the check if a node is running, because any cluster other than its own is rejected
     // anyway.
@@ -39,12 +39,12 @@ export function setupHandlers(
         });
       }
       checkSettings(cluster, undefined);
-      return initNode(dataDir, cluster, nodeName);
+      return initNode(dataDir, cluster, nodeName, keyPassphraseFile);
     },
     async join(invitation) {
       const { genesis, token } = parseInvitation(invitation);
       checkSettings(genesis.name, token.role);
-      const { existed: _, ...joined } = await joinNode(dataDir, invitation);
+      const { existed: _, ...joined } = await joinNode(dataDir, invitation, keyPassphraseFile);
       const running = status();
       if (running === 'member') await dropInvitation(dataDirPaths(dataDir));
       return { ...joined, running };
