@@ -13,10 +13,15 @@ import { fields } from '../terminal/text.ts';
 
 async function bundle(context: Context, out: string): Promise<void> {
   const { collect } = await import('../doctor/collect.ts');
-  const { createTar } = await import('nanotar');
+  const { packTar } = await import('modern-tar');
   const { files, missing } = await collect(context);
   const file = resolve(out);
-  const archive = createTar([...files], { attrs: { mode: '600', uid: 0, gid: 0 } });
+  const archive = await packTar(
+    files.map(({ name, data }) => ({
+      header: { name, size: data.length, mode: 0o600 },
+      body: data,
+    })),
+  );
   await writePrivateFile(file, gzipSync(archive), 'create');
   const parts = files.map(({ name, data }) => ({ name, bytes: data.length }));
   context.result({ file, parts, missing }, () =>
