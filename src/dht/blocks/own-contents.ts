@@ -61,7 +61,8 @@ export class OwnContents {
   }
 
   /**
-   * Signs the missing keep statements for content stored by the first release.
+   * Signs the missing keep statements for content stored by the first release, and for restored
+   * content of which the saving host had no replica.
    * @throws DISK_FAILED.
    */
   async signLegacyStatements(): Promise<void> {
@@ -70,7 +71,7 @@ export class OwnContents {
       const known = statements.about(root);
       if (known.some(({ by }) => by === self)) continue;
       const isOwn = owner === self || (known.length === 0 && (await wasStoredHere(root)));
-      if (isOwn) await statements.add(root, true);
+      if (isOwn) await statements.addMissing(root);
     }
   }
 
@@ -162,7 +163,7 @@ export class OwnContents {
       const storedBy = by(pin);
       if (storedBy === undefined) continue;
       const known = statements.about(root).filter(({ keep }) => keep);
-      const at = (known.find((statement) => statement.by === self) ?? known[0])?.at;
+      const at = (known.find((statement) => statement.by === self) ?? known[0])?.at || undefined;
       out.push({ root, size, at, holders: this.#holders.get(root) ?? [self], storedBy });
     }
     return out.sort((a, b) => b.size - a.size);

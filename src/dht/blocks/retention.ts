@@ -102,10 +102,12 @@ export class Retention {
           `received a retention statement for content other than ${root}`,
         );
       if (!statements.isNew(statement)) continue;
-      const isWanted = statements.about(root).some(({ by, keep }) => keep && by === self);
+      const isWanted =
+        !statements.isRestored(root) &&
+        statements.about(root).some(({ by, keep }) => keep && by === self);
       // If a peer has a newer statement by this node than this node does, this node must have lost
       // its disk. If this node still wants the content, it signs a new statement to supersede that
-      // one.
+      // one. Restored content does not count, because it may have been deleted after the snapshot.
       if (statement.by === self && isWanted) await statements.add(root, true, statement.at);
       else if (this.#accepts(statement, size)) await statements.addForeign(statement);
     }

@@ -5,6 +5,7 @@
  *
  * ```
  * w/<root>/<peer>   the member's newest signed statement about the content
+ * r/<root>          empty; this node's own statement comes from a snapshot, and may be outdated
  * ```
  *
  * When content is deleted, so are the statements that asked to keep it. Statements that unpin the
@@ -16,7 +17,7 @@
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock, KeyValue, Logger, Signer } from '../../base/ports.ts';
+import type { Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
 import { type KeepStatement, openStatement, signStatement } from './keep-statement.ts';
 
 export interface StatementStoreDeps {
@@ -30,6 +31,18 @@ export interface StatementStoreDeps {
 
 const keyOf = ({ root, by }: Pick<KeepStatement, 'root' | 'by'>): string => `w/${root}/${by}`;
 
+export const statementRow = (statement: KeepStatement): KeyValueOp => ({
+  type: 'put',
+  key: keyOf(statement),
+  value: statement.bytes,
+});
+
+export const restoredRow = (root: string): KeyValueOp => ({
+  type: 'put',
+  key: `r/${root}`,
+  value: new Uint8Array(),
+});
+
 /** Call `open` first. */
 export class StatementStore {
   readonly #deps: StatementStoreDeps;
@@ -38,6 +51,7 @@ export class StatementStore {
    * The root CIDs that each member has unpinned, in the order in which this node learned of them.
    */
   readonly #removals = new Map<PeerId, Set<string>>();
+  readonly #restored = new Set<string>();
 
   constructor(deps: StatementStoreDeps) {
     this.#deps = deps;
@@ -60,6 +74,23 @@ export class StatementStore {
       }
     }
     for (const statement of found.sort((a, b) => a.at - b.at)) this.#adopt(statement);
+    for await (const [key] of disk.entries('r/')) this.#restored.add(key.slice(2));
+  }
+
+  /** Whether this node wants the content only according to the snapshot that it was restored from. */
+  isRestored(root: string): boolean {
+    return this.#restored.has(root);
+  }
+
+  /**
+   * Signs the missing statement for content that this node stored earlier. For restored content it
+   * gets the lowest timestamp, so that it cannot supersede a later deletion.
+   * @throws DISK_FAILED.
+   */
+  async addMissing(root: string): Promise<void> {
+    const { clusterId, signer } = this.#deps;
+    if (!this.isRestored(root)) await this.add(root, true);
+    else await this.#write(signStatement(clusterId, signer, { root, keep: true, at: 0 }), false);
   }
 
   /** Returns each member's newest statement about the content. */
@@ -83,9 +114,10 @@ export class StatementStore {
   async add(root: string, keep: boolean, above = 0): Promise<KeepStatement> {
     const { clusterId, signer, clock } = this.#deps;
     const last = this.#about.get(root)?.get(signer.peerId);
-    if (last?.keep === keep && last.at > above) return last;
+    if (last?.keep === keep && last.at > above && !this.isRestored(root)) return last;
     const at = Math.max(clock.wallMs(), (last?.at ?? 0) + 1, above + 1);
     const statement = signStatement(clusterId, signer, { root, keep, at });
+    if (this.#restored.delete(root)) await this.#deps.disk.del(restoredRow(root).key);
     await this.#write(statement, true);
     return statement;
   }

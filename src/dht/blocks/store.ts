@@ -21,7 +21,7 @@ import { contentPin, decode, encode, field } from '../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { KeyValue, Logger } from '../../base/ports.ts';
+import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import { type BlockList, chunkSize, decodeBlockList, rootOf } from './list.ts';
 
 export interface BlockStoreOptions {
@@ -197,7 +197,8 @@ export class BlockStore {
     this.#requireCapacity(pin);
     this.#adopt(pin);
     try {
-      await this.#deps.disk.put(`p/${root}`, encode({ owner, list }), { sync: true });
+      const { key, value } = pinRow(list, owner);
+      await this.#deps.disk.put(key, value, { sync: true });
     } catch (thrown) {
       await this.unpin(root);
       throw thrown;
@@ -373,15 +374,7 @@ export class BlockStore {
   }
 
   async #write(cid: string, bytes: Uint8Array): Promise<void> {
-    const size = new Uint8Array(4);
-    new DataView(size.buffer).setUint32(0, bytes.length);
-    await this.#deps.disk.batch(
-      [
-        { type: 'put', key: `b/${cid}`, value: bytes },
-        { type: 'put', key: `h/${cid}`, value: size },
-      ],
-      { sync: true },
-    );
+    await this.#deps.disk.batch(blockRows(cid, bytes), { sync: true });
   }
 
   async #delete(cid: string): Promise<void> {
@@ -391,6 +384,21 @@ export class BlockStore {
     ]);
   }
 }
+
+export function blockRows(cid: string, bytes: Uint8Array): KeyValueOp[] {
+  const size = new Uint8Array(4);
+  new DataView(size.buffer).setUint32(0, bytes.length);
+  return [
+    { type: 'put', key: `b/${cid}`, value: bytes },
+    { type: 'put', key: `h/${cid}`, value: size },
+  ];
+}
+
+export const pinRow = (list: Uint8Array, owner: PeerId): Extract<KeyValueOp, { type: 'put' }> => ({
+  type: 'put',
+  key: `p/${rootOf(list)}`,
+  value: encode({ owner, list }),
+});
 
 function pinOf(root: string, bytes: Uint8Array): Pin {
   const { owner, list } = decode('content metadata', pinSchema, bytes, PIN_BYTES);

@@ -38,6 +38,8 @@ export class Transfer {
   /** The providers, in the order in which they are tried. */
   readonly #peers: PeerId[] = [];
   readonly #strikes = new Map<PeerId, number>();
+  /** The providers that have responded that they lack a block. */
+  readonly #lacking = new Set<PeerId>();
   #exhausted = false;
   #unfinished: PartialBlock | undefined;
 
@@ -109,6 +111,7 @@ export class Transfer {
   /** Moves a failed provider to the end of the list, or drops it. */
   async #strike(peer: PeerId, result: FetchResult): Promise<void> {
     this.#peers.shift();
+    if (result === 'missing') this.#lacking.add(peer);
     const strikes = (this.#strikes.get(peer) ?? 0) + (result === 'wrong' ? MAX_STRIKES : 1);
     this.#strikes.set(peer, strikes);
     if (strikes < MAX_STRIKES) this.#peers.push(peer);
@@ -144,7 +147,12 @@ export class Transfer {
           ? 'no host is known to have the block'
           : `tried ${counted(requested, 'host')}`,
       hint: 'start the hosts that store the content and try again',
-      details: { piece: chunks[index], asked: requested, certain: false },
+      details: {
+        piece: chunks[index],
+        asked: requested,
+        lacking: this.#lacking.size,
+        certain: false,
+      },
     });
   }
 }

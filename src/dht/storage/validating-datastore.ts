@@ -256,6 +256,16 @@ export class ValidatingDatastore extends LevelDatastore {
     return { keys, next: seen < limit ? undefined : next };
   }
 
+  /** Yields the stored records whose keys start with `prefix`, without validating them. */
+  async *withPrefix(prefix: Uint8Array): AsyncGenerator<StoredRecord> {
+    // The last base32 digit also depends on the byte after the prefix.
+    const gte = datastoreKey(KAD_PREFIX, prefix).slice(0, -1);
+    for await (const [, raw] of this.db.iterator({ gte, lt: `${gte}\xff` })) {
+      const record = viewStored(raw);
+      if (record && equalBytes(record.key.subarray(0, prefix.length), prefix)) yield record;
+    }
+  }
+
   override async put(key: Key, value: Uint8Array): Promise<Key> {
     const path = key.toString();
     if (path.startsWith(RECORDS)) {

@@ -11,6 +11,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
 import { deadline } from '../../base/deadline.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { fanOut } from '../../dht/kad/fan-out.ts';
@@ -180,6 +181,43 @@ export class ContentFetcher {
       at += response.done;
     }
     return wants.filter(({ pin }) => !found.has(pin));
+  }
+
+  /**
+   * Fetches up to `MAX_WANTS` contents without storing them.
+   * @param failed peers to skip. Those that fail now are added.
+   * @returns the contents that were found, by pin.
+   */
+  async findAll(
+    pins: ReadonlySet<string>,
+    failed: Set<PeerId>,
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<string, Uint8Array>> {
+    const { clock, log, syncPeers } = this.#deps;
+    const found = new Map<string, Uint8Array>();
+    for (const peer of syncPeers()) {
+      const wanted = [...pins].filter((pin) => !found.has(pin));
+      if (wanted.length === 0 || failed.has(peer)) continue;
+      const limit = deadline(clock, PEER_TIMEOUT_MS, signal);
+      try {
+        const client = new SyncClient(this.#deps, peer, limit.signal);
+        for (let at = 0; at < wanted.length; ) {
+          const response = await client.get({ ids: [], pins: wanted.slice(at) });
+          for (const bytes of response.contents) {
+            const pin = contentPin(bytes);
+            if (pins.has(pin) && bytes.length <= LIMITS.contentBytes) found.set(pin, bytes);
+          }
+          at += response.done;
+        }
+      } catch (thrown) {
+        signal.throwIfAborted();
+        log.debug({ peer, error: errorText(thrown) }, 'failed to fetch version content from host');
+        failed.add(peer);
+      } finally {
+        limit.end();
+      }
+    }
+    return found;
   }
 
   /** Fetches one content for a waiting client, from whichever peer has it. */

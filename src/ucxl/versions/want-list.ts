@@ -78,12 +78,14 @@ export class WantList {
 
   /**
    * Scans all new versions for missing contents.
+   * @param persist whether to store the cursor, so that a restart does not scan them again.
    * @throws DISK_FAILED.
    */
-  async scan(): Promise<void> {
-    const { store } = this.#deps;
+  async scan({ persist = false } = {}): Promise<void> {
+    const { store, kv } = this.#deps;
     await this.#queue.run(async () => {
       while (this.#next < store.end) await this.#addWants(await this.#nextBatch());
+      if (persist) await kv.put(CURSOR_KEY, encode(this.#next));
     });
   }
 

@@ -1,0 +1,216 @@
+/**
+ * Reads the cluster's stored files for a snapshot. Every host has all version records, in a log
+ * where parents precede their children. Any prefix of that log is thus consistent, and writes can
+ * continue during the export. Content that this host lacks is fetched from the other hosts.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { contentPin, encode } from '../../base/codec.ts';
+import { isBadMessage, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { asBlockList } from '../../dht/blocks/list.ts';
+import { nextTurn } from '../../system/system.ts';
+import { NAMESPACES } from '../../ucxl/namespaces.ts';
+import { parseSeries } from '../../ucxl/parse.ts';
+import { readBatch } from '../../ucxl/versions/store.ts';
+import { openVersion, type Version } from '../../ucxl/versions/version.ts';
+import type { Records } from '../records/records.ts';
+import {
+  DigestSet,
+  entryName,
+  FileCounts,
+  type FileEntry,
+  type FileItem,
+  type FilesSummary,
+  MISSING_EXAMPLES,
+} from './files.ts';
+
+/** A pack ends with the item that exceeds this size. */
+const PACK_BYTES = 262_144;
+/** An upper bound on an item's framing, and on one keep statement. */
+const OVERHEAD_BYTES = 512;
+/** The versions whose small contents are fetched together. */
+const BATCH_SIZE = 64;
+
+/**
+ * Exports the versions that exist at the time of this call, even if iteration begins later.
+ * @throws DISK_FAILED, DRAINING or the reason of `signal`, during iteration.
+ */
+export const exportFiles = (
+  records: Records,
+  signal: AbortSignal = new AbortController().signal,
+): AsyncGenerator<FileEntry, FilesSummary> => new FileExport(records, signal).entries();
+
+class FileExport {
+  readonly #records: Records;
+  readonly #signal: AbortSignal;
+  readonly #end: number;
+  readonly #summary: Pick<FilesSummary, 'addresses' | 'isStale' | 'missingExamples'>;
+  readonly #versions = new DigestSet();
+  readonly #contents = new DigestSet();
+  readonly #blocks = new DigestSet();
+  /** Peers that failed a request for small contents, and are not asked again. */
+  readonly #failed = new Set<PeerId>();
+
+  constructor(records: Records, signal: AbortSignal) {
+    const { end, total } = records.files.store;
+    const { isStale } = records.versions;
+    this.#records = records;
+    this.#signal = signal;
+    this.#end = end;
+    this.#summary = { addresses: total.addresses, isStale, missingExamples: [] };
+  }
+
+  async *entries(): AsyncGenerator<FileEntry, FilesSummary> {
+    const counts = new FileCounts();
+    const pack: FileItem[] = [];
+    let [n, size] = [0, 0];
+    for await (const item of this.#items()) {
+      this.#signal.throwIfAborted();
+      counts.add(item);
+      if (item.t === 'block') {
+        yield { name: entryName(n++, 'block'), bytes: item.bytes };
+        continue;
+      }
+      pack.push(item);
+      size += 'bytes' in item ? item.bytes.length : 0;
+      size += OVERHEAD_BYTES * (1 + ('statements' in item ? item.statements.length : 0));
+      if (size < PACK_BYTES) continue;
+      size = 0;
+      yield { name: entryName(n++, 'pack'), bytes: encode(pack.splice(0)) };
+    }
+    if (pack.length > 0) yield { name: entryName(n, 'pack'), bytes: encode(pack) };
+    return { ...this.#summary, ...counts };
+  }
+
+  async *#items(): AsyncGenerator<FileItem> {
+    const { store, contentRecords, self } = this.#records.files;
+    for (let n = 0; n < this.#end; ) {
+      const batch = await readBatch(store, n, Math.min(BATCH_SIZE, this.#end - n));
+      if (batch.length === 0) yield this.#corrupt('a version record');
+      yield* this.#batch(batch);
+      n += Math.max(1, batch.length);
+      await nextTurn();
+    }
+    // Content without a version was announced, or stored by the first release.
+    for await (const bytes of contentRecords()) {
+      yield { t: 'record', bytes };
+      const pin = contentPin(bytes);
+      if (this.#contents.has(pin) || asBlockList(bytes) === undefined) continue;
+      yield* this.#large(pin, bytes, self);
+    }
+  }
+
+  async *#batch(versions: readonly Version[]): AsyncGenerator<FileItem> {
+    const small = await this.#smallContents(versions);
+    for (const version of versions) {
+      const { id, pin, author, envelope } = version;
+      if (!this.#isIntact(version)) {
+        yield this.#corrupt(labelOf(version));
+        continue;
+      }
+      if (pin !== null && !this.#contents.has(pin)) {
+        this.#contents.add(pin);
+        const bytes = small.get(pin);
+        if (bytes === undefined) yield* this.#fromRecordStore(pin, version);
+        else yield { t: 'small', bytes, by: author };
+      }
+      this.#versions.add(id);
+      yield { t: 'version', bytes: envelope };
+    }
+  }
+
+  /** One corrupt row must not make the whole snapshot, with its keys, fail verification. */
+  #isIntact({ id, envelope, parents }: Version): boolean {
+    try {
+      if (openVersion(this.#records.files.clusterId, envelope).id !== id) return false;
+    } catch (thrown) {
+      if (isBadMessage(thrown)) return false;
+      throw thrown;
+    }
+    return parents.every((parent) => this.#versions.has(parent));
+  }
+
+  async #smallContents(versions: readonly Version[]): Promise<ReadonlyMap<string, Uint8Array>> {
+    const { contents, fetcher } = this.#records.files;
+    const found = new Map<string, Uint8Array>();
+    const wanted = new Set<string>();
+    for (const { pin, size } of versions) {
+      if (pin === null || size > LIMITS.contentBytes || this.#contents.has(pin)) continue;
+      const bytes = await contents.get(pin);
+      if (bytes !== undefined && contentPin(bytes) === pin) found.set(pin, bytes);
+      else wanted.add(pin);
+    }
+    return new Map([...found, ...(await fetcher.findAll(wanted, this.#failed, this.#signal))]);
+  }
+
+  async *#fromRecordStore(pin: string, version: Version): AsyncGenerator<FileItem> {
+    const { backends, content, files } = this.#records;
+    const { list } = content.blocks.describe(pin);
+    const localOnly = (await files.contents.tombstone(pin)) !== undefined;
+    const found = list
+      ? { value: list }
+      : await backends.store.get(NAMESPACES.content, pin, { localOnly }).catch((thrown) => {
+          if (['DISK_FAILED', 'DRAINING'].includes(toBzzzError(thrown).code)) throw thrown;
+          return { value: undefined };
+        });
+    const bytes = found?.value;
+    if (bytes === undefined) yield await this.#absent(pin, found === undefined, version);
+    else if (asBlockList(bytes) === undefined) yield { t: 'small', bytes, by: version.author };
+    else yield* this.#large(pin, bytes, version.author, version);
+  }
+
+  async *#large(
+    pin: string,
+    list: Uint8Array,
+    author: PeerId,
+    version?: Version,
+  ): AsyncGenerator<FileItem> {
+    const { blocks } = this.#records.content;
+    const { owner = author, statements, isUnpinned } = blocks.describe(pin);
+    if (isUnpinned) return yield await this.#absent(pin, true, version);
+    try {
+      for await (const bytes of blocks.read(list, this.#signal, (cid) => this.#blocks.has(cid))) {
+        const cid = contentPin(bytes);
+        if (!this.#blocks.has(cid)) yield { t: 'block', bytes };
+        this.#blocks.add(cid);
+      }
+    } catch (thrown) {
+      const { code, details } = toBzzzError(thrown);
+      if (code !== 'NOT_FOUND') throw thrown;
+      return yield await this.#absent(pin, details.lacking === details.asked, version);
+    }
+    yield { t: 'large', bytes: list, by: owner, statements };
+  }
+
+  /**
+   * Classifies content that could not be read. A host may not know that content was deleted before
+   * it joined. As in the resolver, old content therefore counts as pruned if every member lacks it.
+   * @param isCertain whether every host that was asked has responded.
+   */
+  async #absent(pin: string, isCertain: boolean, version?: Version): Promise<FileItem> {
+    const { files, content, versions, backends } = this.#records;
+    const { statements, isUnpinned, isRemovedHere } = content.blocks.describe(pin);
+    if ((await files.contents.tombstone(pin)) !== undefined)
+      return { t: 'pruned', pin, statements };
+    if (isUnpinned || isRemovedHere) return { t: 'deleted', pin, statements };
+    const isOnline = !versions.isStale && backends.store.usesNetwork;
+    const askedAll = isOnline && versions.unreachable.length + this.#failed.size === 0;
+    const isLatest = version && (await files.store.latest(parseSeries(version.at)))?.pin === pin;
+    if (isCertain && askedAll && !isLatest) return { t: 'pruned', pin, statements: [] };
+    this.#addExample(version === undefined ? pin : labelOf(version));
+    return { t: 'missing', pin, statements: [] };
+  }
+
+  #corrupt(label: string): FileItem {
+    this.#addExample(`${label} (corrupt on the saving host)`);
+    return { t: 'corrupt' };
+  }
+
+  #addExample(label: string): void {
+    const { missingExamples } = this.#summary;
+    if (missingExamples.length < MISSING_EXAMPLES) missingExamples.push(label);
+  }
+}
+
+const labelOf = ({ at, seq }: Version): string => `version ${seq} of ${at}`;

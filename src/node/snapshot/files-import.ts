@@ -1,0 +1,112 @@
+/**
+ * Writes a snapshot's stored files into the store of a host that is being restored. Versions keep
+ * their signatures and IDs, so they merge with those of a living cluster. Quotas do not apply,
+ * because this host may have the last replica.
+ * @module
+ */
+import { Libp2pRecord } from '@libp2p/record';
+import type { ClusterId, PeerId } from '../../base/brands.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
+import { contentPin } from '../../base/codec.ts';
+import type { KeyValue, Random } from '../../base/ports.ts';
+import { openStatement } from '../../dht/blocks/keep-statement.ts';
+import { restoredRow, statementRow } from '../../dht/blocks/statement-store.ts';
+import { blockRows, pinRow } from '../../dht/blocks/store.ts';
+import { datastoreKey } from '../../dht/rules.ts';
+import { KAD_PREFIX } from '../../dht/storage/validating-datastore.ts';
+import { nextTurn } from '../../system/system.ts';
+import { mayWriteAs } from '../../ucxl/agents.ts';
+import { NAMESPACES } from '../../ucxl/namespaces.ts';
+import { ContentStore } from '../../ucxl/versions/content-store.ts';
+import { VersionStore } from '../../ucxl/versions/store.ts';
+import { openVersion } from '../../ucxl/versions/version.ts';
+import { WantList } from '../../ucxl/versions/want-list.ts';
+import { type FileEntry, type FileItem, invalidFiles, itemsOf } from './files.ts';
+
+export interface ImportDeps {
+  readonly view: { readonly clusterId: ClusterId };
+  readonly self: PeerId;
+  readonly random: Random;
+}
+
+/**
+ * Idempotent. The rows are durable when it returns.
+ * @param root a store that no daemon has open.
+ * @param entries have passed `FilesChecker`.
+ * @throws BAD_MESSAGE, DISK_FAILED.
+ */
+export async function importFiles(
+  root: KeyValue,
+  entries: AsyncIterable<FileEntry>,
+  deps: ImportDeps,
+): Promise<void> {
+  const { clusterId } = deps.view;
+  const kv = root.sub('versions');
+  const maxBytes = Number.MAX_SAFE_INTEGER;
+  const store = await VersionStore.open({
+    kv,
+    clusterId,
+    maxBytes,
+    nextTurn,
+    random: deps.random,
+    memberCount: () => 1,
+    // A roster rollback may have undone an author's admission, but its versions remain.
+    mayWrite: (author, { agent }) => mayWriteAs(author, agent),
+  });
+  const contents = await ContentStore.open(kv, { maxBytes });
+  const wantList = await WantList.open({ kv, store, contents });
+  const pruned = new Set<string>();
+  let offset = 0;
+  for await (const entry of entries) {
+    const items = itemsOf(entry);
+    for (const item of items) {
+      if (item.t === 'pruned') pruned.add(item.pin);
+      await importDhtRows(root, item, deps);
+    }
+    const small = items.filter((item) => item.t === 'small');
+    await contents.put(
+      small.map(({ bytes }) => bytes),
+      new Map(small.map(({ bytes, by }) => [contentPin(bytes), by])),
+    );
+    const versions = items.flatMap((item) =>
+      item.t === 'version' ? openVersion(clusterId, item.bytes) : [],
+    );
+    for (const admission of await store.add(versions)) {
+      if (admission.state === 'refused') throw invalidFiles(admission.reason.message);
+      if (admission.state === 'early') throw invalidFiles('a version lacks a parent');
+    }
+    // The scan deletes the tombstones of the versions that it sees, so it must come first.
+    await wantList.scan({ persist: versions.length > 0 });
+    const tombstones = new Map<string, number>();
+    for (const { pin } of versions) {
+      if (pin !== null && pruned.has(pin)) tombstones.set(pin, offset);
+      offset++;
+    }
+    await contents.drop([...tombstones.keys()], tombstones);
+  }
+  // Any synced write makes the earlier ones durable.
+  await kv.del('~sync', { sync: true });
+}
+
+async function importDhtRows(
+  root: KeyValue,
+  item: FileItem,
+  { view, self }: ImportDeps,
+): Promise<void> {
+  const blocks = root.sub('blocks');
+  if (item.t === 'block') await blocks.batch(blockRows(contentPin(item.bytes), item.bytes));
+  if (item.t === 'record' || item.t === 'large') {
+    const key = utf8Bytes(`/ucxl/${NAMESPACES.content}/${contentPin(item.bytes)}`);
+    const record = new Libp2pRecord(key, item.bytes, new Date());
+    await root.put(datastoreKey(KAD_PREFIX, key), record.serialize());
+  }
+  if (!('statements' in item)) return;
+  const statements = item.statements.map((bytes) => openStatement(view.clusterId, bytes));
+  const rows = statements.map(statementRow);
+  if (item.t === 'large') {
+    rows.push(pinRow(item.bytes, item.by));
+    const isOwn = [item, ...statements].some(({ by }) => by === self);
+    if (isOwn) rows.push(restoredRow(contentPin(item.bytes)));
+  }
+  if (rows.length > 0) await blocks.batch(rows);
+}
