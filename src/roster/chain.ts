@@ -40,7 +40,12 @@ import {
   membershipOf,
   mutableCopy,
 } from './membership.ts';
-import { alreadyRecovered, assertRecoveryFollows, keptTerm, unconfirmed } from './recovery-rules.ts';
+import {
+  alreadyRecovered,
+  assertRecoveryFollows,
+  keptTerm,
+  unconfirmed,
+} from './recovery-rules.ts';
 import type { Member, RosterView } from './types.ts';
 
 /** An entry, together with the voters that were entitled to sign it. */

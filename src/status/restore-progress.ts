@@ -34,7 +34,9 @@ function rosterWaits({ roster, leadership, network }: Node): readonly string[] {
   const names = (peers: readonly PeerId[]): string[] =>
     peers.map((peer) => network.names.reference(peer)).sort();
   const others = rollback.voters.filter((peer) => peer !== roster.self);
-  const unsigned = others.filter((peer) => leadership.recovery.pending()?.waitingFor.includes(peer));
+  const unsigned = others.filter((peer) =>
+    leadership.recovery.pending()?.waitingFor.includes(peer),
+  );
   const missing = unsigned.length > 0 ? unsigned : others;
   const isAway = missing.some((peer) => !network.direct.connected().includes(peer));
   return [

@@ -26,7 +26,7 @@ import { OFFER_BYTES } from '../../src/mpc/protocols/sign/dkls/base-ot.ts';
 import { encodeNonceRequest, signBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { offerRpc } from '../../src/mpc/protocols/sign/ot-setups.ts';
 import { receiptsRpc, recheckMessage } from '../../src/mpc/redundancy/receipt.ts';
-import { replacementMessage } from '../../src/mpc/replacement/wire.ts';
+import { protectionRpc, replacementMessage } from '../../src/mpc/replacement/wire.ts';
 import { requestIdOf } from '../../src/mpc/request-id.ts';
 import { decisionMessage } from '../../src/mpc/runtime/decisions.ts';
 import { wire as mpc } from '../../src/mpc/runtime/wire.ts';
@@ -336,6 +336,10 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
         changes: Array.from({ length: 200 }, (_, i) => hex<ChangeId>(n + i)),
       }),
   },
+  'mpc/protection': ask(
+    () => protectionRpc.request.encode({}),
+    () => protectionRpc.response.encode({ listed: [], isUnlocked: true }),
+  ),
   'mpc/certs': ask(
     (n) => mpc.certsRequest([{ keyId: hex<KeyId>(n), epoch: n, retired: false }]),
     () => mpc.certsResponse({ certificates: junk(32, 8), retirements: junk(32, 8), more: false }),

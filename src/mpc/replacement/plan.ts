@@ -116,7 +116,10 @@ function successors({ key, state }: KeyEntry, hosts: readonly HostPair[]): reado
   const recoveries = state.links.filter(({ signed }) => hasFlag(signed.proposal, 'recover'));
   if (recoveries.length === 0) return [];
   const changes = state.changes.map(({ body }) => decodeChange(body));
-  const configs = [keyAtLink(key, firstLink(state)), ...changes.flatMap(({ terms }) => terms ?? [])];
+  const configs = [
+    keyAtLink(key, firstLink(state)),
+    ...changes.flatMap(({ terms }) => terms ?? []),
+  ];
   const found = changes.flatMap(({ id }, i) => {
     const [before = key, ...later] = configs.slice(i);
     if (!recoveries.some(({ signed }) => isRecoveryOf(signed.proposal, id))) return [];

@@ -47,7 +47,11 @@ import {
   receiptsRpc,
   recheckMessage,
 } from '../../../src/mpc/redundancy/receipt.ts';
-import { type ReplacementMessage, replacementMessage } from '../../../src/mpc/replacement/wire.ts';
+import {
+  protectionRpc,
+  type ReplacementMessage,
+  replacementMessage,
+} from '../../../src/mpc/replacement/wire.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { decisionMessage } from '../../../src/mpc/runtime/decisions.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
@@ -402,6 +406,14 @@ export const topics: Record<string, Samples> = {
       { consent: bytes(8) },
       keyRecoveryRpc.response.encode,
       keyRecoveryRpc.response.decode,
+    ),
+  },
+  'mpc/protection': {
+    request: sample({}, protectionRpc.request.encode, protectionRpc.request.decode),
+    response: sample(
+      { listed: [], isUnlocked: true },
+      protectionRpc.response.encode,
+      protectionRpc.response.decode,
     ),
   },
   'mpc/ot-setup': {

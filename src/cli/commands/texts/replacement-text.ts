@@ -93,7 +93,12 @@ export function planText(view: ReplacementView, nameOf: NameLookup): string {
   const list = groups(remaining, (key) =>
     key.changes.length > 0 ? changeText(key, nameOf) : stateText(key, nameOf),
   );
-  return pairs.join('') + (list || 'No keys need to be moved.\n') + preparationsText(view, nameOf) + decisionsText(view, nameOf);
+  return (
+    pairs.join('') +
+    (list || 'No keys need to be moved.\n') +
+    preparationsText(view, nameOf) +
+    decisionsText(view, nameOf)
+  );
 }
 
 function movedText({ keys }: ReplacementView): string {
