@@ -26,14 +26,26 @@ async function show(context: Context, client: ControlClient, key: KeyView): Prom
   context.result(key, (k) => keyText(context, k, names));
 }
 
-/** Reports whether the holders have confirmed a rule change or retirement. */
+/**
+ * Reports whether the holders have confirmed a rule change or retirement.
+ * @throws SESSION_EXPIRED if the key is protected and too few have.
+ */
 async function reportConfirmation(
   context: Context,
   client: ControlClient,
   key: KeyView,
 ): Promise<void> {
-  if (context.json || key.lastChange === undefined) return;
-  const { confirmed, waitingFor } = key.lastChange;
+  if (key.lastChange === undefined) return;
+  const { confirmed, waitingFor, needsProofs } = key.lastChange;
+  if (needsProofs && !confirmed) {
+    const hosts = waitingFor.map(await fetchNames(context, client)).join(', ');
+    throw new BzzzError('SESSION_EXPIRED', `the change to key ${key.name} is not confirmed`, {
+      why: `it is in effect on this host, but fewer than ${key.threshold} holders have confirmed it with their shares`,
+      hint: `start ${hosts || 'the other holders'}, then check \`bzzz key show ${key.name}\``,
+      details: { waitingFor },
+    });
+  }
+  if (context.json) return;
   if (confirmed)
     context.inform(
       `the change is confirmed by ${waitingFor.length === 0 ? 'every holder' : 'a threshold of holders'}`,

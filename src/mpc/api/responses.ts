@@ -169,6 +169,8 @@ export const key = z.strictObject({
       confirmed: z.boolean(),
       /** Holders that have not confirmed it, and may still enforce the previous rules. */
       waitingFor: z.array(peerId),
+      /** The key is protected, so a holder can confirm only with its share. */
+      needsProofs: z.literal(true).optional(),
     })
     .optional(),
   /**

@@ -6,7 +6,8 @@
  *
  * They are signed with the identity key, like the consents. A share may have been wiped or
  * refreshed by the time that the proof is needed. They travel beside the certificate, because
- * earlier releases reject a certificate with unknown fields.
+ * earlier releases reject a certificate with unknown fields. A protected key also needs share
+ * proofs of its latest state (state-proof.ts).
  * @module
  */
 import { z } from 'zod';

@@ -76,6 +76,9 @@ export interface ChangeStep {
  */
 export type ExpiryFilter = (step: ChangeStep) => boolean;
 
+/** Whether a host may adopt a link together with the configuration that has this hash. */
+export type StateFilter = (link: VerifiedLink, configHash: string) => boolean;
+
 function linkAt({ links }: ParsedCertificate, index: 0 | -1): VerifiedLink {
   const link = links.at(index);
   assert(link !== undefined, 'certificate must have at least one link');
@@ -101,7 +104,7 @@ export const keyOf = (history: KeyHistory): KeyInfo =>
 export const MAX_EPOCH = 2 ** 32;
 
 /** All retired states share one hash. No change can follow them, so they never conflict. */
-const RETIRED_HASH = taggedHashHex('bzzz/key/retired/1');
+export const RETIRED_HASH = taggedHashHex('bzzz/key/retired/1');
 
 /**
  * Identifies the configuration and its number of changes. The next change must carry this hash in
@@ -168,6 +171,7 @@ export function advance(
   evidence: ParsedCertificate,
   deps: HistoryDeps,
   isCurrent: ExpiryFilter = () => true,
+  isProven?: StateFilter,
 ): KeyHistory {
   if (known.retired !== undefined) return known;
   const current = currentLink(known);
@@ -191,12 +195,17 @@ export function advance(
     (step) => isHandover(step) && !wasDealtByOldHolders(step, vouching) && !isCurrent(step),
   );
   if (expired >= 0) steps.length = expired;
+  const provenLinks = (last: ChangeStep | undefined): readonly VerifiedLink[] => {
+    if (isProven === undefined) return usable;
+    const hash = last === undefined ? configHash(known) : configHashAfter(last.change);
+    return usable.filter((link) => isProven(link, hash));
+  };
   // A configuration is usable only if a link gave shares to its holders. Drop steps from the end
   // until that is true. The current configuration always has a link, so the loop ends.
   for (; ; steps.pop()) {
     const step = steps.at(-1);
     const config = step === undefined ? known.config : configAfter(step);
-    const link = highest(linksOf(config, usable));
+    const link = highest(linksOf(config, provenLinks(step)));
     if (link === undefined) {
       assert(step !== undefined, 'current link must match the current holders');
       continue;

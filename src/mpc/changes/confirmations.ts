@@ -1,7 +1,8 @@
 /**
  * Signs, collects and stores the confirmations of key changes (certificate/confirmation.ts). This
  * host's own are signed on demand from its stored state of the key, so they also cover the changes
- * that it applied under an earlier release.
+ * that it applied under an earlier release. For a protected key, only the confirmations that a
+ * state proof backs are reported (state-proofs.ts).
  * @module
  */
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
@@ -18,9 +19,11 @@ import {
   selectConfirmations,
   signConfirmation,
 } from '../certificate/confirmation.ts';
+import { persistentHolders } from '../certificate/consents.ts';
 import type { KeyHistory } from '../certificate/history.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
+import type { StateProofs } from './state-proofs.ts';
 
 type ConfirmationDeps = Pick<PartyDeps, 'keyring' | 'roster' | 'signer' | 'log'>;
 
@@ -37,11 +40,13 @@ const envelopesOf = (confirmations: readonly Confirmation[]): readonly Uint8Arra
 
 export class Confirmations {
   readonly #deps: ConfirmationDeps;
+  readonly #proofs: StateProofs;
   readonly #clusterId: ClusterId;
   readonly #cache = new WeakMap<KeyHistory, Collected>();
   readonly #queue = new KeyQueue();
 
-  constructor(deps: ConfirmationDeps) {
+  constructor(deps: ConfirmationDeps, proofs: StateProofs) {
+    this.#proofs = proofs;
     this.#deps = deps;
     this.#clusterId = deps.roster().clusterId;
   }
@@ -52,8 +57,14 @@ export class Confirmations {
   }
 
   /** Stores a peer's confirmations of the changes that this host has applied. */
-  async receive(keyId: KeyId, envelopes: readonly Uint8Array[] = []): Promise<void> {
+  async receive(
+    keyId: KeyId,
+    envelopes: readonly Uint8Array[] = [],
+    proofs?: Uint8Array,
+  ): Promise<void> {
     const { keyring, log } = this.#deps;
+    const key = keyring.byId(keyId)?.key;
+    if (key && this.#proofs.isRequired(key)) await this.#proofs.collect(keyId, proofs);
     if (envelopes.length === 0) return;
     await this.#queue.run(keyId, async () => {
       const entry = keyring.byId(keyId);
@@ -81,8 +92,15 @@ export class Confirmations {
     });
   }
 
-  /** The hosts to ask for confirmations of the latest change. */
+  /** The hosts to ask for confirmations of the latest change, or for state proofs. */
   sources(entry: KeyEntry): readonly PeerId[] {
+    const { confirmed, missing = [] } = this.#proofs.status(entry) ?? {};
+    const provers = confirmed === false ? persistentHolders(entry.key) : missing;
+    const all = new Set([...this.#signatureSources(entry), ...provers]);
+    return [...all].filter((peer) => peer !== this.#deps.signer.peerId);
+  }
+
+  #signatureSources(entry: KeyEntry): readonly PeerId[] {
     const latest = this.#latest(entry);
     if (latest === undefined) return [];
     const { change, confirmed, missing } = latest;
@@ -97,8 +115,11 @@ export class Confirmations {
     const latest = this.#latest(entry);
     if (latest === undefined || latest.change.isReshare) return undefined;
     const { members } = this.#deps.roster();
-    const waitingFor = latest.missing.filter((peer) => members.has(peer));
-    return { confirmed: latest.confirmed, waitingFor };
+    const proven = this.#proofs.status(entry);
+    const missing = new Set([...latest.missing, ...(proven?.missing ?? [])]);
+    const waitingFor = [...missing].filter((peer) => members.has(peer));
+    if (proven === undefined) return { confirmed: latest.confirmed, waitingFor };
+    return { confirmed: latest.confirmed && proven.confirmed, waitingFor, needsProofs: true };
   }
 
   #latest(

@@ -8,8 +8,11 @@ import type { KeyId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { ForgetKeysRequest, TrustKeyRequest } from '../api/requests.ts';
 import type { ForgetResponse } from '../api/responses.ts';
-import { currentLink } from '../certificate/history.ts';
+import { currentLink, type KeyHistory } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
+import { isQuorum } from '../certificate/state-proof.ts';
+import { sameHolders } from '../key-config.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
 import { badRequest } from '../runtime/plan.ts';
 import type { Comparison } from './key-states.ts';
 import type { KeyServices } from './services.ts';
@@ -57,16 +60,19 @@ export async function trustKey(
   const compared = await compareWithAll(keyId, services);
   const entry = deps.keyring.get(keyId);
   if (entry.configHash === hash) return;
-  const [newest] = [...compared, ...states.conflicts.of(entry)]
+  const claimed = [...compared, ...states.conflicts.of(entry)]
     .flatMap((report) => (report.configHash === hash ? (report.history ?? []) : []))
     .toSorted((a, b) => epochOf(currentLink(b)) - epochOf(currentLink(a)));
+  let [newest] = claimed;
   if (newest === undefined) {
     throw new BzzzError('NOT_FOUND', `no connected host has configuration ${hash} of key ${name}`, {
       why: 'the hash may be mistyped, or the hosts with that configuration may be offline',
       hint: `copy the hash from \`bzzz key show ${name}\` on a holder that you trust`,
     });
   }
-  await services.shares.update(await deps.keyring.trust(newest));
+  const isProtected = states.proofs.isRequired(entry.key);
+  if (isProtected) newest = await withGenuineLink(claimed, entry, compared, services);
+  await services.shares.update(await deps.keyring.trust(newest, undefined, !isProtected));
   // Compare again, so that the other hosts also see that the conflict is gone.
   await compareWithAll(keyId, services);
   deps.log.warn(
@@ -80,6 +86,40 @@ export async function trustKey(
     'an operator replaced the local key state with the state from another host',
   );
   deps.emit('key.trusted', { keyId, name, configHash: hash, replaced: entry.configHash });
+}
+
+/**
+ * Chooses the state of a protected key to trust. The operator's hash covers only the configuration,
+ * and a forged link would displace this host's share.
+ * @param claimed newest first.
+ * @throws CONFLICT.
+ */
+async function withGenuineLink(
+  claimed: readonly KeyHistory[],
+  { key, state: own }: KeyEntry,
+  compared: readonly Comparison[],
+  { states: { proofs } }: ConflictServices,
+): Promise<KeyHistory> {
+  for (const state of claimed) {
+    const link = currentLink(state);
+    const given = compared.flatMap((report) => proofs.verify(link, report.proofs));
+    if (isQuorum(link, given) || (await proofs.hasSigned(link))) return state;
+  }
+  const fitting = claimed.find(({ config }) => sameHolders(config, key));
+  if (fitting !== undefined) return { ...fitting, links: own.links };
+  // A retired key uses no link, and a key's first link has no proofs until the key changes.
+  const retired = claimed.find((state) => state.retired !== undefined);
+  if (retired !== undefined) return retired;
+  const first = claimed.find((state) => epochOf(currentLink(state)) === 0);
+  if (first !== undefined) return { ...first, links: own.links.slice(0, 1) };
+  throw new BzzzError(
+    'CONFLICT',
+    `the holders in that configuration of key ${key.name} have not proved their shares`,
+    {
+      why: 'the key is protected, and a stolen identity is enough to forge a reshare',
+      hint: 'start those holders and run `bzzz recovery set` on them; if their shares are lost, run `bzzz key recover`',
+    },
+  );
 }
 
 /**

@@ -11,6 +11,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { confirmationList } from '../certificate/confirmation.ts';
 import { MAX_VOTE_BYTES } from '../certificate/consents.ts';
 import { MAX_CHANGES } from '../certificate/encoding.ts';
+import { packedProofs } from '../certificate/state-proof.ts';
 
 /**
  * Maximum number of consents (signed operator approvals of a change) that one host contributes to
@@ -26,6 +27,8 @@ const bytesUpTo = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 const certificate = bytesUpTo(LIMITS.recordBytes).exactOptional();
 /** The confirmations of the sender's state. Version 0.3 ignores them. */
 const confirmations = confirmationList.exactOptional();
+/** The state proofs that the sender has, if the key is protected. */
+const proofs = packedProofs.exactOptional();
 
 const requestSchema = wireObject({
   v: z.literal(1),
@@ -34,6 +37,7 @@ const requestSchema = wireObject({
   /** The sender's certificate, which the receiver applies before it responds. */
   certificate,
   confirmations,
+  proofs,
   /** Requests the receiver's consents for resolving a fork. */
   wantsConsents: z.literal(true).exactOptional(),
 });
@@ -46,6 +50,7 @@ const responseSchema = wireObject({
   /** Present if the state differs from the requester's. */
   certificate,
   confirmations,
+  proofs,
   consents: z.array(bytesUpTo(MAX_VOTE_BYTES)).max(RESOLUTION_CONSENTS).readonly().exactOptional(),
 });
 export type KeyStateResponse = z.infer<typeof responseSchema>;

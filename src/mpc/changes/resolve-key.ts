@@ -11,11 +11,13 @@
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { ResolveKeyRequest } from '../api/requests.ts';
 import type { ResolveResponse } from '../api/responses.ts';
 import { checkResolutionFits } from '../certificate/certificate.ts';
 import {
+  CONSENT_TTL_MS,
   type Consent,
   openConsent,
   persistentHolders,
@@ -29,6 +31,7 @@ import {
   resolutionObstacle,
 } from '../certificate/resolution.ts';
 import { checkConfirmed } from '../certificate/retirement.ts';
+import { isQuorum } from '../certificate/state-proof.ts';
 import { sameKeyConfig } from '../key-config.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import { type ConflictServices, compareWithAll } from './key-conflicts.ts';
@@ -139,7 +142,31 @@ async function findFork(
     );
   }
   checkTarget(other, target, name);
+  if (hash !== entry.configHash) checkProven(target, entry, reports, services);
   return { entry, reports, target, other };
+}
+
+/**
+ * Anyone with a host's identity can report a branch in its name. For a protected key, the target
+ * needs a proof under this host's link, or else a threshold of proofs under its own.
+ * @throws CONFLICT.
+ */
+function checkProven(
+  target: KeyHistory,
+  { key, linkHash }: KeyEntry,
+  reports: readonly Comparison[],
+  { states: { proofs } }: ConflictServices,
+): void {
+  if (!proofs.isRequired(key)) return;
+  const link = currentLink(target);
+  const given = reports
+    .flatMap((report) => proofs.verify(link, report.proofs))
+    .filter(({ config, untilMs }) => config === configHash(target) && untilMs === null);
+  if (equalBytes(link.hash, linkHash) ? given.length > 0 : isQuorum(link, given)) return;
+  throw new BzzzError('CONFLICT', `that configuration of key ${key.name} lacks share proofs`, {
+    why: 'the key is protected, and a stolen identity is enough to forge a configuration',
+    hint: 'start its holders and run `bzzz recovery set` on them, or check the configuration on that host and use `bzzz key trust`',
+  });
 }
 
 const changedMeanwhile = (request: ResolveKeyRequest, { key: { name } }: KeyEntry): BzzzError =>
@@ -186,6 +213,12 @@ async function consentAndApply(
   const own = [...new Set(signed.map(({ change }) => change.id))].map((id) =>
     signConsent(id, deps.clock.wallMs(), clusterId, deps.signer),
   );
+  if (states.proofs.isRequired(entry.key)) {
+    const untilMs = deps.clock.wallMs() + CONSENT_TTL_MS;
+    // All branches end in the same configuration, and only the end needs proofs.
+    const last = signed.find((step) => plan.some((branch) => branch.at(-1) === step));
+    if (last !== undefined) await states.proofs.approve(last.change, untilMs);
+  }
   const voters = [...new Set(steps.flatMap(({ before }) => persistentHolders(before)))];
   states.resolutionConsents.set(keyId, { consents: own, voters });
   const consents = [
@@ -261,6 +294,8 @@ async function distribute(
   { deps, states }: ConflictServices,
 ): Promise<void> {
   await deps.keyring.add(evidence);
+  // The proofs of another branch's link are not stored here.
+  for (const { proofs } of reports) if (proofs) await deps.keyring.add(evidence, { proofs });
   const offers = await Promise.allSettled(
     reports.map(({ peer }) => states.offer(keyId, peer, evidence)),
   );

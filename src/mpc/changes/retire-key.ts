@@ -90,8 +90,11 @@ export async function retireKey(
   const { keyId } = entry.key;
   if (wipe) {
     for (const kind of kinds) kind.onErasingShares?.(keyId);
+    if (services.states.proofs.isRequired(entry.key))
+      await services.states.proofs.beforeWipe(keyId);
     await services.shares.wipe(entry);
   }
   if (services.deps.keyring.get(keyId).retirement !== undefined)
     await services.states.collectConfirmations(keyId);
+  else if (wipe) await services.states.pushProofs(keyId);
 }

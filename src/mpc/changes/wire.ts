@@ -8,6 +8,7 @@ import { z } from 'zod';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { MAX_CHANGE_BYTES, MAX_VOTE_BYTES } from '../certificate/consents.ts';
+import { packedProofs } from '../certificate/state-proof.ts';
 
 export const CHANGE_TOPIC = 'mpc/change';
 
@@ -21,11 +22,14 @@ const changeSchema = wireObject({
   body: field.bytesUpTo(MAX_CHANGE_BYTES),
   consents: votes,
   denials: votes,
+  proofs: packedProofs.exactOptional(),
 });
 export interface ChangeMessage {
   readonly body: Uint8Array;
   readonly consents: readonly Uint8Array[];
   readonly denials: readonly Uint8Array[];
+  /** The state proofs that back the consents, if the key is protected. */
+  readonly proofs?: Uint8Array;
 }
 
 const changesSchema = wireObject({

@@ -9,6 +9,7 @@
  * | `c/`, `d/<id>` | the key's certificate, for earlier releases; `d/` if it has version 3 |
  * | `f/<id>`       | a key or key creator that the operator blocked with `key forget`      |
  * | `k/<key id>`   | the confirmations of the key's changes (key-table.ts)                 |
+ * | `q/<key id>`   | the state proofs of a protected key (key-table.ts)                    |
  * | `u/<key id>`   | the hosts that received shares in unfinished reshares (key-table.ts)  |
  * | `x/<key id>`   | the changes that `key trust` or `key recover` removed (key-table.ts)  |
  * | `restored`     | set by a restore; the next startup marks the held keys and clears it  |

@@ -7,6 +7,7 @@
 
 import { equalBytes } from '../../../base/bytes.ts';
 import { toBzzzError } from '../../../base/errors.ts';
+import { decodeChange } from '../../certificate/consents.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import { dkgPeers, hasFlag, isReshare } from '../../proposal.ts';
@@ -43,7 +44,7 @@ export class Agreement {
 
   /** @throws CONFLICT; REFUSED_BY_POLICY for a retired key; the errors of comparing with a peer. */
   async require(signed: SignedProposal<ReshareProposal>): Promise<void> {
-    const { deps, changes } = this.#context;
+    const { deps, changes, states } = this.#context;
     const proposal = this.#proposal;
     const agreed = await this.#early;
     if (agreed !== deps.keyring.get(proposal.keyId).configHash) await this.#compare();
@@ -53,8 +54,10 @@ export class Agreement {
       throw changedDuringReshare(entry.key);
     checkInUse(entry, { isStopped: () => false });
     if (isRefresh(proposal, entry.key)) return checkNotOvertaking(entry, proposal);
-    if (changes.agreed(entry, proposal, true)) return deps.keyring.recordReshare(entry, signed);
-    throw changedDuringReshare(entry.key);
+    const change = changes.agreed(entry, proposal, true);
+    if (change === undefined) throw changedDuringReshare(entry.key);
+    await deps.keyring.recordReshare(entry, signed);
+    await states.proofs.recordSigning(signed.sid, decodeChange(change.body));
   }
 
   /**

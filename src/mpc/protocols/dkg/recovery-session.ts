@@ -8,11 +8,12 @@
  */
 
 import type { PeerId } from '../../../base/brands.ts';
+import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { type AgreedChange, selectQuorum, signConsent } from '../../certificate/consents.ts';
 import { encodeParts } from '../../certificate/encoding.ts';
 import { advance, configHash, currentLink, keyOf } from '../../certificate/history.ts';
-import { openLink } from '../../certificate/link.ts';
+import { openLink, rejectCertificate } from '../../certificate/link.ts';
 import { sameHolders } from '../../key-config.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import type { Plan } from '../../runtime/plan.ts';
@@ -57,6 +58,7 @@ export class RecoverySession extends DkgSession<ReshareProposal> {
       dealing: (dealingDeps) => reshareDealing(signed, old, dealingDeps),
       beforeAttesting: async () => {
         agreed = await collectConsents(signed, survey, consent, context);
+        await context.states.proofs.recordSigning(signed.sid, change);
         if (!isAsReviewed(survey, deps.keyring.get(change.keyId)))
           throw changedSinceReview(old.key);
       },
@@ -110,13 +112,18 @@ async function adopt(
   bytes: Uint8Array,
   agreed: AgreedChange | undefined,
   { entry: reviewed, plan }: Survey,
-  { self, clusterId, deps, shares, publish }: ProtocolContext,
+  { self, clusterId, deps, shares, states, publish }: ProtocolContext,
 ): Promise<void> {
   const { keyring, suites, log, emit } = deps;
   // Only another process with this identity can have signed the link before the consents arrived.
   if (agreed === undefined) return;
   const link = openLink(bytes, clusterId, { suites });
   const { sid, proposal } = link.signed;
+  if (states.proofs.isRequired(reviewed.key)) {
+    const isOwn = await states.proofs.hasSigned(link);
+    if (!isOwn && !equalBytes(link.hash, keyring.get(reviewed.key.keyId).linkHash))
+      rejectCertificate('this host did not sign that result of the recovery');
+  }
   const state = advance(plan.base, { links: [link], changes: [agreed] }, { clusterId, suites });
   const hash = configHash(state);
   // A faster participant may already have delivered the link or the change.

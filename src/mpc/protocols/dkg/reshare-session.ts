@@ -108,8 +108,14 @@ async function storeCertificate(
   link: Uint8Array,
   { keyId, name, epoch, threshold, parties }: KeyInfo,
 ): Promise<void> {
-  const { keyring, log, emit } = context.deps;
-  const entry = await offerLink(link, proposal, context);
+  const { keyring, protection, log, emit } = context.deps;
+  const holders = parties.map(({ peerId }) => peerId);
+  let entry = await offerLink(link, proposal, context);
+  const isProtected = [entry.key, { keyId, parties }].some((key) => protection.isProtected(key));
+  if (isProtected && !dkgPeers(proposal).includes(context.self)) {
+    await context.states.awaitLink(keyId, epoch, holders);
+    entry = keyring.get(keyId);
+  }
   await context.shares.update(entry);
   await context.deps.sessions.dropAttestation(sid);
   await pruneRefusals(context.deps);
@@ -124,7 +130,6 @@ async function storeCertificate(
     return;
   }
   log.info({ sessionId: sid, keyId, name, epoch }, 'key shares rotated');
-  const holders = parties.map(({ peerId }) => peerId);
   emit('key.refreshed', { keyId, name, epoch, threshold, holders, sessionId: sid });
   context.publish(entry, proposal.proposer === context.self ? 'author' : 'witness');
 }
