@@ -160,7 +160,7 @@ export type Key = {
   }[];
   configHash?: string;
   configNumber?: number;
-  lastChange?: { confirmed: boolean; waitingFor: string[] };
+  lastChange?: { confirmed: boolean; waitingFor: string[]; needsProofs?: true };
   undecidedReshare?: { recipients: string[] };
   historyPercent?: number;
   duplicate?: { keyId: string; proven: boolean };
@@ -247,6 +247,7 @@ export type Replacement = {
     unconfirmedBy?: string[];
     losesHolder: boolean;
   }[];
+  preparations?: { peerId: string; command: 'recovery set' | 'recovery unlock' }[];
 };
 
 export type Role = 'persistent' | 'delegate' | 'temporary' | 'observer';

@@ -17,6 +17,7 @@ import {
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts';
 import { openRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { proofsCodec } from '../../../src/mpc/certificate/state-proof.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { openJoinToken, signJoinToken } from '../../../src/mpc/join-token.ts';
@@ -333,6 +334,11 @@ export const topics: Record<string, Samples> = {
       wire.certsResponse,
       wire.readCertsResponse,
     ),
+    'response with state proofs': sample(
+      { certificates: [bytes(9)], proofs: [bytes(8)], retirements: [], more: false },
+      wire.certsResponse,
+      wire.readCertsResponse,
+    ),
     'response with confirmations': sample(
       { certificates: [bytes(9)], confirmations: [[bytes(8)]], retirements: [], more: false },
       wire.certsResponse,
@@ -340,6 +346,21 @@ export const topics: Record<string, Samples> = {
     ),
   },
   'mpc/key-state': {
+    'state proofs': sample(
+      [{ link: bytes(32), index: 1, config: 'ab'.repeat(32), untilMs: null, proof: bytes(64) }],
+      proofsCodec.encode,
+      proofsCodec.decode,
+    ),
+    'request with state proofs': sample(
+      { keyId, state: { config: 'ab'.repeat(32), link: sid }, proofs: bytes(8) },
+      keyStateWire.request,
+      keyStateWire.readRequest,
+    ),
+    'response with state proofs': sample(
+      { state: { config: 'ab'.repeat(32), link: sid }, proofs: bytes(8) },
+      keyStateWire.response,
+      keyStateWire.readResponse,
+    ),
     'request with confirmations': sample(
       { keyId, state: { config: 'ab'.repeat(32), link: sid }, confirmations: [bytes(8)] },
       keyStateWire.request,
@@ -502,6 +523,11 @@ export const topics: Record<string, Samples> = {
     message: sample({ proposals: [bytes(9)], events: [bytes(8)] }, wire.gossip, wire.readGossip),
   },
   'mpc/change': {
+    'request with state proofs': sample(
+      [{ body: bytes(9), consents: [bytes(8)], denials: [], proofs: bytes(7) }],
+      encodeChanges,
+      decodeChanges,
+    ),
     request: sample(
       [{ body: bytes(9), consents: [bytes(8)], denials: [] }],
       encodeChanges,
