@@ -3,6 +3,7 @@
  * command line and the client library are derived from this table.
  * @module
  */
+
 import type { HttpBinding } from './core/operation.ts';
 import { auditRoutes } from './operations/audit.ts';
 import { backendRoutes } from './operations/backends.ts';
@@ -14,6 +15,7 @@ import { nodeRoutes } from './operations/node.ts';
 import { recordLinkRoutes } from './operations/record-links.ts';
 import { recordRoutes } from './operations/records.ts';
 import { replacementRoutes } from './operations/replacements.ts';
+import { resumeRoutes } from './operations/resume.ts';
 import { rosterRoutes } from './operations/roster.ts';
 import { sessionRoutes } from './operations/sessions.ts';
 import { setupRoutes } from './operations/setup.ts';
@@ -34,6 +36,7 @@ const TABLE = {
   ...backendRoutes,
   ...auditRoutes,
   ...tokenRoutes,
+  ...resumeRoutes,
 };
 
 /** The operation behind each route, with its input and result types. */

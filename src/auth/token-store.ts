@@ -135,12 +135,15 @@ export class TokenStore {
   /** @throws DISK_FAILED; BAD_MESSAGE if a stored token is corrupt. */
   static async open(deps: TokenStoreDeps): Promise<TokenStore> {
     const entry = new Map<string, TokenEntry>();
+    const activeNames = new Set<string>();
     for (const kv of [deps.kv, deps.decryptKv, deps.suspendedKv]) {
       const isSuspended = kv === deps.suspendedKv;
       for await (const [id, bytes] of kv.entries()) {
-        // An interrupted resumption leaves both rows. The owner had already approved the token.
-        if (entry.has(id)) continue;
         const { v: _, hash, ...stored } = decodeToken(bytes);
+        // An active token hides a suspended one of its name. Both exist after an interrupted
+        // resumption, or if an older release reused the name.
+        if (!isSuspended) activeNames.add(stored.name);
+        else if (activeNames.has(stored.name)) continue;
         const info = { id, ...stored, isSuspended };
         entry.set(id, { info, hash, end: new AbortController(), isDirty: false });
       }
@@ -208,7 +211,7 @@ export class TokenStore {
 
   /**
    * Reactivates a suspended token. Idempotent.
-   * @throws NOT_FOUND; CONFLICT if an active token has its name or the store is full; DISK_FAILED.
+   * @throws NOT_FOUND; CONFLICT if the store is full; DISK_FAILED.
    */
   resume(id: string): Promise<void> {
     return this.#changes.run(async () => {
@@ -285,10 +288,8 @@ export class TokenStore {
     return this.#changes.run(work).finally(() => this.#listeners.emit());
   }
 
-  /** If an older release reused the name of a suspended token, the name means the active token. */
   #find(idOrName: string): TokenEntry {
-    const named = this.list().filter(({ id, name }) => id === idOrName || name === idOrName);
-    const found = named.find(({ isSuspended }) => !isSuspended) ?? named[0];
+    const found = this.list().find(({ id, name }) => id === idOrName || name === idOrName);
     const entry = found && this.#entries.get(found.id);
     if (entry !== undefined) return entry;
     throw new BzzzError('NOT_FOUND', `token ${idOrName} not found on this host`, {

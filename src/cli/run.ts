@@ -33,7 +33,16 @@ const GROUPS: HelpGroups = {
     'agent',
     'offline',
   ],
-  'Manage the cluster': ['roster', 'peers', 'leader', 'leave', 'config', 'backup', 'restore'],
+  'Manage the cluster': [
+    'roster',
+    'peers',
+    'leader',
+    'leave',
+    'config',
+    'backup',
+    'restore',
+    'resume',
+  ],
   'Monitor and troubleshoot': [
     'top',
     'ui',

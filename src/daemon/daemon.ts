@@ -161,6 +161,7 @@ async function run(
       isWaiting = false;
     }
     let files = host instanceof WaitingHost ? await loadFiles(effective) : host;
+    if (host instanceof WaitingHost) await access?.reloadOwnKey(files.source);
     for (;;) {
       node = await Node.open(files, {
         effective,

@@ -12,7 +12,7 @@
  * @module
  */
 import { readdir, rename } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { z } from 'zod';
 import type { PeerId } from '../base/brands.ts';
 import { equalBytes, utf8Bytes } from '../base/bytes.ts';
@@ -146,6 +146,16 @@ export async function encryptedFor(
   return undefined;
 }
 
+const isPlain = async (paths: DataDirPaths, name: HostKey): Promise<boolean> =>
+  (await exists(paths[name])) && (await encryptedFor(paths, name)) === undefined;
+
+/** Returns the names of the key files that are not encrypted. */
+export async function plainHostKeys(paths: DataDirPaths): Promise<string[]> {
+  const names: string[] = [];
+  for (const name of HOST_KEYS) if (await isPlain(paths, name)) names.push(basename(paths[name]));
+  return names;
+}
+
 /** Returns the contents of the file that stores `plain`. */
 export async function encodeHostKey(
   name: HostKey,
@@ -184,7 +194,7 @@ export async function stageHostKeys(
 ): Promise<void> {
   for (const name of HOST_KEYS) {
     const [path, staged] = [paths[name], stagedPath(paths[name])];
-    if (!(await exists(path)) || (to === undefined && !(await encryptedFor(paths, name)))) {
+    if (!(await exists(path)) || (to === undefined && (await isPlain(paths, name)))) {
       await removePrivateFile(staged);
       continue;
     }

@@ -124,6 +124,8 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'GET /v1/audit/score': () => fake.audit.score(),
     'POST /v1/tokens': ({ body }: Call<unknown, TokenRequest>) => fake.tokens.create(body),
     'GET /v1/certificate': () => fake.tokens.certificate(),
+    'GET /v1/resume': () => ({ suspended: [], warnings: [], restore: [] }),
+    'POST /v1/resume': () => ({ resumed: [] }),
     'GET /v1/tokens': () => fake.tokens.list(),
     'DELETE /v1/tokens/:id': ({ params }) => fake.tokens.revoke(params.id ?? ''),
   };

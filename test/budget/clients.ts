@@ -177,6 +177,8 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/decrypt': body((n) => ({ ciphertext: hex(n), label: `label-${n}` })),
   'POST /v1/decrypt/age': body((n) => ({ identity: hex(n), stanzas: [] })),
   'GET /v1/status': plain,
+  'GET /v1/resume': plain,
+  'POST /v1/resume': body((n) => ({ items: [{ kind: 'token', id: `${n}` }] })),
   'GET /v1/tokens': plain,
   'POST /v1/tokens': body((n) => ({ may: ['operate'], name: `token-${n}` })),
   'DELETE /v1/tokens/:id': plain,

@@ -35,6 +35,7 @@ const tokenView = (token: TokenInfo): s.TokenView => ({
   createdAt: new Date(token.createdMs).toISOString(),
   expiresAt: new Date(token.expiresMs).toISOString(),
   usedAt: token.usedMs === null ? null : new Date(token.usedMs).toISOString(),
+  ...(token.isSuspended ? { suspended: true } : {}),
 });
 
 const createToken = operation({
@@ -77,7 +78,7 @@ const getCertificate = operation({
 });
 
 const listTokens = operation({
-  summary: 'List the valid API tokens of this host, without their secrets',
+  summary: 'List the unexpired API tokens of this host, without their secrets',
   scope: 'owner',
   budget: API_BUDGETS.read,
   response: z.array(s.token),

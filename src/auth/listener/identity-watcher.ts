@@ -59,6 +59,12 @@ export class TlsIdentityWatcher {
     return [...out, `the certificate in BZZZ_HTTP_CERT ${verb} on ${day}: renew the certificate`];
   }
 
+  /** Reads `http.key` again. A restore may replace it while the daemon waits to be set up. */
+  async reloadOwnKey(source: TlsFiles['source']): Promise<void> {
+    if (this.#files.key !== undefined) return;
+    this.#current = await loadTlsIdentity({ ...this.#files, source });
+  }
+
   async #reload(): Promise<void> {
     const { log } = this.#deps;
     const before = this.#current;

@@ -196,9 +196,9 @@ export class HttpListener {
   #renew(): void {
     const { clock } = this.#deps;
     const now = clock.now();
-    if (this.#issued !== undefined && now - this.#renewedMs < RENEW_MS) return;
-    this.#renewedMs = now;
     const identity = this.#deps.identity();
+    if (this.#issued?.identity === identity && now - this.#renewedMs < RENEW_MS) return;
+    this.#renewedMs = now;
     const { list } = this.#deps.names;
     const wanted: IssuedCertificate = { identity, names: list.join(), wallMs: clock.wallMs() };
     if (this.#issued !== undefined && isCurrent(this.#issued, wanted)) return;

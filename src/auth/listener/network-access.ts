@@ -21,6 +21,7 @@ export interface NetworkAccess {
   readonly rateLimiter: ConnectionRateLimiter;
   readonly listener: HttpListener;
   readonly identity: () => TlsIdentity;
+  readonly reloadOwnKey: TlsIdentityWatcher['reloadOwnKey'];
   /** Warnings for `bzzz status`. */
   readonly warnings: () => readonly string[];
   /** Takes over API connections from the libp2p port. Undefined unless the port is shared. */
@@ -78,6 +79,7 @@ export async function openNetworkAccess(
     listener,
     check,
     identity,
+    reloadOwnKey: (current) => watch.reloadOwnKey(current),
     acceptShared: isShared ? listener.acceptShared.bind(listener) : undefined,
     warnings: () => [...listener.warnings, ...watch.warnings],
   };

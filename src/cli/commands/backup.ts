@@ -211,7 +211,7 @@ async function restore(context: Context, file: string, options: Options): Promis
 export function addBackup(program: Command, act: Act): void {
   const creating = program
     .command('backup')
-    .description("Write this host's identity, key shares and certificates to an encrypted file")
+    .description("Write this host's identity, key shares and API tokens to an encrypted file")
     .examples('bzzz backup cellar.backup --passphrase-file pass')
     .argument('<file>', 'Backup file to create (mode 0600)')
     .requiredOption('--passphrase-file <file>', 'File containing the backup passphrase')

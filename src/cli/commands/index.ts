@@ -45,6 +45,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['offline'], async () => (await import('./offline.ts')).addOffline],
   [['audit'], async () => (await import('./audit.ts')).addAudit],
   [['token'], async () => (await import('./tokens.ts')).addTokens],
+  [['resume'], async () => (await import('./resume.ts')).addResume],
   [['queue'], async () => (await import('./queue.ts')).addQueue],
   [['mcp'], async () => (await import('./mcp.ts')).addMcp],
   [['config'], async () => (await import('./config.ts')).addConfig],

@@ -71,13 +71,15 @@ async function list(context: Context): Promise<void> {
           one.name,
           one.id,
           one.expiresAt,
-          one.usedAt ?? 'never',
+          one.suspended ? 'suspended' : (one.usedAt ?? 'never'),
           one.may.join(', '),
         ]),
         context.tableWidth,
       ),
     (all) => all.map(({ name }) => name),
   );
+  if (tokens.some(({ suspended }) => suspended))
+    context.inform('next: run `bzzz resume` to review and reactivate the suspended tokens');
 }
 
 async function revoke(context: Context, what: string): Promise<void> {

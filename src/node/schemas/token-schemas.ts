@@ -34,6 +34,10 @@ export const token = z.strictObject({
   createdAt: time,
   expiresAt: time,
   usedAt: time.nullable(),
+  suspended: z
+    .literal(true)
+    .optional()
+    .meta({ description: 'Present if the token was restored and is refused until `bzzz resume`' }),
 });
 export type TokenView = ViewOf<typeof token>;
 export const createTokenResponse = z.strictObject({ ...token.shape, token: z.string() });

@@ -1,0 +1,87 @@
+/**
+ * Operations that list and reactivate the state that a restore left suspended.
+ * @module
+ */
+import { z } from 'zod';
+import { text } from '../../base/api-schemas.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { resumablesOf } from '../../node/resumable.ts';
+import { restoreProgress } from '../../status/restore-progress.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+const MAX_ITEMS = 4_096;
+
+const reference = z.strictObject({ kind: text(32), id: text(128) });
+const item = z.strictObject({ ...reference.shape, name: z.string(), detail: z.string() });
+
+const listSuspended = operation({
+  summary: 'List what a restore left suspended, and the progress of the restore',
+  scope: 'owner',
+  budget: API_BUDGETS.read,
+  response: z.strictObject({
+    suspended: z.array(item),
+    warnings: z.array(z.string()),
+    restore: z.array(z.strictObject({ step: z.string(), done: z.boolean(), detail: z.string() })),
+  }),
+  run: ({ node }) => {
+    const kinds = resumablesOf(node).filter((one) => one.suspended().length > 0);
+    return {
+      suspended: kinds.flatMap((one) =>
+        one.suspended().map((found) => ({ kind: one.kind, ...found })),
+      ),
+      warnings: kinds.flatMap(({ warnings }) => warnings),
+      restore: restoreProgress(node),
+    };
+  },
+});
+
+const resume = operation({
+  summary: 'Reactivate suspended items, such as restored API tokens',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: {
+    action: 'node.resume',
+    describe: (_call, result) => ({ details: result ? { items: result.resumed.length } : {} }),
+  },
+  body: z.strictObject({ items: z.array(reference).min(1).max(MAX_ITEMS) }),
+  response: z.strictObject({ resumed: z.array(item) }),
+  run: async ({ node }, { body }) => {
+    const suspended = new Map(
+      resumablesOf(node).flatMap((resumable) =>
+        resumable
+          .suspended()
+          .map(
+            (found) => [`${resumable.kind}:${found.id}` as string, { resumable, found }] as const,
+          ),
+      ),
+    );
+    const chosen = body.items.map(({ kind, id }) => {
+      const match = suspended.get(`${kind}:${id}`);
+      if (match !== undefined) return match;
+      throw new BzzzError('NOT_FOUND', `this host has no suspended ${kind} with ID ${id}`, {
+        why: 'nothing was resumed',
+        hint: 'run `bzzz resume --list` to see what is suspended',
+      });
+    });
+    const resumed: z.infer<typeof item>[] = [];
+    for (const { resumable, found } of new Set(chosen)) {
+      const [{ kind }, { id, name }] = [resumable, found];
+      await resumable.resume(id);
+      // One event per item, because a later item may fail, and the audit log truncates long lists.
+      node.deps.recorder.record({
+        actor: 'owner',
+        action: `${kind}.resume`,
+        outcome: 'ok',
+        details: { id, name },
+      });
+      resumed.push({ kind, ...found });
+    }
+    return { resumed };
+  },
+});
+
+export const resumeRoutes = {
+  'GET /v1/resume': { operation: listSuspended },
+  'POST /v1/resume': { operation: resume },
+} satisfies RouteTable;

@@ -1,0 +1,112 @@
+/**
+ * The `resume` command, which shows what a restore left suspended and reactivates it.
+ * @module
+ */
+import { counted } from '../../base/counted.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
+import { readLine } from '../terminal/input.ts';
+import { fields, visible } from '../terminal/text.ts';
+
+interface Options {
+  readonly list?: boolean;
+  readonly yes?: boolean;
+}
+
+type Item = Readonly<Record<'kind' | 'id' | 'name' | 'detail', string>>;
+
+/** The default timeout. Each item takes a synced write. */
+const RESUME_MS = 120_000;
+
+const labelOf = ({ kind, name }: Item): string => `${kind}:${name}`;
+
+/** Unlike a table, this never truncates the permissions that the owner is reviewing. */
+const itemsText = (state: string, items: readonly Item[]): string =>
+  items.map((item) => `${state} ${visible(`${labelOf(item)} (${item.detail})`)}\n`).join('');
+
+const warningsText = (warnings: readonly string[]): string =>
+  warnings.map((warning) => `warning: ${visible(warning)}\n`).join('');
+
+function select(all: readonly Item[], labels: readonly string[]): readonly Item[] {
+  const known = new Set(all.map(labelOf));
+  const unknown = labels.find((label) => !known.has(label));
+  if (unknown !== undefined) {
+    throw new BzzzError('NOT_FOUND', `no suspended item is named ${unknown}`, {
+      why: 'nothing was resumed',
+      hint: 'specify items as `bzzz resume --list` shows them, such as token:ci',
+    });
+  }
+  return labels.length === 0 ? all : all.filter((item) => labels.includes(labelOf(item)));
+}
+
+async function confirmAll(
+  context: Context,
+  items: readonly Item[],
+  warnings: readonly string[],
+): Promise<void> {
+  const count = counted(items.length, 'item');
+  if (!context.json) {
+    context.io.err.write(itemsText('suspended', items) + warningsText(warnings));
+    if (context.interactive) {
+      context.io.err.write(`Resume ${count}? [y/N] `);
+      if (/^y(?:es)?$/i.test(await readLine(context.io.stdin))) return;
+    }
+  }
+  throw new BzzzError('BAD_USAGE', `resuming ${count} requires confirmation`, {
+    why: 'nothing was resumed',
+    hint: 'review `bzzz resume --list`, then name the items to resume, or add --yes to resume all',
+  });
+}
+
+async function resume(
+  context: Context,
+  { list, yes }: Options,
+  labels: readonly string[],
+): Promise<void> {
+  if (list && (yes || labels.length > 0)) {
+    throw new BzzzError('BAD_USAGE', '--list cannot be combined with --yes or with items', {
+      hint: 'omit --list to resume items',
+    });
+  }
+  const client = await context.client({ waitForStart: true });
+  let state = await client.invoke('GET /v1/resume');
+  const chosen = list ? [] : select(state.suspended, labels);
+  if (chosen.length > 0) {
+    if (!yes && labels.length === 0) await confirmAll(context, chosen, state.warnings);
+    const json = { items: chosen.map(({ kind, id }) => ({ kind, id })) };
+    await client.invoke('POST /v1/resume', { json, timeoutMs: context.timeoutMs ?? RESUME_MS });
+    state = await client.invoke('GET /v1/resume');
+  }
+  context.result(
+    { resumed: chosen, ...state },
+    ({ resumed, suspended, warnings, restore }) =>
+      itemsText('resumed', resumed) +
+      (itemsText('suspended', suspended) || 'nothing is suspended\n') +
+      warningsText(warnings) +
+      (restore.length === 0
+        ? 'no roster or key recovery is pending from a restore\n'
+        : fields(restore.map(({ step, done, detail }) => [step, done ? 'finished' : detail]))),
+    ({ resumed, suspended }) => (list ? suspended : resumed).map(labelOf),
+  );
+}
+
+export function addResume(program: Command, act: Act): void {
+  program
+    .command('resume')
+    .description('Review and reactivate the API tokens that a restore suspended')
+    .examples('bzzz resume', 'bzzz resume --list', 'bzzz resume token:vault token:ci')
+    .argument('[items...]', 'Items to resume, such as token:ci (default: all, after a prompt)')
+    .option('--list', 'Only show the suspended items and the progress of the restore')
+    .option('--yes', 'Resume all items without a prompt')
+    .action(
+      act<Options>((context, options, args) =>
+        resume(
+          context,
+          options,
+          args.flatMap((items) => items ?? []),
+        ),
+      ),
+    );
+}
