@@ -11,7 +11,7 @@ import { equalBytes, utf8Bytes } from '../base/bytes.ts';
 import type { KeyValue } from '../base/ports.ts';
 import { type EffectiveConfig, isGiven } from '../config/config.ts';
 
-const KEY = 'host-name';
+export const HOST_NAME_ROW = 'host-name';
 
 /**
  * @param store remembers the system's host name at the first start.
@@ -24,8 +24,8 @@ export async function ownName(
 ): Promise<string> {
   const { nodeName } = effective.config;
   if (isGiven(effective, 'nodeName')) return nodeName;
-  const first = await store.get(KEY);
-  if (first === undefined) await store.put(KEY, utf8Bytes(nodeName));
+  const first = await store.get(HOST_NAME_ROW);
+  if (first === undefined) await store.put(HOST_NAME_ROW, utf8Bytes(nodeName));
   const isSame = first === undefined || equalBytes(first, utf8Bytes(nodeName));
   return isSame ? (admittedAs ?? nodeName) : nodeName;
 }

@@ -158,12 +158,11 @@ async function clientWarnings(opened: DecryptedBackup, config: Config): Promise<
 }
 
 async function restore(context: Context, file: string, options: Options): Promise<void> {
-  const [{ summaryOf }, { checkReadable, fileSource }, { restoreBackup }, { keySource }, system] =
+  const [{ summaryOf }, { checkReadable, fileSource }, { foreignData, restoreBackup }, system] =
     await Promise.all([
       import('../../node/backup/contents.ts'),
       import('../../node/backup/file-io.ts'),
       import('../../node/backup/restore.ts'),
-      import('../../storage/shares.ts'),
       import('../../system/system.ts'),
     ]);
   const { config } = await ownSettings(context, 'restore FILE --passphrase-file FILE');
@@ -176,16 +175,17 @@ async function restore(context: Context, file: string, options: Options): Promis
       );
     }
     const paths = await prepareDataDir(config.dataDir);
-    const random = system.systemRandom;
-    const source = keySource(paths, config.keyPassphraseFile, random);
+    const foreign = await foreignData(paths, opened.head);
     const movedTo = await restoreBackup(paths, opened, {
-      random,
-      source,
+      random: system.systemRandom,
+      nowMs: Date.now(),
+      passphraseFile: config.keyPassphraseFile,
       force: options.force === true,
     });
     const summary = { ...summaryOf(opened.head, opened.shares), file, dataDir: paths.dir };
     const outdated = `the rules of the restored keys date from ${summary.createdAt} and may be outdated; check them with \`bzzz key show NAME\` before you use the keys`;
     const warnings = [
+      ...(foreign === undefined ? [] : [`the data that was moved aside belongs to ${foreign}`]),
       ...(opened.shares > 0 ? [outdated] : []),
       ...(await clientWarnings(opened, config)),
     ];

@@ -29,7 +29,11 @@ const MARKER = 'restored';
  * How far a restore advances the boot counter: more than any plausible number of restarts since the
  * backup.
  */
-export const BOOT_JUMP = 1_000_000;
+const BOOT_JUMP = 1_000_000;
+
+/** The clock keeps the counter rising if one file is restored twice, or has no counter. */
+export const bootAfterRestore = (saved: number, nowMs: number): number =>
+  Math.max(saved + BOOT_JUMP, Math.floor(nowMs));
 
 const schema = z.strictObject({ v: z.literal(1), createdAtMs: field.uint });
 

@@ -1,5 +1,5 @@
 /** Tests backup encryption, restoring a data directory, and the abstention of a restored voter. */
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -108,10 +108,9 @@ describe('restoring a data directory', () => {
     items: () => stream(items()),
     close: () => {},
   });
-  const restore = async (force = false) => {
+  const restore = async (force = false, nowMs = 0) => {
     const paths = await prepareDataDir(dir);
-    const source = keyFile(paths.shareKey, systemRandom);
-    const aside = await restoreBackup(paths, opened(), { random: systemRandom, source, force });
+    const aside = await restoreBackup(paths, opened(), { random: systemRandom, nowMs, force });
     return { paths, aside };
   };
 
@@ -152,6 +151,17 @@ describe('restoring a data directory', () => {
     await store.close();
   });
 
+  it('N1: does not repeat a boot counter when one file is restored twice', async () => {
+    const boots: number[] = [];
+    for (const nowMs of [1.8e12, 1.8e12 + 60_000]) {
+      const { paths } = await restore(true, nowMs);
+      const store = await openStore(paths.db, 'existing');
+      boots.push(await beginRun(store.root, formatFile(paths.db)));
+      await store.close();
+    }
+    expect(boots[1]).toBeGreaterThan(boots[0]! + 1_000);
+  });
+
   it('refuses a directory that holds a node, unless --force moves its files aside', async () => {
     await restore();
     expect(await codeOf(restore())).toBe('ALREADY_INITIALISED');
@@ -164,18 +174,13 @@ describe('restoring a data directory', () => {
     await running.close();
   });
 
-  it('leaves nothing that a daemon would start on if it is interrupted', async () => {
-    const paths = await prepareDataDir(dir);
-    const source = {
-      kind: 'file' as const,
-      path: 'none',
-      read: () => Promise.reject(new Error('disk')),
-    };
-    const deps = { random: systemRandom, source, force: false };
-    await expect(restoreBackup(paths, opened(), deps)).rejects.toThrow('disk');
-    expect(await loadIdentity(paths)).toBeUndefined();
-    await writeFile(join(dir, 'config.yaml'), '');
-    expect((await restore(true)).aside).toBe(join(dir, 'replaced-1'));
+  it('leaves the existing data in place if it fails, even with --force', async () => {
+    const { paths } = await restore();
+    const before = await readdir(dir, { recursive: true });
+    const options = { random: systemRandom, nowMs: 0, force: true };
+    const failed = restoreBackup(paths, opened(), { ...options, passphraseFile: join(home, 'x') });
+    expect(await codeOf(failed)).toBe('KEYSTORE_LOCKED');
+    expect(await readdir(dir, { recursive: true })).toEqual(before);
   });
 });
 

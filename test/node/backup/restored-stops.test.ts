@@ -105,7 +105,7 @@ it('stopped keys stay stopped after a restore from backup', async () => {
   const paths = await prepareDataDir(join(home, 'data'));
   const next = keyFile(paths.shareKey, random);
   const opened = await decryptBackup(sourceOf(file), [passphrase]);
-  await restoreBackup(paths, opened, { random, source: next, force: false });
+  await restoreBackup(paths, opened, { random, nowMs: 0, force: false });
   const restored = await openStore(paths.db, 'existing');
   try {
     await expectStopped(await openKeys(restored.root, next));

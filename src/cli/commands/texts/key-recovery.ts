@@ -6,7 +6,7 @@ import { quoteIfOdd } from '../../../base/escape.ts';
 import type { KeyView, RecoveryReview, ResolveResponse } from '../../../mpc/api/responses.ts';
 import { ruleText } from '../../../mpc/policy/formats/rule-text.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
-import { row } from '../../../mpc/review/detail.ts';
+import { type Detail, row } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { NameLookup } from '../../terminal/host-names.ts';
 import { visible } from '../../terminal/text.ts';
@@ -16,16 +16,7 @@ import { limitRows } from './keys-text.ts';
 const hostList = (peers: readonly string[], nameOf: NameLookup): string =>
   [...new Set(peers)].map(nameOf).sort().join(', ');
 
-/** Shows all rules and not only their changes, because a restored host's own may be outdated. */
-export function recoveryPlanText(
-  context: Context,
-  { name, suite }: KeyView,
-  { epoch, sources, config, localConfig, planHash, changesRules }: RecoveryReview,
-  nameOf: NameLookup,
-): string {
-  const { threshold, parties, requesters, policy, limits = {}, allow = [] } = config;
-  const plan = [
-    row('shares', `epoch ${epoch}, on ${hostList(sources, nameOf)}`),
+export const configRows = ({ threshold, parties, requesters, policy, limits = {}, allow = [] }: RecoveryReview['config'], suite: KeyView['suite'], nameOf: NameLookup): readonly Detail[] => [
     row(
       'holders',
       `${threshold} of ${hostList(
@@ -37,6 +28,19 @@ export function recoveryPlanText(
     row('policy', policy),
     ...limitRows({ limits, suite }).map(([label, text]) => row(label, text)),
     ...allow.map((rule) => row('may sign', ruleText(rule, quoteIfOdd))),
+];
+
+/** Shows all rules and not only their changes, because a restored host's own may be outdated. */
+export function recoveryPlanText(
+  context: Context,
+  { name, suite }: KeyView,
+  { epoch, sources, config, localConfig, planHash, changesRules }: RecoveryReview,
+  nameOf: NameLookup,
+): string {
+  const { threshold, parties } = config;
+  const plan = [
+    row('shares', `epoch ${epoch}, on ${hostList(sources, nameOf)}`),
+    ...configRows(config, suite, nameOf),
     row('plan', planHash),
   ];
   const changes = changeDetails({ before: localConfig, after: config }, nameOf);
