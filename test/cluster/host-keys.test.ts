@@ -64,7 +64,7 @@ async function start(passphrase?: string) {
     const share = { index: 1, signingShare: new Secret(new Uint8Array(32).fill(7)) };
     if (boot === 1)
       await keystore.restore(keyId, { share, epoch: 1, attached: new Uint8Array() }, () => true);
-    expect((await keystore.share(keyId))?.share).toEqual(share);
+    expect((await keystore.share(keyId))?.share.signingShare.equals(share.signingShare)).toBe(true);
     // Argon2id ran only once.
     if (passphrase !== undefined) expect(source.derived).toHaveLength(1);
     return { self, pin };

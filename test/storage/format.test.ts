@@ -100,7 +100,7 @@ it('to the newest format is documented in docs/reference/data-directory.md', asy
     'utf8',
   );
   const formats = [...page.matchAll(/^\| (\d+) \|/gm)].map(([, format]) => Number(format));
-  expect(formats.at(-1)).toBe(DATA_FORMAT);
+  expect(formats.at(-1)).toBe(NEWEST_FORMAT);
 });
 
 describe('a newer format', () => {

@@ -92,7 +92,13 @@ describe('bzzz key passphrase', () => {
     const [first, second] = [await passphrase('first'), await passphrase('second')];
     const set = await run(['--file', first, '--json']);
     expect(set.code, set.stderr).toBe(0);
-    expect(JSON.parse(set.stdout)).toEqual({ passphraseFile: first, shares: 2, damaged: 0 });
+    expect(JSON.parse(set.stdout)).toEqual({
+      passphraseFile: first,
+      identityEncrypted: false,
+      warnings: [],
+      shares: 2,
+      damaged: 0,
+    });
     expect(await exists(paths.shareKey)).toBe(false);
     await expectShares(first);
 

@@ -86,8 +86,8 @@ async function usablePassphrase(context: Context): Promise<string | undefined> {
     return file;
   } catch (thrown) {
     if (!(thrown instanceof BzzzError)) throw thrown;
-    context.inform(
-      `warning: ${thrown.message}, so the identity key is not encrypted; run \`bzzz key passphrase --identity\` later`,
+    context.io.err.write(
+      `warning: ${visible(thrown.message)}, so the identity key is not encrypted; run \`bzzz key passphrase --identity\` later\n`,
     );
     return undefined;
   }
