@@ -52,6 +52,7 @@ export const CI: readonly string[] = [
   'mpc/service/large-messages',
   'mpc/service/long-request',
   'mpc/service/nonce-reuse',
+  'mpc/service/protected-changes',
   'mpc/service/roles',
   'mpc/service/simultaneous-commands',
   'mpc/service/suites',

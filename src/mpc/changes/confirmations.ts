@@ -63,8 +63,9 @@ export class Confirmations {
     proofs?: Uint8Array,
   ): Promise<void> {
     const { keyring, log } = this.#deps;
-    const key = keyring.byId(keyId)?.key;
-    if (key && this.#proofs.isRequired(key)) await this.#proofs.collect(keyId, proofs);
+    const current = keyring.byId(keyId);
+    if (proofs !== undefined || (current && this.#proofs.isDue(current)))
+      await this.#proofs.collect(keyId, proofs);
     if (envelopes.length === 0) return;
     await this.#queue.run(keyId, async () => {
       const entry = keyring.byId(keyId);

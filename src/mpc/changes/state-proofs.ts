@@ -95,8 +95,17 @@ export class StateProofs implements KeyGuard {
     return this.#listeners.add(listener);
   }
 
-  isRequired(key: Pick<KeyInfo, 'keyId' | 'parties'>): boolean {
-    return this.protection.isProtected(key);
+  /**
+   * Whether a key is protected before or after a change. A new holder's list may lack the host that
+   * it replaces, and it must still check the configuration that it will later prove.
+   */
+  isRequired(
+    key: Pick<KeyInfo, 'keyId' | 'parties'>,
+    after?: Pick<KeyInfo, 'parties'> | null,
+  ): boolean {
+    return [key, after ?? key].some(({ parties }) =>
+      this.protection.isProtected({ keyId: key.keyId, parties }),
+    );
   }
 
   /** Decides which of the states in the evidence the keyring may adopt. */
@@ -119,9 +128,7 @@ export class StateProofs implements KeyGuard {
     const unchanged = configHash(known);
     return (link, config) => {
       const { sid, proposal } = link.signed;
-      const isProtected = [known.config, proposal].some(({ parties }) =>
-        this.isRequired({ keyId, parties }),
-      );
+      const isProtected = this.isRequired({ keyId, parties: known.config.parties }, proposal);
       if (!isProtected) return true;
       const isChecked = signed.some((one) => one.sid === sid && one.config === config);
       if (own.has(link) && (config === unchanged || isChecked)) return true;
@@ -189,7 +196,7 @@ export class StateProofs implements KeyGuard {
 
   /** Whether this host has yet to prove its state or one of its operator's consents. */
   isDue(entry: KeyEntry): boolean {
-    if (!this.isRequired(entry.key)) return false;
+    if (this.protection.list.length === 0) return false;
     const row = { ...this.#row(entry.key.keyId), proofs: this.#current(entry) };
     return this.#due(entry, row).length > 0;
   }
@@ -272,7 +279,7 @@ export class StateProofs implements KeyGuard {
     );
   }
 
-  /** Edits a protected key's row, adds this host's missing proofs, and stores any difference. */
+  /** Edits a key's row, adds this host's missing proofs, and stores any difference. */
   #update(
     keyId: KeyId,
     edit: (row: ProofRow, entry: KeyEntry) => ProofRow,
@@ -281,7 +288,7 @@ export class StateProofs implements KeyGuard {
     const { keyring } = this.#deps;
     return this.#queue.run(keyId, async () => {
       const entry = keyring.byId(keyId);
-      if (entry === undefined || !this.isRequired(entry.key)) return;
+      if (entry === undefined || this.protection.list.length === 0) return;
       const before = { ...this.#row(keyId), proofs: this.#current(entry) };
       const row = edit(before, entry);
       const own = await this.#prove(entry, this.#due(entry, row, extra));
@@ -299,7 +306,8 @@ export class StateProofs implements KeyGuard {
     const index = this.#index(entry);
     // A restored host may have outdated rules, and consents that were withdrawn since.
     if (index === undefined || entry.isRestored) return [];
-    const applied = isInitial(entry) ? [] : [{ config: entry.configHash, untilMs: null }];
+    const confirms = this.isRequired(entry.key) && !isInitial(entry);
+    const applied = confirms ? [{ config: entry.configHash, untilMs: null }] : [];
     return [...applied, ...this.#openApprovals(entry, row), ...extra].filter(
       (one) => !row.proofs.some((proof) => covers(proof, { ...one, index })),
     );

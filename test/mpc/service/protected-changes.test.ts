@@ -156,6 +156,20 @@ describe('a thief', () => {
     expect(entryAt(c).key).toMatchObject(rate(9));
   });
 
+  it.each(['an old', 'a new'])('cannot make %s holder take part in a reshare', async (which) => {
+    const { a, b, c, d, cluster } = await start(4, {}, { consents: () => false });
+    // The hosts without a list play the thief. The new holder's list lacks the host that it replaces.
+    const victim = which === 'a new' ? d : b;
+    await unlock(victim, await protect([victim], victim === d ? [a, b, d] : cluster.nodes));
+    const staying = entryAt(a).key.parties.filter(({ peerId }) => peerId !== c.peerId);
+    const parties = [...staying, d].map(({ peerId, role }, i) => ({ peerId, role, index: i + 1 }));
+    const { message } = forgeChange([a, c], { parties, requesters: idsOf([a, b, d]).sort() });
+    await gossip(c, a, message);
+    const reasons = () => [a, c].flatMap(({ party }) => party.key(key).changes?.[0]?.reason ?? []);
+    await until('the reshare is refused', () => reasons().length > 0);
+    expect(reasons()[0]).toContain('requires approval');
+  });
+
   it('cannot add up proofs that were each made with a current share', async () => {
     const { a, b, c, d, refresh } = await startProtected(false);
     await gossip(d, c, forgeChange([a, b], rate(9), [await shareOf(a)]).message);
@@ -313,6 +327,36 @@ describe('honest hosts', () => {
     expect(d.party.key(key)).toMatchObject({ epoch: 0, configNumber: 0 });
     await protect([b], cluster.nodes);
     await converged([a, d], 1);
+  });
+
+  it('move an unprotected key to listed hosts', async () => {
+    const { a, b, c, d, cluster } = await start(4);
+    await cluster.kill(c);
+    await unlock(d, await protect([a, b, d]));
+    await a.party.changeKey({ key, participants: idsOf([a, b, d]) }, forever());
+    await converged([a, b, d], 1);
+  });
+
+  it('prove nothing while they are restored, even after `key trust`', async () => {
+    const { a, b, c, all, cluster, restore } = await startProtected(true);
+    await cluster.kill(c);
+    await setRate(a, 1);
+    await cluster.stop();
+    await restore(c);
+    await protect([c], all);
+    a.disk.delete(`keys!q/${entryAt(a).key.keyId}`);
+    await cluster.boot(a);
+    const { configHash } = entryAt(a);
+    expect(await c.party.trustKey({ key, configHash })).toMatchObject({
+      configHash,
+      status: 'stopped',
+      lastChange: { confirmed: false },
+    });
+    await cluster.boot(b);
+    await until(
+      'the restored host confirms',
+      () => a.party.key(key).lastChange?.waitingFor.length === 0,
+    );
   });
 
   it('follow a recovery in which they took no part', async () => {

@@ -119,7 +119,7 @@ async function adopt(
   if (agreed === undefined) return;
   const link = openLink(bytes, clusterId, { suites });
   const { sid, proposal } = link.signed;
-  if (states.proofs.isRequired(reviewed.key)) {
+  if (states.proofs.isRequired(reviewed.key, plan.config)) {
     const isOwn = await states.proofs.hasSigned(link);
     if (!isOwn && !equalBytes(link.hash, keyring.get(reviewed.key.keyId).linkHash))
       rejectCertificate('this host did not sign that result of the recovery');

@@ -108,10 +108,10 @@ async function storeCertificate(
   link: Uint8Array,
   { keyId, name, epoch, threshold, parties }: KeyInfo,
 ): Promise<void> {
-  const { keyring, protection, log, emit } = context.deps;
+  const { keyring, log, emit } = context.deps;
   const holders = parties.map(({ peerId }) => peerId);
   let entry = await offerLink(link, proposal, context);
-  const isProtected = [entry.key, { keyId, parties }].some((key) => protection.isProtected(key));
+  const isProtected = context.states.proofs.isRequired(entry.key, proposal);
   if (isProtected && !dkgPeers(proposal).includes(context.self)) {
     await context.states.awaitLink(keyId, epoch, holders);
     entry = keyring.get(keyId);
