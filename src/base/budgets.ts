@@ -99,6 +99,8 @@ export const TOPIC_BUDGETS = {
   'mpc/key-state': row(size(192 * KIB, 128), size(512 * KIB, 512), STEADY),
   'mpc/receipts': row(size(8 * KIB, 128), size(512 * KIB, 256), RARE),
   'mpc/recheck': row(size(8 * KIB, 128), NONE, RARE),
+  'mpc/host-seal': row(size(FRAME, 128), size(FRAME, 128), RARE),
+  'mpc/seal-sets': row(SMALL, size(FRAME, 4_096), STEADY),
   'mpc/inventory': row(SMALL, size(320 * KIB, 512), STEADY),
   'mpc/recover': row(SMALL, SMALL, RARE),
   'mpc/nonces': row(SMALL, opaque(64 * KIB), STEADY),

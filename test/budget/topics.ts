@@ -3,6 +3,7 @@
  * that is well-formed and within the size limit but false. The member mallory sends both.
  */
 
+import { hostSealRpc, sealSetsRpc } from '../../src/mpc/redundancy/seal-wire.ts';
 import { signCheckpoint } from '../../src/audit/checkpoint.ts';
 import type { ChangeId, Epoch, KeyId, SessionId, Term, VersionId } from '../../src/base/brands.ts';
 import type { Topic } from '../../src/base/budgets.ts';
@@ -373,6 +374,11 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
         })),
       }),
   ),
+  'mpc/host-seal': ask(hostReport, hostReport),
+  'mpc/seal-sets': ask(
+    (_n, world) => sealSetsRpc.request.encode({ v: 1, keyId: keyOf(world).keyId, host: null }),
+    () => sealSetsRpc.response.encode({ v: 1, sets: [], hostSeal: null }),
+  ),
   'mpc/recheck': {
     via: 'send',
     request: (n, world) =>
@@ -511,3 +517,8 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       }),
   ),
 };
+
+function hostReport(n: number): Uint8Array {
+  const snapshot = { createdAtMs: n, coverage: new Uint8Array(65_536) };
+  return hostSealRpc.request.encode({ v: 1, hostSeal: null, snapshot });
+}

@@ -18,6 +18,7 @@ import {
   BACKUP_STATES,
   HOLDER_PROBLEMS,
   KEY_STATES,
+  PROTECTION_STATES,
   REMEDY_ACTIONS,
 } from '../redundancy/assessment.ts';
 import { ECDSA_HASHES, KEY_EXPORT_FORMATS, POLICIES, SUITES } from '../types.ts';
@@ -87,6 +88,12 @@ const remedy = z.strictObject({
   configHash: hex.optional(),
   fromEpoch: count.optional(),
   returning: z.array(peerId).optional(),
+  unlock: z
+    .array(peerId)
+    .optional()
+    .meta({
+      description: 'Run `bzzz recovery unlock` on these hosts, and on any new holder, first',
+    }),
   command: z.string().optional(),
   text: z.string(),
 });
@@ -101,7 +108,15 @@ const redundancy = z.strictObject({
   holders: z.array(
     z.strictObject({
       peerId,
-      share: z.enum(['verified', 'missing', 'damaged', 'outdated', 'unverifiable', 'unknown']),
+      share: z.enum([
+        'verified',
+        'missing',
+        'damaged',
+        'outdated',
+        'unverifiable',
+        'unconfirmed',
+        'unknown',
+      ]),
       checkedAt: time.optional(),
       problem: z.enum(HOLDER_PROBLEMS).optional(),
     }),
@@ -113,6 +128,23 @@ const redundancy = z.strictObject({
     epoch: count.optional(),
     needed: z.array(peerId).meta({ description: 'Holders that need a new backup' }),
   }),
+  /** Absent without a recovery list. */
+  protection: z
+    .strictObject({
+      state: z.enum(PROTECTION_STATES),
+      unlisted: z.array(peerId).meta({ description: 'Holders that the recovery list lacks' }),
+      mismatched: z.array(peerId).meta({ description: 'Holders that use another recovery key' }),
+      unsealed: z.array(peerId).meta({ description: 'Holders that send no seal' }),
+    })
+    .optional(),
+  snapshot: z
+    .strictObject({
+      createdAt: time,
+      isCurrent: z
+        .boolean()
+        .meta({ description: "Whether it has the key's current holders, rules and recovery keys" }),
+    })
+    .optional(),
   /** This host retains an old share until these holders confirm their new ones. */
   retainedFor: z.array(peerId).optional(),
   /** The next step. Absent if the key is healthy. */

@@ -20,7 +20,12 @@ import { packedProofs } from '../certificate/state-proof.ts';
 const RESOLUTION_CONSENTS = MAX_CHANGES + 1;
 
 /** A host's configuration hash, and the id of the session that created the current shares. */
-const stateSchema = wireObject({ config: field.hash<string>(), link: field.hash<SessionId>() });
+const stateSchema = wireObject({
+  config: field.hash<string>(),
+  link: field.hash<SessionId>(),
+  /** The configuration comes from a backup, and is unconfirmed. Version 0.3 ignores this. */
+  isRestored: z.literal(true).exactOptional(),
+});
 export type KeyState = z.infer<typeof stateSchema>;
 
 const bytesUpTo = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);

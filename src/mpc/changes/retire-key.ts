@@ -6,6 +6,7 @@
  */
 
 import type { ChangeId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
 import type { RetireKeyRequest } from '../api/requests.ts';
 import { checkInUse } from '../certificate/retirement.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
@@ -43,15 +44,17 @@ export type RequireOwner = (why: string) => void;
 /**
  * Re-enables a key that was stopped on this host, and withdraws this host's consent to retire it.
  * Clients other than the owner can undo only a `key stop`.
- * @throws REFUSED_BY_POLICY if the key is retired; the error of `requireOwner`.
+ * @throws REFUSED_BY_POLICY if the key is retired, or protected and unconfirmed after a restore;
+ * the error of `requireOwner`.
  */
 export async function startKey(
   entry: KeyEntry,
   requireOwner: RequireOwner,
-  { deps, shares, changes }: Pick<KeyServices, 'deps' | 'shares' | 'changes'>,
+  { deps, shares, changes, states }: Pick<KeyServices, 'deps' | 'shares' | 'changes' | 'states'>,
 ): Promise<void> {
   const { keyId, name } = entry.key;
   checkInUse({ ...entry, isRestored: false }, { isStopped: () => false });
+  if (entry.isRestored && deps.protection.isProtected(entry.key)) throw needsReceipts(entry);
   if (entry.isRestored) requireOwner('the key was restored from a backup');
   const retirements = changes
     .of(keyId)
@@ -66,8 +69,25 @@ export async function startKey(
   for (const { sessionId } of retirements) {
     await changes.deny(sessionId as ChangeId, 'the key was started again');
   }
+  states.restored.dismiss(keyId);
   deps.log.info({ keyId, name }, 'key started on this host');
   deps.emit('key.started', { keyId, name });
+}
+
+function needsReceipts({ key: { name, threshold, parties } }: KeyEntry): BzzzError {
+  const recover = `run \`bzzz recovery unlock -i FILE\` and \`bzzz key recover ${name} --participants HOST,...\` on each holder`;
+  return new BzzzError(
+    'REFUSED_BY_POLICY',
+    `protected key ${name} cannot be started after a restore`,
+    {
+      why: `its share and rules may be outdated, so ${threshold} other holders must confirm them`,
+      hint:
+        parties.length > threshold
+          ? `start the other holders; if they are lost or were restored too, ${recover}`
+          : `the key has too few other holders, so ${recover}`,
+      details: { rule: 'stopped' },
+    },
+  );
 }
 
 /**
@@ -77,7 +97,7 @@ export async function startKey(
  */
 export async function retireKey(
   { key: name, wipe = false }: RetireKeyRequest,
-  services: Pick<KeyServices, 'deps' | 'shares' | 'changes' | 'states'>,
+  services: Pick<KeyServices, 'deps' | 'shares' | 'changes' | 'states' | 'redundancy'>,
   kinds: readonly SessionKind[],
 ): Promise<void> {
   const entry = services.deps.keyring.get(name);
@@ -93,6 +113,7 @@ export async function retireKey(
     if (services.states.proofs.isRequired(entry.key))
       await services.states.proofs.beforeWipe(keyId);
     await services.shares.wipe(entry);
+    await services.redundancy.sealSets.store.wipe(keyId);
   }
   if (services.deps.keyring.get(keyId).retirement !== undefined)
     await services.states.collectConfirmations(keyId);

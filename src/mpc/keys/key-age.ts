@@ -23,6 +23,8 @@ export interface KeyAge {
   readonly status: ShareStatus;
   /** Whether this host has the current share on disk, and therefore needs a backup. */
   readonly stored: boolean;
+  /** Set if a current snapshot covers the key, which makes that backup unnecessary. */
+  readonly isInSnapshot?: true;
   /** Holders that are no longer cluster members. */
   readonly removedHolders: readonly PeerId[];
   /** Whether all holders store their share on disk. Otherwise the key cannot be refreshed. */
@@ -38,6 +40,7 @@ export const keyAge = (
   { self, status }: { readonly self: PeerId; readonly status: ShareStatus },
   wallMs: () => number,
   isMember: (peer: PeerId) => boolean,
+  isInSnapshot = false,
 ): KeyAge => {
   const removedHolders = parties.flatMap(({ peerId }) => (isMember(peerId) ? [] : peerId));
   const own = parties.find(({ peerId }) => peerId === self);
@@ -52,6 +55,7 @@ export const keyAge = (
       return Math.max(0, wallMs() - sinceMs);
     },
     stored: status === 'active' && own?.role === 'persistent',
+    ...(isInSnapshot && { isInSnapshot }),
     removedHolders,
     isRefreshable: parties.every(({ role }) => role === 'persistent'),
   };

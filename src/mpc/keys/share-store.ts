@@ -262,6 +262,30 @@ export class ShareStore {
     return (await this.#findPending(key))?.share ?? (await this.#read(key)).share;
   }
 
+  /**
+   * Makes a share from a seal the active one, if it is this host's missing share of the current link.
+   * The caller keeps the share.
+   * @returns undefined if the share is not of the current link.
+   * @throws DISK_FAILED, SHARE_CORRUPT.
+   */
+  install(keyId: KeyId, share: KeyShare): Promise<'intact' | 'repaired' | undefined> {
+    const { keyring, keystore, suites, self } = this.#deps;
+    return this.#queue.run(keyId, async () => {
+      const entry = keyring.byId(keyId);
+      if (entry === undefined) return undefined;
+      const { key } = entry;
+      const isOwn = (one: KeyShare): boolean =>
+        matchesLink(one, key, suiteOf(key.suite, suites), self);
+      if (!isOwn(share)) return undefined;
+      await this.#update(entry);
+      if (this.#conditions.get(keyId) === 'verified') return 'intact';
+      const stored = { share, epoch: key.epoch, attached: new Uint8Array() };
+      await keystore.restore(keyId, stored, isOwn, this.retainAs(key));
+      await this.#update(entry);
+      return 'repaired';
+    });
+  }
+
   /** Names a key's retained shares after their verifying shares, as version 0.3 expects. */
   retainAs({ keyId, suite }: KeyInfo): RetainAs {
     return (share) => displacedId(keyId, suiteOf(suite, this.#deps.suites).verifyingShareOf(share));

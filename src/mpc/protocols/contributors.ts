@@ -16,6 +16,7 @@ const PREFERENCE: Readonly<Record<ShareCondition, number>> = {
   verified: 0,
   unverifiable: 1,
   unknown: 1,
+  unconfirmed: 2,
   outdated: 2,
   damaged: 2,
   missing: 2,

@@ -28,7 +28,7 @@ export const HOLDER_PROBLEMS = ['removed', 'offline', 'conflict', 'no share', 's
 /**
  * What the newest backups of all hosts contain together:
  *
- * - `current`: a threshold of the current shares.
+ * - `current`: a threshold of the current shares. A current snapshot also counts.
  * - `earlier`: a threshold of the shares of one earlier link.
  * - `insufficient`: some shares, but no threshold of one link.
  * - `none`: no share.
@@ -36,9 +36,22 @@ export const HOLDER_PROBLEMS = ['removed', 'offline', 'conflict', 'no share', 's
  */
 export const BACKUP_STATES = ['current', 'earlier', 'insufficient', 'none', 'unknown'] as const;
 
+/**
+ * - `unprotected`: this host's recovery list lacks a holder.
+ * - `unconfirmed`: not every holder has sealed its share to its listed recipient yet.
+ * - `needs-refresh`: the shares are older than the list, so a stolen identity may have obtained one.
+ */
+export const PROTECTION_STATES = [
+  'protected',
+  'needs-refresh',
+  'unconfirmed',
+  'unprotected',
+] as const;
+
 export const REMEDY_ACTIONS = [
   'start-host',
   'start-key',
+  'unlock',
   'repair',
   'reshare',
   'trust',
@@ -58,6 +71,11 @@ export interface Remedy {
   readonly hosts: readonly PeerId[];
   /** The command must run on each of these hosts. */
   readonly on: readonly PeerId[];
+  /**
+   * For a protected key: the hosts that must run `recovery unlock` first. It is empty for `replace`
+   * and `reshare`, where the new holders must be listed and unlocked.
+   */
+  readonly unlock?: readonly PeerId[];
   /** For `trust`. */
   readonly configHash?: string;
   /** For `recover-roster`: the last roster epoch in which the holders were members. */
@@ -87,6 +105,17 @@ export interface Assessment {
     /** The holders whose share or rules are newer than their backup. */
     readonly needed: readonly PeerId[];
   };
+  /** Absent without a recovery list. */
+  readonly protection?: {
+    readonly state: (typeof PROTECTION_STATES)[number];
+    readonly unlisted: readonly PeerId[];
+    /** The holders that seal their share to another recipient than the listed one. */
+    readonly mismatched: readonly PeerId[];
+    /** The holders that send no seal, or claim to run version 0.3. */
+    readonly unsealed: readonly PeerId[];
+  };
+  /** The newest snapshot with the key's holders, rules and recipients, or else the newest of all. */
+  readonly snapshot?: { readonly createdAtMs: number; readonly isCurrent: boolean };
   /** The holders that must confirm their new shares before old shares are erased. */
   readonly retainedFor: readonly PeerId[];
   /** Undefined if the key is healthy. */
@@ -100,6 +129,14 @@ export interface KeyFacts {
   readonly earlier: readonly Pick<KeyInfo, 'parties'>[];
   readonly configHash: string;
   readonly measurement: Measurement;
+  /** Absent without a recovery list. */
+  readonly recovery?: {
+    readonly state: (typeof PROTECTION_STATES)[number];
+    readonly unlisted: readonly PeerId[];
+    /** The links of which `recovery unlock` on a host could open a share. */
+    readonly sealedLinks: (peer: PeerId) => readonly LinkRef[];
+    readonly snapshot: Assessment['snapshot'];
+  };
   readonly roster: Pick<RosterView, 'members' | 'formerMembers'>;
   /** Returns the roster epoch that removed a host. */
   readonly removedAt: (peer: PeerId) => number | undefined;
@@ -124,7 +161,7 @@ const ids = (hosts: readonly { readonly peerId: PeerId }[]): readonly PeerId[] =
   hosts.map(({ peerId }) => peerId).sort(compareText);
 
 export function assessKey(facts: KeyFacts): Assessment {
-  const { key, measurement } = facts;
+  const { key, measurement, recovery } = facts;
   const holders = measurement.holders.map((report) => assessHolder(report, facts));
   const usable = holders.filter(({ problem }) => problem === undefined).length;
   const spare = usable - key.threshold;
@@ -133,14 +170,31 @@ export function assessKey(facts: KeyFacts): Assessment {
     ({ peerId, retained }) =>
       peerId === facts.self && retained.some(({ epoch }) => epoch < key.epoch),
   );
+  const having = (problem: HolderReport['sealProblem']): readonly PeerId[] =>
+    ids(
+      holders.filter(
+        (one) => one.sealProblem === problem && !recovery?.unlisted.includes(one.peerId),
+      ),
+    );
   return {
     state: spare < 0 ? 'unusable' : isHealthy ? 'healthy' : 'degraded',
     verified: holders.filter((one) => one.share === 'verified' && one.problem !== 'removed').length,
     spare,
     holders,
-    backups: assessBackups(holders, facts),
+    backups: recovery?.snapshot?.isCurrent
+      ? { state: 'current', needed: [] }
+      : assessBackups(holders, facts),
+    ...(recovery && {
+      protection: {
+        state: recovery.state,
+        unlisted: recovery.unlisted,
+        mismatched: having('mismatched'),
+        unsealed: having('unsealed'),
+      },
+    }),
+    ...(recovery?.snapshot && { snapshot: recovery.snapshot }),
     retainedFor: hasOldShares ? measurement.waitingFor.filter((peer) => peer !== facts.self) : [],
-    remedy: isHealthy ? undefined : remedyOf(holders, spare, facts),
+    remedy: isHealthy ? undefined : withUnlock(remedyOf(holders, spare, facts), facts),
   };
 }
 
@@ -229,6 +283,36 @@ const step = (
   on: readonly HolderReport[] = [],
 ): Remedy => ({ action, hosts: ids(hosts), on: ids(on) });
 
+const isProtected = ({ recovery }: KeyFacts): boolean =>
+  recovery !== undefined && recovery.state !== 'unprotected';
+
+/** A host needs a pass to receive a share of a protected key, unless it proves its current one. */
+function withUnlock(remedy: Remedy, facts: KeyFacts): Remedy {
+  if (!isProtected(facts)) return remedy;
+  const { action, hosts, on, otherwise } = remedy;
+  const receivers: Partial<Record<Remedy['action'], readonly PeerId[]>> = {
+    unlock: hosts,
+    repair: hosts,
+    'recover-key': on,
+    restore: on,
+    replace: [],
+    reshare: [],
+  };
+  const unlock = receivers[action];
+  return {
+    ...remedy,
+    ...(unlock && { unlock }),
+    ...(otherwise && { otherwise: withUnlock(otherwise, facts) }),
+  };
+}
+
+/** A restored holder of a protected key cannot be started. It waits for the others' receipts. */
+function startKeys(stopped: readonly HolderReport[], { conflicts }: KeyFacts): Remedy {
+  const startable = stopped.filter((one) => !one.isUnconfirmed);
+  if (startable.length > 0) return step('start-key', startable, startable);
+  return step(conflicts.length > 0 ? 'resolve' : 'wait', stopped);
+}
+
 function remedyOf(holders: readonly AssessedHolder[], spare: number, facts: KeyFacts): Remedy {
   // No other command works on a removed host.
   if (facts.roster.formerMembers.has(facts.self)) {
@@ -277,11 +361,11 @@ function addSpare(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
       return unchecked.length > 0 ? step('wait', unchecked) : step('resolve', [broken]);
     }
     if (broken.problem === 'conflict') return { ...step('trust', helpers, [broken]), configHash };
-    if (broken.isStopped) return step('start-key', [broken], [broken]);
+    if (broken.isStopped) return startKeys([broken], facts);
     return step('repair', [broken], [helpers.find(({ peerId }) => peerId === self) ?? broken]);
   }
   const [stopped, offline, removed] = [having('stopped'), having('offline'), having('removed')];
-  if (stopped.length > 0) return step('start-key', stopped, stopped);
+  if (stopped.length > 0) return startKeys(stopped, facts);
   // A reshare needs all remaining holders, so this step comes before a replacement.
   if (offline.length > 0) return step('start-host', offline);
   if (!holders.every((one) => one.isPersistent || one.problem === 'removed')) {
@@ -297,7 +381,9 @@ function addSpare(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
 /** The remedy for an unusable key. The least invasive step that can reach the threshold wins. */
 function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy {
   const { key, measurement, roster, online } = facts;
-  const intact = holders.filter((holder) => !lacksShare(holder));
+  // Restored holders of a protected key are confirmed only by a threshold of the others.
+  const confirmed = holders.filter((holder) => !holder.isUnconfirmed);
+  const intact = confirmed.filter((holder) => !lacksShare(holder));
   const isMember = ({ peerId }: HolderReport): boolean => roster.members.has(peerId);
   const isOnline = (host: HolderReport): boolean => isMember(host) && online.has(host.peerId);
   if (intact.filter(isOnline).length >= key.threshold) {
@@ -305,12 +391,23 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
     return step('start-key', stopped, stopped);
   }
 
+  const sealed = ({ peerId }: HolderReport): readonly LinkRef[] =>
+    (isProtected(facts) && facts.recovery?.sealedLinks(peerId)) || [];
+  const unlockable = confirmed.filter(
+    (one) => one.problem === 'no share' && sealed(one).some(({ sid }) => sid === key.sid),
+  );
+  if (intact.filter(isOnline).length + unlockable.length >= key.threshold)
+    return step('unlock', unlockable, unlockable);
+
   const known = [...holders.filter((one) => one.isPersistent), ...measurement.formerHolders];
   const members = known.filter(isMember);
   const offline = members.filter((host) => !isOnline(host));
   const present = members.filter((host) => isOnline(host) && isChecked(host));
-  const onDisk = (host: HolderReport): readonly LinkRef[] =>
-    isHolder(key, host.peerId) && !lacksShare(host) ? [key, ...host.retained] : host.retained;
+  const onDisk = (host: HolderReport): readonly LinkRef[] => [
+    ...(isHolder(key, host.peerId) && !lacksShare(host) ? [key] : []),
+    ...host.retained,
+    ...sealed(host),
+  ];
   const anywhere = (host: HolderReport): readonly LinkRef[] => [...onDisk(host), ...inBackup(host)];
   // Participants become holders, so they all come from one link, and from the current one if possible.
   // Each link tolerates its own faulty holders, which together could reach the threshold.
@@ -368,7 +465,9 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
     return undefined;
   };
   const startHosts = (hosts: readonly HolderReport[]): Remedy => {
-    const restorable = hosts.filter((one) => one.backup === undefined || inBackup(one).length > 0);
+    const restorable = hosts.filter(
+      (one) => one.backup === undefined || inBackup(one).length > 0 || sealed(one).length > 0,
+    );
     const restore = restorable.length > 0 ? step('restore', restorable) : undefined;
     const survivors = known.filter((host) => !offline.includes(host));
     const otherwise = fromPresent() ?? fromRemoved(survivors) ?? restore ?? fromUnreported();

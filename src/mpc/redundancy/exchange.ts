@@ -4,42 +4,40 @@
  * @module
  */
 
-import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
+import type { KeyId, PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
-import type { Direct, Env } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { currentLink } from '../certificate/history.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
-import type { Keyring } from '../keys/keyring.ts';
 import { type LinkRef, linkRef } from '../keys/links.ts';
 import type { Inspection, ShareStore } from '../keys/share-store.ts';
 import { dkgPeers } from '../proposal.ts';
 import { suiteOf } from '../suites/index.ts';
-import type { Suites } from '../suites/types.ts';
-import type { KeyShare } from '../types.ts';
+import type { KeyInfo, KeyShare } from '../types.ts';
 import type { Answer } from './machine.ts';
 import {
   type Challenge,
   type Claim,
+  type ClaimedSeal,
   claimCodec,
+  hasValidProof,
   MAX_LISTED_LINKS,
   NONCE_BYTES,
   type Receipt,
   receiptDigest,
   receiptsRpc,
+  requiredHolders,
 } from './receipt.ts';
-import type { BackupFacts, HolderReport, ShareCondition } from './types.ts';
+import { sealIn } from './seal-set.ts';
+import type { SealSets } from './seal-sets.ts';
+import type { BackupFacts, HolderReport, SealDeps, ShareCondition } from './types.ts';
 
 const REQUEST_MS = 15_000;
 
-export interface ExchangeDeps extends Env {
-  readonly self: PeerId;
-  readonly clusterId: ClusterId;
-  readonly direct: Direct;
+export interface ExchangeDeps extends SealDeps {
   readonly tags: TagSupport;
-  readonly keyring: Keyring;
   readonly shares: ShareStore;
-  readonly suites: Suites;
+  readonly sealSets: SealSets;
   readonly lastBackup?: (keyId: KeyId) => BackupFacts | undefined;
   readonly nextTurn: () => Promise<void>;
   /** Fetches a peer's state of a key with `mpc/key-state`. */
@@ -66,15 +64,32 @@ export async function issueReceipts(
     if (receipts.length > 0) await deps.nextTurn();
     const { claim: fields, entry, share } = await ownClaim(keyId, deps);
     using _owned = share?.signingShare;
-    const claim = claimCodec.encode(fields);
-    let proof: Uint8Array | null = null;
-    if (entry !== undefined && share !== undefined) {
-      const digest = receiptDigest(challenge, entry, share.index, claim);
-      proof = suiteOf(entry.key.suite, deps.suites).proveShare(share, digest, deps.random);
+    if (entry === undefined || share === undefined || fields.isUnconfirmed) {
+      receipts.push({ keyId, claim: claimCodec.encode(fields), proof: null });
+      continue;
     }
+    const recipient = recipientFor(entry.key, deps.self, deps);
+    const sealed = recipient && (await ownSeal(entry.key, share, recipient, deps));
+    const claim = claimCodec.encode({ ...fields, ...(sealed && { sealed }) });
+    const digest = receiptDigest(challenge, entry, share.index, claim);
+    const proof = suiteOf(entry.key.suite, deps.suites).proveShare(share, digest, deps.random);
     receipts.push({ keyId, claim, proof });
   }
   return receipts;
+}
+
+/** The recipient to which a holder must seal its share. Shares in memory are never sealed. */
+const recipientFor = (key: KeyInfo, peer: PeerId, { protection }: SealDeps): string | undefined =>
+  requiredHolders(key).includes(peer) ? protection.recipientOf(peer) : undefined;
+
+async function ownSeal(
+  key: KeyInfo,
+  share: KeyShare,
+  recipient: string,
+  { sealSets: { store, hosts } }: ExchangeDeps,
+): Promise<ClaimedSeal> {
+  const own = await store.ownSeal(key, share, recipient);
+  return { ...own, hostSeals: (await hosts.own())?.hashes ?? [] };
 }
 
 /**
@@ -88,9 +103,11 @@ export async function* challengeHost(
 ): AsyncGenerator<readonly [KeyId, Answer]> {
   const support = deps.tags.support(peer, 'recovery/1');
   let answerFor: (entry: KeyEntry) => Answer | undefined | Promise<Answer>;
-  if (peer === deps.self) answerFor = (entry) => ownAnswer(entry, deps);
+  const isSelf = peer === deps.self;
+  // This host needs its own proof only for a seal set.
+  if (isSelf && deps.protection.list.length === 0) answerFor = (entry) => ownAnswer(entry, deps);
+  else if (isSelf || support === 'yes') answerFor = await fetchReceipts(peer, entries, deps);
   else if (support === 'no') answerFor = (entry) => legacyAnswer(peer, entry, deps);
-  else if (support === 'yes') answerFor = await fetchReceipts(peer, entries, deps);
   else return;
   for (const entry of entries) {
     if (entry !== entries[0]) await deps.nextTurn();
@@ -105,7 +122,7 @@ const listed = (links: readonly LinkRef[]): readonly LinkRef[] =>
 /** Reads this host's shares of a key from disk. The caller wipes the returned share. */
 async function ownClaim(
   keyId: KeyId,
-  { keyring, shares, lastBackup, log }: ExchangeDeps,
+  { keyring, shares, protection, lastBackup, log }: ExchangeDeps,
 ): Promise<{ claim: Claim; entry: KeyEntry | undefined; share: KeyShare | undefined }> {
   const known = keyring.byId(keyId);
   const facts = lastBackup?.(keyId);
@@ -120,6 +137,7 @@ async function ownClaim(
     state: entry === undefined ? null : { link: entry.key.sid, config: entry.configHash },
     share: found?.condition ?? (entry === undefined ? 'missing' : 'unreadable'),
     isStopped: shares.isStopped(keyId) || entry?.isRestored === true,
+    ...(entry?.isRestored && protection.isProtected(entry.key) && { isUnconfirmed: true }),
     links: listed(found?.links ?? []),
     backup: facts === undefined ? null : { ...facts, links: listed(facts.links) },
   };
@@ -138,24 +156,40 @@ async function fetchReceipts(
   entries: readonly KeyEntry[],
   deps: ExchangeDeps,
 ): Promise<(entry: KeyEntry) => Answer | undefined> {
-  const { direct, random, suites, clusterId, self } = deps;
+  const { direct, random, clusterId, self } = deps;
   const nonce = random.bytes(NONCE_BYTES);
   const keyIds = entries.map(({ key }) => key.keyId);
-  const { receipts } = await receiptsRpc.call(direct, peer, { v: 1, nonce, keyIds }, REQUEST_MS);
+  const receipts =
+    peer === self
+      ? await issueReceipts({ clusterId, asker: self, nonce }, keyIds, deps)
+      : (await receiptsRpc.call(direct, peer, { v: 1, nonce, keyIds }, REQUEST_MS)).receipts;
   return (entry) => {
-    const { keyId, suite, parties, verifyingShares } = entry.key;
-    const receipt = receipts.find((one) => one.keyId === keyId);
+    const { key } = entry;
+    const receipt = receipts.find((one) => one.keyId === key.keyId);
     if (receipt === undefined) return undefined;
     const { claim, proof } = receipt;
-    const index = parties.find(({ peerId }) => peerId === peer)?.index ?? 0;
-    const point = verifyingShares[index - 1];
-    const digest = receiptDigest({ clusterId, asker: self, nonce }, entry, index, claim);
-    const isProven =
-      point !== undefined &&
-      proof !== null &&
-      suiteOf(suite, suites).verifyShareProof(point, digest, proof);
-    return answerOf(peer, entry, claimCodec.decode(claim), isProven, deps);
+    const signed = proof && { holder: peer, asker: self, nonce, claim, proof };
+    const isProven = signed !== null && hasValidProof(signed, entry, deps);
+    const fields = claimCodec.decode(claim);
+    const answer = answerOf(peer, entry, fields, isProven, deps);
+    if (signed === null || answer.report.share !== 'verified') return answer;
+    if (fields.sealed === undefined) return withoutSeal(answer, 'unsealed', key, deps);
+    if (fields.sealed.recipient !== recipientFor(key, peer, deps))
+      return withoutSeal(answer, 'mismatched', key, deps);
+    return { ...answer, seal: sealIn(signed) };
   };
+}
+
+/** A holder confirms a protected key only with a seal for the recipient in this host's list. */
+function withoutSeal(
+  answer: Answer,
+  sealProblem: NonNullable<HolderReport['sealProblem']>,
+  key: KeyInfo,
+  { protection }: SealDeps,
+): Answer {
+  const { report } = answer;
+  if (!protection.isProtected(key) || !requiredHolders(key).includes(report.peerId)) return answer;
+  return { ...answer, confirms: false, report: { ...report, sealProblem } };
 }
 
 function answerOf(
@@ -165,16 +199,20 @@ function answerOf(
   isProven: boolean,
   { clock }: ExchangeDeps,
 ): Answer {
-  const { state, links, isStopped, backup } = claim;
+  const { state, links, isStopped, isUnconfirmed, backup } = claim;
   const hasLink = state?.link === key.sid;
   let share: ShareCondition = claim.share === 'unreadable' ? 'damaged' : claim.share;
   if (share === 'verified' && !hasLink) share = 'outdated';
+  if (share === 'verified' && isUnconfirmed) share = 'unconfirmed';
   if (share === 'verified' && !isProven) share = 'damaged';
   const retained = links.filter(({ sid }) => sid !== key.sid);
+  const report = { peerId, share, checkedAtMs: clock.wallMs(), isStopped, retained, backup };
+  const confirms = share === 'verified' && state?.config === configHash;
   return {
-    report: { peerId, share, checkedAtMs: clock.wallMs(), isStopped, retained, backup },
+    report: { ...report, ...(isUnconfirmed && { isUnconfirmed }) },
     hasLink,
-    confirms: share === 'verified' && state?.config === configHash,
+    confirms,
+    provesState: confirms,
     isProvisional: claim.share === 'unreadable',
   };
 }
@@ -195,5 +233,6 @@ async function legacyAnswer(peer: PeerId, entry: KeyEntry, deps: ExchangeDeps): 
   const hasSigned = dkgPeers(currentLink(entry.state).signed.proposal).includes(deps.self);
   const confirms = agrees && (hasSigned || deps.keyring.formerStates(key.keyId).length === 0);
   const report = { ...unknownReport(peer), share, checkedAtMs: deps.clock.wallMs() };
-  return { report, hasLink, confirms, isProvisional: holds && !agrees };
+  const answer = { report, hasLink, confirms, isProvisional: holds && !agrees };
+  return withoutSeal(answer, 'unsealed', key, deps);
 }

@@ -9,6 +9,7 @@ export const SHARE_CONDITIONS = {
   damaged: 'damaged',
   outdated: 'outdated',
   unverifiable: 'not verifiable (version 0.3)',
+  unconfirmed: 'restored, not confirmed yet',
   unknown: 'not checked yet',
 } as const;
 
@@ -19,4 +20,11 @@ export const BACKUP_TEXTS = {
   insufficient: 'cannot restore the key',
   none: 'none',
   unknown: 'not reported by enough holders',
+} as const;
+
+export const PROTECTION_TEXTS = {
+  protected: 'yes',
+  'needs-refresh': 'after the next refresh',
+  unconfirmed: 'not confirmed by every holder yet',
+  unprotected: 'no',
 } as const;

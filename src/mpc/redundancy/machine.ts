@@ -8,9 +8,11 @@
  * does one that keeps failing: its queue waits for the next input about that host.
  * @module
  */
+
 import { backoff } from '../../base/backoff.ts';
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { KEYS_PER_REQUEST } from './receipt.ts';
+import type { HolderSeal } from './seal-set.ts';
 import type { HolderReport } from './types.ts';
 
 /** A confirmation counts for this long after its challenge was sent. */
@@ -35,14 +37,21 @@ export interface Target {
   readonly required: readonly PeerId[];
   /** Whether this host has older shares to erase, which makes the key urgent. */
   readonly retains: boolean;
+  /** For a protected key, identifies the rules and recipients that its seal set must have. */
+  readonly coverage?: string;
+  /** For a restored, protected key: the number of holders that must prove this state. */
+  readonly quorum?: number;
 }
 
 export interface Answer {
   readonly report: HolderReport;
   /** Whether the host has the target's link. */
   readonly hasLink: boolean;
-  /** Whether it also has the target's configuration, and its share. */
+  /** Whether it also has the target's configuration, its share, and any required seal. */
   readonly confirms: boolean;
+  /** Whether a share proof covers that link and configuration, with or without a seal. */
+  readonly provesState?: boolean;
+  readonly seal?: HolderSeal;
   /** Whether the answer may change without a hint from the host. */
   readonly isProvisional: boolean;
 }
@@ -69,6 +78,8 @@ export type Input =
 
 export type Effect =
   | { readonly type: 'ask'; readonly peer: PeerId; readonly targets: readonly Target[] }
+  /** Enough holders have confirmed a restored key. */
+  | { readonly type: 'resume'; readonly target: Target }
   | { readonly type: 'erase'; readonly targets: readonly Target[] };
 
 interface TrackedKey {
@@ -77,6 +88,8 @@ interface TrackedKey {
   readonly reports: Map<PeerId, HolderReport>;
   /** When each confirming host was challenged. */
   readonly confirmedAt: Map<PeerId, number>;
+  /** The same for the holders that count towards the target's `quorum`. */
+  readonly provedAt: Map<PeerId, number>;
   renewals: number;
   isErasing: boolean;
   isSettled: boolean;
@@ -132,8 +145,9 @@ export function step(
       for (const key of tracked(input.keyIds)) {
         if (!key.target.hosts.includes(input.peer)) continue;
         key.confirmedAt.delete(input.peer);
+        key.provedAt.delete(input.peer);
         if (!online.has(input.peer)) key.renewals = RENEWALS;
-        const isAwaited = input.keyIds !== null && key.target.retains && !key.isSettled;
+        const isAwaited = input.keyIds !== null && isPressing(key.target) && !key.isSettled;
         enqueue(state, input.peer, key, isAwaited && key.renewals-- > 0, now);
       }
       break;
@@ -143,6 +157,8 @@ export function step(
       );
       if (confirmed.length > 0)
         effects.push({ type: 'erase', targets: confirmed.map(({ target }) => target) });
+      for (const key of tracked([...input.answers.keys()]))
+        if (hasQuorum(state, key, now)) effects.push({ type: 'resume', target: key.target });
       break;
     }
     case 'erased':
@@ -169,6 +185,9 @@ export const isChecking = ({ keys, queues }: State, keyIds: ReadonlySet<KeyId>):
       [...urgent].some((keyId) => keyIds.has(keyId)),
   ) || [...keyIds].some((keyId) => keys.get(keyId)?.isErasing);
 
+/** Whether settling would erase shares or store a seal set. */
+const isPressing = ({ retains, coverage }: Target): boolean => retains || coverage !== undefined;
+
 function track(state: State, target: Target, isChange: boolean, now: number): void {
   const before = state.keys.get(target.keyId);
   const sameLink = before?.target.link === target.link ? before : undefined;
@@ -177,12 +196,13 @@ function track(state: State, target: Target, isChange: boolean, now: number): vo
     graceUntil: isChange && sameLink === undefined ? now + GRACE_MS : now,
     reports: sameLink?.reports ?? new Map(),
     confirmedAt: new Map(),
+    provedAt: new Map(),
     renewals: RENEWALS,
     isErasing: false,
-    isSettled: sameLink?.isSettled ?? false,
+    isSettled: sameLink?.isSettled === true && sameLink.target.coverage === target.coverage,
   };
   state.keys.set(target.keyId, key);
-  challengeAll(state, key, isChange && target.retains, now);
+  challengeAll(state, key, isChange && isPressing(target), now);
 }
 
 function challengeAll(state: State, key: TrackedKey, isUrgent: boolean, now: number): void {
@@ -234,7 +254,10 @@ function record(
       unresolved++;
     }
     key.confirmedAt.delete(peer);
+    key.provedAt.delete(peer);
     if (!isUsable) continue;
+    if (answer.provesState && target.quorum && target.required.includes(peer))
+      key.provedAt.set(peer, sentAt);
     key.reports.set(peer, answer.report);
     if (!answer.confirms) continue;
     key.confirmedAt.set(peer, sentAt);
@@ -266,6 +289,18 @@ function beginErasure(
   }
   key.isErasing = expired.length === 0;
   return key.isErasing;
+}
+
+/** Whether enough holders have just proved the state of a restored key. Renews expired proofs. */
+function hasQuorum(state: State, key: TrackedKey, now: number): boolean {
+  const { quorum = Infinity } = key.target;
+  if (key.provedAt.size < quorum) return false;
+  for (const [peer, at] of key.provedAt) {
+    if (now - at <= FRESH_MS) continue;
+    key.provedAt.delete(peer);
+    enqueue(state, peer, key, key.renewals-- > 0, now);
+  }
+  return key.provedAt.size >= quorum;
 }
 
 /** Starts the requests that are due, and sets the time of the next ones. */

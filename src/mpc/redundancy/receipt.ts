@@ -1,8 +1,10 @@
 /**
  * Receipts and their wire format. A receipt is a host's response to a challenge about one key. If
- * the host has its share, the receipt carries a share proof over the challenger's nonce.
+ * the host has its share, the receipt carries a share proof over the challenger's nonce. If it
+ * also has a recovery key, the receipt contains the share's seal (seal-set.ts).
  * @module
  */
+
 import { z } from 'zod';
 import type { ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { TOPIC_BUDGETS } from '../../base/budgets.ts';
@@ -11,6 +13,10 @@ import { field, wireObject } from '../../base/codec.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import { linkRefSchema } from '../keys/links.ts';
+import { SEAL_BYTES } from '../protection/seal.ts';
+import { suiteOf } from '../suites/index.ts';
+import type { Suites } from '../suites/types.ts';
+import type { KeyInfo } from '../types.ts';
 
 export const KEYS_PER_REQUEST = 64;
 export const NONCE_BYTES = 32;
@@ -22,16 +28,34 @@ const MAX_TIME_MS = 8.64e15;
 
 const links = z.array(linkRefSchema).max(MAX_LISTED_LINKS).readonly();
 
+export const timeSchema = z.int().min(0).max(MAX_TIME_MS);
+export const recipientSchema = z.string().regex(/^age1[0-9a-z]{1,124}$/);
+/** A receipt names several host seals, because a peer may not have received the newest one. */
+export const RECENT_HOST_SEALS = 4;
+
+const sealedSchema = wireObject({
+  recipient: recipientSchema,
+  seal: field.bytesUpTo(SEAL_BYTES) as z.ZodType<Uint8Array>,
+  /** Whether the share may have existed while the key was unprotected on the responder. */
+  needsRefresh: z.boolean(),
+  /** The hashes of the responder's host seals, newest first. */
+  hostSeals: z.array(field.hash<string>()).max(RECENT_HOST_SEALS).readonly(),
+});
+export type ClaimedSeal = z.infer<typeof sealedSchema>;
+
 const claimSchema = wireObject({
   /** The responder's current link and configuration hash. Null if it does not know the key. */
   state: wireObject({ link: field.hash<SessionId>(), config: field.hash<string>() }).nullable(),
   /** The responder's share of that link. `unreadable` is an I/O error, which may be temporary. */
   share: z.enum(['verified', 'missing', 'damaged', 'outdated', 'unreadable']),
   isStopped: z.boolean(),
+  /** The key is protected and the responder was restored, so the receipt has no proof. */
+  isUnconfirmed: z.literal(true).exactOptional(),
+  sealed: sealedSchema.exactOptional(),
   /** All links of which the responder has a share, newest first. */
   links,
   backup: wireObject({
-    createdAtMs: z.int().min(0).max(MAX_TIME_MS),
+    createdAtMs: timeSchema,
     links,
     configHash: field.hash<string>().nullable(),
   }).nullable(),
@@ -97,3 +121,30 @@ export const receiptDigest = (
     nonce,
     claim,
   );
+
+/** A receipt with its proof and its challenge, which anyone can verify later. */
+export const signedReceiptSchema = wireObject({
+  holder: field.peerId,
+  asker: field.peerId,
+  nonce: field.bytes(NONCE_BYTES) as z.ZodType<Uint8Array>,
+  claim: field.bytesUpTo(CLAIM_BYTES) as z.ZodType<Uint8Array>,
+  proof: field.bytesUpTo(128) as z.ZodType<Uint8Array>,
+});
+export type SignedReceipt = z.infer<typeof signedReceiptSchema>;
+
+/** Whether a receipt was signed with its holder's share of the entry's link. */
+export function hasValidProof(
+  { holder, asker, nonce, claim, proof }: SignedReceipt,
+  entry: Pick<KeyEntry, 'key' | 'linkHash'>,
+  { clusterId, suites }: { readonly clusterId: ClusterId; readonly suites?: Suites },
+): boolean {
+  const { suite, parties, verifyingShares } = entry.key;
+  const index = parties.find(({ peerId }) => peerId === holder)?.index ?? 0;
+  const point = verifyingShares[index - 1];
+  const digest = receiptDigest({ clusterId, asker, nonce }, entry, index, claim);
+  return point !== undefined && suiteOf(suite, suites).verifyShareProof(point, digest, proof);
+}
+
+/** Shares in memory are expected to disappear. Only a key's first link can have them. */
+export const requiredHolders = ({ parties, epoch }: KeyInfo): readonly PeerId[] =>
+  parties.flatMap(({ peerId, role }) => (epoch > 0 || role === 'persistent' ? peerId : []));

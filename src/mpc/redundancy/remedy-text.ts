@@ -22,9 +22,11 @@ interface RemedyText {
   readonly command?: string;
 }
 
+const UNLOCK = 'bzzz recovery unlock -i FILE';
+
 /** @param key the key's name, or its id if the name is ambiguous. */
 export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyText {
-  const { action, hosts, on, configHash, fromEpoch, returning, otherwise } = remedy;
+  const { action, hosts, on, configHash, fromEpoch, returning, unlock, otherwise } = remedy;
   const { self, nameOf } = naming;
   const names = (peers: readonly PeerId[]): string => peers.map(nameOf).sort().join(', ');
   const list = (peers: readonly PeerId[]): string => shellQuote(peers.map(nameOf).sort().join());
@@ -35,16 +37,27 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     command,
   });
   const recover = `bzzz key recover ${key} --participants ${list(on)}`;
-  const caution = returning ? `if you trust ${names(returning)} to hold the key again, ` : '';
+  const unlocking = unlock ? `run \`${UNLOCK}\` on ${names(unlock) || 'each new host'}, then ` : '';
+  const listing = unlock
+    ? `list its recovery key with \`bzzz recovery set FILE\` on every host, ${unlocking}`
+    : '';
+  const trusting = returning ? `if you trust ${names(returning)} to hold the key again, ` : '';
+  const caution = trusting + unlocking;
   switch (action) {
     case 'start-host':
       return { text: `bring ${names(hosts)} back online${fallbackText(otherwise, key, naming)}` };
     case 'start-key':
       return run(`bzzz key start ${key}`, '', ' after checking the rules of the key');
+    case 'unlock':
+      return run(UNLOCK, '', " with the host's recovery key");
     case 'repair':
-      return run(`bzzz key repair ${key} ${list(hosts)}`);
+      return run(
+        `bzzz key repair ${key} ${list(hosts)}`,
+        unlocking,
+        unlock ? ' if the share is still missing' : '',
+      );
     case 'reshare':
-      return run(reshareCommand({ name: key }), '', ' with persistent hosts');
+      return run(reshareCommand({ name: key }), unlocking, ' with persistent hosts');
     case 'trust':
       return run(
         `bzzz key trust ${key} ${configHash}`,
@@ -55,9 +68,15 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     case 'replace':
       return run(
         `bzzz roster replace ${list(hosts)} ${hosts.map(() => 'NEW').join()}`,
-        'choose or invite a new host, then ',
+        `choose or invite a new host, ${listing || 'then '}`,
       );
     case 'restore':
+      if (on.length === 0 && unlock)
+        return run(
+          'bzzz snapshot restore FILE -i FILE',
+          '',
+          ` to rebuild ${names(hosts)} from a snapshot, which any remaining host can still save`,
+        );
       return on.length === 0
         ? run(
             'bzzz restore FILE --passphrase-file FILE',

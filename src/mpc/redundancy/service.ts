@@ -1,7 +1,7 @@
 /**
  * Measures which hosts have shares of each key, and erases this host's retained shares once every
  * holder has confirmed the current ones (invariant K9 in docs/reference/invariants.md). This is the
- * shell around machine.ts. Results are kept only in memory, and measured again after a restart.
+ * shell around machine.ts. Only seals are stored. Everything else is measured again after a restart.
  *
  * Nobody polls. A host whose shares or backup change sends a hint to the hosts that have challenged
  * it, and they challenge it again.
@@ -20,8 +20,15 @@ import { earlierLinks } from '../keys/links.ts';
 import type { KeyInfo } from '../types.ts';
 import { challengeHost, type ExchangeDeps, issueReceipts, unknownReport } from './exchange.ts';
 import { type Answer, createState, type Input, isChecking, step, type Target } from './machine.ts';
-import { KEYS_PER_REQUEST, RECHECK_TOPIC, receiptsRpc, recheckMessage } from './receipt.ts';
-import type { Measurement } from './types.ts';
+import {
+  KEYS_PER_REQUEST,
+  RECHECK_TOPIC,
+  receiptsRpc,
+  recheckMessage,
+  requiredHolders,
+} from './receipt.ts';
+import { SealSets } from './seal-sets.ts';
+import type { Measurement, SnapshotFacts } from './types.ts';
 
 const DAY_MS = 86_400_000;
 /** Changes within this time share one hint. */
@@ -31,17 +38,14 @@ const CONFIRM_MS = 5_000;
 /** A host that retains the shares of this many earlier links refuses to refresh the key. */
 export const MAX_RETAINED_LINKS = 8;
 
-export interface RedundancyDeps extends ExchangeDeps {
+export interface RedundancyDeps extends Omit<ExchangeDeps, 'sealSets'> {
   /** Schedules an exchange of certificates with a peer that has another link. */
   readonly reconcile: (keyId: KeyId, peer: PeerId) => void;
 }
 
-/** Shares in memory are expected to disappear. Only a key's first link can have them. */
-const requiredHolders = ({ parties, epoch }: KeyInfo): readonly PeerId[] =>
-  parties.flatMap(({ peerId, role }) => (epoch > 0 || role === 'persistent' ? peerId : []));
-
 export class Redundancy {
-  readonly #deps: RedundancyDeps;
+  readonly sealSets: SealSets;
+  readonly #deps: RedundancyDeps & ExchangeDeps;
   readonly #state = createState();
   /** The running calls of {@link check}. */
   readonly #checks = new Map<ReadonlySet<KeyId>, () => void>();
@@ -56,13 +60,16 @@ export class Redundancy {
   #changes = 0;
 
   constructor(deps: RedundancyDeps) {
-    this.#deps = deps;
+    this.sealSets = new SealSets(deps, (signal, keyIds) => this.#checkUntil(signal, keyIds));
+    this.#deps = { ...deps, sealSets: this.sealSets };
     this.#hintTimer = new Timer(deps.clock);
     this.#wakeTimer = new Timer(deps.clock);
   }
 
   start(): void {
-    const { direct, keyring, shares, clock, clusterId } = this.#deps;
+    const { direct, keyring, shares, protection, clock, clusterId } = this.#deps;
+    const { hosts } = this.sealSets;
+    this.sealSets.start();
     receiptsRpc.handle(direct, async (asker, { nonce, keyIds }) => {
       this.#addAsker(asker);
       const receipts = await issueReceipts({ clusterId, asker, nonce }, keyIds, this.#deps);
@@ -78,14 +85,24 @@ export class Redundancy {
     this.#subscriptions.push(
       keyring.onChange((entry) => this.#onKeyChanged(entry)),
       shares.onChange((keyId) => this.#onOwnChange(keyId)),
+      protection.onChange(() => {
+        this.sealSets.listChanged();
+        this.#trackAll();
+        this.#hint(null);
+        void hosts.exchange(this.#online());
+      }),
       direct.onPeer((peer, isLive) => {
-        if (!isLive) this.#askers.delete(peer);
+        if (isLive) void hosts.exchange([peer]);
+        else this.#askers.delete(peer);
         this.#step({ type: 'outdated', peer, keyIds: null });
       }),
-      every(clock, DAY_MS, () => this.#step({ type: 'daily' })),
+      every(clock, DAY_MS, () => {
+        this.#step({ type: 'daily' });
+        void hosts.exchange(this.#online());
+      }),
     );
-    const inUse = keyring.list().filter(({ retirement }) => retirement === undefined);
-    this.#step({ type: 'loaded', targets: inUse.map((entry) => this.#targetOf(entry)) });
+    this.#trackAll();
+    void hosts.exchange(this.#online());
   }
 
   close(): void {
@@ -104,7 +121,7 @@ export class Redundancy {
 
   /** A counter that increases whenever a measurement may have changed. */
   get changes(): number {
-    return this.#changes;
+    return this.#changes + this.sealSets.snapshotChanges;
   }
 
   /** Returns the latest results. The holders of a retired key stay `unknown`. */
@@ -180,6 +197,33 @@ export class Redundancy {
     this.#onOwnChange(null);
   }
 
+  /** Must be called when the result of `hostState` changes. */
+  hostStateChanged(): void {
+    if (this.#closing.signal.aborted || this.#deps.protection.list.length === 0) return;
+    this.sealSets.hosts.invalidate();
+    this.#onOwnChange(null);
+    void this.sealSets.hosts.exchange(this.#online());
+  }
+
+  /** Records a complete snapshot, and reports it to the connected hosts. */
+  async snapshotSaved(facts: SnapshotFacts): Promise<void> {
+    await this.sealSets.hosts.recordSnapshot(facts);
+    await this.sealSets.hosts.exchange(this.#deps.direct.connected());
+  }
+
+  /** Like {@link check}, but stops waiting when the signal is aborted. */
+  #checkUntil(signal?: AbortSignal, keyIds?: readonly KeyId[]): Promise<void> {
+    const done = new AbortController();
+    void this.check(keyIds).then(() => done.abort());
+    return pause(this.#deps.clock, DAY_MS, AbortSignal.any([done.signal, signal ?? done.signal]));
+  }
+
+  #trackAll(): void {
+    const inUse = this.#deps.keyring.list().filter(({ retirement }) => retirement === undefined);
+    for (const { key } of inUse) this.sealSets.store.track(key, false);
+    this.#step({ type: 'loaded', targets: inUse.map((entry) => this.#targetOf(entry)) });
+  }
+
   #retainedLinks({ keyId, epoch }: KeyInfo): number {
     return this.#deps.keyring.formerStates(keyId).filter(({ key }) => key.epoch < epoch).length;
   }
@@ -213,6 +257,10 @@ export class Redundancy {
       hosts: [...new Set(parties.map(({ peerId }) => peerId))],
       required: requiredHolders(key),
       retains: this.#retainedLinks(key) > 0,
+      ...(this.#deps.protection.isProtected(key) && {
+        coverage: this.sealSets.store.coverage(entry),
+        ...(entry.isRestored && { quorum: key.threshold }),
+      }),
     };
   }
 
@@ -223,6 +271,7 @@ export class Redundancy {
       return;
     }
     const target = this.#targetOf(entry);
+    this.sealSets.store.track(entry.key, this.#state.keys.get(keyId)?.target.link !== target.link);
     this.#step({ type: 'changed', targets: [target] });
     if (target.hosts.includes(this.#deps.self)) this.#hint(keyId);
   }
@@ -273,6 +322,7 @@ export class Redundancy {
     }
     for (const effect of effects) {
       if (effect.type === 'ask') void this.#ask(effect.peer, effect.targets);
+      else if (effect.type === 'resume') void this.#resume(effect.target);
       else void this.#erase(effect.targets);
     }
     for (const [keyIds, resolve] of this.#checks) {
@@ -294,6 +344,7 @@ export class Redundancy {
     try {
       for await (const [keyId, answer] of challengeHost(peer, entries, this.#deps)) {
         if (this.#closing.signal.aborted) return;
+        if (answer.seal) await this.sealSets.store.record(keyId, answer.seal);
         answers.set(keyId, answer);
         if (!answer.hasLink && peer !== self) reconcile(keyId, peer);
       }
@@ -303,17 +354,35 @@ export class Redundancy {
     for (const { keyId } of targets)
       if (keyring.byId(keyId) === undefined) this.#step({ type: 'removed', keyId });
     this.#step({ type: 'answered', peer, answers });
+    if (!this.#closing.signal.aborted) await this.sealSets.hosts.reconsider(peer);
+  }
+
+  async #resume({ keyId }: Target): Promise<void> {
+    const { keyring, log } = this.#deps;
+    try {
+      await keyring.confirm(keyId);
+      const { name } = keyring.get(keyId).key;
+      log.info({ keyId, name }, 'restored key was confirmed by the other holders');
+    } catch (thrown) {
+      if (this.#closing.signal.aborted) return;
+      log.warn(
+        { keyId, hint: CHECK_DISK },
+        `failed to enable a restored key: ${errorText(thrown)}`,
+      );
+    }
   }
 
   async #erase(targets: readonly Target[]): Promise<void> {
-    const { shares, log } = this.#deps;
+    const { shares, protection, log } = this.#deps;
     const done: Target[] = [];
     const failed: Target[] = [];
     // Concurrent, so that the writes share their commits and the sweep of the database files.
     const erase = async (target: Target): Promise<void> => {
       const { keyId, link } = target;
       try {
-        ((await shares.eraseRetained(keyId, link)) ? done : failed).push(target);
+        const isSafe =
+          protection.list.length === 0 || (await this.sealSets.store.settle(keyId, link));
+        (isSafe && (await shares.eraseRetained(keyId, link)) ? done : failed).push(target);
       } catch (thrown) {
         failed.push(target);
         if (this.#closing.signal.aborted) return;

@@ -2,8 +2,17 @@
  * The results of checking which hosts have shares of a key (service.ts).
  * @module
  */
-import type { PeerId } from '../../base/brands.ts';
+
+import type { ClusterId, PeerId } from '../../base/brands.ts';
+import type { Direct, Env, KeyValue } from '../../base/ports.ts';
+import type { RosterView } from '../../roster/types.ts';
+import type { Keyring } from '../keys/keyring.ts';
+import type { Keystore } from '../keys/keystore.ts';
 import type { LinkRef } from '../keys/links.ts';
+import type { StoppedKeys } from '../keys/stopped-keys.ts';
+import type { Protection } from '../protection/protection.ts';
+import type { Sealer } from '../protection/seal.ts';
+import type { Suites } from '../suites/types.ts';
 
 /** The contents of a host's newest backup, for one key. */
 export interface BackupFacts {
@@ -22,6 +31,7 @@ export interface BackupFacts {
  * - `damaged`: the stored share is unreadable, or its proof is invalid.
  * - `outdated`: the host has only shares of other links.
  * - `unverifiable`: the host has the link, but runs version 0.3, which has no share proofs.
+ * - `unconfirmed`: the host reports the share, but was restored and may not prove it yet.
  * - `unknown`: the host has not responded since this host started or the key changed.
  */
 export type ShareCondition =
@@ -30,6 +40,7 @@ export type ShareCondition =
   | 'damaged'
   | 'outdated'
   | 'unverifiable'
+  | 'unconfirmed'
   | 'unknown';
 
 /** A host's latest response. It is kept while the host is offline. */
@@ -40,6 +51,10 @@ export interface HolderReport {
   readonly checkedAtMs: number | null;
   /** Whether the key is stopped on the host, or waits for confirmation after a restore. */
   readonly isStopped: boolean;
+  /** Set if the host waits for confirmation of a protected key, which `key start` cannot give. */
+  readonly isUnconfirmed?: boolean;
+  /** Set if the holder of a protected key sent no seal, or one for an unlisted recipient. */
+  readonly sealProblem?: 'unsealed' | 'mismatched';
   /** The other links of which the host says that it has a share, newest first. */
   readonly retained: readonly LinkRef[];
   /** Null if the host has no backup, and undefined if that is not known. */
@@ -55,4 +70,27 @@ export interface Measurement {
   readonly isSettled: boolean;
   /** The holders that have yet to confirm. Empty once settled. */
   readonly waitingFor: readonly PeerId[];
+}
+
+/** A complete snapshot that this host has saved. */
+export interface SnapshotFacts {
+  readonly createdAtMs: number;
+  /** The `coverage` of each collected key that has one. */
+  readonly coverage: readonly string[];
+}
+
+/** The dependencies of the classes that store and exchange seals. See `PartyDeps`. */
+export interface SealDeps extends Env {
+  readonly self: PeerId;
+  readonly clusterId: ClusterId;
+  readonly roster: () => RosterView;
+  readonly direct: Direct;
+  readonly keyring: Keyring;
+  readonly keystore: Keystore;
+  readonly stops: StoppedKeys;
+  readonly suites: Suites;
+  readonly protection: Protection;
+  readonly sealer: Sealer;
+  readonly seals: KeyValue;
+  readonly hostState?: () => Promise<Uint8Array>;
 }

@@ -103,6 +103,10 @@ export interface PartyDeps {
   readonly replacements: KeyValue;
   /** The work that `snapshot restore` has left for the daemon. */
   readonly restoration?: KeyValue;
+  /** Stores seal sets and host seals. */
+  readonly seals: KeyValue;
+  /** Returns the plaintext of this host's host seal, which the caller wipes. */
+  readonly hostState?: () => Promise<Uint8Array>;
   readonly keyring: Keyring;
   readonly sessions: SessionStore;
   readonly records: RecordsPort;

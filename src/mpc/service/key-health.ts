@@ -12,7 +12,13 @@ import { epochOf } from '../certificate/link.ts';
 import type { KeyServices } from '../changes/services.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
 import { earlierLinks } from '../keys/links.ts';
-import { type Assessment, assessKey, lacksShare, type Remedy } from '../redundancy/assessment.ts';
+import {
+  type Assessment,
+  assessKey,
+  type KeyFacts,
+  lacksShare,
+  type Remedy,
+} from '../redundancy/assessment.ts';
 import { remedyText } from '../redundancy/remedy-text.ts';
 import type { HolderReport } from '../redundancy/types.ts';
 import { shareHint } from '../request-errors.ts';
@@ -33,6 +39,7 @@ export function assess(entry: KeyEntry, services: KeyServices): Assessment {
     ...(status === 'lost' && !lacksShare(report) && { share: 'missing' }),
     ...(status === 'stale' && !lacksShare(report) && { share: 'outdated' }),
     isStopped: isRestored || shares.isStopped(key.keyId),
+    ...(deps.protection.isProtected(key) && { isUnconfirmed: isRestored }),
     backup: deps.lastBackup?.(key.keyId) ?? null,
   });
   const holders = measurement.holders.map((one) => (one.peerId === self ? updated(one) : one));
@@ -42,6 +49,7 @@ export function assess(entry: KeyEntry, services: KeyServices): Assessment {
     earlier: earlierLinks(entry, deps.keyring),
     configHash,
     measurement: { ...measurement, holders },
+    ...(deps.protection.list.length > 0 && { recovery: recoveryFacts(entry, services) }),
     roster: deps.roster(),
     removedAt: (peer) => deps.removedAt?.(peer),
     online: connectedPeers(deps),
@@ -52,8 +60,28 @@ export function assess(entry: KeyEntry, services: KeyServices): Assessment {
   });
 }
 
+type RecoveryFacts = NonNullable<KeyFacts['recovery']>;
+
+function recoveryFacts(entry: KeyEntry, { deps, redundancy }: KeyServices): RecoveryFacts {
+  const { key } = entry;
+  const { sealSets } = redundancy;
+  const state = (): RecoveryFacts['state'] => {
+    if (!deps.protection.isProtected(key)) return 'unprotected';
+    const set = sealSets.store.matchingSet(key);
+    if (set === undefined) return 'unconfirmed';
+    if (!set.needsRefresh) return 'protected';
+    return set.link.sid === key.sid ? 'needs-refresh' : 'unconfirmed';
+  };
+  return {
+    state: state(),
+    unlisted: deps.protection.unlisted(key.parties.map(({ peerId }) => peerId)),
+    sealedLinks: (peer) => sealSets.store.sealedLinks(key, peer),
+    snapshot: sealSets.snapshotOf(entry),
+  };
+}
+
 export function redundancyView(entry: KeyEntry, services: KeyServices): RedundancyView {
-  const { holders, retainedFor, remedy, ...counts } = assess(entry, services);
+  const { holders, retainedFor, remedy, snapshot, ...counts } = assess(entry, services);
   const { keyring, nameOf = (peer: PeerId): string => peer } = services.deps;
   const stepView = (step: Remedy): NonNullable<RedundancyView['fallback']> => {
     const { otherwise: _otherwise, ...fields } = step;
@@ -68,6 +96,12 @@ export function redundancyView(entry: KeyEntry, services: KeyServices): Redundan
       ...(checkedAtMs !== null && { checkedAt: new Date(checkedAtMs).toISOString() }),
       ...(problem && { problem }),
     })),
+    ...(snapshot && {
+      snapshot: {
+        createdAt: new Date(snapshot.createdAtMs).toISOString(),
+        isCurrent: snapshot.isCurrent,
+      },
+    }),
     ...(retainedFor.length > 0 && { retainedFor }),
     ...(remedy && { remedy: stepView(remedy) }),
     ...(remedy?.otherwise && { fallback: stepView(lastResort(remedy)) }),
@@ -93,7 +127,9 @@ export function withRemedy(thrown: unknown, nameOrId: string, services: KeyServi
   if (!isAboutShare && !isStopped && !SYMPTOMS.has(code)) return thrown;
   const { state, holders, remedy } = redundancyView(entry, services);
   // If holders are merely offline or stopped, the error's own hint is accurate.
-  const isShareGone = holders.some((one) => lacksShare(one) || one.problem === 'removed');
+  const isShareGone = holders.some(
+    (one) => lacksShare(one) || one.share === 'unconfirmed' || one.problem === 'removed',
+  );
   const isExplained = isShareGone && (isAboutShare || state === 'unusable');
   if (remedy === undefined || !isExplained) return thrown;
   return new BzzzError(code, message, { ...(why && { why }), hint: remedy.text, details, cause });

@@ -71,11 +71,12 @@ export class KeySummaries {
    * The age and health of each key that is neither retired nor stopped, for scheduling refreshes.
    */
   ages(): readonly KeyAge[] {
-    const { deps, shares, self } = this.#services;
+    const { deps, shares, redundancy, self } = this.#services;
+    const { sealSets } = redundancy;
     const { keyring, stops, clock, roster } = deps;
     const all = keyring.list();
     const { members } = roster();
-    return this.#ages([all, shares.changes, stops.changes, members], () =>
+    return this.#ages([all, shares.changes, stops.changes, members, sealSets.snapshotChanges], () =>
       all
         .filter(({ key, retirement }) => retirement === undefined && !stops.isStopped(key.keyId))
         .map((entry) => {
@@ -85,6 +86,7 @@ export class KeySummaries {
             { self, status: shareStatus },
             () => clock.wallMs(),
             (peer) => members.has(peer),
+            sealSets.snapshotOf(entry)?.isCurrent,
           );
         }),
     );

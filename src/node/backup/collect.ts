@@ -62,6 +62,8 @@ const ROWS: readonly (readonly [table: string, prefix: string])[] = [
   [STOPPED, ''],
   // Operators' decisions on key changes.
   ['changes', ''],
+  // Seal sets and host seals, which only recovery keys can open.
+  ['seals', ''],
   // Members' addresses.
   ['network', ''],
 ];

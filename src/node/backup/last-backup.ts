@@ -119,16 +119,16 @@ export function backupOfKey(last: BackupRecord | undefined, keyId: KeyId): Backu
 
 const gapCacheOf = memoizeWeak((_keys: readonly KeyAge[]) => memoizeLast<readonly KeyAge[]>());
 
-/** The keys whose current share or configuration is missing from the last backup. Memoized. */
+/** The keys that neither the last backup nor a snapshot covers in their current state. Memoized. */
 export const keysWithoutBackup = (
   keys: readonly KeyAge[],
   last: BackupRecord | undefined,
 ): readonly KeyAge[] =>
   gapCacheOf(keys)([last], () =>
-    keys.filter(({ keyId, sid, configHash, stored }) => {
+    keys.filter(({ keyId, sid, configHash, stored, isInSnapshot }) => {
       const saved = last?.keys.get(keyId);
       const isCurrent = saved?.configHash === configHash && saved.links.some((l) => l.sid === sid);
-      return stored && !isCurrent;
+      return stored && !isCurrent && !isInSnapshot;
     }),
   );
 

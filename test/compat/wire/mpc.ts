@@ -1,5 +1,6 @@
 /** Samples of the threshold protocols: key generation, signing, repair and changes of keys. */
 
+import { hostSealRpc, sealSetsRpc } from '../../../src/mpc/redundancy/seal-wire.ts';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import type { ChangeId, RequestId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -280,12 +281,24 @@ export const topics: Record<string, Samples> = {
         state: { link: sid, config: 'ab'.repeat(32) },
         share: 'verified',
         isStopped: false,
+        sealed: { recipient: 'age1a', seal: bytes(9), needsRefresh: false, hostSeals: [sid] },
         links: [{ sid, epoch: 3, threshold: 2 }],
         backup: { createdAtMs: 1_000, links: [{ sid, epoch: 3, threshold: 2 }], configHash: null },
       },
       claimCodec.encode,
       claimCodec.decode,
     ),
+  },
+  'mpc/host-seal': {
+    report: sample(
+      { v: 1 as const, hostSeal: { host: peer, recipient: 'age1a', seal: bytes(9) }, snapshot: { createdAtMs: 1_000, coverage: bytes(16) } },
+      hostSealRpc.request.encode,
+      hostSealRpc.request.decode,
+    ),
+  },
+  'mpc/seal-sets': {
+    request: sample({ v: 1 as const, keyId, host: null }, sealSetsRpc.request.encode, sealSetsRpc.request.decode),
+    response: sample({ v: 1 as const, sets: [], hostSeal: null }, sealSetsRpc.response.encode, sealSetsRpc.response.decode),
   },
   'mpc/recheck': {
     message: sample(

@@ -27,6 +27,7 @@ class Driver {
   readonly online = new Set([a, b]);
   readonly requests = new Map<PeerId, readonly Target[]>();
   readonly erased: Target[] = [];
+  readonly resumed: Target[] = [];
   now = 0;
 
   constructor(first: Input = { type: 'changed', targets: [target()] }) {
@@ -36,6 +37,7 @@ class Driver {
   input(input: Input): void {
     for (const effect of step(this.state, input, this.now, this.online)) {
       if (effect.type === 'erase') this.erased.push(...effect.targets);
+      else if (effect.type === 'resume') this.resumed.push(effect.target);
       else this.requests.set(effect.peer, effect.targets);
     }
   }

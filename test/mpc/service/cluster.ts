@@ -297,6 +297,7 @@ export class TestCluster {
       sealer,
       stops: await StoppedKeys.open(kv.sub('stopped'), keystore),
       changes: kv.sub('changes'),
+      seals: kv.sub('seals'),
       replacements: kv.sub('replacements'),
       imports: kv.sub('imports'),
       keyring: await Keyring.open({

@@ -62,6 +62,7 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
     case 'recover-roster':
       return readmit(world, by, remedy.fromEpoch);
     case 'wait':
+    case 'unlock':
     case 'none':
       return false;
   }

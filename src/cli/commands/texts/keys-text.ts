@@ -6,7 +6,11 @@
 
 import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import { BACKUP_TEXTS, SHARE_CONDITIONS } from '../../../mpc/redundancy/health-labels.ts';
+import {
+  BACKUP_TEXTS,
+  PROTECTION_TEXTS,
+  SHARE_CONDITIONS,
+} from '../../../mpc/redundancy/health-labels.ts';
 import { isDecryptionSuite } from '../../../mpc/types.ts';
 import type { Named } from '../../../net/members/reference.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -84,6 +88,30 @@ export function redundancyText({ redundancy, parties }: KeyView): string {
   return `${verified}/${parties.length} verified, ${spare < 0 ? 'unusable' : `${spare || 'no'} spare`}`;
 }
 
+function recoveryRows(
+  { name, redundancy }: KeyView,
+  list: (peers: readonly string[]) => string,
+): readonly (readonly [string, string])[] {
+  const { protection, snapshot } = redundancy ?? {};
+  if (protection === undefined) return [];
+  const { state, unlisted, mismatched, unsealed } = protection;
+  const problems = [
+    ...(unlisted.length > 0 ? [`the recovery list lacks ${list(unlisted)}`] : []),
+    ...(mismatched.length > 0 ? [`another recovery key is set on ${list(mismatched)}`] : []),
+    ...(unsealed.length > 0 ? [`no seal from ${list(unsealed)}`] : []),
+  ];
+  const notes = [PROTECTION_TEXTS[state], ...problems];
+  if (problems.length > 0) notes.push('run `bzzz recovery set FILE` with one list on every host');
+  else if (state === 'needs-refresh') notes.push(`run \`bzzz key refresh ${name}\``);
+  const saved = snapshot?.isCurrent
+    ? `current, saved at ${snapshot.createdAt}`
+    : `${snapshot ? 'outdated' : 'none'}; run \`bzzz snapshot save FILE\``;
+  return [
+    ['protected', notes.join('; ')],
+    ['snapshot', saved],
+  ];
+}
+
 function redundancyRows(key: KeyView, nameOf: NameLookup): readonly (readonly [string, string])[] {
   if (key.redundancy === undefined) return [];
   const { holders, backups, retainedFor, remedy } = key.redundancy;
@@ -98,6 +126,7 @@ function redundancyRows(key: KeyView, nameOf: NameLookup): readonly (readonly [s
     ['redundancy', [redundancyText(key), ...notes].join('; ')],
     ...(remedy === undefined ? [] : [['remedy', remedy.text] as const]),
     ['backups', BACKUP_TEXTS[backups.state] + needed],
+    ...recoveryRows(key, list),
     ...(retainedFor === undefined
       ? []
       : [

@@ -92,6 +92,11 @@ export class Recoveries {
     this.#shares = new RecoveryShares(context);
   }
 
+  /** Keeps the shares that `recovery unlock` has opened. See `RecoveryShares.supply`. */
+  supply(...args: Parameters<RecoveryShares['supply']>): void {
+    this.#shares.supply(...args);
+  }
+
   get timers(): number {
     return this.#shares.timers;
   }

@@ -1,0 +1,237 @@
+/**
+ * Collects the seals for a snapshot or for `recovery unlock`. Online holders send fresh receipts. For
+ * the others, it falls back to this host's stored seals, and then to those of its peers.
+ * @module
+ */
+
+import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { errorText } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Cancel } from '../../base/ports.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
+import { HostSeals } from './host-seals.ts';
+import {
+  type HostSeal,
+  type SealSet,
+  sealIn,
+  type VerifiedSet,
+  verifySealSet,
+} from './seal-set.ts';
+import { SealStore } from './seal-store.ts';
+import { SEAL_REQUEST_MS, sealSetsRpc } from './seal-wire.ts';
+import type { SealDeps } from './types.ts';
+
+/** The most sets of other links that are taken from peers for one key. */
+const FETCHED_SETS = 2;
+/** The total time for which one collection waits for each peer's stored seals. */
+const PATIENCE_MS = 60_000;
+
+export interface CollectedKey {
+  readonly entry: KeyEntry;
+  /** The seals of the current link, if there are any, followed by whole sets of other links. */
+  readonly sets: readonly SealSet[];
+  /** Whether one of the sets has a threshold of seals. */
+  readonly isRestorable: boolean;
+  /** The holders without a seal for their listed recipient. */
+  readonly missing: readonly PeerId[];
+  /** The value for `Redundancy.snapshotSaved`. Undefined if a seal is missing. */
+  readonly coverage: string | undefined;
+}
+
+/** The peers that have not failed, each with its remaining time. */
+type Sources = Map<PeerId, number>;
+
+/** Fetches fresh receipts, by default for all keys. */
+type Challenger = (signal?: AbortSignal, keyIds?: readonly KeyId[]) => Promise<void>;
+
+export class SealSets {
+  readonly store: SealStore;
+  readonly hosts: HostSeals;
+  readonly #deps: SealDeps;
+  readonly #challenge: Challenger;
+  readonly #listeners = new Listeners<KeyId | null>();
+  #collectedHosts: readonly HostSeal[] = [];
+  #snapshotChanges = 0;
+
+  constructor(deps: SealDeps, challenge: Challenger) {
+    this.#deps = deps;
+    this.#challenge = challenge;
+    this.store = new SealStore(deps, (keyId) => this.#listeners.emit(keyId));
+    this.hosts = new HostSeals(deps, this.store, (what) => {
+      if (what === 'seal') this.#listeners.emit(null);
+      else this.#snapshotChanges++;
+    });
+  }
+
+  async load(): Promise<void> {
+    await this.store.load();
+    await this.hosts.load();
+  }
+
+  start(): void {
+    const { direct, keyring } = this.#deps;
+    this.hosts.start();
+    sealSetsRpc.handle(direct, async (_peer, { keyId, host }) => {
+      const entry = keyId && keyring.byId(keyId);
+      if (entry) return { v: 1 as const, sets: await this.store.sets(entry), hostSeal: null };
+      return { v: 1 as const, sets: [], hostSeal: (host && this.hosts.get(host)) ?? null };
+    });
+  }
+
+  /** Calls `listener` when a key's set has been stored, or with null for a host seal. */
+  onChange(listener: (keyId: KeyId | null) => void): Cancel {
+    return this.#listeners.add(listener);
+  }
+
+  /** Returns a key's last whole set. */
+  stored(keyId: KeyId): Promise<SealSet | undefined> {
+    return this.store.stored(keyId);
+  }
+
+  /** Must be called when the recovery list changes. */
+  listChanged(): void {
+    this.hosts.invalidate();
+    this.#snapshotChanges++;
+  }
+
+  /** A counter that increases with each new snapshot or recovery list. */
+  get snapshotChanges(): number {
+    return this.#snapshotChanges;
+  }
+
+  /** When any member last saved a complete snapshot. */
+  get newestSnapshotMs(): number | undefined {
+    return this.hosts.newestSnapshotMs();
+  }
+
+  /** The newest snapshot with the key's holders, rules and recipients, or else the newest of all. */
+  snapshotOf(entry: KeyEntry): { createdAtMs: number; isCurrent: boolean } | undefined {
+    const newest = this.newestSnapshotMs;
+    if (newest === undefined) return undefined;
+    const covering = this.hosts.newestSnapshotMs(this.store.coverage(entry));
+    return { createdAtMs: covering ?? newest, isCurrent: covering !== undefined };
+  }
+
+  isInOwnSnapshot(entry: KeyEntry): boolean {
+    return this.hosts.newestSnapshotMs(this.store.coverage(entry), this.#deps.self) !== undefined;
+  }
+
+  /**
+   * Yields every key, including the retired ones.
+   * @param keyIds limits the collection to these keys, and skips the host seals.
+   * @throws DISK_FAILED; the signal's reason.
+   */
+  async *collect(signal?: AbortSignal, keyIds?: readonly KeyId[]): AsyncGenerator<CollectedKey> {
+    const { keyring, direct, protection, self } = this.#deps;
+    const { store } = this;
+    await this.#challenge(signal, keyIds);
+    signal?.throwIfAborted();
+    if (keyIds === undefined) await this.hosts.exchange([self, ...direct.connected()]);
+    const listed = direct.connected().filter((peer) => protection.recipientOf(peer));
+    const sources: Sources = new Map(listed.map((peer) => [peer, PATIENCE_MS]));
+    const fetched = new Map<KeyId, readonly VerifiedSet[]>();
+    for (const entry of keyIds?.flatMap((id) => keyring.byId(id) ?? []) ?? keyring.list()) {
+      signal?.throwIfAborted();
+      fetched.set(entry.key.keyId, await this.#fetchSets(entry, sources));
+    }
+    // Host seals are read first. A later receipt still names them, but an earlier one would not.
+    if (keyIds === undefined) this.#collectedHosts = await this.#fetchHostSeals(sources);
+    for (const [keyId, others] of fetched) {
+      signal?.throwIfAborted();
+      const entry = keyring.byId(keyId);
+      if (entry === undefined) continue;
+      const missing = store.missing(entry.key);
+      const coverage = store.coverage(entry);
+      const own = await store.sets(entry);
+      const links = own.flatMap(({ receipts: [first] }) => (first ? sealIn(first).link : []));
+      const added = others.filter((one) => !links.includes(one.entry.key.sid));
+      const sets = [...own, ...added.slice(0, FETCHED_SETS).map(({ set }) => set)];
+      const isRestorable = sets.some(({ receipts, config }) => receipts.length >= config.threshold);
+      const matching = store.matchingSet(entry.key)?.link.sid;
+      const isWhole = missing.length === 0 || links.some((link) => link === matching);
+      yield {
+        entry,
+        sets,
+        isRestorable,
+        missing: isWhole ? [] : missing,
+        coverage: isWhole && isRestorable ? coverage : undefined,
+      };
+    }
+  }
+
+  /** Yields the host seals that belong to the latest call of {@link collect}. */
+  async *hostSeals(): AsyncGenerator<HostSeal> {
+    yield* this.#collectedHosts;
+  }
+
+  /** Records the missing seals that peers have, and returns their sets of other links, newest first. */
+  async #fetchSets(
+    { key, linkHash, retirement }: KeyEntry,
+    sources: Sources,
+  ): Promise<readonly VerifiedSet[]> {
+    const { protection, clusterId, suites } = this.#deps;
+    const { keyId } = key;
+    const wanted = (): readonly PeerId[] =>
+      this.store.missing(key).filter((peer) => protection.recipientOf(peer));
+    const others = new Map<SessionId, VerifiedSet>();
+    for (const peer of sources.keys()) {
+      if (retirement !== undefined || wanted().length === 0) break;
+      const sets = await this.#ask(peer, sources, { keyId, host: null }, (response) =>
+        response.sets.map((set) => verifySealSet(set, { clusterId, suites })),
+      );
+      for (const verified of sets ?? []) {
+        const { entry, seals, missing, confirmedBy } = verified;
+        if (entry.key.keyId !== keyId || !equalBytes(entry.key.groupKey, key.groupKey)) continue;
+        if (entry.key.sid !== key.sid) {
+          const isProven = missing.length === 0 && confirmedBy.length >= entry.key.threshold;
+          if (isProven) others.set(entry.key.sid, verified);
+          continue;
+        }
+        // Identity keys suffice to sign other verifying shares under the same session id.
+        if (!equalBytes(entry.linkHash, linkHash)) continue;
+        for (const seal of seals) {
+          const isListed = seal.recipient === protection.recipientOf(seal.holder);
+          if (isListed && wanted().includes(seal.holder)) await this.store.record(keyId, seal);
+        }
+      }
+    }
+    return [...others.values()].sort((a, b) => b.entry.key.epoch - a.entry.key.epoch);
+  }
+
+  async #fetchHostSeals(sources: Sources): Promise<readonly HostSeal[]> {
+    const seals: HostSeal[] = [];
+    for (const { peerId: host } of this.#deps.protection.list) {
+      await this.hosts.reconsider(host);
+      let seal = this.hosts.get(host);
+      for (const peer of sources.keys()) {
+        if (seal !== undefined && this.hosts.isAcceptable(seal)) break;
+        const copy = await this.#ask(peer, sources, { keyId: null, host }, (one) => one.hostSeal);
+        if (copy?.host === host && this.hosts.isAcceptable(copy)) seal = copy;
+      }
+      if (seal !== undefined) seals.push(seal);
+    }
+    return seals;
+  }
+
+  /** Drops the peer from `sources` if it fails, sends invalid seals, or has used up its time. */
+  async #ask<T>(
+    peer: PeerId,
+    sources: Sources,
+    request: { keyId: KeyId | null; host: PeerId | null },
+    read: (response: { sets: readonly SealSet[]; hostSeal: HostSeal | null }) => T,
+  ): Promise<T | undefined> {
+    const { direct, clock, log } = this.#deps;
+    const end = clock.now() + (sources.get(peer) ?? 0);
+    try {
+      const response = await sealSetsRpc.call(direct, peer, { v: 1, ...request }, SEAL_REQUEST_MS);
+      if (clock.now() < end) sources.set(peer, end - clock.now());
+      else sources.delete(peer);
+      return read(response);
+    } catch (thrown) {
+      sources.delete(peer);
+      log.debug({ peer }, `failed to fetch stored seals: ${errorText(thrown)}`);
+      return undefined;
+    }
+  }
+}

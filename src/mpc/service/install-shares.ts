@@ -1,0 +1,43 @@
+/**
+ * Takes the shares that `recovery unlock` has opened from this host's seals.
+ * @module
+ */
+import { keyIdIn, openEvidence } from '../certificate/history.ts';
+import type { SuppliedShare } from '../keys/supplied-share.ts';
+import type { Services } from '../runtime/services.ts';
+import type { KeyInfo } from '../types.ts';
+
+/**
+ * - `repaired`: this host has its share of the current link again.
+ * - `supplied`: a share of another link is available to `key recover`.
+ * - `intact`: nothing was needed.
+ */
+export type Installed = 'intact' | 'repaired' | 'supplied';
+
+/**
+ * @param opened shares of one key.
+ * @param supply verifies shares of other links, and keeps them for a recovery.
+ * @throws NOT_FOUND, BAD_MESSAGE, DISK_FAILED; the errors of `supply`.
+ */
+export async function installShares(
+  opened: readonly SuppliedShare[],
+  { deps: { keyring, stops, suites, log }, clusterId, shares }: Services,
+  supply: (key: KeyInfo, others: readonly SuppliedShare[]) => void,
+): Promise<Installed> {
+  if (opened[0] === undefined) return 'intact';
+  const keyId = keyIdIn(openEvidence(opened[0].certificate, { clusterId, suites }));
+  const { key, retirement } = keyring.get(keyId);
+  // Never undo `key retire --wipe`.
+  if (retirement !== undefined || stops.reason(keyId) === 'retired') return 'intact';
+  const others: SuppliedShare[] = [];
+  let isRepaired = false;
+  for (const one of opened) {
+    const outcome = await shares.install(keyId, one.share);
+    if (outcome === undefined) others.push(one);
+    isRepaired ||= outcome === 'repaired';
+  }
+  if (others.length > 0) supply(key, others);
+  if (!isRepaired) return others.length > 0 ? 'supplied' : 'intact';
+  log.info({ keyId, name: key.name }, 'key share repaired from its seal');
+  return 'repaired';
+}
