@@ -293,10 +293,22 @@ export interface NodeRoutes {
       createdAt: string;
       expiresAt: string;
       usedAt: string | null;
+      suspended?: true;
       token: string;
     };
   };
   'GET /v1/tokens': { result: Token[] };
   'GET /v1/certificate': { result: { certificate: string; pin: string; endpoints: string[] } };
   'DELETE /v1/tokens/{id}': { path: { id: string }; result: Token };
+  'GET /v1/resume': {
+    result: {
+      suspended: { kind: string; id: string; name: string; detail: string }[];
+      warnings: string[];
+      restore: { step: string; done: boolean; detail: string }[];
+    };
+  };
+  'POST /v1/resume': {
+    body: { items: { kind: string; id: string }[] };
+    result: { resumed: { kind: string; id: string; name: string; detail: string }[] };
+  };
 }

@@ -93,7 +93,14 @@ export type Key = {
     spare: number;
     holders: {
       peerId: string;
-      share: 'verified' | 'missing' | 'damaged' | 'outdated' | 'unverifiable' | 'unknown';
+      share:
+        | 'verified'
+        | 'missing'
+        | 'damaged'
+        | 'outdated'
+        | 'unverifiable'
+        | 'unconfirmed'
+        | 'unknown';
       checkedAt?: string;
       problem?: 'removed' | 'offline' | 'conflict' | 'no share' | 'stopped';
     }[];
@@ -102,11 +109,19 @@ export type Key = {
       epoch?: number;
       needed: string[];
     };
+    protection?: {
+      state: 'protected' | 'needs-refresh' | 'unconfirmed' | 'unprotected';
+      unlisted: string[];
+      mismatched: string[];
+      unsealed: string[];
+    };
+    snapshot?: { createdAt: string; isCurrent: boolean };
     retainedFor?: string[];
     remedy?: {
       action:
         | 'start-host'
         | 'start-key'
+        | 'unlock'
         | 'repair'
         | 'reshare'
         | 'trust'
@@ -122,6 +137,7 @@ export type Key = {
       configHash?: string;
       fromEpoch?: number;
       returning?: string[];
+      unlock?: string[];
       command?: string;
       text: string;
     };
@@ -129,6 +145,7 @@ export type Key = {
       action:
         | 'start-host'
         | 'start-key'
+        | 'unlock'
         | 'repair'
         | 'reshare'
         | 'trust'
@@ -144,6 +161,7 @@ export type Key = {
       configHash?: string;
       fromEpoch?: number;
       returning?: string[];
+      unlock?: string[];
       command?: string;
       text: string;
     };
@@ -333,6 +351,7 @@ export type Token = {
   createdAt: string;
   expiresAt: string;
   usedAt: string | null;
+  suspended?: true;
 };
 
 export type Version = {
