@@ -54,6 +54,7 @@ export const CI: readonly string[] = [
   'mpc/service/nonce-reuse',
   'mpc/service/protected-changes',
   'mpc/service/roles',
+  'mpc/service/stolen-identity',
   'mpc/service/simultaneous-commands',
   'mpc/service/suites',
   'mpc/service/approval-decisions',

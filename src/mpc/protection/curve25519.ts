@@ -5,7 +5,9 @@
 import {
   createPrivateKey,
   createPublicKey,
+  createSecretKey,
   diffieHellman,
+  hkdfSync,
   type KeyObject,
   sign,
   verify,
@@ -45,7 +47,7 @@ export const verifyDigest = (key: Uint8Array, digest: Uint8Array, signature: Uin
   verify(null, digest, importPublic('Ed25519', key), signature);
 
 /** Returns undefined if the public key has low order, because anyone could compute the result. */
-export function sharedSecret(secret: Secret, key: Uint8Array): Secret | undefined {
+function sharedSecret(secret: Secret, key: Uint8Array): Secret | undefined {
   const privateKey = importPrivate('X25519', secret);
   const publicKey = importPublic('X25519', key);
   try {
@@ -54,6 +56,20 @@ export function sharedSecret(secret: Secret, key: Uint8Array): Secret | undefine
     // OpenSSL rejects a result of zero.
     return undefined;
   }
+}
+
+/** Derives a symmetric key with X25519 and HKDF. Returns undefined for a key of low order. */
+export function sharedKey(
+  secret: Secret,
+  key: Uint8Array,
+  info: Uint8Array,
+): KeyObject | undefined {
+  using shared = sharedSecret(secret, key);
+  if (shared === undefined) return undefined;
+  using derived = new Secret(
+    new Uint8Array(hkdfSync('sha256', reveal(shared), '', info, KEY_BYTES)),
+  );
+  return createSecretKey(reveal(derived));
 }
 
 /** Whether an X25519 public key is canonical, so that it has one spelling, and not of low order. */

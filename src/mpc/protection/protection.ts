@@ -150,6 +150,17 @@ export class Protection {
     );
   }
 
+  /** Like {@link requireListed}, for the holders that a reshare adds. */
+  requireNewHoldersListed(
+    key: HeldKey,
+    target: Pick<HeldKey, 'parties'>,
+    nameOf?: (peer: PeerId) => string,
+  ): void {
+    const holders = key.parties.map(({ peerId }) => peerId);
+    const added = target.parties.flatMap(({ peerId }) => (holders.includes(peerId) ? [] : peerId));
+    this.requireListed(key, added, nameOf);
+  }
+
   /**
    * Replaces the list. The caller must be the host's owner.
    * @param keys all known keys. Those that are protected stay so, unless the new list is empty.

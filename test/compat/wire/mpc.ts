@@ -55,6 +55,7 @@ import {
   replacementMessage,
 } from '../../../src/mpc/replacement/wire.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
+import { decodeFrame, encodeFrame } from '../../../src/mpc/runtime/channel-wire.ts';
 import { decisionMessage } from '../../../src/mpc/runtime/decisions.ts';
 import { wire } from '../../../src/mpc/runtime/wire.ts';
 import { Secret } from '../../../src/mpc/secret.ts';
@@ -250,6 +251,11 @@ export const topics: Record<string, Samples> = {
       ({ envelope }) => wire.message(sid, envelope),
       wire.readMessage,
     ),
+    ...variants('type', encodeFrame, decodeFrame, [
+      { type: 'hello', key: bytes(32), credential: 'share', proof: bytes(64, 8) },
+      { type: 'data', ciphertext: bytes(40) },
+      { type: 'reject', host: peer, by: ada.peerId, problem: 'the pass is malformed' },
+    ]),
   },
   'mpc/cancel': {
     message: sample(

@@ -4,6 +4,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
 import { pack, unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
+import { isChannelFrame } from '../../../src/mpc/runtime/channel-wire.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { KeyConfig, KeyInfo } from '../../../src/mpc/types.ts';
 import {
@@ -51,7 +52,9 @@ export class KeyFixture {
       if (from !== peerId) return 'pass';
       if (to === undefined) return 'drop';
       if (topic !== TOPICS.message) return 'pass';
-      const { kind } = unpack(wire.readMessage(body).envelope);
+      const { envelope } = wire.readMessage(body);
+      if (isChannelFrame(envelope)) return 'pass';
+      const { kind } = unpack(envelope);
       return kind === 'statement' || kind === 'certificate' ? 'drop' : 'pass';
     };
   }

@@ -21,8 +21,10 @@ const omitsRound = (proposal: KeygenProposal): boolean =>
 /** Returns the hosts that lack the tag. If there are none, also those that may lack it. */
 function supportOf(
   proposal: KeygenProposal,
-  { tags }: PartyDeps,
+  { tags, protection }: PartyDeps,
 ): Record<'outdated' | 'unknown', readonly PeerId[]> {
+  // Announcements do not count for a key that will be protected: an identity key can forge them.
+  if (protection.unlisted(dkgPeers(proposal)).length === 0) return { outdated: [], unknown: [] };
   const hosts = [...new Set([proposal.proposer, ...dkgPeers(proposal)])];
   const outdated = hosts.filter((peer) => tags.support(peer, 'commit/1') === 'no');
   const unknown = hosts.filter((peer) => tags.support(peer, 'commit/1') === 'unknown');

@@ -111,20 +111,26 @@ export async function demandedEpoch(
   { details }: BzzzError,
   { keyId, epoch }: KeyInfo,
   holders: readonly PeerId[],
-  { self, deps: { direct, tags } }: Services,
+  { self, deps: { direct, tags, protection } }: Services,
 ): Promise<number | undefined> {
   if (details.rule !== 'jump' || details.party === undefined) return undefined;
   const refuser = details.party as PeerId;
   if (holders.includes(refuser))
     return (await inventoryRpc.call(direct, refuser, { keyId, link: null })).highestEpoch;
-  return holders.every((peer) => peer === self || tags.supports(peer, 'recovery/1'))
+  return protection
+    .unlisted(holders)
+    .every((peer) => peer === self || tags.supports(peer, 'recovery/1'))
     ? epoch
     : undefined;
 }
 
 /** @throws NOT_SUPPORTED if a host runs version 0.3; BUSY if its version is unknown. */
-export function requireJumpSupport(hosts: readonly PeerId[], { tags, signer }: PartyDeps): void {
-  for (const peer of hosts) {
+export function requireJumpSupport(
+  hosts: readonly PeerId[],
+  { tags, signer, protection }: PartyDeps,
+): void {
+  // A host with a recovery key runs version 0.4, whatever is announced in its name.
+  for (const peer of protection.unlisted(hosts)) {
     const support = peer === signer.peerId ? 'yes' : tags.support(peer, 'recovery/1');
     if (support === 'unknown') {
       throw new BzzzError('BUSY', `the bzzz version of ${peer} is not known yet`, {

@@ -42,6 +42,11 @@ export class ReshareSession extends DkgSession<ReshareProposal> {
     super(context, signed, body, {
       epoch: signed.proposal.keyEpoch + 1,
       dealing: (deps) => reshareDealing(signed, old, deps),
+      channel: {
+        isProtected: context.deps.protection.isProtected(old.key),
+        link: old.key,
+        exempt: signed.proposal.witnesses.filter((peer) => !signed.proposal.dealers.includes(peer)),
+      },
       beforeAttesting: () => agreement.require(signed),
       certified: (certificate, key) => storeCertificate(context, signed, certificate, key),
     });

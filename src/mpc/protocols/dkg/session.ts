@@ -7,13 +7,15 @@
  * and read it back. The share is called pending until the certificate arrives.
  * @module
  */
-import type { PeerId } from '../../../base/brands.ts';
+import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { type ErrorShape, toBzzzError } from '../../../base/errors.ts';
+import { keygenDomain } from '../../certificate/statement.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import { isInMemoryOnly } from '../../keys/memory-shares.ts';
 import { dkgPeers } from '../../proposal.ts';
 import type { ActiveSession } from '../../runtime/active-session.ts';
+import type { ChannelRules } from '../../runtime/channel.ts';
 import { sendCancel } from '../../runtime/propose.ts';
 import { type MachineTypesOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
@@ -37,6 +39,7 @@ import {
   stepKeygen,
   wipeKeygen,
 } from './machine/index.ts';
+import { type PacketKind, unpack } from './machine/messages.ts';
 
 /**
  * How long the transport keeps a message for a disconnected participant. A DKG needs every
@@ -46,12 +49,27 @@ const MESSAGE_TTL_MS = 60_000;
 
 type Store = Extract<KeygenEffect, { readonly type: 'store' }>;
 
+/**
+ * Only round 2 is secret. But forged commitments and echoes would make a genuine subshare look
+ * invalid, and its receiver would publish it in a complaint.
+ */
+const GUARDED: readonly PacketKind[] = ['round1', 'echo', 'round2'];
+
+function guardedAuthor(packet: Uint8Array, clusterId: ClusterId): PeerId | undefined {
+  const { kind, body } = unpack(packet);
+  return GUARDED.includes(kind)
+    ? openEnvelope(keygenDomain(clusterId, kind), body).signer
+    : undefined;
+}
+
 /** The parts in which key generation, import and reshare differ. */
 export interface DkgVariant {
   /** The epoch of the new shares: 0 for a new key, and one higher after each refresh or reshare. */
   readonly epoch: number;
   /** How shares are dealt. Undefined for an ordinary key generation. */
   readonly dealing: ((deps: DealingDeps) => Dealing) | undefined;
+  /** Absent for a new key, which has no shares to authenticate with. */
+  readonly channel?: Omit<ChannelRules, 'guardedAuthor'>;
   /**
    * The last check before this host attests.
    * @throws the reason to refuse instead.
@@ -95,6 +113,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
       parties: dkgPeers(signed.proposal),
       state: createKeygen(signed, deps),
       step: (state, input) => stepKeygen(state, input, deps),
+      channel: kind.channel && { ...kind.channel, guardedAuthor },
     });
     this.#variant = kind;
     this.#deps = deps;
@@ -122,6 +141,12 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
   override receive(from: PeerId, envelope: Uint8Array): void {
     const takesPart = this.parties.includes(from) || from === this.signed.proposal.proposer;
     if (takesPart) super.receive(from, envelope);
+  }
+
+  /** Once round 1 is complete, a relayed round 1 message can only be evidence of equivocation. */
+  protected override acceptsRelayed(packet: Uint8Array): boolean {
+    const { round1, dealing } = this.state;
+    return unpack(packet).kind === 'round1' && round1.size === dealing.dealers.length;
   }
 
   override onKeyChanged(entry: KeyEntry): void {

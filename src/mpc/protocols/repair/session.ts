@@ -4,6 +4,8 @@
  * rebuilt share and checks it against its public verifying share.
  * @module
  */
+
+import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import { toBzzzError } from '../../../base/errors.ts';
@@ -14,6 +16,7 @@ import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { KeyInfo, KeyShare, Party, RepairProposal, SessionInput } from '../../types.ts';
 import { createRepair, stepRepair, wipeRepair } from './machine/machine.ts';
+import { repairDomain, unpackRepair } from './machine/messages.ts';
 import type { RepairEffect, RepairOutcome, RepairStart, RepairState } from './machine/types.ts';
 
 /** The helpers in index order, followed by the holder that lost its share. */
@@ -30,6 +33,13 @@ type Repair = MachineTypesOf<
   RepairOutcome
 >;
 
+function guardedAuthor(packet: Uint8Array, clusterId: ClusterId): PeerId | undefined {
+  const { kind, body } = unpackRepair(packet);
+  return kind === 'delta' || kind === 'sigma'
+    ? openEnvelope(repairDomain(clusterId, kind), body).signer
+    : undefined;
+}
+
 export class RepairSession extends Session<Repair> {
   readonly #start: RepairStart;
 
@@ -45,6 +55,7 @@ export class RepairSession extends Session<Repair> {
       parties: repairParticipants(signed.proposal, key).map(({ peerId }) => peerId),
       state: createRepair(start, deps),
       step: (state, input) => stepRepair(state, input, deps),
+      channel: { isProtected: context.deps.protection.isProtected(key), link: key, guardedAuthor },
     });
     this.#start = start;
   }

@@ -94,7 +94,7 @@ const schemas: { readonly [K in RepairKind]: z.ZodType<Payloads[K]> } = {
 };
 const packetSchema = wireObject({ kind: z.enum(KINDS), body: envelope });
 
-const repairDomain = (clusterId: ClusterId, kind: RepairKind): string =>
+export const repairDomain = (clusterId: ClusterId, kind: RepairKind): string =>
   `bzzz/${clusterId}/repair/${kind}/1`;
 
 /** A message whose signature and schema have been verified. */
