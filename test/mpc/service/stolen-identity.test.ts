@@ -34,7 +34,8 @@ function takeTraffic({ net }: TestCluster, from?: TestNode, to?: TestNode): read
     .filter((one) => (from?.peerId ?? one.from) === one.from && (to?.peerId ?? one.to) === one.to)
     .map(({ body }) => {
       const { envelope } = wire.readMessage(body);
-      if (!isChannelFrame(envelope)) return (readPlain(envelope) as { kind: string }).kind;
+      if (!isChannelFrame(envelope))
+        return (readPlain(envelope) as { kind?: string } | undefined)?.kind ?? 'signing';
       const frame = decodeFrame(envelope);
       return frame.type === 'hello' ? `hello ${frame.credential}` : frame.type;
     });
