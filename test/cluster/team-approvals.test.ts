@@ -43,8 +43,8 @@ function saveTokens(file: string, tokens: readonly string[]): void {
 }
 
 beforeAll(async () => {
-  const ports = [await freePort(), await freePort(), await freePort()];
-  cluster = await Cluster.start(3, {}, (i) => ({
+  const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
+  cluster = await Cluster.start(4, {}, (i) => ({
     prefix: ['env', `BZZZ_HTTP_LISTEN=127.0.0.1:${ports[i]}`],
     listen: `/ip4/127.0.0.1/tcp/${ports[i]}`,
   }));
@@ -56,11 +56,13 @@ beforeAll(async () => {
     await type(node, tokens[i] ?? '');
     saveTokens(`${name}.token`, [readFileSync(join(node.home, `${name}.token`), 'utf8')]);
   }
+  const holders = [attic, cellar, office];
   await attic.post('/v1/keys', {
-    ...{ name: 'pair', suite: 'ed25519', threshold: 2, parties: 3, policy: 'approve' },
+    ...{ name: 'pair', suite: 'ed25519', threshold: 2, policy: 'approve' },
+    participants: holders.map(({ peerId }) => peerId),
   });
   const carol: string[] = [];
-  for (const node of cluster.nodes) {
+  for (const node of holders) {
     const may = ['read', 'sign', 'approve'];
     carol.push((await node.post<{ token: string }>('/v1/tokens', { name: 'carol', may })).token);
   }
@@ -137,6 +139,8 @@ it('on a terminal a request waits an hour, and in a script a minute', async () =
 it('the requester of a key change learns which Unix user denied it', async () => {
   const change = attic.post('/v1/keys/release/rules', { policy: 'auto' }).catch(({ code }) => code);
   const { sessionId } = await pendingOn(cellar);
+  await pendingOn(office);
+  await office.post(`/v1/sessions/${sessionId}/deny`);
   const denied = await type(cellar, `SUDO_USER=dave bzzz deny ${sessionId} --reason never`);
   expect(denied).toMatch(/^state +denied$/m);
   expect(await change).toBe('REFUSED_BY_POLICY');
@@ -145,8 +149,8 @@ it('the requester of a key change learns which Unix user denied it', async () =>
     details: { user: 'dave' },
   });
   await until('the report', async () => {
-    const last = (await rowsOf(attic, 'session.denied')).at(-1);
-    return last?.details?.by === 'user dave' && last.details.reason === 'never';
+    const rows = await rowsOf(attic, 'session.denied');
+    return rows.some(({ details }) => details?.by === 'user dave' && details.reason === 'never');
   });
 });
 

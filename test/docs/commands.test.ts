@@ -179,6 +179,18 @@ describe('commands in the docs', () => {
     expect(wrong).toEqual([]);
   });
 
+  it('create no key without a spare holder', () => {
+    const shapes = found.flatMap(({ page, command }) => {
+      const threshold = /key (?:create|reshare) .*--threshold (\d+)/.exec(command)?.[1];
+      const counts = [...command.matchAll(/--(?:parties |role \w+=)(\d+)/g)].map(([, n]) => Number(n));
+      const named = /--participants (\S+)/.exec(command)?.[1]?.split(',').length ?? 0;
+      const holders = counts.reduce((sum, n) => sum + n, named);
+      return threshold === undefined ? [] : { page, spare: holders - Number(threshold) };
+    });
+    expect(shapes.length).toBeGreaterThan(20);
+    expect(shapes.filter(({ spare }) => spare < 1)).toEqual([]);
+  });
+
   it('are run by a test or have a listed exception, if they are in a code block', () => {
     const untyped = typedBlocks
       .filter(({ name = '' }) => !typedByTests.has(name))

@@ -277,7 +277,9 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
   });
 
   it('gets a release approved by two people, from the webhook to the audit log', async () => {
-    const [key = '', ...tokens] = steps('team:tokens', { attic: attic.name }).trim().split('\n');
+    // This LAN has no fourth host for the guide's spare holder.
+    const filled = { attic: attic.name, '--parties 4': '--parties 3' };
+    const [key = '', ...tokens] = steps('team:tokens', filled).trim().split('\n');
     await type(attic, key);
     for (const [i, name] of ['ci', 'alice', 'bob'].entries()) {
       await type(cluster.node(i), tokens[i] ?? '');
