@@ -14,6 +14,7 @@ import { leaderRoutes } from './operations/leader.ts';
 import { nodeRoutes } from './operations/node.ts';
 import { recordLinkRoutes } from './operations/record-links.ts';
 import { recordRoutes } from './operations/records.ts';
+import { recoveryRoutes } from './operations/recovery.ts';
 import { replacementRoutes } from './operations/replacements.ts';
 import { resumeRoutes } from './operations/resume.ts';
 import { rosterRoutes } from './operations/roster.ts';
@@ -29,6 +30,7 @@ const TABLE = {
   ...leaderRoutes,
   ...keyRoutes,
   ...keyChangeRoutes,
+  ...recoveryRoutes,
   ...decryptionRoutes,
   ...sessionRoutes,
   ...recordRoutes,

@@ -31,6 +31,7 @@ const GROUPS: HelpGroups = {
     'deny',
     'session',
     'agent',
+    'recovery',
     'offline',
   ],
   'Manage the cluster': [

@@ -10,6 +10,9 @@ import { BzzzError } from '../base/errors.ts';
 /** Fields of request bodies that contain a secret. */
 const SECRET_FIELDS = [
   'share',
+  'shares',
+  'backups',
+  'oneTimeSecret',
   'keyPackage',
   'passphrase',
   'invitation',

@@ -80,6 +80,13 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     decisions: [],
     keys: [],
   };
+  const recoveryList = {
+    clusterId: 'ab',
+    self: PEER_A,
+    hosts: [],
+    unlockedUntil: null,
+    warnings: [],
+  };
   const byRoute: { [Name in keyof Operations]?: Stub } = {
     'GET /v1/status': () => fake.status(),
     'GET /v1/health': () => fake.health(),
@@ -110,6 +117,11 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
       excluded: [],
     }),
     'DELETE /v1/roster/rollback': () => ({ epoch: 2 }),
+    'GET /v1/recovery': () => recoveryList,
+    'POST /v1/recovery': () => recoveryList,
+    'POST /v1/recovery/unlock': () => ({ unlockedUntil: '2026-01-01T01:00:00.000Z', keys: [] }),
+    'GET /v1/keys/:name/seals': () => ({ sets: [] }),
+    'POST /v1/keys/:name/seals': () => ({ state: 'intact' }),
     'GET /v1/replacements': () => [],
     'GET /v1/replacements/plan': () => replacement,
     'POST /v1/replacements': () => replacement,

@@ -95,6 +95,13 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
     participants: [`host-${n}`],
     planHash: 'ab'.repeat(32),
   })),
+  'GET /v1/recovery': plain,
+  'POST /v1/recovery': body((n) => ({
+    hosts: [{ host: `host-${n}`, recipient: 'a', passKey: 'b' }],
+  })),
+  'POST /v1/recovery/unlock': body(() => ({ pass: '', oneTimeSecret: 'ab'.repeat(32) })),
+  'GET /v1/keys/:name/seals': ofKey,
+  'POST /v1/keys/:name/seals': body((n) => ({ shares: [`${n}`] })),
   'POST /v1/keys/:name/resolve': body((n) => ({ with: `host-${n}` })),
   'POST /v1/keys/:name/retire': body(() => ({ wipe: true })),
   'POST /v1/keys/:name/rules': body(() => ({ policy: 'auto' })),

@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 
 /** The files that may import `reveal`, and why each needs the bytes. */
 const REVEALERS: Readonly<Record<string, string>> = {
+  'src/cli/commands/recovery-unlock.ts': "hands a pass's one-time key to the local daemon",
   'src/mpc/keys/key-package.ts': 'serializes a share that the operator exports',
   'src/mpc/keys/keystore.ts': 'encrypts a share for storage',
   'src/mpc/keys/supplied-share.ts': 'passes a share from a backup file to the local daemon',

@@ -9,7 +9,7 @@ import { checkOwner } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import * as s from '../../mpc/api/requests.ts';
 import { forgotten, key, recoveryReview, resolution } from '../../mpc/api/responses.ts';
-import { decodeSuppliedShare, type SuppliedShare } from '../../mpc/keys/supplied-share.ts';
+import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
 import { firstNames } from '../../roster/rollback.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
@@ -124,18 +124,13 @@ const reviewRecovery = operation({
   response: recoveryReview,
   run: async ({ node }, { params, body, signal }) => {
     const participants = body.participants.map((peer) => resolvePeer(node, peer));
-    const backups: SuppliedShare[] = [];
-    try {
-      for (const text of body.backups ?? []) backups.push(decodeSuppliedShare(text));
-      const request = { key: params.name ?? '', participants, backups };
-      const review = await memberParty(node).reviewRecovery(request, signal);
-      const names = [...firstNames(node.roster.chain)].flatMap(([peer, name]) =>
-        participants.includes(peer) && name !== undefined ? [[peer, name] as const] : [],
-      );
-      return names.length === 0 ? review : { ...review, firstNames: Object.fromEntries(names) };
-    } finally {
-      for (const { share } of backups) share.signingShare.wipe();
-    }
+    const review = await withSuppliedShares(body.backups ?? [], (backups) =>
+      memberParty(node).reviewRecovery({ key: params.name ?? '', participants, backups }, signal),
+    );
+    const names = [...firstNames(node.roster.chain)].flatMap(([peer, name]) =>
+      participants.includes(peer) && name !== undefined ? [[peer, name] as const] : [],
+    );
+    return names.length === 0 ? review : { ...review, firstNames: Object.fromEntries(names) };
   },
 });
 

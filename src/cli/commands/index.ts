@@ -24,6 +24,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['leader'], async () => (await import('./leader.ts')).addLeader],
   [['roster', 'members'], async () => (await import('./roster.ts')).addRoster],
   [['key'], async () => (await import('./keys.ts')).addKeys],
+  [['recovery'], async () => (await import('./recovery.ts')).addRecovery],
   [['sign', 'verify'], async () => (await import('./signing/signing.ts')).addSigning],
   [['cert'], async () => (await import('./certificates/cert.ts')).addCertificates],
   [['agent'], async () => (await import('./agent.ts')).addAgent],

@@ -1,6 +1,6 @@
 /**
- * The encoding in which `key recover --from` hands a share from a backup file to its own daemon,
- * over the control socket.
+ * The encoding in which `key recover --from` and `recovery unlock` hand a share from a backup or a
+ * seal to their own daemon, over the control socket.
  * @module
  */
 import { z } from 'zod';
@@ -33,8 +33,22 @@ export function encodeSuppliedShare({ certificate, config, share }: SuppliedShar
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64');
 }
 
+/** Decodes shares, and wipes them when `use` has finished. @throws BAD_MESSAGE. */
+export async function withSuppliedShares<T>(
+  texts: readonly string[],
+  use: (shares: readonly SuppliedShare[]) => Promise<T>,
+): Promise<T> {
+  const shares: SuppliedShare[] = [];
+  try {
+    for (const text of texts) shares.push(decodeSuppliedShare(text));
+    return await use(shares);
+  } finally {
+    for (const { share } of shares) share.signingShare.wipe();
+  }
+}
+
 /** @throws BAD_MESSAGE. */
-export function decodeSuppliedShare(text: string): SuppliedShare {
+function decodeSuppliedShare(text: string): SuppliedShare {
   const bytes = Buffer.from(text, 'base64');
   using _owned = new Secret(bytes);
   const decoded = decode('share from a backup', schema, bytes, 2 * LIMITS.recordBytes);

@@ -1,0 +1,97 @@
+/**
+ * Operations on this host's recovery list, pass and seals. The recovery key stays with the command
+ * line, which signs the pass and opens the seals.
+ * @module
+ */
+import type { KeyId } from '../../base/brands.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
+import { expiryOf } from '../../mpc/protection/pass.ts';
+import { sealSetCodec } from '../../mpc/redundancy/seal-set.ts';
+import { Secret } from '../../mpc/secret.ts';
+import { recoveryListView, setRecoveryList } from '../../node/recovery-list.ts';
+import * as s from '../../node/schemas/recovery-schemas.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+/** How long `unlock` waits for receipts, which reveal a share that was damaged unnoticed. */
+const CHECK_MS = 20_000;
+
+const showList = operation({
+  summary: "This host's recovery list",
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: s.recoveryListResponse,
+  run: ({ node }) => recoveryListView(node),
+});
+
+const setList = operation({
+  summary: "Replace this host's recovery list; an empty list ends the protection of its keys",
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: {
+    action: 'recovery.set',
+    describe: (call) => ({
+      details: { hosts: call?.body.hosts.map((line) => `${line.host} ${line.recipient}`) ?? [] },
+    }),
+  },
+  body: s.recoveryListRequest,
+  response: s.recoveryListResponse,
+  run: ({ node }, { body }) => setRecoveryList(node, body.hosts),
+});
+
+const unlock = operation({
+  summary: 'Give this host a pass, with which it can receive shares of protected keys for an hour',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'recovery.unlock',
+  body: s.unlockRequest,
+  response: s.unlockResponse,
+  run: async ({ node: { party, roster } }, { body }) => {
+    const pass = new Uint8Array(Buffer.from(body.pass, 'base64'));
+    await party.protection.unlock(pass, new Secret(Buffer.from(body.oneTimeSecret, 'hex')));
+    await party.checkHolders(CHECK_MS);
+    const keys = party.keys().flatMap(({ keyId, name, status }) => {
+      const { holders, isSettled } = party.redundancy.of(keyId as KeyId);
+      const own = holders.find(({ peerId }) => peerId === roster.self);
+      // Until every holder has confirmed a link, a recovery may need the seal of an earlier one.
+      const isIntact = isSettled && (own === undefined || own.share === 'verified');
+      return status === 'retired' || holders.length === 0 || isIntact ? [] : { keyId, name };
+    });
+    return { unlockedUntil: new Date(expiryOf(pass)).toISOString(), keys };
+  },
+});
+
+const listSeals = operation({
+  summary: "Collect a key's seal sets from this host and the connected hosts",
+  scope: 'owner',
+  budget: API_BUDGETS.session,
+  response: s.sealsResponse,
+  run: async ({ node: { party } }, { params, signal }) => {
+    const keyId = party.findKey(params.name ?? '').keyId as KeyId;
+    const sets: string[] = [];
+    for await (const collected of party.sealSets.collect(signal, [keyId]))
+      for (const set of collected.sets)
+        sets.push(Buffer.from(sealSetCodec.encode(set)).toString('base64'));
+    return { sets };
+  },
+});
+
+const installShares = operation({
+  summary: 'Give this host its shares of one key, from seals that its recovery key has opened',
+  scope: 'owner',
+  budget: API_BUDGETS.session,
+  audit: 'recovery.share',
+  body: s.openedSealsRequest,
+  response: s.openedSealsResponse,
+  run: async ({ node }, { body }) => ({
+    state: await withSuppliedShares(body.shares, (shares) => node.party.installShare(shares)),
+  }),
+});
+
+export const recoveryRoutes = {
+  'GET /v1/recovery': { operation: showList },
+  'POST /v1/recovery': { operation: setList },
+  'POST /v1/recovery/unlock': { operation: unlock },
+  'GET /v1/keys/:name/seals': { operation: listSeals },
+  'POST /v1/keys/:name/seals': { operation: installShares },
+} satisfies RouteTable;

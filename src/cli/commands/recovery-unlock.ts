@@ -1,0 +1,109 @@
+/**
+ * The `recovery unlock` command. It issues a pass and opens this host's seals in this process, so
+ * that the daemon never sees the recovery key.
+ * @module
+ */
+import type { ClusterId, PeerId } from '../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { encodeSuppliedShare } from '../../mpc/keys/supplied-share.ts';
+import { issuePass } from '../../mpc/protection/pass.ts';
+import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import { openOwnSeal, sealSetCodec, verifySealSet } from '../../mpc/redundancy/seal-set.ts';
+import { reveal } from '../../mpc/secret.ts';
+import type { RecoveryListView } from '../../node/schemas/recovery-schemas.ts';
+import { systemRandom } from '../../system/system.ts';
+import { readRecoveryKeyFile } from '../recovery-key-file.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Context } from '../terminal/context.ts';
+import { fields } from '../terminal/text.ts';
+
+interface Unlocking {
+  readonly client: ControlClient;
+  readonly key: RecoveryKey;
+  readonly clusterId: ClusterId;
+  readonly host: PeerId;
+  readonly timeoutMs: number;
+}
+
+type ShareState = 'intact' | 'repaired' | 'supplied' | 'no-seal' | 'failed';
+
+interface KeyResult {
+  readonly name: string;
+  readonly state: ShareState;
+  readonly error?: string;
+}
+
+const LABELS: Readonly<Partial<Record<ShareState, string>>> = {
+  repaired: 'share restored',
+  supplied: 'older share opened',
+  failed: 'failed',
+};
+
+export async function unlock(context: Context, file: string): Promise<void> {
+  using key = await readRecoveryKeyFile(file, context.io.stdin);
+  const client = await context.client({ waitForStart: true });
+  const list = await client.invoke('GET /v1/recovery');
+  checkOwnKey(list, key, file);
+  const [clusterId, host] = [list.clusterId as ClusterId, list.self as PeerId];
+  const timeoutMs = context.sessionTimeouts().client;
+  const issued = issuePass(key, { clusterId, host, nowMs: Date.now() }, systemRandom);
+  using secret = issued.oneTimeSecret;
+  const json = {
+    pass: Buffer.from(issued.pass).toString('base64'),
+    oneTimeSecret: Buffer.from(reveal(secret)).toString('hex'),
+  };
+  const unlocked = await client.invoke('POST /v1/recovery/unlock', { json, timeoutMs });
+  const keys: KeyResult[] = [];
+  let firstError: unknown;
+  for (const { keyId, name } of unlocked.keys) {
+    try {
+      const state = await openSeals(keyId, { client, key, clusterId, host, timeoutMs });
+      keys.push({ name, state });
+    } catch (thrown) {
+      if (context.signal.aborted) throw thrown;
+      // One bad seal must not block the other keys.
+      firstError ??= thrown;
+      keys.push({ name, state: 'failed', error: toBzzzError(thrown).message });
+    }
+  }
+  context.result({ ...unlocked, keys }, ({ unlockedUntil }) =>
+    fields([['unlocked until', unlockedUntil], ...keys.flatMap(rowOf)]),
+  );
+  if (firstError !== undefined) throw firstError;
+}
+
+function rowOf({ name, state, error }: KeyResult): readonly (readonly [string, string])[] {
+  const label = LABELS[state];
+  return label === undefined ? [] : [[label, error === undefined ? name : `${name}: ${error}`]];
+}
+
+function checkOwnKey({ hosts, self }: RecoveryListView, key: RecoveryKey, file: string): void {
+  const own = hosts.find(({ peerId }) => peerId === self);
+  if (own === undefined) {
+    throw new BzzzError('NOT_FOUND', 'no recovery key is listed for this host', {
+      hint: 'add this host to the list, and run `bzzz recovery set FILE` on every host',
+    });
+  }
+  if (own.recipient === key.recipient) return;
+  const other = hosts.find(({ recipient }) => recipient === key.recipient);
+  throw new BzzzError('BAD_USAGE', `${file} is not the recovery key of this host`, {
+    why: other ? `it belongs to ${other.name ?? other.peerId}` : 'it is not on the recovery list',
+    hint: `specify the key whose recipient is ${own.recipient}`,
+  });
+}
+
+async function openSeals(keyId: string, unlocking: Unlocking): Promise<ShareState> {
+  const { client, key, clusterId, host, timeoutMs } = unlocking;
+  const call = { params: { name: keyId }, timeoutMs };
+  const shares: string[] = [];
+  for (const encoded of (await client.invoke('GET /v1/keys/:name/seals', call)).sets) {
+    const set = verifySealSet(sealSetCodec.decode(Buffer.from(encoded, 'base64')), { clusterId });
+    const opened = await openOwnSeal(set, key);
+    using _owned = opened?.share.signingShare;
+    if (opened?.holder !== host) continue;
+    const { certificate, state } = opened.entry;
+    shares.push(encodeSuppliedShare({ certificate, config: state.config, share: opened.share }));
+  }
+  if (shares.length === 0) return 'no-seal';
+  return (await client.invoke('POST /v1/keys/:name/seals', { ...call, json: { shares } })).state;
+}

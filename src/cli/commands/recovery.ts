@@ -1,0 +1,167 @@
+/**
+ * The `recovery` commands, which manage recovery keys and this host's recovery list.
+ * @module
+ */
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
+import { ageRecipient } from '../../mpc/formats/age-key.ts';
+import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import type { RecoveryListView } from '../../node/schemas/recovery-schemas.ts';
+import { createRecoveryKeyFile } from '../recovery-key-file.ts';
+import type { Act } from '../terminal/command.ts';
+import { requireName, YES } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
+import { readInput, readStdin, repeated } from '../terminal/input.ts';
+import { visible } from '../terminal/text.ts';
+
+interface KeygenOptions {
+  readonly out: string;
+  readonly to?: readonly string[];
+}
+
+async function keygen(context: Context, host: string, options: KeygenOptions): Promise<void> {
+  const { out, to = [] } = options;
+  if (!/^[\w.-]{1,64}$/.test(host)) {
+    throw new BzzzError('BAD_USAGE', `invalid host name "${host}"`, {
+      hint: 'specify a name or peer ID from `bzzz roster --full`',
+    });
+  }
+  if (out === '-') {
+    throw new BzzzError('BAD_USAGE', 'a recovery key cannot be written to standard output', {
+      why: 'standard output receives the public line for the recovery list',
+      hint: 'specify a file with --out',
+    });
+  }
+  if (to.length > 0) await refuseClusterKeys(context, to);
+  const { systemRandom } = await import('../../system/system.ts');
+  const { formatRecoveryLine } = await import('../../mpc/protection/recovery-list.ts');
+  using key = RecoveryKey.generate(systemRandom);
+  await createRecoveryKeyFile(out, key.toFile(host), to, context.io.env);
+  const { recipient, passKey } = key;
+  const line = formatRecoveryLine(host, key);
+  context.result(
+    { host, recipient, passKey, file: out },
+    () => `${line}\n`,
+    () => [line],
+  );
+  context.inform(`keep ${visible(out)} offline, and apart from the other hosts' recovery keys`);
+}
+
+/** Recovery keys are best created away from the cluster, so an unreachable daemon is no error. */
+async function refuseClusterKeys(context: Context, recipients: readonly string[]): Promise<void> {
+  const keys = await context
+    .client({ waitForStart: false })
+    .then((client) => client.invoke('GET /v1/keys'))
+    .catch((thrown: unknown) => {
+      const reason = visible(toBzzzError(thrown).message);
+      context.inform(`could not check that --to is not a key of the cluster: ${reason}`);
+      return [];
+    });
+  const own = keys.find(
+    ({ suite, publicKey }) =>
+      suite === 'x25519' && recipients.includes(ageRecipient(Buffer.from(publicKey, 'hex'))),
+  );
+  if (own === undefined) return;
+  throw new BzzzError('BAD_USAGE', `key ${own.name} cannot protect a recovery key`, {
+    why: 'it belongs to this cluster, so it would be lost with the cluster',
+    hint: 'specify a hardware key or another offline key with --to',
+  });
+}
+
+async function set(context: Context, file: string): Promise<void> {
+  const { parseRecoveryList, MAX_RECOVERY_LIST_BYTES: max } = await import(
+    '../../mpc/protection/recovery-list.ts'
+  );
+  const hint = 'specify a file with the line that `bzzz recovery keygen` printed for each host';
+  const tooLarge = (what: string): BzzzError =>
+    new BzzzError('TOO_LARGE', `${what} is larger than ${max} bytes`, { hint });
+  const bytes = await (file === '-'
+    ? readStdin(context.io.stdin, max, tooLarge)
+    : readInput(file, max, tooLarge));
+  const source = file === '-' ? 'standard input' : file;
+  const hosts = parseRecoveryList(fileText(bytes), source);
+  if (hosts.length === 0) throw new BzzzError('BAD_USAGE', `${source} lists no hosts`, { hint });
+  const client = await context.client({ waitForStart: true });
+  printList(context, await client.invoke('POST /v1/recovery', { json: { hosts } }));
+  context.inform('next: set the same list on every other host, then run `bzzz snapshot save FILE`');
+}
+
+async function clear(context: Context, yes: string | undefined): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  const { cluster } = await client.invoke('GET /v1/roster');
+  if (yes === undefined && !context.interactive) {
+    throw new BzzzError('BAD_USAGE', 'deleting the recovery list requires confirmation', {
+      hint: `add --yes ${cluster}`,
+    });
+  }
+  const text =
+    `Without a recovery list, this host no longer protects the keys of cluster ${cluster} against\n` +
+    'stolen identity keys, and new snapshots will lack its shares.\n';
+  await requireName(context, yes, { text, subject: 'cluster', names: [cluster] });
+  printList(context, await client.invoke('POST /v1/recovery', { json: { hosts: [] } }));
+}
+
+/** The text is itself a valid list, which identifies the hosts by peer id. */
+function listText({ hosts, unlockedUntil }: RecoveryListView): string {
+  if (hosts.length === 0) return '# this host has no recovery list\n';
+  const lines = hosts.flatMap(({ peerId, name, recipient, passKey }) => [
+    `# ${visible(name ?? 'unnamed host')}`,
+    `${peerId} ${recipient} ${passKey}`,
+  ]);
+  if (unlockedUntil !== null) lines.push(`# this host is unlocked until ${unlockedUntil}`);
+  return `${lines.join('\n')}\n`;
+}
+
+function printList(context: Context, list: RecoveryListView): void {
+  context.result(list, listText, ({ hosts }) => hosts.map(({ peerId }) => peerId));
+  if (context.json) return;
+  for (const warning of list.warnings) context.io.err.write(`warning: ${visible(warning)}\n`);
+}
+
+export function addRecovery(program: Command, act: Act): void {
+  const recovery = program
+    .command('recovery')
+    .description('Manage the offline recovery keys that open snapshots and protect keys')
+    .examples('bzzz recovery keygen attic --out attic.key', 'bzzz recovery set hosts.txt');
+  recovery
+    .command('keygen')
+    .description("Create a host's recovery key, and print its line for the recovery list")
+    .examples('bzzz recovery keygen attic --out attic.key')
+    .argument('<host>', 'Name or peer ID of the host')
+    .requiredOption('--out <file>', 'Key file to create (mode 0600)')
+    .option('--to <recipient>', 'Encrypt the file with the age command (repeatable)', repeated)
+    .action(act<KeygenOptions>((context, options, [host = '']) => keygen(context, host, options)));
+  recovery
+    .command('set')
+    .description("Replace this host's recovery list (run it on every host)")
+    .examples('bzzz recovery set hosts.txt')
+    .argument('<file>', 'File with one line from `bzzz recovery keygen` per host, or - for stdin')
+    .action(act((context, _options, [file = '']) => set(context, file)));
+  recovery
+    .command('show')
+    .description("Print this host's recovery list")
+    .examples('bzzz recovery show')
+    .action(
+      act(async (context) => {
+        const client = await context.client({ waitForStart: true });
+        printList(context, await client.invoke('GET /v1/recovery'));
+      }),
+    );
+  recovery
+    .command('unlock')
+    .description("Restore this host's lost shares, and let it receive new shares for an hour")
+    .examples('bzzz recovery unlock -i attic.key')
+    .requiredOption('-i, --identity <file>', "This host's recovery key, or - for stdin")
+    .action(
+      act<{ identity: string }>(async (context, { identity }) =>
+        (await import('./recovery-unlock.ts')).unlock(context, identity),
+      ),
+    );
+  recovery
+    .command('clear')
+    .description("Delete this host's recovery list, which ends the protection of its keys")
+    .examples('bzzz recovery clear --yes lab')
+    .option(...YES)
+    .action(act<{ yes?: string }>((context, { yes }) => clear(context, yes)));
+}

@@ -1,0 +1,71 @@
+/**
+ * Reads and creates recovery key files. Their permissions are not checked, because they usually
+ * come from a pipe or from removable media.
+ * @module
+ */
+import { spawnSync } from 'node:child_process';
+import { BzzzError, errorText, systemCode } from '../base/errors.ts';
+import { fileText } from '../base/file-text.ts';
+import { shellQuote } from '../base/shell-quote.ts';
+import { RecoveryKey } from '../mpc/protection/recovery-key.ts';
+import { writePrivateFile } from '../storage/datadir.ts';
+import type { Io } from './terminal/context.ts';
+import { readInput, readStdin } from './terminal/input.ts';
+
+const MAX_FILE_BYTES = 65_536;
+const AGE_FILE = /^\s*(?:age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE-----)/;
+
+const tooLarge = (what: string): BzzzError =>
+  new BzzzError('BAD_USAGE', `${what} is too large to be a recovery key`, {
+    hint: 'specify the file that `bzzz recovery keygen` created',
+  });
+
+/**
+ * Reads a recovery key, which the caller must wipe.
+ * @param path `-` for standard input.
+ * @throws BAD_USAGE, NOT_FOUND, DISK_FAILED.
+ */
+export async function readRecoveryKeyFile(
+  path: string,
+  stdin: Io['stdin'] = process.stdin,
+): Promise<RecoveryKey> {
+  const source = path === '-' ? 'standard input' : path;
+  const bytes = await (path === '-'
+    ? readStdin(stdin, MAX_FILE_BYTES, tooLarge)
+    : readInput(path, MAX_FILE_BYTES, tooLarge));
+  const text = fileText(bytes);
+  bytes.fill(0);
+  if (!AGE_FILE.test(text)) return RecoveryKey.parse(text, source);
+  throw new BzzzError('BAD_USAGE', `${source} is encrypted with age`, {
+    hint: `pipe the output of \`age -d -i IDENTITY ${shellQuote(path)}\` into this command, and specify \`-i -\``,
+  });
+}
+
+/**
+ * Creates a key file. With recipients, the `age` command encrypts it, so that its plugins work.
+ * @throws CONFLICT if the file exists; BAD_USAGE, DISK_FAILED.
+ */
+export async function createRecoveryKeyFile(
+  path: string,
+  text: string,
+  recipients: readonly string[],
+  env: Io['env'],
+): Promise<void> {
+  const bytes = recipients.length === 0 ? Buffer.from(text) : encrypt(text, recipients, env);
+  await writePrivateFile(path, bytes, 'create').finally(() => bytes.fill(0));
+}
+
+function encrypt(input: string, recipients: readonly string[], env: Io['env']): Uint8Array {
+  const args = ['--armor', ...recipients.map((recipient) => `--recipient=${recipient}`)];
+  const { status, stdout, stderr, error } = spawnSync('age', args, { input, env });
+  if (status === 0 && error === undefined) return stdout;
+  if (systemCode(error) === 'ENOENT') {
+    throw new BzzzError('BAD_USAGE', '--to requires the age command', {
+      hint: 'install age, or omit --to',
+    });
+  }
+  throw new BzzzError('BAD_USAGE', 'age could not encrypt the recovery key', {
+    why: stderr?.toString().split('\n', 1)[0] || errorText(error ?? `exit code ${status}`),
+    hint: 'check the recipient after --to, and that its age plugin is installed',
+  });
+}

@@ -1,0 +1,113 @@
+/**
+ * Checks a new recovery list against the cluster's hosts and keys, and stores it. `Protection`
+ * validates the list itself.
+ * @module
+ */
+import type { PeerId } from '../base/brands.ts';
+import { BzzzError } from '../base/errors.ts';
+import { ageRecipient } from '../mpc/formats/age-key.ts';
+import type { RecoveryEntry, RecoveryLine } from '../mpc/protection/recovery-list.ts';
+import { checkRecoveryList } from '../mpc/protection/recovery-list.ts';
+import { matchesMember, resolveMember, shortNameOf } from '../net/members/reference.ts';
+import { dataDirPaths } from '../storage/datadir.ts';
+import { formatFile, lowerFormat, raiseFormat } from '../storage/format.ts';
+import type { Node } from './node.ts';
+import type { RecoveryListView } from './schemas/recovery-schemas.ts';
+
+const nameOf = (node: Node, peer: PeerId): string => shortNameOf(node.network.names.list(), peer);
+
+export function recoveryListView(node: Node): RecoveryListView {
+  const { self, view } = node.roster;
+  const { protection } = node.party;
+  const { list, unlockedUntilMs } = protection;
+  const known = [...node.network.names.list(), ...view.formerMembers.values()];
+  const persistent = [...view.members.values()].filter(({ role }) => role === 'persistent');
+  const unlisted = list.length === 0 ? [] : protection.unlisted(persistent.map((m) => m.peerId));
+  return {
+    clusterId: view.clusterId,
+    self,
+    hosts: list.map((entry) => ({
+      ...entry,
+      name: known.find(({ peerId }) => peerId === entry.peerId)?.name ?? null,
+    })),
+    unlockedUntil: unlockedUntilMs === undefined ? null : new Date(unlockedUntilMs).toISOString(),
+    warnings: unlisted.map(
+      (peer) => `${nameOf(node, peer)} is not on the list, so a snapshot cannot restore it`,
+    ),
+  };
+}
+
+/**
+ * Replaces the list. Older releases would ignore it, so they must not open the data while it exists.
+ * @throws BAD_REQUEST, NOT_FOUND, CONFLICT, DISK_FAILED.
+ */
+export async function setRecoveryList(
+  node: Node,
+  lines: readonly RecoveryLine[],
+): Promise<RecoveryListView> {
+  const entries = lines.map((line) => ({ ...line, peerId: resolveHost(node, line) }));
+  checkRecoveryList(entries);
+  checkRecipients(node, entries);
+  const warnings = [...checkVersions(node, entries), ...replacedKeyWarnings(node, entries)];
+  const file = formatFile(dataDirPaths(node.deps.effective.config.dataDir).db);
+  if (entries.length > 0) await raiseFormat(node.store.root, file, 'recovery');
+  await node.party.setRecoveryList(entries);
+  if (node.party.protection.list.length === 0) await lowerFormat(node.store.root, file, 'recovery');
+  const view = recoveryListView(node);
+  return { ...view, warnings: [...warnings, ...view.warnings] };
+}
+
+/** A removed host can stay on the list, because it holds its keys until it is replaced. */
+function resolveHost(node: Node, { host }: RecoveryLine): PeerId {
+  const members = node.network.names.list();
+  const former = [...node.roster.view.formerMembers.values()];
+  const isFormer = !matchesMember(members, host) && matchesMember(former, host);
+  return resolveMember(isFormer ? former : members, host) as PeerId;
+}
+
+function checkRecipients(node: Node, entries: readonly RecoveryEntry[]): void {
+  const { party } = node;
+  const previous = party.protection.list;
+  for (const { peerId, recipient, passKey } of entries) {
+    const owner = previous.find((old) => old.recipient === recipient || old.passKey === passKey);
+    if (owner === undefined || owner.peerId === peerId) continue;
+    const host = nameOf(node, peerId);
+    throw new BzzzError('CONFLICT', `the recovery key for ${host} belongs to another host`, {
+      why: `it is listed for ${owner.peerId}, and would also open the shares of ${peerId}`,
+      hint: `check the names with \`bzzz roster\`; a new host needs its own key from \`bzzz recovery keygen\``,
+    });
+  }
+  const recipients = new Set(entries.map(({ recipient }) => recipient));
+  for (const key of party.candidateKeys(({ suite }) => suite === 'x25519')) {
+    if (!recipients.has(ageRecipient(Buffer.from(key.publicKey, 'hex')))) continue;
+    throw new BzzzError('CONFLICT', `key ${key.name} cannot be a recovery key`, {
+      why: 'it belongs to this cluster, so it would be lost with the cluster',
+      hint: 'create a recovery key with `bzzz recovery keygen`',
+    });
+  }
+}
+
+/**
+ * Refuses to add a host of an older release. An offline host only gets a warning: its replacement
+ * needs the list too, and a protected key never trusts an older release anyway.
+ */
+function checkVersions(node: Node, entries: readonly RecoveryEntry[]): readonly string[] {
+  const added = node.party.protection.unlisted(entries.map(({ peerId }) => peerId));
+  return added.flatMap((peer) => {
+    const host = nameOf(node, peer);
+    if (node.roster.view.formerMembers.has(peer)) return [];
+    const support = node.network.tags.support(peer, 'recovery/1');
+    if (support === 'yes') return [];
+    if (support === 'unknown') return `${host} is not connected, so its version was not checked`;
+    throw new BzzzError('CONFLICT', `${host} runs a version that does not support recovery keys`, {
+      hint: 'upgrade every host, and then set the list',
+    });
+  });
+}
+
+const replacedKeyWarnings = (node: Node, entries: readonly RecoveryEntry[]): readonly string[] =>
+  entries.flatMap(({ peerId, recipient }) =>
+    (node.party.protection.recipientOf(peerId) ?? recipient) === recipient
+      ? []
+      : `the recovery key of ${nameOf(node, peerId)} has changed; keep the old one until \`bzzz snapshot verify\` no longer lists it, and refresh the keys if it was exposed`,
+  );
