@@ -41,8 +41,9 @@ function takeTraffic({ net }: TestCluster, from?: TestNode, to?: TestNode): read
     });
 }
 
-const secretsIn = (traffic: readonly string[]) =>
-  traffic.filter((kind) => ['round2', 'delta', 'sigma'].includes(kind));
+/** The packets that should have gone through the channel. */
+const exposedIn = (traffic: readonly string[]) =>
+  traffic.filter((kind) => ['round1', 'echo', 'round2', 'delta', 'sigma'].includes(kind));
 
 async function loseShare(node: TestNode): Promise<void> {
   await node.deps.keystore.dropActive(entryAt(node).key.keyId);
@@ -80,7 +81,7 @@ describe('a thief with identity keys', () => {
     const secret = Fn.create(2n * (await steal(byIndex[0])) - (await steal(byIndex[1])));
     expect(BASE.multiply(secret).toHex()).toBe(toHex(entryAt(a).key.groupKey));
     const traffic = takeTraffic(cluster);
-    expect(new Set(secretsIn(traffic)).size).toBe(3);
+    expect(new Set(exposedIn(traffic)).size).toBe(5);
     expect(traffic.filter((kind) => /hello|data/.test(kind))).toEqual([]);
   });
 
@@ -99,7 +100,7 @@ describe('a thief with identity keys', () => {
           helpers.every(({ log }) => log.some((line) => line.startsWith(WARNING))),
         );
         const traffic = takeTraffic(cluster, undefined, victim);
-        expect(secretsIn(traffic)).toEqual([]);
+        expect(exposedIn(traffic)).toEqual([]);
         expect(traffic).not.toContain('data');
         expect(await victim.deps.keystore.activeKeys()).toEqual([]);
       });
@@ -145,7 +146,7 @@ describe('the owners of a protected key', () => {
       await unlock(c, keys);
       await repair(a, c);
       expect(c.party.key(key).status).toBe('active');
-      expect(secretsIn(takeTraffic(cluster))).toEqual([]);
+      expect(exposedIn(takeTraffic(cluster))).toEqual([]);
     },
   );
 
@@ -159,7 +160,7 @@ describe('the owners of a protected key', () => {
     await unlock(a, keys);
     await repair(c, a);
     await sign(a, 'halfway');
-    expect(secretsIn(takeTraffic(cluster, a))).toEqual([]);
+    expect(exposedIn(takeTraffic(cluster, a))).toEqual([]);
     await protect([a, b, c]);
     await refresh();
   });
@@ -177,7 +178,7 @@ describe('the owners of a protected key', () => {
     await reshare(a, [a, b, d]);
     await converged([a, b, d], 1);
     await sign(d, 'moved');
-    expect(secretsIn(takeTraffic(cluster))).toEqual([]);
+    expect(exposedIn(takeTraffic(cluster))).toEqual([]);
   });
 
   it('cannot consent to a holder that only the proposer has listed', async () => {
@@ -215,6 +216,6 @@ describe('the owners of a protected key', () => {
       'hello pass',
       'hello pass',
     ]);
-    expect(secretsIn(traffic)).toEqual([]);
+    expect(exposedIn(traffic)).toEqual([]);
   });
 });
