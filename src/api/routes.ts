@@ -20,11 +20,13 @@ import { resumeRoutes } from './operations/resume.ts';
 import { rosterRoutes } from './operations/roster.ts';
 import { sessionRoutes } from './operations/sessions.ts';
 import { setupRoutes } from './operations/setup.ts';
+import { snapshotRoutes } from './operations/snapshots.ts';
 import { tokenRoutes } from './operations/tokens.ts';
 
 const TABLE = {
   ...nodeRoutes,
   ...setupRoutes,
+  ...snapshotRoutes,
   ...rosterRoutes,
   ...replacementRoutes,
   ...leaderRoutes,

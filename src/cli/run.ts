@@ -40,6 +40,7 @@ const GROUPS: HelpGroups = {
     'leader',
     'leave',
     'config',
+    'snapshot',
     'backup',
     'restore',
     'resume',

@@ -37,6 +37,7 @@ function contextOf(fake: FakeNode): NodeContext {
       // A test may replace `party` by a real one.
       party: fake.party === fake ? { ...fake, keysHeldBy: () => ['release'] } : fake.party,
       backends: fake.backends,
+      snapshots: { confirm: async () => {} },
       audit: { reader: fake.audit, log: { moveFloor: fake.audit.archived } },
       invitations: { revoke: fake.revokeInvitation },
       roster: {

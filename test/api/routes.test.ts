@@ -112,6 +112,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
     '/v1/decrypt/age',
     { identity: ageIdentity(new Uint8Array(32)), stanzas: [] },
   ],
+  'POST /v1/snapshot/kept': ['/v1/snapshot/kept', { digest: 'ab'.repeat(32) }],
   'GET /v1/sessions': ['/v1/sessions'],
   'GET /v1/sessions/gatherings': ['/v1/sessions/gatherings'],
   'POST /v1/sessions/join': ['/v1/sessions/join', { token: ENROLLMENT.token }],
@@ -249,6 +250,7 @@ const OWNER_ONLY = [
   'POST /v1/roster/remove',
   'POST /v1/roster/rollback',
   'POST /v1/shutdown',
+  'POST /v1/snapshot/kept',
   'POST /v1/tokens',
 ];
 

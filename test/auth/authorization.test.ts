@@ -28,6 +28,7 @@ const ALL: readonly (readonly [route: string, scope: Scope])[] = [
     (path) => [`GET ${path}`, 'read'] as const,
   ),
   ['GET /readyz', 'open'],
+  ['GET /v1/snapshot', 'owner'],
 ];
 /** The method and a concrete path for a route. */
 const lineOf = (route: string): readonly string[] =>

@@ -183,6 +183,8 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/keys/:name/encrypt': body((n) => ({ plaintext: hex(n), label: `label-${n}` })),
   'POST /v1/decrypt': body((n) => ({ ciphertext: hex(n), label: `label-${n}` })),
   'POST /v1/decrypt/age': body((n) => ({ identity: hex(n), stanzas: [] })),
+  'GET /v1/snapshot': plain,
+  'POST /v1/snapshot/kept': body((n) => ({ digest: hex(n) })),
   'GET /v1/status': plain,
   'GET /v1/resume': plain,
   'POST /v1/resume': body((n) => ({ items: [{ kind: 'token', id: `${n}` }] })),

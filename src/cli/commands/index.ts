@@ -44,6 +44,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['backend', 'isolate', 'metrics'], async () => (await import('./backends.ts')).addBackends],
   [['backup', 'restore'], async () => (await import('./backup.ts')).addBackup],
   [['offline'], async () => (await import('./offline.ts')).addOffline],
+  [['snapshot'], async () => (await import('./snapshot.ts')).addSnapshot],
   [['audit'], async () => (await import('./audit.ts')).addAudit],
   [['token'], async () => (await import('./tokens.ts')).addTokens],
   [['resume'], async () => (await import('./resume.ts')).addResume],

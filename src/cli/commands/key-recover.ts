@@ -23,6 +23,7 @@ interface Options {
   readonly all?: boolean;
   readonly participants: readonly string[];
   readonly from?: readonly string[];
+  readonly identity?: readonly string[];
   readonly passphraseFile?: readonly string[];
   readonly plan?: readonly string[];
   readonly dryRun?: boolean;
@@ -71,11 +72,16 @@ async function waitForShares(
 
 function checkUsage(
   name: string | undefined,
-  { all = false, from, passphraseFile }: Options,
+  { all = false, from, passphraseFile, identity }: Options,
 ): void {
   if ((name === undefined) !== all) {
     throw new BzzzError('BAD_USAGE', 'specify either a key or --all', {
       hint: 'for example, run `bzzz key recover release --participants attic,cellar`',
+    });
+  }
+  if (identity !== undefined && from === undefined) {
+    throw new BzzzError('BAD_USAGE', '--identity requires --from', {
+      hint: 'specify the snapshot with --from FILE, or run `bzzz recovery unlock -i FILE` instead',
     });
   }
   if (passphraseFile !== undefined && from === undefined) {
@@ -165,12 +171,12 @@ async function recover(
   const participants = options.participants.map((host) => resolveMember(members, host));
   const nameOf = await fetchNames(context, client);
   const keys = await selectKeys(client, name, participants);
-  const { from, passphraseFile = [] } = options;
+  const { from } = options;
   const supplied =
     from &&
     (await (
       await import('../offline/own-shares.ts')
-    ).readOwnShares(context, client, from, passphraseFile, keys));
+    ).readOwnShares(context, client, { ...options, from }, keys));
 
   const failures: Failure[] = [];
   const forKey = (key: KeyView, work: () => Promise<void>): Promise<void> =>
@@ -289,7 +295,12 @@ export function addKeyRecover(key: Command, act: Act): void {
       'Hosts that take part and become the holders, separated by commas',
       commaList,
     )
-    .option('--from <file>', 'Also use the shares in a backup of this host (repeatable)', repeated)
+    .option(
+      '--from <file>',
+      "Also use this host's shares in a snapshot or backup (repeatable)",
+      repeated,
+    )
+    .option('-i, --identity <file>', "This host's recovery key, for a snapshot", repeated)
     .option('--passphrase-file <file>', 'Passphrase of all backups, or repeated for each', repeated)
     .option('--plan <hash>', 'Accept only this plan, including new rules or holders', commaList)
     .option('--dry-run', 'Show the plan without consenting to it')

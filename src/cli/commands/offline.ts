@@ -1,5 +1,5 @@
 /**
- * Defines `offline` and `backup verify`, the commands that work on a set of backup files. They use
+ * Defines `offline` and `backup verify`, the commands that work on backups and snapshots. They use
  * no daemon, data directory or network. Their code is loaded on demand, because it includes every
  * ciphersuite.
  * @module
@@ -10,7 +10,7 @@ import type { VerifyOptions } from '../offline/verify.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { commaList, repeated } from '../terminal/input.ts';
+import { checkOneStdin, commaList, repeated } from '../terminal/input.ts';
 import type { OfflineSignOptions } from './signing/sign-offline.ts';
 import { addFormats, addMessage } from './signing/signing.ts';
 
@@ -25,27 +25,33 @@ function rejectStrayFiles({ args }: { readonly args: readonly string[] }): void 
   const stray = args[args[1] === '-' ? 2 : 1];
   if (stray === undefined) return;
   throw new BzzzError('BAD_USAGE', `unexpected argument ${stray}`, {
-    hint: 'put --from before each backup, and --file before the input',
+    hint: 'put --from before each backup, -i before each recovery key, and --file before the input',
   });
 }
 
 const addSources = (command: Command): Command =>
   command
     .argument('<key>', 'Key name or ID')
-    .requiredOption('--from <file>', 'Backup of a holder; repeat it for each holder', repeated)
+    .requiredOption('--from <file>', 'Snapshot, or backup of a holder (repeatable)', repeated)
+    .option('-i, --identity <file>', 'Recovery key of a holder; repeat it for each', repeated)
     .option(...PASSPHRASE_FILES)
     .allowExcessArguments()
-    .hook('preAction', rejectStrayFiles);
+    .hook('preAction', rejectStrayFiles)
+    .hook('preAction', () => {
+      const { file = command.args[1], identity = [] } = command.opts<OfflineDecryptOptions>();
+      checkOneStdin([file, ...identity]);
+    });
 
 export function addOffline(program: Command, act: Act): void {
   const offline = program
     .command('offline')
-    .description('Sign or decrypt with the shares in backup files, without a daemon');
+    .description('Sign or decrypt with the shares in a snapshot or backups, without a daemon');
   const signing = offline
     .command('sign')
-    .description("Sign with the shares in backups, ignoring the key's rules")
+    .description("Sign with the shares in a snapshot or backups, ignoring the key's rules")
     .examples(
       'bzzz offline sign release --from a.backup --from b.backup --file app.tar.gz --out app.sig',
+      'bzzz offline sign release --from lab.snap -i a.key -i b.key --file app.tar.gz',
     );
   addFormats(addMessage(addSources(signing))).action(
     act<OfflineSignOptions>(async (context, options, [key = '', dash]) => {
@@ -54,7 +60,7 @@ export function addOffline(program: Command, act: Act): void {
     }),
   );
   addSources(offline.command('decrypt'))
-    .description("Decrypt with the shares in backups, ignoring the key's rules")
+    .description("Decrypt with the shares in a snapshot or backups, ignoring the key's rules")
     .examples('bzzz offline decrypt box --from a.backup --from b.backup --file db.age --out db.tar')
     .argument('[-]', 'Read the input from stdin')
     .option('--file <file>', 'An age file, or a file with a ciphertext such as vault:v1:...')

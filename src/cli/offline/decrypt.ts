@@ -20,11 +20,12 @@ import { x25519Suite } from '../../mpc/suites/decryption.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields } from '../terminal/text.ts';
 import { type AgeFile, readAgeFile } from './age-file.ts';
-import { openKey, type SourceOptions } from './open-key.ts';
+import { openKey } from './open-key.ts';
 import { prepareOutput, tryStat } from './output.ts';
 import { withSharedSecret } from './protocols.ts';
 import type { Quorum } from './quorum.ts';
 import { MAX_SAVED_BYTES, readSavedCiphertext } from './saved-ciphertext.ts';
+import type { SourceOptions } from './sources.ts';
 
 export interface OfflineDecryptOptions extends SourceOptions {
   readonly file?: string;
@@ -50,7 +51,7 @@ async function* partsOf(context: Context, path: string | undefined): AsyncGenera
 const wrongKey = ({ key }: Quorum, name: string, why: string): BzzzError =>
   new BzzzError('NOT_DECRYPTABLE', `${name} is not encrypted to key ${key.name}`, {
     why,
-    hint: 'run `bzzz backup verify FILE` to list the keys and their suites',
+    hint: 'run `bzzz backup verify FILE` or `bzzz snapshot verify FILE` to list the keys and their suites',
   });
 
 /** Returns the file key, which the caller wipes. */

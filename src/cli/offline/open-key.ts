@@ -8,33 +8,28 @@ import { verbOf } from '../../mpc/types.ts';
 import { systemRandom } from '../../system/system.ts';
 import type { Context } from '../terminal/context.ts';
 import { visible } from '../terminal/text.ts';
-import { readBackups } from './backup-sources.ts';
 import { type Quorum, selectQuorum } from './quorum.ts';
 import { findKey } from './share-set.ts';
-
-export interface SourceOptions {
-  readonly from: readonly string[];
-  readonly passphraseFile?: readonly string[];
-}
+import { readSources, type SourceOptions } from './sources.ts';
 
 /**
  * Returns a threshold of a key's shares, and wipes all other shares in the files.
- * @throws NOT_SUPPORTED if the key has the other use; the errors of `readBackups`, `findKey` and
+ * @throws NOT_SUPPORTED if the key has the other use; the errors of `readSources`, `findKey` and
  * `selectQuorum`.
  */
 export async function openKey(
   context: Context,
   nameOrId: string,
   use: 'sign' | 'decrypt',
-  { from, passphraseFile = [] }: SourceOptions,
+  options: SourceOptions,
 ): Promise<Quorum> {
-  using set = await readBackups(context, from, passphraseFile, nameOrId);
+  using set = await readSources(context, options, { only: nameOrId });
   const found = findKey(set, set.keys(), nameOrId);
   const { name, suite } = found.newest.key;
   if (verbOf(suite) !== use) {
     throw new BzzzError('NOT_SUPPORTED', `key ${name} cannot ${use}`, {
       why: `${suite} keys only ${verbOf(suite)}`,
-      hint: 'run `bzzz backup verify FILE` to list the keys and their suites',
+      hint: 'run `bzzz backup verify FILE` or `bzzz snapshot verify FILE` to list the keys and their suites',
     });
   }
   const quorum = selectQuorum(set, found, systemRandom);

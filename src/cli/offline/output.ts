@@ -13,7 +13,7 @@ import { BzzzError, systemCode } from '../../base/errors.ts';
 import { backupVersion } from '../../node/backup/file-io.ts';
 import type { Context } from '../terminal/context.ts';
 import { beforeFatalSignal } from '../terminal/fatal-signals.ts';
-import type { SourceOptions } from './open-key.ts';
+import { isSnapshotFile, type SourceOptions } from './sources.ts';
 
 type Parts = AsyncIterable<Uint8Array> | readonly Uint8Array[];
 
@@ -34,12 +34,12 @@ export const tryStat = (path: string): Promise<Stats | undefined> =>
 
 /**
  * Checks the destination before any work is done.
- * @throws BAD_USAGE for a directory; CONFLICT for an input or any backup; DISK_FAILED.
+ * @throws BAD_USAGE for a directory; CONFLICT for an input, backup or snapshot; DISK_FAILED.
  */
 export async function prepareOutput(
   context: Context,
   path: string | undefined,
-  { file, passphraseFile = [] }: SourceOptions & { readonly file?: string },
+  { file, passphraseFile = [], identity = [] }: SourceOptions & { readonly file?: string },
 ): Promise<Output> {
   if (path === undefined || path === '-' || path === '/dev/stdout') {
     return { path: undefined, isAtomic: false, write: (parts) => writeStdout(context, parts) };
@@ -58,7 +58,7 @@ export async function prepareOutput(
     return { path, isAtomic: false, write: (parts) => writeFile(path, parts).catch(fail) };
   }
   if (found !== undefined) {
-    const inputs = file === undefined ? passphraseFile : [file, ...passphraseFile];
+    const inputs = [...(file === undefined ? [] : [file]), ...passphraseFile, ...identity];
     await checkReplaceable(path, found, inputs).catch(fail);
   }
   const target = found === undefined ? path : await realpath(path).catch(fail);
@@ -78,6 +78,7 @@ async function checkReplaceable(
   const refuse = (why: string): BzzzError =>
     new BzzzError('CONFLICT', `refusing to overwrite ${path}`, { why, hint: OTHER_FILE });
   if (typeof (await backupVersion(path)) === 'number') throw refuse('the file is a backup');
+  if (await isSnapshotFile(path)) throw refuse('the file is a snapshot');
   for (const input of inputs) {
     const other = await tryStat(input);
     if (other?.dev === dev && other.ino === ino) throw refuse('the command reads this file');

@@ -33,7 +33,7 @@ const quorumOf = (
 ): Quorum => ({
   key,
   shares,
-  files: origins.map(({ source }) => source.file),
+  files: [...new Set(origins.map(({ source }) => source.file))],
   [Symbol.dispose]() {
     for (const { signingShare } of shares) signingShare.wipe();
   },

@@ -24,6 +24,8 @@ export interface ShareSource {
   readonly createdAtMs: number;
   readonly names: ReadonlyMap<PeerId, string>;
   readonly saved: SavedKeys;
+  /** Whether the shares came from seals, so that another recovery key may yield more. */
+  readonly isSealed?: true;
   /** Damage that would prevent a restore, but does not affect the shares. */
   readonly fault?: string;
 }
@@ -64,6 +66,20 @@ export const distinctShares = (shares: readonly FoundShare[]): readonly FoundSha
     (a, b) => a.share.index - b.share.index,
   );
 
+type Origin = Pick<ShareSource, 'file' | 'clusterId' | 'clusterName'>;
+
+/** @throws CONFLICT. */
+export function checkSameCluster([first, ...others]: readonly Origin[]): void {
+  const source = others.find(({ clusterId }) => clusterId !== first?.clusterId);
+  if (first === undefined || source === undefined) return;
+  const describe = ({ file, clusterName, clusterId }: Origin): string =>
+    `${file} is from cluster ${clusterName} (${cutMiddle(clusterId)})`;
+  throw new BzzzError('CONFLICT', `${first.file} and ${source.file} are from different clusters`, {
+    why: `${describe(first)}, and ${describe(source)}`,
+    hint: 'specify the files of one cluster at a time',
+  });
+}
+
 /** The sources of one cluster. Disposing of the set wipes all their shares. */
 export class ShareSet implements Disposable {
   readonly #sources: ShareSource[] = [];
@@ -77,19 +93,8 @@ export class ShareSet implements Disposable {
    * @throws CONFLICT if the source belongs to another cluster.
    */
   add(source: ShareSource): void {
-    const [first = source] = this.#sources;
     this.#sources.push(source);
-    if (first.clusterId === source.clusterId) return;
-    const describe = ({ file, clusterName, clusterId }: ShareSource): string =>
-      `${file} is from cluster ${clusterName} (${cutMiddle(clusterId)})`;
-    throw new BzzzError(
-      'CONFLICT',
-      `${first.file} and ${source.file} are from different clusters`,
-      {
-        why: `${describe(first)}, and ${describe(source)}`,
-        hint: 'specify the backups of one cluster at a time',
-      },
-    );
+    checkSameCluster(this.#sources);
   }
 
   /**
@@ -175,10 +180,10 @@ export function findKey(set: ShareSet, keys: readonly KeyShares[], nameOrId: str
   const found = [byId, owners].find(({ length }) => length > 0) ?? named;
   const [first] = found;
   if (first === undefined) {
-    const files = set.sources.map(({ file }) => file).join(', ');
+    const files = [...new Set(set.sources.map(({ file }) => file))].join(', ');
     throw new BzzzError('NOT_FOUND', `key "${nameOrId}" not found in ${files}`, {
       why: 'no valid key certificate in the files has that name or ID',
-      hint: 'run `bzzz backup verify FILE` to list the keys in a backup',
+      hint: 'run `bzzz backup verify FILE` or `bzzz snapshot verify FILE` to list the keys',
     });
   }
   if (found.length === 1) return first;

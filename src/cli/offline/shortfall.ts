@@ -9,6 +9,8 @@ import type { FoundShare, KeyShares, LinkShares, ShareSet, ShareSource } from '.
 
 const deficit = ({ key, shares }: LinkShares): number => key.threshold - shares.length;
 
+const hasSeals = ({ sources }: ShareSet): boolean => sources.some(({ isSealed }) => isSealed);
+
 /** Returns the link that needs the fewest additional shares, and the newest of those. */
 export const closestLink = ({ links }: KeyShares): LinkShares =>
   links.reduce((best, link) =>
@@ -51,7 +53,8 @@ function remedy(set: ShareSet, link: LinkShares, { isRetired, links }: KeyShares
     ({ key, shares }) => key.epoch !== link.key.epoch && shares.length > 0,
   );
   const otherwise = hasOthers ? ', or complete the set of another epoch' : '';
-  return `add ${count === 1 ? 'a backup' : 'backups'} of ${hosts} from epoch ${link.key.epoch}${before}${otherwise}`;
+  const keys = hasSeals(set) ? `the recovery ${count === 1 ? 'key' : 'keys'} (-i) or ` : '';
+  return `add ${keys}${count === 1 ? 'a backup' : 'backups'} of ${hosts} from epoch ${link.key.epoch}${before}${otherwise}`;
 }
 
 /** The error for a key that has no link with a threshold of shares. */
@@ -64,7 +67,7 @@ export function tooFewShares(set: ShareSet, found: KeyShares): BzzzError {
   const needed = `${counted(threshold, 'share')} of one epoch`;
   return new BzzzError(
     'INSUFFICIENT_PARTIES',
-    `key ${name} needs ${needed}, but the backups have ${link.shares.length}`,
+    `key ${name} needs ${needed}, but ${hasSeals(set) ? 'the recovery keys and files yield' : 'the backups have'} ${link.shares.length}`,
     {
       why: facts.join('; '),
       hint: remedy(set, link, found),

@@ -12,9 +12,9 @@ import type { SuiteName } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
 import { failureLines } from '../terminal/failure-text.ts';
 import { table, visible } from '../terminal/text.ts';
-import { readBackups } from './backup-sources.ts';
 import { findKey, type KeyShares, type ShareSet, usableLink } from './share-set.ts';
 import { closestLink, missingHolders, tooFewShares } from './shortfall.ts';
+import { readSources } from './sources.ts';
 
 export interface VerifyOptions {
   readonly passphraseFile?: readonly string[];
@@ -140,7 +140,7 @@ export async function verifyBackups(
   paths: readonly string[],
   { passphraseFile = [], key: wanted = [] }: VerifyOptions,
 ): Promise<number> {
-  using set = await readBackups(context, paths, passphraseFile);
+  using set = await readSources(context, { from: paths, passphraseFile });
   const all = set.keys();
   const selected = new Set(wanted.map((name) => findKey(set, all, name)));
   const checked = selected.size === 0 ? all : [...selected];

@@ -279,3 +279,11 @@ export function composition(
   if (Object.hasOwn(before, role)) throw usage(`--role ${role} is specified more than once`);
   return { ...before, [role]: Number(count) };
 }
+
+/** @throws BAD_USAGE if several of a command's inputs are `-`. */
+export function checkOneStdin(inputs: readonly (string | undefined)[]): void {
+  if (inputs.filter((input) => input === '-').length <= 1) return;
+  throw new BzzzError('BAD_USAGE', 'only one input can come from stdin', {
+    hint: 'specify the others as files, or with process substitution: <(COMMAND)',
+  });
+}

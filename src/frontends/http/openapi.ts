@@ -197,6 +197,19 @@ const contentOctets = {
   },
 };
 
+const snapshotOctets = {
+  operationId: 'getSnapshot',
+  summary: 'Download a snapshot of the cluster',
+  ...accessOf('owner'),
+  responses: {
+    200: {
+      description: 'A tar archive, whose manifest states whether it is complete',
+      content: contentOctets.responses[200].content,
+    },
+    default: refused,
+  },
+};
+
 const readinessProbe = {
   operationId: 'getReadyz',
   summary: 'Check that this host is ready to participate in sessions (readiness probe)',
@@ -231,6 +244,7 @@ export function openApiDocument(routes: readonly Route[], version: string): obje
     '/v1/events': { get: stream },
     '/v1/records/watch': { get: watch },
     '/v1/records/content': { get: contentOctets },
+    '/v1/snapshot': { get: snapshotOctets },
     '/readyz': { get: readinessProbe },
     '/metrics': { get: prometheus },
   };

@@ -9,6 +9,7 @@ import { type Operation, operation } from '../../api/core/operation.ts';
 import { getPrometheusMetrics } from '../../api/operations/backends.ts';
 import { followEvents, getReadiness } from '../../api/operations/node.ts';
 import { readContent, watchRecords } from '../../api/operations/records.ts';
+import { downloadSnapshot } from '../../api/operations/snapshots.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import type { Clock } from '../../base/ports.ts';
 import { responseStream, TYPE_HEADER } from './body.ts';
@@ -126,6 +127,9 @@ export const RAW_ROUTES: readonly RawRoute[] = [
       );
       return c.body(body, 200, SSE_HEADERS);
     },
+  ),
+  rawRoute('/v1/snapshot', downloadSnapshot, {}, (c, parts, _, signal) =>
+    sendBytes(c, parts, signal),
   ),
   rawRoute('/v1/records/content', readContent, { envelope: 'ucxi' }, (c, content, _, signal) => {
     if (content.type !== undefined) c.header(TYPE_HEADER, content.type);

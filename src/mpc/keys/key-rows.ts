@@ -104,7 +104,7 @@ const certificateFields = (entry: KeyEntry): object => ({
   retirement: entry.retirement?.envelope ?? null,
 });
 
-function encodeState(entry: KeyEntry): Uint8Array {
+export function encodeState(entry: KeyEntry): Uint8Array {
   const { state, reshareEpoch, knownSinceMs, isShadowed, isRestored, isPortable } = entry;
   const body = encode({
     ...certificateFields(entry),
@@ -236,7 +236,7 @@ function skipIfCorrupt(row: string, log: Logger, read: () => KeyEntry): KeyEntry
   }
 }
 
-function readState(bytes: Uint8Array, deps: HistoryDeps): KeyEntry {
+export function readState(bytes: Uint8Array, deps: HistoryDeps): KeyEntry {
   const { body, sha256: checksum } = decode('key', checksumSchema, bytes, ROW_BYTES);
   if (!equalBytes(sha256(body), checksum)) {
     throw new BzzzError('STORE_CORRUPT', 'checksum mismatch in stored key state');

@@ -111,7 +111,7 @@ export async function backupVersion(file: string): Promise<1 | 2 | 'empty' | 'un
   return 'empty';
 }
 
-const DISK_FULL_CODES: readonly string[] = ['ENOSPC', 'EDQUOT', 'EFBIG'];
+export const DISK_FULL_CODES: readonly string[] = ['ENOSPC', 'EDQUOT', 'EFBIG'];
 
 /** Converts file system errors to `BzzzError`, and returns other errors unchanged. */
 function diskError(thrown: unknown, path: string): unknown {

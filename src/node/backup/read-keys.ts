@@ -17,6 +17,8 @@ import { earlierStates } from '../../mpc/certificate/recovery.ts';
 import { createEntry } from '../../mpc/keys/key-entry.ts';
 import { type KeyEntry, Keyring } from '../../mpc/keys/keyring.ts';
 import { matchesLink } from '../../mpc/keys/links.ts';
+import { SETS } from '../../mpc/redundancy/seal-rows.ts';
+import type { SealSet } from '../../mpc/redundancy/seal-set.ts';
 import { suiteOf } from '../../mpc/suites/index.ts';
 import type { Sharing } from '../../mpc/suites/types.ts';
 import type { KeyInfo, KeyShare } from '../../mpc/types.ts';
@@ -32,13 +34,13 @@ export interface SavedShare {
   readonly share: KeyShare;
 }
 
-interface SavedState {
+export interface SavedState {
   readonly entry: KeyEntry;
   /** The host's share of the state's link, checked against its verifying share. */
   readonly share: KeyShare | undefined;
 }
 
-interface SavedKey {
+export interface SavedKey {
   /** The state of the key when it was saved. */
   readonly current: KeyEntry;
   /** The current state and then the former states, newest first. */
@@ -147,15 +149,26 @@ export function isShareOf({ epoch, share }: SavedShare, key: KeyInfo, suite: Sha
  * @throws the errors of `loadRoster`.
  */
 export async function readHostNames(backup: DecryptedBackup): Promise<Map<PeerId, string>> {
-  const rows: Rows = new Map();
-  for await (const item of backup.items()) {
-    if ('table' in item && item.table === 'roster') {
-      rows.set(item.row[0], new Uint8Array(item.row[1]));
-    }
-  }
-  const { view } = (await loadRoster(scratchStore(rows), { genesis: backup.head.genesis })).chain;
+  const roster = await readTable(backup, 'roster');
+  const { view } = (await loadRoster(roster, { genesis: backup.head.genesis })).chain;
   const hosts = [...view.formerMembers.values(), ...view.members.values()];
   return new Map(hosts.flatMap(({ peerId, name }) => (name === undefined ? [] : [[peerId, name]])));
+}
+
+/** Returns the seal sets in a backup by key id, unverified. */
+export async function readSealSets(backup: DecryptedBackup): Promise<Map<string, SealSet>> {
+  const table = await readTable(backup, 'seals');
+  const sets = new Map<string, SealSet>();
+  for await (const [keyId, { set }] of SETS.all(table, SILENT)) sets.set(keyId, set);
+  return sets;
+}
+
+async function readTable(backup: DecryptedBackup, table: string): Promise<KeyValue> {
+  const rows: Rows = new Map();
+  for await (const item of backup.items()) {
+    if ('table' in item && item.table === table) rows.set(item.row[0], new Uint8Array(item.row[1]));
+  }
+  return scratchStore(rows);
 }
 
 const attachedSchema = z.looseObject({ keyId: field.hash<KeyId>() });
@@ -190,7 +203,7 @@ function rowsMentioning(nameOrId: string, rows: Rows): Rows {
 const SILENT: Logger = { error() {}, warn() {}, info() {}, debug() {}, child: () => SILENT };
 
 /** One namespace in memory. It is writable, because loading migrates old rows. */
-function scratchStore(rows: Rows): KeyValue {
+export function scratchStore(rows: Rows): KeyValue {
   const batch = async (ops: readonly KeyValueOp[]): Promise<void> => {
     for (const op of ops) {
       if (op.type === 'put') rows.set(op.key, op.value);

@@ -8,9 +8,10 @@ import { ecdsaFields, parseEcdsaOptions, prepareEcdsa } from '../../../mpc/polic
 import { signatureToDer } from '../../../mpc/suites/ecdsa-encoding.ts';
 import { suiteOf } from '../../../mpc/suites/index.ts';
 import { systemRandom } from '../../../system/system.ts';
-import { openKey, type SourceOptions } from '../../offline/open-key.ts';
+import { openKey } from '../../offline/open-key.ts';
 import { prepareOutput } from '../../offline/output.ts';
 import { signEcdsa, signFrost } from '../../offline/protocols.ts';
+import type { SourceOptions } from '../../offline/sources.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type MessageOptions, readMessage } from '../../terminal/input.ts';
 import { fields } from '../../terminal/text.ts';

@@ -1,0 +1,189 @@
+/**
+ * `bzzz snapshot verify`: checks a snapshot and lists its contents. With recovery keys it also opens
+ * their seals, which is the only way to detect a holder that encrypted something else.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { compareText } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
+import { ageSealer } from '../../mpc/protection/seal.ts';
+import { Secret } from '../../mpc/secret.ts';
+import { decodeHostState, wipeHostState } from '../../node/backup/host-state.ts';
+import { type SnapshotKey, usableSet } from '../../node/snapshot/contents.ts';
+import {
+  hostOfRecoveryKey,
+  openSnapshot,
+  readSnapshot,
+  recipientsOf,
+  type SnapshotContents,
+} from '../../node/snapshot/read.ts';
+import { type Identity, openSeals, readIdentities } from '../offline/sealed-shares.ts';
+import { withByteProgress } from '../terminal/byte-progress.ts';
+import type { Context } from '../terminal/context.ts';
+import { checkOneStdin } from '../terminal/input.ts';
+import { fields, table } from '../terminal/text.ts';
+import { COMPLETE_IT, manifestJson, manifestRows, printWarnings } from './texts/snapshot-text.ts';
+
+/** The result of opening the seals of one recovery key. */
+interface Drill {
+  readonly file: string;
+  readonly peerId: PeerId;
+  readonly shares: number;
+  readonly hostSeal: boolean;
+  readonly faults: readonly string[];
+}
+
+interface KeyReport {
+  readonly name: string;
+  readonly keyId: string;
+  readonly suite: string;
+  readonly status: 'ok' | 'earlier' | 'insufficient' | 'retired';
+  readonly epoch: number;
+  readonly needed: number;
+  readonly seals: readonly { readonly peerId: PeerId; readonly recipient: string }[];
+}
+
+interface HostReport {
+  readonly name: string;
+  readonly peerId: PeerId;
+  readonly hostSeal: string;
+  readonly recipients: readonly string[];
+}
+
+async function drill(snapshot: SnapshotContents, { file, key }: Identity): Promise<Drill> {
+  const peerId = hostOfRecoveryKey(snapshot, key.recipient, file);
+  using opened = await openSeals(snapshot.keys.values(), key);
+  const faults = [...opened.faults];
+  const sealed = snapshot.hostSeals.get(peerId);
+  let hostSeal = false;
+  if (sealed?.recipient === key.recipient) {
+    try {
+      const plaintext = await ageSealer.open(key, sealed.seal);
+      using _owned = new Secret(plaintext);
+      const state = decodeHostState(plaintext);
+      wipeHostState(state);
+      hostSeal = state.peerId === peerId;
+      if (!hostSeal) faults.push('host seal: it has the identity of another host');
+    } catch (thrown) {
+      faults.push(`host seal: ${errorText(thrown)}`);
+    }
+  }
+  return { file, peerId, shares: opened.shares.length, hostSeal, faults };
+}
+
+function keyReport(found: SnapshotKey): KeyReport {
+  const { name, keyId, suite, sid } = found.entry.key;
+  const usable = usableSet(found);
+  const set = usable ?? found.sets[0];
+  const { key } = (set ?? found).entry;
+  const restorable = key.sid === sid ? 'ok' : 'earlier';
+  const live = usable === undefined ? 'insufficient' : restorable;
+  const status = found.entry.retirement === undefined ? live : 'retired';
+  const seals = (set?.seals ?? []).map(({ holder, recipient }) => ({ peerId: holder, recipient }));
+  return { name, keyId, suite, status, epoch: key.epoch, needed: key.threshold, seals };
+}
+
+function hostReports(snapshot: SnapshotContents): HostReport[] {
+  const recipients = recipientsOf(snapshot);
+  return [...new Set([...snapshot.chain.view.members.keys(), ...recipients.keys()])].map(
+    (peerId) => ({
+      name: snapshot.nameOf(peerId),
+      peerId,
+      hostSeal: snapshot.hostSeals.get(peerId)?.state ?? 'missing',
+      recipients: [...(recipients.get(peerId) ?? [])],
+    }),
+  );
+}
+
+function reportText(
+  context: Context,
+  { manifest, nameOf }: SnapshotContents,
+  { hosts, keys, opened }: { hosts: HostReport[]; keys: KeyReport[]; opened: Drill[] },
+): string {
+  const drills = opened.map(({ file, peerId, shares, hostSeal }) => {
+    const what = `${counted(shares, 'share')}${hostSeal ? ' and the host seal' : ''}`;
+    return ['opened', `${what} of ${nameOf(peerId)}, with ${file}`] as const;
+  });
+  const hostRows = hosts.flatMap(({ name, peerId, hostSeal, recipients }) =>
+    (recipients.length === 0 ? ['none'] : recipients).map((recipient) => [
+      name,
+      context.id(peerId),
+      hostSeal,
+      recipient,
+    ]),
+  );
+  const keyRows = keys.map(({ name, keyId, suite, status, needed, seals }) => {
+    const holders = seals
+      .map(({ peerId }) => nameOf(peerId))
+      .sort()
+      .join(', ');
+    return [
+      name,
+      context.id(keyId),
+      suite,
+      status,
+      holders === '' ? '-' : `${needed} of ${holders}`,
+    ];
+  });
+  // Shortened recipients or lists of hosts would be useless.
+  const width = Number.POSITIVE_INFINITY;
+  return [
+    fields([...manifestRows(manifest), ['saved by', nameOf(manifest.savedBy)], ...drills]),
+    table(['HOST', 'PEER ID', 'HOST SEAL', 'RECOVERY KEY'], hostRows, width),
+    table(['KEY', 'KEY ID', 'SUITE', 'STATUS', 'RECOVERY KEYS NEEDED'], keyRows, width),
+  ].join('\n');
+}
+
+async function* stdinOf({ io }: Context): AsyncGenerator<Uint8Array> {
+  for await (const part of io.stdin) yield typeof part === 'string' ? Buffer.from(part) : part;
+}
+
+export async function verifySnapshot(
+  context: Context,
+  path: string,
+  keyFiles: readonly string[],
+): Promise<void> {
+  if (path === '-' && context.io.stdin.isTTY === true) {
+    throw new BzzzError('BAD_USAGE', 'cannot read a snapshot from a terminal', {
+      hint: 'specify a file, or redirect the input',
+    });
+  }
+  checkOneStdin([path, ...keyFiles]);
+  using cleanup = new DisposableStack();
+  const identities = await readIdentities(context, keyFiles, cleanup);
+  const snapshot = await withByteProgress(context, 'verifying snapshot', (onProgress) => {
+    const options = { signal: context.signal, onProgress };
+    return path === '-'
+      ? readSnapshot('stdin', stdinOf(context), options)
+      : openSnapshot(path, options);
+  });
+  const opened: Drill[] = [];
+  for (const identity of identities) opened.push(await drill(snapshot, identity));
+  const { file, manifest } = snapshot;
+  const byName = (a: { name: string }, b: { name: string }): number => compareText(a.name, b.name);
+  const hosts = hostReports(snapshot).sort(byName);
+  const keys = [...snapshot.keys.values()].map(keyReport).sort(byName);
+  const failed = opened.find(({ faults }) => faults.length > 0);
+  const valid = failed === undefined && manifest.problems.length === 0;
+  context.result({ valid, file, ...manifestJson(manifest), hosts, keys, opened }, (report) =>
+    reportText(context, snapshot, report),
+  );
+  printWarnings(context, manifest);
+  if (failed !== undefined) {
+    const seals = counted(failed.faults.length, 'invalid seal');
+    throw new BzzzError(
+      'SHARE_CORRUPT',
+      `${file} has ${seals} from ${snapshot.nameOf(failed.peerId)}`,
+      {
+        why: failed.faults.slice(0, 3).join('; '),
+        hint: 'keep your earlier snapshots; if a new one has the same fault, replace that host',
+      },
+    );
+  }
+  if (valid) return;
+  throw new BzzzError('INSUFFICIENT_PARTIES', `snapshot ${file} is intact but incomplete`, {
+    why: manifest.problems.join('; '),
+    hint: COMPLETE_IT,
+  });
+}

@@ -1,0 +1,38 @@
+/**
+ * Defines the `snapshot` commands. Their code is loaded on demand.
+ * @module
+ */
+import type { Act } from '../terminal/command.ts';
+import type { Command } from '../terminal/examples.ts';
+import { repeated } from '../terminal/input.ts';
+
+export function addSnapshot(program: Command, act: Act): void {
+  const snapshot = program
+    .command('snapshot')
+    .description('Save, verify or restore a snapshot of the whole cluster');
+  snapshot
+    .command('save')
+    .description('Save all keys, hosts and stored files in one file; needs recovery keys')
+    .examples('bzzz snapshot save lab.snap')
+    .argument('<file>', 'File to create or replace (mode 0600), or - for stdout')
+    .action(
+      act(async (context, _options, [file = '']) =>
+        (await import('./snapshot-save.ts')).saveSnapshot(context, file),
+      ),
+    );
+  snapshot
+    .command('verify')
+    .description('Check a snapshot and list its contents; needs no daemon')
+    .examples('bzzz snapshot verify lab.snap', 'bzzz snapshot verify lab.snap -i attic.key')
+    .argument('<file>', 'Snapshot file, or - for stdin')
+    .option(
+      '-i, --identity <file>',
+      'Also open the seals of this recovery key (repeatable)',
+      repeated,
+    )
+    .action(
+      act<{ identity?: readonly string[] }>(async (context, { identity = [] }, [file = '']) =>
+        (await import('./snapshot-verify.ts')).verifySnapshot(context, file, identity),
+      ),
+    );
+}

@@ -1,0 +1,34 @@
+/**
+ * The output that `snapshot save` and `snapshot verify` share.
+ * @module
+ */
+import { counted } from '../../../base/counted.ts';
+import type { Manifest } from '../../../node/snapshot/format.ts';
+import type { Context } from '../../terminal/context.ts';
+import { mebibytes, visible } from '../../terminal/text.ts';
+
+export const COMPLETE_IT =
+  'start the offline hosts, check the keys and recovery lists with `bzzz doctor`, and save again; if a key or file is lost for good, retire or delete it';
+
+export function manifestJson(manifest: Manifest): object {
+  const { clusterName: cluster, clusterId, savedBy, digest, files, problems, warnings } = manifest;
+  const createdAt = new Date(manifest.createdAtMs).toISOString();
+  return { cluster, clusterId, savedBy, createdAt, digest, files, problems, warnings };
+}
+
+export function manifestRows(manifest: Manifest): (readonly [string, string])[] {
+  const { addresses, versions, bytes } = manifest.files;
+  return [
+    ['cluster', manifest.clusterName],
+    ['cluster id', manifest.clusterId],
+    ['created', new Date(manifest.createdAtMs).toISOString()],
+    ['digest', manifest.digest],
+    ['keys', String(manifest.keys)],
+    ['files', `${addresses} (${counted(versions, 'version')}, ${mebibytes(bytes)})`],
+  ];
+}
+
+/** With `--json`, the warnings are part of the result. */
+export function printWarnings({ json, io }: Context, { warnings }: Manifest): void {
+  if (!json) for (const warning of warnings) io.err.write(`warning: ${visible(warning)}\n`);
+}

@@ -1,0 +1,59 @@
+/**
+ * Opens the seals in a snapshot or backup with recovery keys.
+ * @module
+ */
+import type { KeyId } from '../../base/brands.ts';
+import { errorText } from '../../base/errors.ts';
+import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import { openOwnSeal } from '../../mpc/redundancy/seal-set.ts';
+import type { SavedKey, SavedKeys, SavedShare, SavedState } from '../../node/backup/read-keys.ts';
+import type { SnapshotKey } from '../../node/snapshot/contents.ts';
+import { readRecoveryKeyFile } from '../recovery-key-file.ts';
+import type { Context } from '../terminal/context.ts';
+
+/** A recovery key from the option `--identity`. */
+export interface Identity {
+  readonly file: string;
+  readonly key: RecoveryKey;
+}
+
+/** @param cleanup takes ownership of the keys. */
+export async function readIdentities(
+  { io }: Context,
+  files: readonly string[],
+  cleanup: DisposableStack,
+): Promise<readonly Identity[]> {
+  const identities: Identity[] = [];
+  for (const file of files) {
+    const key = cleanup.use(await readRecoveryKeyFile(file, io.stdin));
+    identities.push({ file, key });
+  }
+  return identities;
+}
+
+/** Returns the verified shares of one recovery key. An invalid seal is skipped, and is a fault. */
+export async function openSeals(
+  sealed: Iterable<SnapshotKey>,
+  recoveryKey: RecoveryKey,
+): Promise<SavedKeys & { readonly faults: readonly string[] }> {
+  const keys = new Map<KeyId, SavedKey>();
+  const shares: SavedShare[] = [];
+  const faults: string[] = [];
+  for (const { entry: current, sets } of sealed) {
+    const states: SavedState[] = [];
+    for (const set of sets) {
+      const { keyId, epoch, name } = set.entry.key;
+      const opened = await openOwnSeal(set, recoveryKey).catch(
+        (thrown: unknown) => void faults.push(`key ${name}: ${errorText(thrown)}`),
+      );
+      if (opened !== undefined)
+        shares.push({ keyId, epoch, isPending: false, share: opened.share });
+      states.push({ entry: set.entry, share: opened?.share });
+    }
+    keys.set(current.key.keyId, { current, states });
+  }
+  const wipe = (): void => {
+    for (const { share } of shares) share.signingShare.wipe();
+  };
+  return { keys, shares, faults, damaged: [], [Symbol.dispose]: wipe };
+}

@@ -1,0 +1,167 @@
+/**
+ * Maps a snapshot's keys, host seals and rows to archive entries, and decides whether they are
+ * complete. The writer and the reader share both, so `save` and `verify` reach the same verdict.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { encode } from '../../base/codec.ts';
+import { counted, joinNames } from '../../base/counted.ts';
+import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
+import { encodeState } from '../../mpc/keys/key-rows.ts';
+import {
+  type HostSeal,
+  HostSealCheck,
+  hostSealCodec,
+  sealSetCodec,
+  type VerifiedSet,
+} from '../../mpc/redundancy/seal-set.ts';
+import type { RosterView } from '../../roster/types.ts';
+import type { FilesSummary } from './files.ts';
+import type { Entry, Outcome } from './format.ts';
+
+export type Row = readonly [key: string, value: Uint8Array];
+
+export interface SnapshotKey {
+  /** The newest state on the host that saved the snapshot. */
+  readonly entry: KeyEntry;
+  /** The current link comes first. There are several only during a refresh or reshare. */
+  readonly sets: readonly VerifiedSet[];
+}
+
+export type CheckedHostSeal = HostSeal & ReturnType<HostSealCheck['of']>;
+
+export const rowEntries = (table: string, rows: readonly Row[]): Entry[] =>
+  rows.map((row, i) => ({ name: `${table}/${i}.cbor`, bytes: encode(row) }));
+
+export const keyEntries = ({ entry, sets }: SnapshotKey): Entry[] => [
+  { name: `keys/${entry.key.keyId}/state.cbor`, bytes: encodeState(entry) },
+  ...sets.flatMap((verified, i) => {
+    const name = `keys/${entry.key.keyId}/set-${i}`;
+    const bytes = sealSetCodec.encode(verified.set);
+    return [{ name: `${name}.cbor`, bytes }, ...sealEntries(name, verified)];
+  }),
+];
+
+/** Copies of a set's seals, so that `tar` and `age` suffice to read a share. */
+export const sealEntries = (folder: string, { entry, seals }: VerifiedSet): Entry[] =>
+  seals.map(({ holder, seal }) => {
+    const index = entry.key.parties.find(({ peerId }) => peerId === holder)?.index;
+    return { name: `${folder}/${index}.age`, bytes: seal };
+  });
+
+export const hostEntries = (hostSeal: HostSeal): Entry[] => [
+  { name: `hosts/${hostSeal.host}.cbor`, bytes: hostSealCodec.encode(hostSeal) },
+  { name: `hosts/${hostSeal.host}.age`, bytes: hostSeal.seal },
+];
+
+/** Returns the first set that can restore the key. */
+export const usableSet = ({ sets }: SnapshotKey): VerifiedSet | undefined =>
+  sets.find(({ entry, seals }) => seals.length >= entry.key.threshold);
+
+export const hostName = ({ members, formerMembers }: RosterView, peer: PeerId): string =>
+  (members.get(peer) ?? formerMembers.get(peer))?.name ?? peer;
+
+const LISTED_NAMES = 5;
+const LISTED_FINDINGS = 50;
+
+const someOf = (names: readonly string[]): string =>
+  names.length > LISTED_NAMES
+    ? `${names.slice(0, LISTED_NAMES).join(', ')} and ${names.length - LISTED_NAMES} more`
+    : joinNames(names);
+
+/** Groups keys or hosts by what is wrong with them. One offline host affects thousands of keys. */
+class Findings {
+  readonly #found = new Map<string, { noun: string; names: string[] }>();
+
+  add(noun: 'key' | 'host', name: string, text: string): void {
+    const group = this.#found.get(text) ?? { noun, names: [] };
+    group.names.push(name);
+    this.#found.set(text, group);
+  }
+
+  sentences(): string[] {
+    return [...this.#found]
+      .slice(0, LISTED_FINDINGS)
+      .map(
+        ([text, { noun, names }]) =>
+          `${noun}${names.length > 1 ? 's' : ''} ${someOf(names)}: ${text}`,
+      );
+  }
+}
+
+/** Add all keys, then all host seals. It retains no certificates or seals. */
+export class Completeness {
+  readonly #view: RosterView;
+  readonly #check = new HostSealCheck();
+  readonly #problems = new Findings();
+  readonly #warnings = new Findings();
+  readonly #sealed: { name: string; threshold: number; holders: readonly PeerId[] }[] = [];
+  readonly #hosts = new Set<PeerId>();
+  #keys = 0;
+
+  constructor(view: RosterView) {
+    this.#view = view;
+  }
+
+  addKey(found: SnapshotKey): void {
+    this.#keys++;
+    const { key, retirement } = found.entry;
+    if (retirement !== undefined) return;
+    this.#check.add(found.sets);
+    const warn = (text: string): void => this.#warnings.add('key', key.name, text);
+    const persistent = key.parties.filter(({ role }) => role === 'persistent');
+    const current = found.sets.find(({ entry }) => entry.key.sid === key.sid);
+    const missing = persistent
+      .filter(({ peerId }) => !current?.seals.some(({ holder }) => holder === peerId))
+      .map(({ peerId }) => hostName(this.#view, peerId));
+    const absent = `no current seal from ${joinNames(missing.sort())}`;
+    const usable = usableSet(found);
+    if (usable === undefined) {
+      // No snapshot can ever cover such a key, so it must not block those of the others.
+      if (persistent.length < key.threshold) warn('not restorable: too few holders are persistent');
+      else this.#problems.add('key', key.name, `too few seals (${absent})`);
+      return;
+    }
+    const { threshold } = usable.entry.key;
+    const holders = usable.seals.map(({ holder }) => holder);
+    this.#sealed.push({ name: key.name, threshold, holders });
+    if (missing.length > 0) warn(absent);
+    if (usable !== current) warn('only the holders of an earlier epoch can restore it');
+    if (
+      usable.confirmedBy.length < threshold ||
+      usable.entry.configHash !== found.entry.configHash
+    ) {
+      warn('too few holders have confirmed the current rules');
+    }
+  }
+
+  addHost(hostSeal: HostSeal): CheckedHostSeal {
+    const checked = { ...hostSeal, ...this.#check.of(hostSeal) };
+    this.#hosts.add(hostSeal.host);
+    if (checked.state === 'disputed') {
+      const text = `the host seal does not match the receipts for ${someOf(checked.disputedBy)}`;
+      this.#problems.add('host', hostName(this.#view, hostSeal.host), text);
+    }
+    return checked;
+  }
+
+  finish(files: FilesSummary): Outcome {
+    for (const { peerId, role } of this.#view.members.values()) {
+      if (role !== 'persistent' || this.#hosts.has(peerId)) continue;
+      this.#warnings.add('host', hostName(this.#view, peerId), 'not restorable: no host seal');
+    }
+    for (const { name, threshold, holders } of this.#sealed) {
+      if (holders.filter((holder) => this.#hosts.has(holder)).length >= threshold) continue;
+      this.#problems.add('key', name, 'too few holders have a host seal');
+    }
+    const [problems, warnings] = [this.#problems.sentences(), this.#warnings.sentences()];
+    if (files.missing > 0) {
+      const examples = joinNames(files.missingExamples.slice(0, LISTED_NAMES));
+      problems.push(`files: ${counted(files.missing, 'content')} not found, including ${examples}`);
+    }
+    if (files.isStale) {
+      warnings.push('files: recent versions may be missing, because too few hosts were online');
+    }
+    return { problems, warnings, keys: this.#keys, files };
+  }
+}

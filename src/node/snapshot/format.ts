@@ -1,0 +1,262 @@
+/**
+ * The container of a snapshot: a canonical ustar archive whose last entry signs the hash of all
+ * bytes before it. docs/reference/snapshot-format.md is the specification.
+ *
+ * A tar library accepts many encodings of one archive and hides headers and padding from its caller,
+ * so it cannot show that every byte is unchanged. This reader accepts only what the writer produces.
+ * @module
+ */
+import { createHash } from 'node:crypto';
+import { z } from 'zod';
+import type { ClusterId } from '../../base/brands.ts';
+import { equalBytes, toHex } from '../../base/bytes.ts';
+import { ChunkReader } from '../../base/chunk-reader.ts';
+import { check, encode, field } from '../../base/codec.ts';
+import { openEnvelope } from '../../base/envelope.ts';
+import { assert, BzzzError, errorText, isBadMessage } from '../../base/errors.ts';
+import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
+import type { Signer } from '../../base/ports.ts';
+import { filesSummarySchema } from './files.ts';
+
+const VERSION = 1;
+const DOMAIN = 'bzzz/snapshot/1';
+const HEAD = 'bzzz-snapshot.json';
+const MANIFEST = 'manifest.json';
+const SIGNATURE = 'manifest.sig';
+const BLOCK = 512;
+const END = new Uint8Array(2 * BLOCK);
+/** A relative path in which no segment starts with a dot, so extracting it is safe. */
+const NAME = /^\w[\w.-]*(?:\/\w[\w.-]*)*$/;
+const NAME_BYTES = 100;
+const ENTRY_BYTES = 4 * 1_048_576;
+/** The total size of the entries other than stored files. A reader keeps these in memory. */
+const METADATA_BYTES = 256 * 1_048_576;
+
+export interface Entry {
+  readonly name: string;
+  readonly bytes: Uint8Array;
+}
+
+const headSchema = z.object({
+  clusterId: field.hash<ClusterId>(),
+  clusterName: field.text(LIMITS.nameBytes),
+  savedBy: field.peerId,
+  createdAtMs: field.uint.max(LAST_INSTANT_MS),
+});
+const sentences = z.array(z.string()).readonly();
+const outcomeSchema = z.object({
+  /** The reasons why the snapshot is incomplete. */
+  problems: sentences,
+  warnings: sentences,
+  keys: field.uint,
+  files: filesSummarySchema,
+});
+
+/** The part of the manifest that is known before the contents are collected. */
+export type Head = Readonly<z.infer<typeof headSchema>>;
+export type Outcome = Readonly<z.infer<typeof outcomeSchema>>;
+
+export interface Manifest extends Head, Outcome {
+  /** The signed hash in hex, which identifies the snapshot. */
+  readonly digest: string;
+}
+
+export const isStoredFile = ({ name }: Entry): boolean => name.startsWith('files/');
+
+const paddingOf = (size: number): Uint8Array => END.subarray(0, -size & (BLOCK - 1));
+const metadataBytes = (entry: Entry): number =>
+  isStoredFile(entry) ? 0 : BLOCK + entry.bytes.length;
+const octal = (value: number, digits: number): string =>
+  `${value.toString(8).padStart(digits, '0')}\0`;
+
+/** Encodes the header of a regular file with mode 0600 (POSIX.1-2017, pax, "ustar Header Block"). */
+function headerOf(name: string, size: number, seconds: number): Uint8Array {
+  const header = Buffer.alloc(BLOCK);
+  const numbers = [octal(0o600, 7), octal(0, 7), octal(0, 7), octal(size, 11), octal(seconds, 11)];
+  header.write(name);
+  // The checksum is computed with spaces in its own field, which precedes the file type.
+  header.write(`${numbers.join('')}${' '.repeat(8)}0`, NAME_BYTES);
+  header.write('ustar\x0000', 257);
+  const checksum = header.reduce((sum, byte) => sum + byte, 0);
+  header.write(octal(checksum, 6), 148);
+  return header;
+}
+
+const jsonEntry = (name: string, value: object): Entry => ({
+  name,
+  bytes: Buffer.from(`${JSON.stringify(value, undefined, 2)}\n`),
+});
+
+/** Encodes one archive. The caller sends the results of `start`, each `add` and `finish` in order. */
+export class ArchiveWriter {
+  readonly #head: Head;
+  readonly #hash = createHash('sha256');
+  #metadataBytes = 0;
+
+  constructor(head: Head) {
+    this.#head = head;
+  }
+
+  start(): Uint8Array {
+    return this.add(jsonEntry(HEAD, { version: VERSION, ...this.#head }));
+  }
+
+  /** @throws TOO_LARGE if no reader would accept the archive. */
+  add(entry: Entry): Uint8Array {
+    const { name, bytes } = entry;
+    assert(NAME.test(name) && name.length <= NAME_BYTES, `valid entry name ${name}`);
+    assert(bytes.length <= ENTRY_BYTES, `entry ${name} is within the size limit`);
+    this.#metadataBytes += metadataBytes(entry);
+    if (this.#metadataBytes > METADATA_BYTES) {
+      throw new BzzzError('TOO_LARGE', 'the keys and the roster are too large for a snapshot', {
+        why: `the limit is ${METADATA_BYTES} bytes`,
+        hint: 'back up each host with `bzzz backup`, which has no size limit',
+      });
+    }
+    const header = headerOf(name, bytes.length, Math.floor(this.#head.createdAtMs / 1_000));
+    const blocks = Buffer.concat([header, bytes, paddingOf(bytes.length)]);
+    this.#hash.update(blocks);
+    return blocks;
+  }
+
+  finish(outcome: Outcome, signer: Signer): { bytes: Uint8Array; digest: string } {
+    const manifest = this.add(jsonEntry(MANIFEST, outcome));
+    const digest = new Uint8Array(this.#hash.copy().digest());
+    const signature = this.add({ name: SIGNATURE, bytes: signer.seal(DOMAIN, encode(digest)) });
+    return { bytes: Buffer.concat([manifest, signature, END]), digest: toHex(digest) };
+  }
+}
+
+const OTHER_COPY = 'use another copy of the snapshot, or save a new one';
+
+export const damagedSnapshot = (file: string, why: string): BzzzError =>
+  new BzzzError('BAD_MESSAGE', `snapshot ${file} is damaged or was modified`, {
+    why,
+    hint: OTHER_COPY,
+  });
+
+/** Decodes one archive. All its errors about the contents are BAD_MESSAGE or SCHEMA_TOO_NEW. */
+export class ArchiveReader implements AsyncDisposable {
+  readonly #input: ChunkReader;
+  readonly #file: string;
+  readonly #hash = createHash('sha256');
+  #offset = 0;
+  #metadataBytes = 0;
+  #seconds: number | undefined;
+  #head: Head | undefined;
+  #manifest: Manifest | undefined;
+
+  /** @param file names the input in errors. */
+  constructor(parts: AsyncIterable<Uint8Array>, file: string) {
+    this.#input = new ChunkReader(parts);
+    this.#file = file;
+  }
+
+  /** Whether the input starts like a snapshot of any version. Call it first, or not at all. */
+  async isSnapshot(): Promise<boolean> {
+    return equalBytes(await this.#input.peek(HEAD.length), Buffer.from(HEAD));
+  }
+
+  /** Reads the first entry, which is not authenticated yet. */
+  async head(): Promise<Head> {
+    if (this.#head !== undefined) return this.#head;
+    if (!(await this.isSnapshot())) {
+      const isEmpty = await this.#input.isAtEnd();
+      throw new BzzzError('BAD_MESSAGE', `${this.#file} is not a bzzz snapshot`, {
+        why: isEmpty ? 'it is empty' : 'it does not start with a snapshot header',
+        hint: 'specify a file created by `bzzz snapshot save`; if you compressed or encrypted it, undo that first',
+      });
+    }
+    const entry = await this.#next();
+    const { version } = this.#parse(entry, z.object({ version: z.int().min(1) }));
+    if (version !== VERSION) {
+      throw new BzzzError('SCHEMA_TOO_NEW', `snapshot ${this.#file} has an unknown format`, {
+        why: `its format version is ${version}, so it is from a newer release or was modified`,
+        hint: 'use the version of bzzz that saved it',
+      });
+    }
+    this.#head = this.#parse(entry, headSchema);
+    return this.#head;
+  }
+
+  /** Yields the contents. They are authenticated only once the iteration has ended. */
+  async *entries(): AsyncGenerator<Entry> {
+    const head = await this.head();
+    let entry = await this.#next();
+    for (; entry.name !== MANIFEST; entry = await this.#next()) yield entry;
+    const digest = new Uint8Array(this.#hash.copy().digest());
+    if (!isSigned(await this.#next(), head, digest)) {
+      throw damagedSnapshot(this.#file, 'the signature does not match the contents');
+    }
+    if (!equalBytes(await this.#take(END.length), END) || !(await this.#input.isAtEnd())) {
+      throw damagedSnapshot(this.#file, 'unexpected data follows the signature');
+    }
+    this.#manifest = { ...head, ...this.#parse(entry, outcomeSchema), digest: toHex(digest) };
+  }
+
+  /** Reads any remaining entries, and returns the authenticated manifest. */
+  async manifest(): Promise<Manifest> {
+    if (this.#manifest === undefined) for await (const _entry of this.entries());
+    assert(this.#manifest !== undefined, 'the last entries are the manifest');
+    return this.#manifest;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#input.close();
+  }
+
+  async #next(): Promise<Entry> {
+    const invalid = `invalid tar entry at byte ${this.#offset}`;
+    const header = await this.#take(BLOCK);
+    const text = Buffer.from(header).toString('latin1');
+    const [name = ''] = text.slice(0, NAME_BYTES).split('\0', 1);
+    const size = Number(`0o${text.slice(124, 135)}`);
+    this.#seconds ??= Number(`0o${text.slice(136, 147)}`);
+    const isCanonical = equalBytes(header, headerOf(name, size, this.#seconds));
+    if (!(isCanonical && NAME.test(name) && size <= ENTRY_BYTES)) {
+      throw damagedSnapshot(this.#file, invalid);
+    }
+    const entry = { name, bytes: await this.#take(size) };
+    const padding = paddingOf(size);
+    if (!equalBytes(await this.#take(padding.length), padding)) {
+      throw damagedSnapshot(this.#file, invalid);
+    }
+    this.#metadataBytes += metadataBytes(entry);
+    if (this.#metadataBytes > METADATA_BYTES) {
+      throw damagedSnapshot(this.#file, `its keys and roster exceed ${METADATA_BYTES} bytes`);
+    }
+    return entry;
+  }
+
+  async #take(size: number): Promise<Uint8Array> {
+    const bytes = await this.#input.take(size);
+    this.#offset += bytes.length;
+    if (bytes.length < size) {
+      throw new BzzzError('BAD_MESSAGE', `snapshot ${this.#file} is truncated`, {
+        why: `it ends unexpectedly after ${this.#offset} bytes`,
+        hint: OTHER_COPY,
+      });
+    }
+    this.#hash.update(bytes);
+    return bytes;
+  }
+
+  #parse<T>({ name, bytes }: Entry, schema: z.ZodType<T>): T {
+    try {
+      return check(name, schema, JSON.parse(Buffer.from(bytes).toString()));
+    } catch (thrown) {
+      const why = thrown instanceof SyntaxError ? `${name} is not valid JSON` : errorText(thrown);
+      throw damagedSnapshot(this.#file, why);
+    }
+  }
+}
+
+function isSigned({ name, bytes }: Entry, { savedBy }: Head, digest: Uint8Array): boolean {
+  try {
+    const { signer, payload } = openEnvelope(DOMAIN, bytes);
+    return name === SIGNATURE && signer === savedBy && equalBytes(payload, encode(digest));
+  } catch (thrown) {
+    if (isBadMessage(thrown)) return false;
+    throw thrown;
+  }
+}
