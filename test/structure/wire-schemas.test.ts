@@ -53,6 +53,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/net/peering/discovery.ts',
     'src/roster/invitation-store.ts',
     'src/roster/store.ts',
+    'src/storage/host-keys.ts',
     'src/ucxl/versions/admission.ts',
     'src/ucxl/versions/content-store.ts',
     'src/ucxl/versions/store.ts',
