@@ -12,7 +12,9 @@ import { type Change, decodeEntry } from '../../src/roster/entry.ts';
 import { checkChange } from '../../src/roster/membership.ts';
 import { RecoveryService } from '../../src/roster/recovery.ts';
 import { recoverRpc } from '../../src/roster/recovery-wire.ts';
+import { planRestore } from '../../src/roster/rollback.ts';
 import { type ExchangeOutcome, runExchange } from '../../src/roster/run-exchange.ts';
+import { saveRoster } from '../../src/roster/store.ts';
 import { MemoryNet } from '../support/memory-net.ts';
 import {
   ada,
@@ -488,5 +490,37 @@ describe('after a recovery', () => {
     expect(codeOf(() => extendChain(gone, [strange]))).toBe('BAD_MESSAGE');
     const decoded = decodeEntry(four.view.clusterId, own.bytes);
     expect(decoded.ballot).toBe(1);
+  });
+});
+
+describe('the recovery after a snapshot restore', () => {
+  async function restored(hosts: Hosts, signer: Signer): Promise<Survivor> {
+    const { disk, store } = await openNode(signer, { entries: bytesOf(four) });
+    const pending = planRestore(four, signer.peerId, ids(ben, eve));
+    await saveRoster(store.sub('roster'), { entries: [], pending });
+    return hosts.up(signer, disk);
+  }
+
+  test('has no voters until the hosts meet, and cannot be canceled', async () => {
+    const hosts = new Hosts();
+    const first = await restored(hosts, ben);
+    expect(first.roster.view.voters).toEqual([]);
+    await expect(first.roster.cancelRollback()).rejects.toThrow('cannot be canceled');
+    const both = [first, await restored(hosts, eve)];
+    await settles(() => both.every(({ roster }) => roster.view.epoch === 8));
+    expect(first.roster.view.voters).toEqual(ids(ben, eve));
+  });
+
+  test('E3: refuses the result of an earlier restore, whose votes it has forgotten', async () => {
+    const hosts = new Hosts();
+    const { chain } = extendChain(four, [recoveryAfter(four, [ben, eve])], all);
+    const living = await hosts.up(eve);
+    await living.roster.consentTo(ids(ben, eve));
+    await living.roster.extend(bytesOf(chain));
+    const again = await restored(hosts, ben);
+    await settles(() => again.recovery.pending()?.waitingFor.length === 0);
+    await exchanged(again, living);
+    expect(again.roster.view.voters).toEqual([]);
+    expect(again.roster.refusedRecovery?.message).toContain('already recovered');
   });
 });

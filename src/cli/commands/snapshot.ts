@@ -3,8 +3,11 @@
  * @module
  */
 import type { Act } from '../terminal/command.ts';
+import { YES } from '../terminal/confirm.ts';
 import type { Command } from '../terminal/examples.ts';
-import { repeated } from '../terminal/input.ts';
+import { commaList, repeated } from '../terminal/input.ts';
+import { settingOptions } from '../terminal/setting-options.ts';
+import type { RestoreFlags } from './snapshot-restore.ts';
 
 export function addSnapshot(program: Command, act: Act): void {
   const snapshot = program
@@ -35,4 +38,30 @@ export function addSnapshot(program: Command, act: Act): void {
         (await import('./snapshot-verify.ts')).verifySnapshot(context, file, identity),
       ),
     );
+  const restore = snapshot
+    .command('restore')
+    .description('Restore the host that a recovery key belongs to (the daemon must be stopped)')
+    .examples(
+      'bzzz snapshot restore lab.snap -i attic.key',
+      'bzzz snapshot restore lab.snap -i attic.key --hosts attic,cellar',
+    )
+    .argument('<file>', 'Snapshot file')
+    .requiredOption(
+      '-i, --identity <file>',
+      "This host's recovery key (repeat for its older keys)",
+      repeated,
+    )
+    .option(
+      '--hosts <hosts>',
+      'Restart a lost cluster with these hosts, separated by commas',
+      commaList,
+    )
+    .option('--recovery-list <file>', 'Use this recovery list instead of the one in the snapshot')
+    .option('--force', "Move this host's existing data aside")
+    .option(...YES);
+  settingOptions(restore, ['keyPassphraseFile']).action(
+    act<RestoreFlags>(async (context, flags, [file = '']) =>
+      (await import('./snapshot-restore.ts')).runRestore(context, file, flags),
+    ),
+  );
 }

@@ -124,7 +124,7 @@ export class Restoration {
 
   /** Returns the reason why a run cannot succeed yet. */
   #blocker(entry: KeyEntry, online: ReadonlySet<PeerId>): string | undefined {
-    const { protection, roster } = this.#services.deps;
+    const { protection } = this.#services.deps;
     const consent = this.#restore?.consents.get(entry.key.keyId);
     if (this.#hasResult(entry)) return undefined;
     if (consent === undefined && entry.isRestored)
@@ -132,7 +132,6 @@ export class Restoration {
     if (protection.unlockedUntilMs === undefined && protection.isProtected(entry.key))
       return 'has paused because the pass has expired: run `bzzz recovery unlock -i FILE` on this host';
     if (consent === undefined) return undefined;
-    if (roster().voters.length === 0) return 'is waiting for the recovery of the roster';
     const away = consent.participants.filter((peer) => !online.has(peer));
     return away.length === 0 ? undefined : `is waiting for ${this.#names(away)} to connect`;
   }

@@ -200,7 +200,7 @@ function rowsMentioning(nameOrId: string, rows: Rows): Rows {
 }
 
 /** The keyring logs the rows that it rejects. They are reported in `damaged` instead. */
-const SILENT: Logger = { error() {}, warn() {}, info() {}, debug() {}, child: () => SILENT };
+export const SILENT: Logger = { error() {}, warn() {}, info() {}, debug() {}, child: () => SILENT };
 
 /** One namespace in memory. It is writable, because loading migrates old rows. */
 export function scratchStore(rows: Rows): KeyValue {

@@ -299,6 +299,7 @@ export class TestCluster {
       changes: kv.sub('changes'),
       seals: kv.sub('seals'),
       replacements: kv.sub('replacements'),
+      restoration: kv.sub('restoration'),
       imports: kv.sub('imports'),
       keyring: await Keyring.open({
         kv: kv.sub('keys'),

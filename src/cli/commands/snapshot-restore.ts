@@ -1,0 +1,234 @@
+/**
+ * `bzzz snapshot restore`: shows what a snapshot and a recovery key restore, and writes the data
+ * directory. With `--hosts`, the owner also consents to the recovery of the roster and the keys.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { counted } from '../../base/counted.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
+import { readRecoveryList } from '../../mpc/protection/protection.ts';
+import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import {
+  MAX_RECOVERY_LIST_BYTES,
+  parseRecoveryList,
+  type RecoveryEntry,
+} from '../../mpc/protection/recovery-list.ts';
+import { matchesMember, resolveMember } from '../../net/members/reference.ts';
+import { restoreWarnings, wipeHostState } from '../../node/backup/host-state.ts';
+import { SILENT } from '../../node/backup/read-keys.ts';
+import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../node/snapshot/read.ts';
+import { checkTarget, restoreSnapshot, type SnapshotRestore } from '../../node/snapshot/restore.ts';
+import { doubtAbout, listedKey, openHostSeal } from '../../node/snapshot/restore-host.ts';
+import { dataDirPaths, prepareDataDir } from '../../storage/datadir.ts';
+import { systemClock, systemRandom } from '../../system/system.ts';
+import { readRecoveryKeyFile } from '../recovery-key-file.ts';
+import { withByteProgress } from '../terminal/byte-progress.ts';
+import { confirm, requireName } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import { readInput } from '../terminal/input.ts';
+import { fields, visible } from '../terminal/text.ts';
+import { ownSettings } from './local-node.ts';
+import { restorePrompt } from './prompts.ts';
+import { listText, reviewKeys } from './texts/restore-text.ts';
+
+export interface RestoreFlags {
+  readonly identity: readonly string[];
+  readonly hosts?: readonly string[];
+  readonly recoveryList?: string;
+  readonly force?: boolean;
+  readonly yes?: string;
+}
+
+const NOT_RESTORED = ['settings', 'audit logs', 'cached signatures', 'key stops'];
+
+/** @throws NOT_FOUND or CONFLICT. */
+function resolveHost({ chain: { view }, file }: Snapshot, name: string): PeerId {
+  const members = [...view.members.values()];
+  const known = matchesMember(members, name)
+    ? members
+    : [...members, ...view.formerMembers.values()];
+  try {
+    return resolveMember(known, name) as PeerId;
+  } catch (thrown) {
+    const { code, message, why = message } = toBzzzError(thrown);
+    const hint = `run \`bzzz snapshot verify ${file}\` to list the hosts`;
+    throw new BzzzError(code, message, { why, hint });
+  }
+}
+
+function resolveHosts(snapshot: Snapshot, names: readonly string[], self: PeerId): PeerId[] {
+  const hosts = names.map((name) => resolveHost(snapshot, name));
+  const refuse = (message: string): never => {
+    throw new BzzzError('BAD_USAGE', message, {
+      hint: 'list each persistent host that you restore once, and use the same list on all of them',
+    });
+  };
+  for (const [i, peer] of hosts.entries()) {
+    if (hosts.indexOf(peer) < i) refuse(`--hosts lists ${names[i]} twice`);
+    if (snapshot.chain.view.members.get(peer)?.role !== 'persistent')
+      refuse(`${names[i]} is not a persistent member in this snapshot`);
+  }
+  if (!hosts.includes(self))
+    refuse(`the recovery key belongs to ${snapshot.nameOf(self)}, which is not in --hosts`);
+  return hosts;
+}
+
+async function readList(snapshot: Snapshot, file: string): Promise<RecoveryEntry[]> {
+  const tooLarge = (): BzzzError =>
+    new BzzzError('TOO_LARGE', `${file} is too large to be a recovery list`, {
+      hint: 'specify the file that you gave to `bzzz recovery set`',
+    });
+  const bytes = await readInput(file, MAX_RECOVERY_LIST_BYTES, tooLarge);
+  const lines = parseRecoveryList(fileText(bytes), file);
+  return lines.map(({ host, ...key }) => ({ peerId: resolveHost(snapshot, host), ...key }));
+}
+
+/** Opens and checks all inputs, and shows the recovery list. `secrets` wipes what it opens. */
+async function prepare(
+  context: Context,
+  file: string,
+  flags: RestoreFlags,
+  secrets: DisposableStack,
+): Promise<SnapshotRestore> {
+  const keys: RecoveryKey[] = [];
+  for (const path of flags.identity)
+    keys.push(secrets.use(await readRecoveryKeyFile(path, context.io.stdin)));
+  const snapshot = await withByteProgress(context, 'verifying snapshot', (onProgress) =>
+    openSnapshot(file, { signal: context.signal, onProgress }),
+  );
+  const [self, ...others] = new Set(
+    keys.map(({ recipient }, i) => hostOfRecoveryKey(snapshot, recipient, flags.identity[i] ?? '')),
+  );
+  if (self === undefined || others.length > 0) {
+    throw new BzzzError('BAD_USAGE', 'the recovery keys belong to different hosts', {
+      hint: 'run the command once on each host, with only its own recovery key',
+    });
+  }
+  const hosts = flags.hosts && resolveHosts(snapshot, flags.hosts, self);
+  const state = secrets.adopt(await openHostSeal(snapshot, self, keys), wipeHostState);
+  const given = flags.recoveryList && (await readList(snapshot, flags.recoveryList));
+  const list = given || readRecoveryList(state.recoveryList);
+  if (!context.json) context.io.err.write(listText(snapshot, self, list));
+  const own = listedKey(list, self, keys);
+  const doubt = given ? undefined : doubtAbout(snapshot, state);
+  if (own === undefined || doubt !== undefined) {
+    throw new BzzzError(
+      'CONFLICT',
+      `cannot trust the recovery list in ${flags.recoveryList ?? file}`,
+      {
+        why: doubt ?? `it does not have the given recovery key for ${snapshot.nameOf(self)}`,
+        hint: 'the snapshot may have been modified; use another, or pass your own copy of the list with --recovery-list FILE',
+      },
+    );
+  }
+  // The identity proves itself, but a forger would know the TLS key and the tokens.
+  const isDisputed = snapshot.hostSeals.get(self)?.state === 'disputed';
+  const trusted = isDisputed
+    ? { ...state, tlsKey: null, tokens: [], settings: {}, recoveryList: [] }
+    : state;
+  return { snapshot, state: trusted, list, recoveryKeys: [own, ...keys], hosts };
+}
+
+function warningsOf({ snapshot, state, hosts }: SnapshotRestore): readonly string[] {
+  const { voters } = snapshot.chain.view;
+  const proof = snapshot.hostSeals.get(state.peerId)?.state;
+  const abstains = hosts === undefined && voters.length > 1 && voters.includes(state.peerId);
+  return [
+    ...snapshot.manifest.problems.map((problem) => `the snapshot is incomplete: ${problem}`),
+    proof === 'disputed' && 'the TLS key and the API tokens may be forged, and are not restored',
+    proof === 'unproven' &&
+      'no key share vouches for the recovery list, the TLS key and the API tokens of this host',
+    abstains &&
+      `this host will not vote until you run \`bzzz roster demote ${snapshot.nameOf(state.peerId)}\` on another voter and restart this daemon`,
+  ].filter((text) => text !== false);
+}
+
+async function askConsent(context: Context, cluster: string, yes?: string): Promise<void> {
+  if (yes === undefined && (context.json || !context.interactive)) {
+    throw new BzzzError('BAD_USAGE', 'the recovery was not confirmed', {
+      why: 'nothing was changed',
+      hint: `review the hosts and rules, then repeat the command with --yes ${cluster}`,
+    });
+  }
+  const text = `Continue only if the other hosts are lost. If they still run, cluster ${cluster} will split.\n`;
+  await requireName(context, yes, { text, subject: 'cluster', names: [cluster] });
+}
+
+export async function runRestore(
+  context: Context,
+  file: string,
+  flags: RestoreFlags,
+): Promise<void> {
+  if (file === '-') {
+    throw new BzzzError('BAD_USAGE', 'cannot restore a snapshot from standard input', {
+      why: 'the whole snapshot is verified before it is read again',
+      hint: 'save it to a file first',
+    });
+  }
+  const { config } = await ownSettings(context, 'snapshot restore FILE -i KEY');
+  using secrets = new DisposableStack();
+  const restore = await prepare(context, file, flags, secrets);
+  const { snapshot, state, hosts } = restore;
+  const { clusterName: cluster, clusterId, createdAtMs } = snapshot.manifest;
+  const force = flags.force === true;
+  await checkTarget(dataDirPaths(config.dataDir), snapshot, state.peerId);
+
+  const warnings: string[] = [];
+  const warn = (...texts: readonly string[]): void => {
+    warnings.push(...texts);
+    if (!context.json)
+      for (const text of texts) context.io.err.write(`warning: ${visible(text)}\n`);
+  };
+  const review = hosts && reviewKeys(context, snapshot, hosts);
+  if (review && !context.json) context.io.err.write(review.text);
+  warn(...(review?.warnings ?? []), ...warningsOf(restore));
+  if (hosts !== undefined) await askConsent(context, cluster, flags.yes);
+  else if (force) await confirm(context, flags.yes, () => restorePrompt(config.dataDir, cluster));
+
+  const paths = await prepareDataDir(config.dataDir);
+  const { replaced = null, unopened } = await restoreSnapshot(paths, restore, {
+    random: systemRandom,
+    clock: systemClock,
+    log: SILENT,
+    nowMs: Date.now(),
+    passphraseFile: config.keyPassphraseFile,
+    force,
+  });
+  for (const [why, keys] of Map.groupBy(unopened, ([, reason]) => reason))
+    warn(`cannot open this host's share of ${keys.map(([name]) => name).join(', ')}: ${why}`);
+  warn(...restoreWarnings(state, config));
+  const result = {
+    host: snapshot.nameOf(state.peerId),
+    peerId: state.peerId,
+    cluster,
+    clusterId,
+    createdAt: new Date(createdAtMs).toISOString(),
+    keys: snapshot.keys.size,
+    fileVersions: snapshot.manifest.files.versions,
+    recoveryList: restore.list,
+    hosts: hosts ?? null,
+    recoveries: review?.plans ?? [],
+    dataDir: paths.dir,
+    replaced,
+    notRestored: NOT_RESTORED,
+    warnings,
+  };
+  const text = fields([
+    [
+      'restored',
+      `${result.host}, ${counted(result.keys, 'key')}, ${counted(result.fileVersions, 'file version')}`,
+    ],
+    ['restored to', paths.dir],
+    ...(replaced === null ? [] : [['old data moved to', replaced] as const]),
+    ['not restored', NOT_RESTORED.join(', ')],
+  ]);
+  context.result(
+    result,
+    () => text,
+    () => [paths.dir],
+  );
+  context.inform(
+    `next: ${hosts ? 'restore the other hosts with the same --hosts, ' : ''}start the daemon within an hour, and run \`bzzz resume\`; never run the original host again`,
+  );
+}

@@ -1,0 +1,81 @@
+/**
+ * Formats what the owner reviews before `snapshot restore` writes anything. Keys with the same
+ * holders and rules are grouped, so that an unusual key stands out among hundreds.
+ * @module
+ */
+import type { PeerId } from '../../../base/brands.ts';
+import type { RecoveryEntry } from '../../../mpc/protection/recovery-list.ts';
+import type { Snapshot } from '../../../node/snapshot/read.ts';
+import { planKeyRecovery } from '../../../node/snapshot/restore-keys.ts';
+import type { Context } from '../../terminal/context.ts';
+import { type NameLookup, nameLookup } from '../../terminal/host-names.ts';
+import { fields, visible } from '../../terminal/text.ts';
+import { detailsText } from './details-text.ts';
+import { configRows } from './key-recovery.ts';
+
+const namesIn = ({ chain: { view } }: Snapshot): NameLookup =>
+  nameLookup([
+    ...view.members.values(),
+    ...[...view.formerMembers.values()].map((host) => ({ ...host, isRemoved: true })),
+  ]);
+
+export function listText(snapshot: Snapshot, self: PeerId, list: readonly RecoveryEntry[]): string {
+  const { clusterName, clusterId, createdAtMs } = snapshot.manifest;
+  const nameOf = namesIn(snapshot);
+  const head = fields([
+    ['cluster', `${clusterName} (${clusterId})`],
+    ['saved', new Date(createdAtMs).toISOString()],
+    ['host', `${nameOf(self)} (${self})`],
+  ]);
+  const lines = list.map(
+    ({ peerId, recipient, passKey }) =>
+      `  ${nameOf(peerId)} ${visible(`${recipient} ${passKey}`)}\n`,
+  );
+  return `${head}Recovery list (compare it with your own copy):\n${lines.join('')}`;
+}
+
+const SKIPPED = {
+  'too-few-seals': 'these hosts have too few shares; add other holders to --hosts',
+  unconfirmed:
+    'too few holders had confirmed the latest change, so it may be forged; review the rules with `bzzz key recover` on each host',
+} as const;
+
+const keyList = (keys: readonly { readonly name: string }[]): string =>
+  `${keys.length === 1 ? 'key' : 'keys'} ${keys
+    .map(({ name }) => name)
+    .sort()
+    .join(', ')}`;
+
+/** Describes the recoveries to which `--hosts` consents. */
+export function reviewKeys(
+  { columns }: Context,
+  snapshot: Snapshot,
+  hosts: readonly PeerId[],
+): { text: string; warnings: readonly string[]; plans: readonly object[] } {
+  const nameOf = namesIn(snapshot);
+  const { clusterId } = snapshot.manifest;
+  const keys = [...snapshot.keys.values()].map((saved) => {
+    const { keyId, name, suite } = saved.entry.key;
+    return { keyId, name, suite, plan: planKeyRecovery(saved, hosts, { clusterId }) };
+  });
+  const plans = keys.flatMap(({ plan, ...key }) =>
+    typeof plan === 'string' ? [] : { ...key, planHash: plan.hash, config: plan.config },
+  );
+  const groups = Map.groupBy(plans, ({ config, suite }) =>
+    detailsText(configRows(config, suite, nameOf), columns),
+  );
+  const text = [
+    'These hosts will take over the cluster:\n',
+    ...hosts.map((peer) => `  ${nameOf(peer)} ${peer}\n`),
+    ...[...groups].map(
+      ([rules, group]) => `They will recover ${visible(keyList(group))}:\n${rules}`,
+    ),
+  ].join('');
+  const warnings = Object.entries(SKIPPED).flatMap(([state, why]) => {
+    const skipped = keys.filter(({ plan }) => plan === state);
+    return skipped.length === 0 ? [] : `${keyList(skipped)} will not be recovered: ${why}`;
+  });
+  if (plans.length > 0)
+    warnings.push('rule changes, retirements and host removals after the snapshot are undone');
+  return { text, warnings, plans };
+}

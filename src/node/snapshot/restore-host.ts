@@ -1,0 +1,76 @@
+/**
+ * Opens a host's seal in a snapshot, and decides whether to believe it. Anyone can encrypt to a
+ * recovery key, so a thief of the identity key can forge a host seal with another recovery list.
+ * Receipts expose that, unless the thief also has this host's shares of the snapshot's epochs, or
+ * leaves out the real keys. The command therefore always shows the list as well.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { persistentHolders } from '../../mpc/certificate/consents.ts';
+import { readRecoveryList } from '../../mpc/protection/protection.ts';
+import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
+import { ageSealer } from '../../mpc/protection/seal.ts';
+import { decodeHostState, type HostState, wipeHostState } from '../backup/host-state.ts';
+import type { SnapshotContents } from './read.ts';
+
+/** @throws NOT_FOUND, NOT_DECRYPTABLE, BAD_MESSAGE. */
+export async function openHostSeal(
+  { hostSeals, chain, file, nameOf }: SnapshotContents,
+  self: PeerId,
+  keys: readonly RecoveryKey[],
+): Promise<HostState> {
+  const sealed = hostSeals.get(self);
+  if (sealed === undefined || !chain.view.members.has(self)) {
+    throw new BzzzError('NOT_FOUND', `host ${nameOf(self)} cannot be restored from ${file}`, {
+      why: sealed ? 'it had been removed from the cluster' : 'the snapshot lacks its host seal',
+      hint: 'use another snapshot, or restore other hosts; `bzzz offline` can still use its shares',
+    });
+  }
+  const key = keys.find(({ recipient }) => recipient === sealed.recipient);
+  if (key === undefined) {
+    throw new BzzzError('NOT_DECRYPTABLE', `host ${nameOf(self)} has another recovery key`, {
+      hint: `add the key of ${sealed.recipient} with a second -i`,
+    });
+  }
+  const plain = await ageSealer.open(key, sealed.seal);
+  using wiping = new DisposableStack();
+  wiping.defer(() => plain.fill(0));
+  const state = decodeHostState(plain);
+  if (state.peerId === self) return state;
+  wipeHostState(state);
+  throw new BzzzError('BAD_MESSAGE', `the host seal of ${nameOf(self)} has the wrong identity`, {
+    why: `${file} was modified`,
+    hint: 'use another snapshot',
+  });
+}
+
+/** Returns a reason to doubt the recovery list in a host seal, if there is one. */
+export function doubtAbout(
+  { hostSeals, keys, nameOf }: SnapshotContents,
+  { peerId: self, recoveryList }: HostState,
+): string | undefined {
+  const { state, disputedBy = [] } = hostSeals.get(self) ?? {};
+  if (state === 'disputed') return `the receipt for key ${disputedBy[0]} names another host seal`;
+  const listed = new Map(readRecoveryList(recoveryList).map((one) => [one.peerId, one.recipient]));
+  for (const { entry, sets } of keys.values()) {
+    if (entry.retirement !== undefined) continue;
+    if (state === 'unproven' && persistentHolders(entry.key).includes(self))
+      return `the host holds key ${entry.key.name}, but no receipt vouches for its seal`;
+    const other = sets[0]?.seals.find(({ holder, recipient }) => listed.get(holder) !== recipient);
+    if (other !== undefined)
+      return `${nameOf(other.holder)} sealed key ${entry.key.name} to an unlisted recovery key`;
+  }
+  return undefined;
+}
+
+/** Returns the recovery key that can issue this host's passes under `list`. */
+export function listedKey(
+  list: readonly RecoveryEntry[],
+  self: PeerId,
+  keys: readonly RecoveryKey[],
+): RecoveryKey | undefined {
+  const own = list.find(({ peerId }) => peerId === self);
+  return keys.find((key) => key.recipient === own?.recipient && key.passKey === own.passKey);
+}

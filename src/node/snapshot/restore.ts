@@ -1,0 +1,103 @@
+/**
+ * Rebuilds one host's data directory from a verified snapshot.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { KeyValue } from '../../base/ports.ts';
+import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';
+import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
+import { restoreHostSeal } from '../../mpc/redundancy/seal-rows.ts';
+import { planRestore } from '../../roster/rollback.ts';
+import { saveRoster } from '../../roster/store.ts';
+import type { DataDirPaths } from '../../storage/datadir.ts';
+import { formatFile, raiseFormat } from '../../storage/format.ts';
+import { markRestored } from '../backup/abstention.ts';
+import type { HostState } from '../backup/host-state.ts';
+import {
+  foreignData,
+  type RestoreOptions,
+  restoreHost,
+  type SavedHost,
+} from '../backup/restore.ts';
+import { HOST_NAME_ROW } from '../own-name.ts';
+import { importFiles } from './files-import.ts';
+import type { Snapshot } from './read.ts';
+import { type KeyDeps, restoreKeys } from './restore-keys.ts';
+
+/** What the owner has reviewed. */
+export interface SnapshotRestore {
+  readonly snapshot: Snapshot;
+  readonly state: HostState;
+  /** Replaces the list in `state`. */
+  readonly list: readonly RecoveryEntry[];
+  readonly recoveryKeys: readonly [RecoveryKey, ...RecoveryKey[]];
+  /** The hosts that restart a lost cluster. Undefined if this host rejoins a living one. */
+  readonly hosts: readonly PeerId[] | undefined;
+}
+
+/** @throws ALREADY_INITIALISED if the directory belongs to another cluster or host. */
+export async function checkTarget(
+  paths: DataDirPaths,
+  { manifest: { clusterId, clusterName }, nameOf }: Snapshot,
+  self: PeerId,
+): Promise<void> {
+  const foreign = await foreignData(paths, { clusterId, self });
+  if (foreign === undefined) return;
+  throw new BzzzError('ALREADY_INITIALISED', `${paths.dir} belongs to ${foreign}`, {
+    why: `this snapshot and recovery key restore ${nameOf(self)} (${self}) of cluster ${clusterName} (ID ${clusterId})`,
+    hint: 'check both files; if they are correct, move the directory aside or specify another with --data-dir',
+  });
+}
+
+/**
+ * @returns the folder with the previous data, and the seals that did not open (see `restoreKeys`).
+ * @throws the errors of `restoreHost`; BAD_MESSAGE or CONFLICT if the file has changed.
+ */
+export async function restoreSnapshot(
+  paths: DataDirPaths,
+  restore: SnapshotRestore,
+  options: RestoreOptions & Pick<KeyDeps, 'clock' | 'log'>,
+): Promise<{ replaced: string | undefined; unopened: ReadonlyMap<string, string> }> {
+  const { snapshot, state, list, recoveryKeys, hosts } = restore;
+  const { clusterId, createdAtMs, digest } = snapshot.manifest;
+  const self = state.peerId;
+  let unopened: ReadonlyMap<string, string> = new Map();
+  const fill: SavedHost['fill'] = async (root, source, staged) => {
+    await raiseFormat(root, formatFile(staged.db), 'recovery');
+    await restoreRoster(root, restore);
+    const target = { ...options, view: snapshot.chain.view, self, spool: staged.spool };
+    await importFiles(root, snapshot.files(), target);
+    for (const { state: proof, host, recipient, seal } of snapshot.hostSeals.values()) {
+      if (proof !== 'disputed') await restoreHostSeal(root.sub('seals'), { host, recipient, seal });
+    }
+    for (const row of state.recoveryList) await root.sub(RECOVERY_TABLE).put(...row);
+    // The keys come last, because the lifetime of the pass begins with them.
+    const saved = { clusterId, self, createdAtMs, list, hosts, keys: [...snapshot.keys.values()] };
+    unopened = await restoreKeys(root, saved, recoveryKeys, { ...options, source });
+  };
+  const host: SavedHost = {
+    id: `${self} ${digest} ${hosts}`,
+    state: { ...state, recoveryList: [] },
+    genesis: snapshot.genesis.bytes,
+    boot: 0,
+    fill,
+  };
+  return { replaced: await restoreHost(paths, host, options), unopened };
+}
+
+async function restoreRoster(
+  root: KeyValue,
+  { snapshot: { rows, chain, manifest }, state, hosts }: SnapshotRestore,
+): Promise<void> {
+  const roster = root.sub('roster');
+  for (const row of rows.roster) await roster.put(...row);
+  // Only this host's owner can consent to a recovery, whatever the file says.
+  const pending = hosts === undefined ? null : planRestore(chain, state.peerId, hosts);
+  await saveRoster(roster, { entries: [], signed: null, consent: null, pending });
+  if (hosts === undefined) await markRestored(root.sub('node'), manifest.createdAtMs);
+  for (const [key, value] of rows.network) {
+    if (key !== HOST_NAME_ROW) await root.sub('network').put(key, value);
+  }
+}

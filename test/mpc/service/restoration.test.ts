@@ -1,0 +1,150 @@
+/** Tests what party services do by themselves after a restore from a snapshot. */
+import { expect, it } from 'vitest';
+import { verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
+import { planKey } from '../../../src/mpc/replacement/plan.ts';
+import type { SnapshotKey } from '../../../src/node/snapshot/contents.ts';
+import { planKeyRecovery, restoreKeys } from '../../../src/node/snapshot/restore-keys.ts';
+import { memoryKeyValue } from '../../support/world.ts';
+import { clusterId, forever, type TestNode, until } from './cluster.ts';
+import { converged, entryAt, idsOf, key, sign } from './key-fixture.ts';
+import { protect, unlock } from './protect.ts';
+import { consent, lie, review, start } from './recovery-fixture.ts';
+
+const source = {
+  kind: 'file' as const,
+  path: 'memory',
+  read: async () => [new Uint8Array(32).fill(7)],
+};
+
+async function save({ party }: TestNode): Promise<SnapshotKey[]> {
+  const keys: SnapshotKey[] = [];
+  for await (const { entry, sets } of party.sealSets.collect())
+    keys.push({ entry, sets: sets.map((set) => verifySealSet(set, { clusterId })) });
+  return keys;
+}
+
+async function setUp(count = 3) {
+  const world = await start(count, { suite: 'ed25519' });
+  const { cluster, a, b } = world;
+  const recoveryKeys = await protect(cluster.nodes);
+  const { list } = a.deps.protection;
+  const snapshot = await save(a);
+  const restore = async (node: TestNode, keys = snapshot, hosts: TestNode[] | null = [a, b]) => {
+    if (node.up) await cluster.kill(node);
+    node.disk.clear();
+    const saved = { clusterId, self: node.peerId, createdAtMs: 0, list, keys };
+    await restoreKeys(
+      memoryKeyValue(node.disk),
+      { ...saved, hosts: hosts ? idsOf(hosts) : undefined },
+      [recoveryKeys.get(node.peerId)!],
+      { ...node.deps, source },
+    );
+    await cluster.boot(node);
+  };
+  const destroy = async () => {
+    for (const node of cluster.nodes) await cluster.kill(node);
+  };
+  return { ...world, recoveryKeys, snapshot, restore, destroy };
+}
+
+const says = ({ party }: TestNode, text: RegExp) =>
+  until(`a warning matches ${text}`, () => text.test(party.restoration.warnings().join()));
+
+const active = (...nodes: TestNode[]) =>
+  until('all keys are active', () =>
+    nodes.every(({ party }) => party.keys().every(({ status }) => status === 'active')),
+  );
+
+const consentEnds = ({ disk }: TestNode) =>
+  until('the consent is deleted', () => ![...disk.keys()].some((row) => /^restoration!/.test(row)));
+
+it('recovers after the pass has expired and is renewed, and then deletes the consent', async () => {
+  const { a, b, c, d, cluster, restore, destroy, advanceClocks, recoveryKeys } = await setUp(4);
+  await destroy();
+  await restore(a);
+  advanceClocks(3 * 3_600_000);
+  await restore(b);
+  for (const node of [a, b]) await says(node, /bzzz recovery unlock/);
+  await unlock(a, recoveryKeys);
+  await active(a, b);
+  await sign(a, 'recovered');
+  for (const node of [a, b]) await consentEnds(node);
+
+  const replacing = (old: TestNode, next: TestNode) =>
+    planKey(entryAt(a), [{ old: old.peerId, new: next.peerId }], cluster.roster());
+  expect(replacing(c, d)).toMatchObject({ after: { threshold: 2, parties: { length: 3 } } });
+  expect(replacing(d, c)).toEqual({ state: 'unaffected' });
+});
+
+it('explains snapshots of different epochs, and continues once they match', async () => {
+  const { a, b, restore, destroy, refresh } = await setUp();
+  await refresh();
+  const newer = await save(a);
+  await destroy();
+  await restore(a);
+  await restore(b, newer);
+  for (const node of [a, b]) await says(node, /same epoch; restore all hosts from the newest/);
+  await restore(a, newer);
+  await active(a, b);
+});
+
+it('does not accept rules that its owner has not seen', async () => {
+  const { a, b, c, restore, destroy, snapshot } = await setUp();
+  await a.party.changeRules({ key, policy: 'approve' }, forever());
+  await converged([a, b, c]);
+  const newer = await save(a);
+  const unproven = { entry: newer[0]!.entry, sets: snapshot[0]!.sets };
+  expect(planKeyRecovery(unproven, idsOf([a, b]), { clusterId })).toBe('unconfirmed');
+  await destroy();
+  await restore(a);
+  await restore(b, newer);
+  for (const node of [a, b]) await says(node, /other rules or shares than you reviewed/);
+  expect(await consent(b, [a, b])).toMatchObject({ state: 'waiting' });
+  expect(await consent(a, [a, b])).toMatchObject({ state: 'done', key: { policy: 'approve' } });
+});
+
+it('withdraws the consent when the key is stopped', async () => {
+  const { a, restore, destroy } = await setUp();
+  await destroy();
+  await restore(a);
+  await a.party.stopKey(key);
+  await consentEnds(a);
+});
+
+it('finishes on a host that crashed before it stored the result', async () => {
+  const { a, b, fixture, restore, destroy } = await setUp();
+  await destroy();
+  await restore(a);
+  const { keyring } = a.deps;
+  const add = keyring.add.bind(keyring);
+  keyring.trust = () => new Promise(() => {});
+  keyring.add = () => add(entryAt(a).certificate);
+  await restore(b);
+  await active(b);
+  expect(entryAt(a).isRestored).toBe(true);
+  await fixture.restart(a);
+  await active(a);
+  await sign(a, 'recovered');
+});
+
+it('repairs the shares of a rejoining host, also of keys that the snapshot lacks', async () => {
+  const { a, b, c, cluster, restore, refresh, snapshot } = await setUp();
+  await refresh();
+  await a.party.createKey({ name: 'later', suite: 'tdh2', threshold: 2, parties: 3 }, forever());
+  await restore(c, snapshot, null);
+  await until('both keys are known', () => c.party.keyCount === 2);
+  await active(c);
+  await cluster.kill(b);
+  await sign(c, 'repaired');
+});
+
+it('believes no inventory of a protected key that a pass does not cover', async () => {
+  const { a, b, recoveryKeys } = await setUp();
+  await expect(review(a, [a, b])).rejects.toThrow(`${a.peerId} needs a pass`);
+  await unlock(a, recoveryKeys);
+  await expect(review(a, [a, b])).rejects.toThrow(`${b.peerId} needs a pass`);
+  await unlock(b, recoveryKeys);
+  expect(await review(a, [a, b])).toMatchObject({ state: 'needed' });
+  lie(b, a, { isRetired: true });
+  await expect(review(a, [a, b])).rejects.toThrow(`${b.peerId} needs a pass`);
+});
