@@ -120,14 +120,49 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reports keys that the newest backups could not restore"
-          runbook: "Keep the previous backup files, and run `bzzz backup` on every holder"
+          runbook: "Keep the previous backup files, and run `bzzz snapshot save` on one host, or without recovery keys `bzzz backup` on every holder"
       - alert: BzzzBackupOutdated
         expr: bzzz_keys_without_backup > 0
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has no backup of its current shares or rules"
-          runbook: "Run `bzzz backup` on the host. If sessions.key_refresh is set, automate the backups or unset it"
+          runbook: "Run `bzzz snapshot save`, or without recovery keys `bzzz backup` on the host. If sessions.key_refresh is set, use snapshots"
+      - alert: BzzzSnapshotMissing
+        expr: bzzz_keys_at_risk{problem="no_snapshot"} > 0 or ignoring(problem) bzzz_last_snapshot_timestamp_seconds == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} knows of no snapshot with the current keys"
+          runbook: "Run `bzzz snapshot save FILE`, or set snapshot.dir on one host"
+      - alert: BzzzSnapshotOld
+        expr: time() - (bzzz_last_snapshot_timestamp_seconds != 0) > 2 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} knows of no snapshot from the last two days"
+          runbook: "Run `bzzz doctor` on the host that sets snapshot.dir, or run `bzzz snapshot save FILE`"
+      - alert: BzzzSnapshotFailing
+        expr: bzzz_snapshot_failing > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot save a complete automatic snapshot"
+          runbook: "Run `bzzz doctor` on the host for the cause and the remedy"
+      - alert: BzzzRecoveryKeyMismatch
+        expr: bzzz_keys_at_risk{problem="recovery_mismatch"} > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports a holder that seals its shares to an unexpected recovery key"
+          runbook: "Run `bzzz doctor` on the host. Unless you are changing the recovery list, treat that holder as compromised"
+      - alert: BzzzKeyUnprotected
+        expr: bzzz_keys_at_risk{problem="unprotected"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports key holders without a recovery key"
+          runbook: "List every holder in hosts.txt, and run `bzzz recovery set hosts.txt` on every host"
       - alert: BzzzOldSharesRetained
         expr: bzzz_keys_at_risk{problem="old_shares"} > 0
         for: 1h

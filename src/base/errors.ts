@@ -44,11 +44,11 @@ export const ERRORS = {
   ]),
   STORE_MISSING: kind(1, 500, [
     'part of the data directory is missing',
-    'put the missing directory back, or run `bzzz restore FILE --passphrase-file F --force`',
+    'put the missing directory back, or run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i KEY --force`',
   ]),
   STORE_CORRUPT: kind(1, 500, [
     'files in the data directory are corrupt or truncated',
-    'do not delete the data directory; run `bzzz restore FILE --passphrase-file F --force`',
+    'do not delete the data directory; run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i KEY --force`',
   ]),
   SCHEMA_TOO_NEW: kind(1, 500, [
     'the data was written by a newer version of bzzz',

@@ -16,6 +16,9 @@ const IGNORABLE_WARNINGS = [
   'backup',
   'key-backups',
   'refresh-backups',
+  'no-snapshot',
+  'snapshot-old',
+  'key-unprotected',
 ] as const;
 export type IgnorableWarning = (typeof IGNORABLE_WARNINGS)[number];
 
@@ -193,6 +196,22 @@ export const HOST = {
     30 * S,
     'How long an outage or a recovery must last before a notification is sent',
     { defaultText: '30s', live: true },
+  ),
+  snapshotDir: defineSetting(
+    'snapshot.dir',
+    'BZZZ_SNAPSHOT_DIR',
+    optional(is.path),
+    undefined,
+    'Directory in which this host saves a snapshot of the cluster daily and after key changes',
+    { live: true },
+  ),
+  snapshotKeep: defineSetting(
+    'snapshot.keep',
+    'BZZZ_SNAPSHOT_KEEP',
+    is.integer(1, 1_000),
+    14,
+    'Number of complete automatic snapshots to keep',
+    { live: true },
   ),
   metricsEnabled: defineSetting(
     'metrics.enabled',

@@ -7,7 +7,11 @@ import type { JSX } from 'preact';
 import { counted } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
 import { exportFormatsOf } from '../mpc/keys/export-formats.ts';
-import { BACKUP_TEXTS, SHARE_CONDITIONS } from '../mpc/redundancy/health-labels.ts';
+import {
+  BACKUP_TEXTS,
+  PROTECTION_TEXTS,
+  SHARE_CONDITIONS,
+} from '../mpc/redundancy/health-labels.ts';
 import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
 import { RecentEvents } from './audit.tsx';
 import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
@@ -192,7 +196,7 @@ function Holders({
 
 function Redundancy({ of }: { readonly of: NonNullable<Key['redundancy']> }): JSX.Element {
   const { nameOf } = useCluster();
-  const { backups, retainedFor, remedy } = of;
+  const { backups, retainedFor, remedy, protection, snapshot } = of;
   const list = (peers: readonly string[]): string =>
     sortPeers(peers, nameOf).map(nameOf).join(', ');
   return (
@@ -202,6 +206,11 @@ function Redundancy({ of }: { readonly of: NonNullable<Key['redundancy']> }): JS
         Command: remedy?.command && <Command text={remedy.command} />,
         Backups: BACKUP_TEXTS[backups.state],
         'Backup needed on': list(backups.needed),
+        Protected: protection && PROTECTION_TEXTS[protection.state],
+        Snapshot: protection && (snapshot?.isCurrent ? 'current' : snapshot ? 'outdated' : 'none'),
+        'Not on the recovery list': protection && list(protection.unlisted),
+        'Unexpected recovery key on': protection && list(protection.mismatched),
+        'No seal from': protection && list(protection.unsealed),
         'Old shares':
           retainedFor && `Retained until the new shares are confirmed by ${list(retainedFor)}`,
       }}

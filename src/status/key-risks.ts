@@ -11,7 +11,13 @@ import { fallbackText, type Naming, remedyText } from '../mpc/redundancy/remedy-
 import type { Risk } from '../net/diagnostics/types.ts';
 import type { KeyAvailability } from '../node/key-availability.ts';
 import type { RiskFacts, RiskHost } from './risk-facts.ts';
-import { BACKUP_COMMAND, ignoreCommand, keysPhrase, listNames } from './risk-text.ts';
+import {
+  type BackupMethod,
+  backupRemedy,
+  ignoreCommand,
+  keysPhrase,
+  listNames,
+} from './risk-text.ts';
 
 type Keys = readonly KeyAvailability[];
 
@@ -32,6 +38,12 @@ interface KeysAtRisk {
   readonly retaining: Keys;
   /** Keys with a holder whose share has not been checked. */
   readonly unverified: Keys;
+  /** Keys that a snapshot could cover with their current holders and rules, but none does. */
+  readonly noSnapshot: Keys;
+  /** Keys with a holder that seals to another recovery key, seals nothing, or is not listed. */
+  readonly mismatched: Keys;
+  readonly unsealed: Keys;
+  readonly unlisted: Keys;
 }
 
 /** The members that should have a share of the key on disk, but do not. */
@@ -61,6 +73,15 @@ export const keysAtRisk = memoizeWeak((all: Keys): KeysAtRisk => {
       ({ health, threshold }) => health && needsBackups(health, threshold),
     ),
     retaining: all.filter(({ health }) => health !== undefined && health.retainedFor.length > 0),
+    noSnapshot: inUse.filter(
+      ({ health, threshold }) =>
+        health?.protection?.unlisted.length === 0 &&
+        health.snapshot?.isCurrent !== true &&
+        health.holders.filter(({ isPersistent }) => isPersistent).length >= threshold,
+    ),
+    mismatched: all.filter(({ health }) => health?.protection?.mismatched.length),
+    unsealed: all.filter(({ health }) => health?.protection?.unsealed.length),
+    unlisted: all.filter(({ health }) => health?.protection?.unlisted.length),
     unverified: all.filter(({ health }) =>
       health?.holders.some(({ share }) => share === 'unknown' || share === 'unverifiable'),
     ),
@@ -82,11 +103,10 @@ export function keyRisks(facts: RiskFacts): readonly Risk[] {
       health &&
       (health.state !== 'healthy' || wallMs - health.sinceMs >= CONFIRM_MS),
   );
-  return cacheOf(keys)([JSON.stringify([hosts, ignored]), retaining.length], () => [
-    ...holderRisks(facts),
-    ...backupRisks(facts),
-    ...retainedRisks(retaining, facts),
-  ]);
+  return cacheOf(keys)(
+    [JSON.stringify([hosts, ignored, facts.hasRecoveryList]), retaining.length],
+    () => [...holderRisks(facts), ...backupRisks(facts), ...retainedRisks(retaining, facts)],
+  );
 }
 
 function verbsOf(keys: Keys): string {
@@ -125,7 +145,7 @@ function holderRisks(facts: RiskFacts): readonly Risk[] {
   return out;
 }
 
-const hostNames = (peers: readonly PeerId[], { nameOf }: Naming): string =>
+export const hostNames = (peers: readonly PeerId[], { nameOf }: Naming): string =>
   listNames([...new Set(peers)].map(nameOf).sort());
 
 /** Such as `the share of key ca on attic is damaged`. */
@@ -187,7 +207,7 @@ function reviveHolders(keys: Keys, { hosts }: RiskFacts, fallback: string): stri
 }
 
 /** Describes keys that the newest backups could not restore. */
-export function notRestorableRisk(keys: Keys, naming: Naming): Risk {
+export function notRestorableRisk(keys: Keys, naming: Naming & BackupMethod): Risk {
   const hosts = hostNames(
     keys.flatMap(({ health }) => health?.backups.needed ?? []),
     naming,
@@ -196,7 +216,7 @@ export function notRestorableRisk(keys: Keys, naming: Naming): Risk {
   return {
     id: 'key-backups',
     text: `${keysPhrase(keys, 'cannot', 'cannot')} be restored from the hosts' newest backups`,
-    remedy: `keep the previous backup files, and run ${hosts === '' ? show : `${BACKUP_COMMAND} on ${hosts}`}`,
+    remedy: `keep the previous backup files, and ${hosts === '' ? `run ${show}` : backupRemedy(naming, hosts)}`,
   };
 }
 

@@ -327,6 +327,9 @@ export const METRICS: readonly MetricDefinition[] = [
         no_spare: keys.noSpare.length,
         bad_share: keys.badShare.length,
         not_restorable: keys.notRestorable.length,
+        no_snapshot: keys.noSnapshot.length,
+        recovery_mismatch: keys.mismatched.length,
+        unprotected: new Set([...keys.unlisted, ...keys.unsealed]).size,
         old_shares: keys.retaining.length,
         unverified: keys.unverified.length,
       });
@@ -335,7 +338,7 @@ export const METRICS: readonly MetricDefinition[] = [
   ),
   gauge(
     'keys_without_backup',
-    "Number of keys whose current share or rules are not in this host's last backup",
+    "Number of keys whose current share or rules are neither in this host's last backup nor in a snapshot",
     ({ party, backups }) => keysWithoutBackup(party.keyAges(), backups.last).length,
   ),
   counter(
@@ -357,6 +360,19 @@ export const METRICS: readonly MetricDefinition[] = [
   ),
   gauge('last_backup_timestamp_seconds', 'Unix time of the last backup', ({ backups }) =>
     seconds(backups.last?.createdAtMs),
+  ),
+  gauge(
+    'last_snapshot_timestamp_seconds',
+    'Unix time of the newest complete snapshot of any host (0 if there is none; absent without recovery keys)',
+    ({ party }) =>
+      party.protection.list.length === 0
+        ? undefined
+        : seconds(party.sealSets.newestSnapshotMs ?? 0),
+  ),
+  gauge(
+    'snapshot_failing',
+    "Whether this host's last automatic snapshot failed or was incomplete (1) or not (0)",
+    ({ snapshotSchedule }) => Number(snapshotSchedule.failure !== undefined),
   ),
   // Audit log
   counter(

@@ -9,12 +9,14 @@ import { memoizeWeak } from '../base/memoize.ts';
 import type { KeyAge } from '../mpc/keys/key-age.ts';
 import type { Naming } from '../mpc/redundancy/remedy-text.ts';
 import type { RestoreStage } from '../net/announcement.ts';
+import type { Advice } from '../net/diagnostics/types.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import { isReady, type PeerStatus } from '../net/peer-status.ts';
 import type { BackupGap } from '../node/backup/last-backup.ts';
 import { keysWithoutBackup, namesOfKeys } from '../node/backup/last-backup.ts';
 import type { KeyAvailability, OnlineMembers } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
+import type { BackupMethod } from './risk-text.ts';
 
 /** A member of the cluster, possibly this host. */
 export interface RiskHost {
@@ -37,7 +39,7 @@ export interface RiskHost {
   readonly backup: BackupGap | undefined;
 }
 
-export interface RiskFacts extends Naming {
+export interface RiskFacts extends Naming, BackupMethod {
   readonly wallMs: number;
   /** Whether the daemon started too recently to have heard from the other hosts. */
   readonly isStarting: boolean;
@@ -49,6 +51,10 @@ export interface RiskFacts extends Naming {
   readonly backupAtMs: number | undefined;
   /** Names of the keys whose current share or rules are not in that backup. */
   readonly notInBackup: readonly string[];
+  /** When the newest complete snapshot of any host was saved. */
+  readonly snapshotAtMs?: number | undefined;
+  /** Why this host's last automatic snapshot failed. */
+  readonly snapshotFailure?: Advice | undefined;
   /** The setting `node.ignore_warnings`. */
   readonly ignored: readonly string[];
 }
@@ -111,6 +117,9 @@ export function riskFacts(node: Node): RiskFacts {
     keys: keysOf(node, peers),
     backupAtMs: backups.last?.createdAtMs,
     notInBackup: namesOfKeys(keysWithoutBackup(party.keyAges(), backups.last)),
+    hasRecoveryList: party.protection.list.length > 0,
+    snapshotAtMs: party.sealSets.newestSnapshotMs,
+    snapshotFailure: node.snapshotSchedule.failure,
     ignored: node.liveSettings.current.ignoreWarnings,
   };
 }

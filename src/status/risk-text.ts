@@ -9,7 +9,16 @@ type Named = readonly { readonly name: string }[];
 /** The number of names that a message lists. Any others are only counted. */
 const MAX_NAMES = 3;
 
-export const BACKUP_COMMAND = '`bzzz backup FILE --passphrase-file FILE`';
+export interface BackupMethod {
+  /** Whether this host has a recovery list, and can therefore save snapshots. */
+  readonly hasRecoveryList?: boolean;
+}
+
+/** @param where the hosts to back up, if one snapshot cannot cover them all. */
+export const backupRemedy = ({ hasRecoveryList }: BackupMethod, where?: string): string =>
+  hasRecoveryList
+    ? 'run `bzzz snapshot save FILE` on one host (the setting snapshot.dir automates this)'
+    : `run \`bzzz backup FILE --passphrase-file FILE\`${where ? ` on ${where}` : ''}`;
 
 export function listNames(all: Named | readonly string[]): string {
   const names = all.slice(0, MAX_NAMES).map((one) => (typeof one === 'string' ? one : one.name));

@@ -10,9 +10,10 @@
 import { counted } from '../base/counted.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 import { majority } from '../roster/entry.ts';
-import { keyRisks } from './key-risks.ts';
+import { keyRisks, keysAtRisk } from './key-risks.ts';
 import type { RiskFacts } from './risk-facts.ts';
-import { BACKUP_COMMAND, ignoreCommand, listNames } from './risk-text.ts';
+import { backupRemedy, ignoreCommand, listNames } from './risk-text.ts';
+import { snapshotRisks } from './snapshot-risks.ts';
 
 /** @returns the risks that the operator has not turned off. */
 export function risksOf(facts: RiskFacts): readonly Risk[] {
@@ -20,7 +21,10 @@ export function risksOf(facts: RiskFacts): readonly Risk[] {
   // Only a pending roster rollback has no voters.
   const isRollingBack = !facts.hosts.some(({ isVoter }) => isVoter);
   const all = [...(isRollingBack ? ofHosts.map(duringRollback) : ofHosts), ...backups(facts)];
-  return [...all.filter(({ id }) => !isIgnored(id, facts)), ...refreshRisks(facts)];
+  const shown = [...all, ...snapshotRisks(facts)].filter(({ id }) => !isIgnored(id, facts));
+  // The backup warnings already ask for a snapshot.
+  const isAsked = shown.some(({ id }) => id === 'no-backup' || id === 'backup');
+  return [...shown.filter(({ id }) => id !== 'no-snapshot' || !isAsked), ...refreshRisks(facts)];
 }
 
 /** Hosts that have yet to roll back appear offline, so the usual remedies would not help. */
@@ -32,15 +36,18 @@ const duringRollback = (risk: Risk): Risk =>
 /** An operator who accepts having no backups also accepts that they cannot restore a key. */
 export const isIgnored = (id: Risk['id'], { ignored }: RiskFacts): boolean =>
   ignored.includes(id) ||
-  ((id === 'key-backups' || id === 'refresh-backups') && ignored.includes('no-backup'));
+  (['key-backups', 'refresh-backups', 'no-snapshot', 'snapshot-old'].includes(id) &&
+    ignored.includes('no-backup'));
 
 export function refreshRisks(facts: RiskFacts): readonly Risk[] {
   if (!facts.isRefreshScheduled || isIgnored('refresh-backups', facts)) return [];
+  if (facts.hasRecoveryList && keysAtRisk(facts.keys).unlisted.length === 0) return [];
   return [
     {
       id: 'refresh-backups',
-      text: 'automatic refresh is on, and backups made before and after a refresh cannot be combined',
+      text: 'automatic refresh is on without recovery keys, and backups made before and after a refresh cannot be combined',
       remedy:
+        'set up recovery keys (`bzzz recovery --help`) and use snapshots, ' +
         'run `bzzz config unset sessions.key_refresh` on every host, or automate the backups of ' +
         `all holders and run ${ignoreCommand(facts, 'refresh-backups')}`,
     },
@@ -85,20 +92,21 @@ function restoredHosts({ hosts }: RiskFacts): readonly Risk[] {
 
 function backups(facts: RiskFacts): readonly Risk[] {
   const { hosts, backupAtMs, notInBackup } = facts;
-  const command = BACKUP_COMMAND;
+  const command = backupRemedy(facts);
+  const orSnapshot = facts.hasRecoveryList ? '' : ', set up snapshots (`bzzz recovery --help`)';
   const out: Risk[] = [];
   if (notInBackup.length > 0 && backupAtMs === undefined) {
     out.push({
       id: 'no-backup',
       text: `this host holds shares of ${counted(notInBackup.length, 'key')} and has no backup`,
-      remedy: `run ${command}, or accept the risk with ${ignoreCommand(facts, 'no-backup')}`,
+      remedy: `${command}${orSnapshot}, or accept the risk with ${ignoreCommand(facts, 'no-backup')}`,
     });
   } else if (notInBackup.length > 0 && backupAtMs !== undefined) {
     const made = new Date(backupAtMs).toISOString();
     const text = `the last backup (${made}) does not contain the current shares or rules of ${listNames(notInBackup)}`;
-    out.push({ id: 'backup', text, remedy: `run ${command}` });
+    out.push({ id: 'backup', text, remedy: command });
   }
-  const remedy = `run ${command} on each affected host`;
+  const remedy = backupRemedy(facts, 'each affected host');
   const missing = hosts.filter(({ backup }) => backup === 'missing');
   if (missing.length > 0) {
     out.push({

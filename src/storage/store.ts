@@ -122,7 +122,8 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
 }
 
 /** `restore --force` moves the existing files aside without deleting them. */
-const RESTORE = 'run `bzzz restore FILE --passphrase-file F --force` to restore a backup';
+const RESTORE =
+  'run `bzzz restore FILE --passphrase-file F --force` or `bzzz snapshot restore FILE -i KEY --force` to restore a backup';
 
 function missing(path: string, state: StoreState): BzzzError {
   const message =

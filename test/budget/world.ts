@@ -14,7 +14,7 @@ import { openNetworkAccess } from '../../src/auth/listener/network-access.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Topic } from '../../src/base/budgets.ts';
 import { createSigner } from '../../src/base/envelope.ts';
-import type { Signer } from '../../src/base/ports.ts';
+import type { Clock, Signer } from '../../src/base/ports.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { loadStartFiles } from '../../src/daemon/start-files.ts';
 import { createControlServer } from '../../src/frontends/http/server.ts';
@@ -29,7 +29,7 @@ import { rateLimitedLog } from '../../src/system/log/rate-limited-log.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { keyUnwrapper } from '../../src/ucxl/encrypted/keys.ts';
 import { until } from '../net/support.ts';
-import { type TestClock, testClock } from '../support/world.ts';
+import { testClock } from '../support/world.ts';
 
 /** The virtual clock advances this much per tick, regardless of real time. */
 const TICK_MS = 5;
@@ -73,7 +73,12 @@ export const http = (options: RequestOptions, body?: unknown): Promise<Reply> =>
     sent.on('error', reject).end(body === undefined ? undefined : JSON.stringify(body));
   });
 
-async function startHost(dir: string, name: string, clock: TestClock): Promise<Host> {
+export async function startHost(
+  dir: string,
+  name: string,
+  clock: Clock,
+  settings: Record<string, string> = {},
+): Promise<Host> {
   const env = {
     HOME: dir,
     BZZZ_DATA_DIR: dir,
@@ -81,6 +86,7 @@ async function startHost(dir: string, name: string, clock: TestClock): Promise<H
     BZZZ_LISTEN: '/ip4/127.0.0.1/tcp/0',
     BZZZ_HTTP_LISTEN: '127.0.0.1:0',
     BZZZ_MDNS_ENABLED: 'false',
+    ...settings,
   };
   const load = () => loadConfig({ env });
   const effective = await load();

@@ -140,6 +140,29 @@ const SCENARIOS: readonly Scenario[] = [
     ),
   },
   {
+    name: 'snapshots fail, and the recovery lists differ',
+    series: {
+      ...RUNNING,
+      [`bzzz_snapshot_failing${A}`]: outage(0, 1),
+      [`bzzz_last_snapshot_timestamp_seconds${A}`]: outage(1, -200_000),
+      [`bzzz_keys_at_risk${on('a', ',problem="no_snapshot"')}`]: outage(0, 1),
+      [`bzzz_keys_at_risk${on('a', ',problem="recovery_mismatch"')}`]: outage(0, 1),
+      [`bzzz_keys_at_risk${on('a', ',problem="unprotected"')}`]: outage(0, 1),
+    },
+    firing: during(
+      'BzzzSnapshotMissing',
+      'BzzzSnapshotOld',
+      'BzzzSnapshotFailing',
+      'BzzzRecoveryKeyMismatch',
+      'BzzzKeyUnprotected',
+    ),
+  },
+  {
+    name: 'a cluster with recovery keys has never saved a snapshot',
+    series: { ...RUNNING, [`bzzz_last_snapshot_timestamp_seconds${A}`]: outage(1, 0) },
+    firing: during('BzzzSnapshotMissing'),
+  },
+  {
     name: 'events keep occurring, and then stop',
     series: {
       ...RUNNING,

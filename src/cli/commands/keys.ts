@@ -86,7 +86,7 @@ function notesOn({ name, suite, policy }: KeyView): readonly string[] {
   if (isDecryptionSuite(suite)) {
     return [
       ...ifAuto('decrypt any ciphertext that it has'),
-      'if this key is lost, so is the data encrypted to it; run `bzzz backup` on each holder',
+      'if this key is lost, so is the data encrypted to it; run `bzzz backup` on each holder, or `bzzz snapshot save` if you have recovery keys',
       ...(suite === 'x25519'
         ? [`run \`bzzz key export ${name} --format age\` to get the recipient to encrypt to`]
         : []),

@@ -61,6 +61,9 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ['keys', s.keys],
     // An older daemon that is still running after an upgrade does not report this.
     ...(s.backup === undefined ? [] : [['backup', s.backup.createdAt ?? 'none'] as const]),
+    ...(s.backup?.snapshotAt === undefined
+      ? []
+      : [['snapshot', s.backup.snapshotAt ?? 'none'] as const]),
     ...(s.recordStoreUsed === undefined
       ? []
       : [['record store', `${Math.floor(100 * s.recordStoreUsed)} % full`] as const]),

@@ -172,6 +172,12 @@ export interface KeysRoutes {
     body: { key?: string; creator?: string; undo?: boolean };
     result: { forgotten: string[]; kept: string[] };
   };
+  'GET /v1/keys/{name}/seals': { path: { name: string }; result: { sets: string[] } };
+  'POST /v1/keys/{name}/seals': {
+    path: { name: string };
+    body: { shares: string[] };
+    result: { state: 'intact' | 'repaired' | 'supplied' };
+  };
   'POST /v1/keys/{name}/encrypt': {
     path: { name: string };
     body: { plaintext: string; label?: string; associatedData?: string };

@@ -36,7 +36,12 @@ export interface NodeRoutes {
           uptimeMs: number;
           logLinesLost: number;
           recordStoreUsed: number;
-          backup: { createdAt: string | null; missing: string[]; outdated: string[] };
+          backup: {
+            createdAt: string | null;
+            missing: string[];
+            outdated: string[];
+            snapshotAt?: string | null;
+          };
           restBlockedBy: string[];
           components: ComponentHealth[];
           warnings: string[];
@@ -59,7 +64,12 @@ export interface NodeRoutes {
           uptimeMs: number;
           logLinesLost: number;
           recordStoreUsed: number;
-          backup: { createdAt: string | null; missing: string[]; outdated: string[] };
+          backup: {
+            createdAt: string | null;
+            missing: string[];
+            outdated: string[];
+            snapshotAt?: string | null;
+          };
           restBlockedBy: string[];
           components: ComponentHealth[];
           warnings: string[];
@@ -189,6 +199,30 @@ export interface NodeRoutes {
   };
   'POST /v1/shutdown': { result: { stopping: true } };
   'GET /livez': { query: { verbose?: Flag }; result: { live: true } };
+  'POST /v1/snapshot/kept': { body: { digest: string }; result: { digest: string } };
+  'GET /v1/recovery': {
+    result: {
+      clusterId: string;
+      self: string;
+      hosts: { peerId: string; name: string | null; recipient: string; passKey: string }[];
+      unlockedUntil: string | null;
+      warnings: string[];
+    };
+  };
+  'POST /v1/recovery': {
+    body: { hosts: { host: string; recipient: string; passKey: string }[] };
+    result: {
+      clusterId: string;
+      self: string;
+      hosts: { peerId: string; name: string | null; recipient: string; passKey: string }[];
+      unlockedUntil: string | null;
+      warnings: string[];
+    };
+  };
+  'POST /v1/recovery/unlock': {
+    body: { pass: string; oneTimeSecret: string };
+    result: { unlockedUntil: string; keys: { keyId: string; name: string }[] };
+  };
   'POST /v1/decrypt': {
     body: { ciphertext: string; label?: string; associatedData?: string; timeoutMs?: number };
     result: {

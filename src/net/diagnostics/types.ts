@@ -193,6 +193,8 @@ export interface Risk extends Advice {
     | 'key-no-spare'
     | 'key-retained'
     | 'restored'
+    | 'snapshot-failed'
+    | 'recovery-mismatch'
     | IgnorableWarning;
 }
 

@@ -14,7 +14,7 @@ import type { BackupMaker } from './maker.ts';
 interface Parts {
   readonly backups: Pick<BackupMaker, 'last'>;
   readonly network: Pick<Network, 'peers'>;
-  readonly party: Pick<Party, 'keyAges'>;
+  readonly party: Pick<Party, 'keyAges' | 'protection' | 'sealSets'>;
   readonly roster: Pick<RosterService, 'self'>;
 }
 
@@ -23,9 +23,12 @@ export function backupStatus(node: Parts): BackupStatus {
   const keys = node.party.keyAges();
   const own = overdueBackup(keys, last) === 'outdated' ? [node.roster.self] : [];
   const others = node.network.peers().filter(({ announcement }) => announcement?.backupOutdated);
+  const snapshotMs = node.party.sealSets.newestSnapshotMs;
+  const snapshotAt = snapshotMs === undefined ? null : new Date(snapshotMs).toISOString();
   return {
     createdAt: last === undefined ? null : new Date(last.createdAtMs).toISOString(),
     missing: namesOfKeys(keysWithoutBackup(keys, last)),
     outdated: [...own, ...others.map(({ peerId }) => peerId)],
+    ...(node.party.protection.list.length > 0 && { snapshotAt }),
   };
 }

@@ -168,7 +168,11 @@ class FileExport {
   ): AsyncGenerator<FileItem> {
     const { blocks } = this.#records.content;
     const { owner = author, statements, isUnpinned } = blocks.describe(pin);
-    if (isUnpinned) return yield await this.#absent(pin, true, version);
+    if (isUnpinned) {
+      // With the list, a read reports that the content was deleted.
+      if (version !== undefined) yield { t: 'record', bytes: list };
+      return yield await this.#absent(pin, true, version);
+    }
     try {
       for await (const bytes of blocks.read(list, this.#signal, (cid) => this.#blocks.has(cid))) {
         const cid = contentPin(bytes);

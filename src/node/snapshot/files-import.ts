@@ -6,7 +6,7 @@
  */
 import { Libp2pRecord } from '@libp2p/record';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
-import { utf8Bytes } from '../../base/bytes.ts';
+import { compareText, utf8Bytes } from '../../base/bytes.ts';
 import { contentPin } from '../../base/codec.ts';
 import type { KeyValue, Random } from '../../base/ports.ts';
 import { openStatement } from '../../dht/blocks/keep-statement.ts';
@@ -14,6 +14,7 @@ import { restoredRow, statementRow } from '../../dht/blocks/statement-store.ts';
 import { blockRows, pinRow } from '../../dht/blocks/store.ts';
 import { datastoreKey } from '../../dht/rules.ts';
 import { KAD_PREFIX } from '../../dht/storage/validating-datastore.ts';
+import { spoolFiles } from '../../storage/spool-file.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
@@ -27,6 +28,8 @@ export interface ImportDeps {
   readonly view: { readonly clusterId: ClusterId };
   readonly self: PeerId;
   readonly random: Random;
+  /** The path for a temporary file, which grows to the size of all large content. */
+  readonly spool: string;
 }
 
 /**
@@ -57,8 +60,7 @@ export async function importFiles(
   const wantList = await WantList.open({ kv, store, contents });
   const pruned = new Set<string>();
   let offset = 0;
-  for await (const entry of entries) {
-    const items = itemsOf(entry);
+  for await (const items of importBlocks(root.sub('blocks'), entries, deps.spool)) {
     for (const item of items) {
       if (item.t === 'pruned') pruned.add(item.pin);
       await importDhtRows(root, item, deps);
@@ -88,13 +90,43 @@ export async function importFiles(
   await kv.del('~sync', { sync: true });
 }
 
+/**
+ * Yields the packs, and then stores the blocks in key order. In any other order, LevelDB's
+ * compactions would rewrite each block many times.
+ */
+async function* importBlocks(
+  kv: KeyValue,
+  entries: AsyncIterable<FileEntry>,
+  path: string,
+): AsyncGenerator<readonly FileItem[]> {
+  const spool = await spoolFiles(path)();
+  try {
+    const blocks: { cid: string; at: number; length: number }[] = [];
+    let end = 0;
+    for await (const entry of entries) {
+      const items = itemsOf(entry);
+      if (items[0]?.t !== 'block') {
+        yield items;
+        continue;
+      }
+      const { bytes } = entry;
+      await spool.write(bytes, end);
+      blocks.push({ cid: contentPin(bytes), at: end, length: bytes.length });
+      end += bytes.length;
+    }
+    for (const { cid, at, length } of blocks.sort((a, b) => compareText(a.cid, b.cid))) {
+      await kv.batch(blockRows(cid, await spool.read(at, length)));
+    }
+  } finally {
+    await spool.close();
+  }
+}
+
 async function importDhtRows(
   root: KeyValue,
   item: FileItem,
   { view, self }: ImportDeps,
 ): Promise<void> {
-  const blocks = root.sub('blocks');
-  if (item.t === 'block') await blocks.batch(blockRows(contentPin(item.bytes), item.bytes));
   if (item.t === 'record' || item.t === 'large') {
     const key = utf8Bytes(`/ucxl/${NAMESPACES.content}/${contentPin(item.bytes)}`);
     const record = new Libp2pRecord(key, item.bytes, new Date());
@@ -108,5 +140,5 @@ async function importDhtRows(
     const isOwn = [item, ...statements].some(({ by }) => by === self);
     if (isOwn) rows.push(restoredRow(contentPin(item.bytes)));
   }
-  if (rows.length > 0) await blocks.batch(rows);
+  if (rows.length > 0) await root.sub('blocks').batch(rows);
 }

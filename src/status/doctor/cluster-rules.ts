@@ -210,6 +210,11 @@ export const CLUSTER_RULES: readonly Rule[] = [
   risk('no-backup', 'warning'),
   risk('backup', 'warning'),
   risk('key-backups', 'warning'),
+  risk('recovery-mismatch', 'warning'),
+  risk('key-unprotected', 'warning'),
+  risk('snapshot-failed', 'warning'),
+  risk('no-snapshot', 'warning'),
+  risk('snapshot-old', 'warning'),
   {
     id: 'status',
     level: 'warning',

@@ -9,6 +9,7 @@ import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
 import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
+import type { Risk } from '../../net/diagnostics/types.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
 import { redactText } from '../../system/log/redact.ts';
 import { badShareText, notRestorableRisk, retainedText } from '../key-risks.ts';
@@ -26,8 +27,18 @@ const KEY_PROBLEMS = {
 } satisfies Record<string, (keys: readonly KeyAvailability[], naming: Naming) => string>;
 export type KeyEvent = keyof typeof KEY_PROBLEMS;
 
+/** The risks that are sent with the text that `bzzz status` shows. */
+export const RISK_EVENTS = {
+  'snapshot.missing': 'no-snapshot',
+  'snapshot.old': 'snapshot-old',
+  'snapshot.failed': 'snapshot-failed',
+  'recovery.mismatch': 'recovery-mismatch',
+  'recovery.unprotected': 'key-unprotected',
+} as const satisfies Record<string, Risk['id']>;
+export type RiskEvent = keyof typeof RISK_EVENTS;
+
 export interface Notification {
-  readonly event: 'approval.pending' | 'host.down' | 'host.back' | KeyEvent;
+  readonly event: 'approval.pending' | 'host.down' | 'host.back' | KeyEvent | RiskEvent;
   readonly text: string;
   /** The number of requests, hosts or keys. At most {@link MAX_LISTED} of them are listed. */
   readonly count: number;
@@ -149,4 +160,18 @@ export function keyNotification(
       remedy: health?.remedy && remedyText(health.remedy, health.reference, remote).text,
     })),
   };
+}
+
+export function riskNotification(
+  event: RiskEvent,
+  risks: readonly Risk[],
+  observer: string,
+): Notification {
+  // The cause of a failure can contain the names of stored files.
+  const problem =
+    event === 'snapshot.failed'
+      ? 'the automatic snapshot failed'
+      : risks.map(({ text }) => text).join('; ');
+  const text = `${inert(problem)}. For details, run \`bzzz doctor\` on ${inert(observer)}`;
+  return { event, text, count: 1 };
 }

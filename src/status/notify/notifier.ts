@@ -24,6 +24,7 @@ import { keysAtRisk } from '../key-risks.ts';
 import type { RiskFacts } from '../risk-facts.ts';
 import { riskFacts } from '../risk-facts.ts';
 import { isIgnored } from '../risks.ts';
+import { snapshotRisks } from '../snapshot-risks.ts';
 import { Debouncer } from './debouncer.ts';
 import {
   approvalNotification,
@@ -33,6 +34,9 @@ import {
   keyNotification,
   MAX_LISTED,
   type Notification,
+  RISK_EVENTS,
+  type RiskEvent,
+  riskNotification,
 } from './messages.ts';
 import { Webhook } from './webhook.ts';
 
@@ -45,6 +49,15 @@ const RETAINED_MS = 3_600_000;
  */
 const BATCH = { quietMs: 200, changeQuietMs: 2_000, maxMs: 10_000, requests: 8_192 } as const;
 
+/** These delays leave time for retries, and for an operator to set the list on every host. */
+const RISK_DELAYS: readonly (readonly [RiskEvent, ms: number])[] = [
+  ['snapshot.missing', BACKUP_GRACE_MS],
+  ['snapshot.old', 600_000],
+  ['snapshot.failed', 600_000],
+  ['recovery.mismatch', 0],
+  ['recovery.unprotected', BACKUP_GRACE_MS],
+];
+
 const idsOf = memoizeWeak(
   (keys: readonly KeyAvailability[]): ReadonlySet<string> =>
     new Set(keys.map(({ keyId }) => keyId)),
@@ -54,6 +67,7 @@ const idsOf = memoizeWeak(
 export class OutageTracker {
   readonly #down = new Debouncer();
   readonly #keys = new Map<KeyEvent, Debouncer>();
+  readonly #risks = new Map<RiskEvent, Debouncer>();
 
   /**
    * @param isSender whether this host is the sender, if the hosts that match `isExcluded` are left out.
@@ -86,6 +100,18 @@ export class OutageTracker {
       return [keyNotification(event, due, facts)];
     };
     const self = hosts.find(({ isSelf }) => isSelf)?.name ?? '';
+    const risks = snapshotRisks(facts).filter(({ id }) => !isIgnored(id, facts));
+    const ofRisks = RISK_DELAYS.flatMap(([event, minDelayMs]) => {
+      const found = risks.filter(({ id }) => id === RISK_EVENTS[event]);
+      if (found.length === 0 && !this.#risks.has(event)) return [];
+      const debouncer = this.#risks.get(event) ?? new Debouncer();
+      this.#risks.set(event, debouncer);
+      const holding = new Set(found.map(({ id }) => id));
+      const { raised } = debouncer.observe(holding, nowMs, Math.max(delayMs, minDelayMs));
+      // The sender cannot see another host's failures or recovery list.
+      const isShared = event === 'snapshot.missing' || event === 'snapshot.old';
+      return raised.size > 0 && (sends || !isShared) ? riskNotification(event, found, self) : [];
+    });
     const among = (ids: ReadonlySet<string>) =>
       hosts.filter((host) => sends && ids.has(host.peerId));
     return [
@@ -100,6 +126,7 @@ export class OutageTracker {
         BACKUP_GRACE_MS,
       ),
       ...report('key.old-shares', retaining, RETAINED_MS),
+      ...ofRisks,
     ].filter(({ count }) => count > 0);
   }
 }

@@ -83,6 +83,8 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   [running({ members: [member(2), member(3, { version: '1' })] }), 'versions'],
   [running({ members: [member(2)] }), 'voters'],
   ...(['key-needs-all', 'no-backup', 'backup', 'key-backups'] as const).map(atRisk),
+  ...(['recovery-mismatch', 'key-unprotected'] as const).map(atRisk),
+  ...(['snapshot-failed', 'no-snapshot', 'snapshot-old'] as const).map(atRisk),
   [running({ warnings: ['settings differ; see `bzzz config diff`'] }), 'status'],
 ];
 

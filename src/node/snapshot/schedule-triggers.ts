@@ -1,0 +1,53 @@
+/**
+ * Decides which changes in the cluster call for an automatic snapshot. Refreshes and stored files do
+ * not: a snapshot outlives refreshes, and files are saved daily.
+ * @module
+ */
+import { sha256, toHex } from '../../base/bytes.ts';
+import { encode } from '../../base/codec.ts';
+import type { LiveSettings } from '../../config/live-settings.ts';
+import type { Keyring } from '../../mpc/keys/keyring.ts';
+import type { Party } from '../../mpc/service/party.ts';
+import type { RosterService } from '../../roster/service.ts';
+import type { ScheduleDeps } from './schedule.ts';
+
+interface TriggerDeps {
+  readonly roster: RosterService;
+  readonly keyring: Keyring;
+  readonly party: Pick<Party, 'protection' | 'sealSets'>;
+  readonly settings: LiveSettings;
+}
+
+const hashOf = (value: unknown): string => toHex(sha256(encode(value)));
+
+export function snapshotTriggers({
+  roster,
+  keyring,
+  party,
+  settings,
+}: TriggerDeps): Pick<ScheduleDeps, 'fingerprint' | 'subscribe' | 'settings'> {
+  const { protection, sealSets } = party;
+  return {
+    settings: () => settings.current,
+    subscribe: (listener) =>
+      [roster, keyring, protection, sealSets, settings].map((source) => source.onChange(listener)),
+    fingerprint() {
+      if (roster.status !== 'member') return undefined;
+      const keys = keyring.list().filter(({ retirement }) => retirement === undefined);
+      const uncovered = keys
+        .filter(
+          (one) => !sealSets.isInOwnSnapshot(one) && sealSets.store.missing(one.key).length === 0,
+        )
+        .map(({ key }) => key.keyId);
+      const state = hashOf([
+        roster.view.epoch,
+        [...roster.view.members.keys()].sort(),
+        keys.map(({ key, configHash }) => key.keyId + configHash).sort(),
+        protection.list,
+        // A host seal changes with its host's tokens.
+        protection.list.map(({ peerId }) => sealSets.hosts.get(peerId)?.seal ?? null),
+      ]);
+      return { state, uncovered: uncovered.length === 0 ? '' : hashOf(uncovered.sort()) };
+    },
+  };
+}

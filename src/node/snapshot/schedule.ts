@@ -1,0 +1,208 @@
+/**
+ * Automatic snapshots. The schedule is level-triggered: events only wake it, and it saves if the
+ * cluster's fingerprint differs from that of the last complete snapshot, or if that is a day old.
+ * A restart therefore loses no change and causes no extra snapshot.
+ * @module
+ */
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { backoff } from '../../base/backoff.ts';
+import { toHex } from '../../base/bytes.ts';
+import { decode, encode, field } from '../../base/codec.ts';
+import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
+import { NOTHING_LOST } from '../../base/hints.ts';
+import type { Cancel, Env, KeyValue } from '../../base/ports.ts';
+import { Task, type TaskContext } from '../../base/task.ts';
+import type { Config } from '../../config/config.ts';
+import type { Advice } from '../../net/diagnostics/types.ts';
+import { pruneSnapshots } from './retention.ts';
+
+interface Fingerprint {
+  /** A hash of everything whose change calls for a new snapshot. */
+  readonly state: string;
+  /** A hash of the keys that the last snapshot lacks but a new one would cover. Empty if none. */
+  readonly uncovered: string;
+}
+
+export interface ScheduleDeps extends Env {
+  /** The store's `node` namespace. */
+  readonly kv: KeyValue;
+  readonly clusterName: string;
+  readonly settings: () => Pick<Config, 'snapshotDir' | 'snapshotKeep'>;
+  /** Returns undefined while this host is not a member. */
+  readonly fingerprint: () => Fingerprint | undefined;
+  /** Subscribes to the events that may change the settings or the fingerprint. */
+  readonly subscribe: (listener: () => void) => readonly Cancel[];
+  readonly save: (
+    path: string,
+    signal: AbortSignal,
+  ) => Promise<{ readonly problems: readonly string[] }>;
+}
+
+const DAY_MS = 86_400_000;
+/** Timers stand still while a host is suspended, so the wall clock is checked this often. */
+const CHECK_MS = 3_600_000;
+const DEBOUNCE = { quietMs: 5_000, rounds: 12 } as const;
+const FIRST_RETRY_MS = 30_000;
+/** The pause after a save, as a multiple of its duration. It bounds the load of constant changes. */
+const COOLDOWN_FACTOR = 4;
+
+/** Bounds the list of names while pruning fails. It exceeds the largest `snapshot.keep`. */
+const MAX_NAMES = 4_096;
+const ROW = 'snapshot-schedule';
+const rowSchema = z.object({
+  /** The file names that this host has used, oldest first. */
+  names: z.array(z.string()),
+  /** The last complete snapshot. */
+  last: z
+    .object({ atMs: field.uint, dir: z.string(), state: z.string(), uncovered: z.string() })
+    .nullable(),
+});
+type Row = z.infer<typeof rowSchema>;
+
+export class SnapshotSchedule {
+  /** Why the last attempt failed. Undefined after a success. */
+  failure: Advice | undefined;
+  readonly #deps: ScheduleDeps;
+  readonly #task: Task;
+  #subscriptions: readonly Cancel[] = [];
+  #hasEvents = false;
+  /** Consecutive failures. `of` identifies the attempt, so that a change skips the backoff. */
+  #retry: { readonly count: number; readonly atMs: number; readonly of: string } | undefined;
+
+  constructor(deps: ScheduleDeps) {
+    this.#deps = deps;
+    this.#task = new Task(deps.clock, (context) => this.#run(context));
+  }
+
+  start(): void {
+    this.#subscriptions = this.#deps.subscribe(() => {
+      this.#hasEvents = true;
+      if (this.#deps.settings().snapshotDir !== undefined || this.failure) this.#task.wake();
+    });
+    this.#task.start();
+  }
+
+  /** Aborts a running save. */
+  stop(): Promise<void> {
+    for (const cancel of this.#subscriptions) cancel();
+    return this.#task.stop();
+  }
+
+  async #run({ signal, sleep, wait }: TaskContext): Promise<void> {
+    const { clock, settings } = this.#deps;
+    let waitMs = settings().snapshotDir === undefined ? Number.POSITIVE_INFINITY : 0;
+    while (await wait(waitMs)) {
+      this.#hasEvents = true;
+      for (let round = 0; this.#hasEvents && round < DEBOUNCE.rounds; round++) {
+        this.#hasEvents = false;
+        if (!(await sleep(DEBOUNCE.quietMs))) return;
+      }
+      const startedAt = clock.now();
+      waitMs = await this.#check(signal);
+      await sleep(COOLDOWN_FACTOR * (clock.now() - startedAt));
+    }
+  }
+
+  /** Saves a snapshot if one is due. Returns the time until the next check. */
+  async #check(signal: AbortSignal): Promise<number> {
+    const { clock, log, settings, fingerprint } = this.#deps;
+    const { snapshotDir: dir } = settings();
+    if (dir === undefined) return this.#succeeded(Number.POSITIVE_INFINITY);
+    let attempt = '';
+    try {
+      const now = fingerprint();
+      if (now === undefined) return this.#succeeded(CHECK_MS);
+      attempt = JSON.stringify([dir, now]);
+      const backoffMs = this.#retry?.of === attempt ? this.#retry.atMs - clock.now() : 0;
+      if (backoffMs > 0) return backoffMs;
+      const row = await this.#load();
+      const leftMs = untilDue(row.last, dir, now, clock.wallMs());
+      if (leftMs <= 0) await this.#save(dir, row, now, signal);
+      else if (this.failure) await this.#prune(dir, row, settings().snapshotKeep);
+      return this.#succeeded(leftMs > 0 ? Math.min(leftMs, CHECK_MS) : CHECK_MS);
+    } catch (thrown) {
+      if (signal.aborted) return 0;
+      const count = this.#retry?.count ?? 0;
+      const delayMs = backoff(count, FIRST_RETRY_MS, CHECK_MS);
+      this.#retry = { count: count + 1, atMs: clock.now() + delayMs, of: attempt };
+      this.failure = { text: errorText(thrown), remedy: remedyFor(thrown, dir) };
+      const { text: error, remedy: hint } = this.failure;
+      log.warn({ error, hint }, 'failed to save an automatic snapshot');
+      return delayMs;
+    }
+  }
+
+  #succeeded(waitMs: number): number {
+    this.failure = undefined;
+    this.#retry = undefined;
+    return waitMs;
+  }
+
+  async #save(dir: string, row: Row, now: Fingerprint, signal: AbortSignal): Promise<void> {
+    const { clock, random, log, clusterName, settings, save } = this.#deps;
+    // Not recursive, because a missing parent often means that a disk is not mounted.
+    await mkdir(dir, { mode: 0o700 }).catch((thrown: unknown) => {
+      if (systemCode(thrown) !== 'EEXIST') throw thrown;
+    });
+    const atMs = Math.floor(clock.wallMs());
+    const time = new Date(atMs).toISOString().replaceAll(/[-:]|\.\d+/g, '');
+    const name = `${clusterName}-${time}-${toHex(random.bytes(4))}.snap`;
+    // This frees the space of interrupted saves. The pruning after the save reports any error.
+    const earlier = await pruneSnapshots(dir, row.names, Number.POSITIVE_INFINITY).catch(
+      () => row.names,
+    );
+    // Record the name first, so that the files of a crashed save are recognized.
+    const names = [...earlier, name].slice(-MAX_NAMES);
+    await this.#store({ ...row, names });
+    const [problem] = (await save(join(dir, name), signal)).problems;
+    if (problem !== undefined) {
+      await this.#prune(dir, { ...row, names }, Number.POSITIVE_INFINITY);
+      throw new BzzzError('NOT_FOUND', `the snapshot is incomplete: ${problem}`, {
+        hint: `bring all hosts online; for details, run \`bzzz snapshot verify ${join(dir, name)}.incomplete\``,
+      });
+    }
+    const saved = { names, last: { atMs, dir, ...now } };
+    await this.#store(saved);
+    log.info({ file: join(dir, name) }, 'saved an automatic snapshot');
+    await this.#prune(dir, saved, settings().snapshotKeep);
+  }
+
+  async #prune(dir: string, row: Row, keep: number): Promise<void> {
+    await this.#store({ ...row, names: await pruneSnapshots(dir, row.names, keep) });
+  }
+
+  #store(row: Row): Promise<void> {
+    return this.#deps.kv.put(ROW, encode(row), { sync: true });
+  }
+
+  async #load(): Promise<Row> {
+    const bytes = await this.#deps.kv.get(ROW);
+    try {
+      if (bytes !== undefined) return decode('snapshot schedule', rowSchema, bytes, 1_048_576);
+    } catch (thrown) {
+      const fields = { error: errorText(thrown), hint: NOTHING_LOST };
+      this.#deps.log.warn(fields, 'the list of automatic snapshots is corrupt; old files are kept');
+    }
+    return { names: [], last: null };
+  }
+}
+
+function untilDue(last: Row['last'], dir: string, now: Fingerprint, wallMs: number): number {
+  if (last?.dir !== dir || last.state !== now.state) return 0;
+  if (now.uncovered !== '' && now.uncovered !== last.uncovered) return 0;
+  // If the last snapshot lies in the future, the clock was set back and its age is unknown.
+  return last.atMs > wallMs + CHECK_MS ? 0 : last.atMs + DAY_MS - wallMs;
+}
+
+function remedyFor(thrown: unknown, dir: string): string {
+  const known = thrown instanceof BzzzError ? thrown : undefined;
+  const code = systemCode(known?.cause ?? thrown);
+  if (!['EROFS', 'EACCES', 'EPERM', 'ENOENT'].includes(code))
+    return known?.hint ?? `check that ${dir} is a directory on a working disk with free space`;
+  return (
+    `create ${dir} and make it writable for the daemon's user. The systemd service also needs ` +
+    `\`ReadWritePaths=-${dir}\` in \`systemctl edit bzzz\` and a restart, and cannot use /home or /tmp`
+  );
+}

@@ -1,0 +1,37 @@
+/** One host saves snapshots by itself, which ends the backup warnings on the others. */
+import { mkdirSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { Cluster, type TestNode } from '../support/cluster.ts';
+import { protect } from '../support/recovery.ts';
+
+const WAIT = { timeout: 90_000, interval: 250 };
+let cluster: Cluster;
+
+beforeAll(async () => {
+  cluster = await Cluster.start(3, { BZZZ_SNAPSHOT_KEEP: '1' });
+  await protect(cluster);
+});
+afterAll(() => cluster?.stop());
+
+const warnings = async (node: TestNode): Promise<string> =>
+  (await node.get<{ warnings: string[] }>('/v1/status')).warnings.join('\n');
+
+it('reports a bad directory, and saves after a new key and a new token', async () => {
+  const [saver, other] = [cluster.founder, cluster.node(2)];
+  const dir = join(cluster.home, 'disk/snapshots');
+  await saver.json(['config', 'set', 'snapshot.dir', dir]);
+  await expect.poll(() => warnings(saver), WAIT).toMatch(/snapshot failed.*ReadWritePaths/);
+  await expect.poll(() => warnings(other), WAIT).toContain('the cluster has no snapshot');
+
+  mkdirSync(join(cluster.home, 'disk'));
+  await other.json(['key', 'create', 'main', '--threshold', '2', '--parties', '3']);
+  for (const node of cluster.nodes) await expect.poll(() => warnings(node), WAIT).toBe('');
+  expect((await other.cli(['status'])).stdout).toMatch(/^snapshot +\d{4}-/m);
+
+  const before = readdirSync(dir);
+  await other.json(['token', 'create', '--may', 'read']);
+  const isNew = (name: string): boolean => name.endsWith('.snap') && !before.includes(name);
+  await expect.poll(() => readdirSync(dir).map(isNew), WAIT).toEqual([true]);
+  await saver.json(['snapshot', 'verify', join(dir, readdirSync(dir)[0]!)]);
+}, 240_000);
