@@ -3,7 +3,6 @@
  * that is well-formed and within the size limit but false. The member mallory sends both.
  */
 
-import { hostSealRpc, sealSetsRpc } from '../../src/mpc/redundancy/seal-wire.ts';
 import { signCheckpoint } from '../../src/audit/checkpoint.ts';
 import type { ChangeId, Epoch, KeyId, SessionId, Term, VersionId } from '../../src/base/brands.ts';
 import type { Topic } from '../../src/base/budgets.ts';
@@ -27,6 +26,7 @@ import { OFFER_BYTES } from '../../src/mpc/protocols/sign/dkls/base-ot.ts';
 import { encodeNonceRequest, signBatch } from '../../src/mpc/protocols/sign/nonces/batch.ts';
 import { offerRpc } from '../../src/mpc/protocols/sign/ot-setups.ts';
 import { receiptsRpc, recheckMessage } from '../../src/mpc/redundancy/receipt.ts';
+import { hostSealRpc, sealSetsRpc } from '../../src/mpc/redundancy/seal-wire.ts';
 import { protectionRpc, replacementMessage } from '../../src/mpc/replacement/wire.ts';
 import { requestIdOf } from '../../src/mpc/request-id.ts';
 import { decisionMessage } from '../../src/mpc/runtime/decisions.ts';

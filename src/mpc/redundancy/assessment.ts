@@ -307,10 +307,10 @@ function withUnlock(remedy: Remedy, facts: KeyFacts): Remedy {
 }
 
 /** A restored holder of a protected key cannot be started. It waits for the others' receipts. */
-function startKeys(stopped: readonly HolderReport[], { conflicts }: KeyFacts): Remedy {
+function startKeys(stopped: readonly HolderReport[], { key, conflicts }: KeyFacts): Remedy {
   const startable = stopped.filter((one) => !one.isUnconfirmed);
   if (startable.length > 0) return step('start-key', startable, startable);
-  return step(conflicts.length > 0 ? 'resolve' : 'wait', stopped);
+  return step(conflicts.some(({ peer }) => isHolder(key, peer)) ? 'resolve' : 'wait', stopped);
 }
 
 function remedyOf(holders: readonly AssessedHolder[], spare: number, facts: KeyFacts): Remedy {

@@ -49,9 +49,8 @@ export class HostSeals {
   readonly #snapshots = new Map<PeerId, SnapshotRecord>();
   readonly #sealing = new SerialQueue();
   #own: OwnHostSeal | undefined;
-  #version = 0;
-  /** The value of `#version` when `#own` was last compared with this host's state. */
-  #sealedVersion = -1;
+  /** Whether `#own` must be compared with this host's state again. */
+  #isStale = true;
 
   constructor(deps: SealDeps, store: SealStore, onChange: (what: 'seal' | 'snapshot') => void) {
     this.#deps = deps;
@@ -76,29 +75,39 @@ export class HostSeals {
 
   /** Must be called when this host's state or recipient may have changed. */
   invalidate(): void {
-    this.#version++;
+    this.#isStale = true;
   }
 
   /** Returns this host's seal. It is encrypted again only if its contents or recipient changed. */
   own(): Promise<OwnHostSeal | undefined> {
-    const { self: host, protection, hostState, sealer } = this.#deps;
+    const { self, protection, hostState, log } = this.#deps;
     return this.#sealing.run(async () => {
-      const recipient = protection.recipientOf(host);
+      const recipient = protection.recipientOf(self);
       if (recipient === undefined || hostState === undefined) return undefined;
-      const version = this.#version;
-      if (version === this.#sealedVersion) return this.#own;
-      const plaintext = await hostState();
-      using _owned = new Secret(plaintext);
-      const digest = taggedHashHex('bzzz/host-state/1', recipient, plaintext);
-      if (digest !== this.#own?.digest) {
-        const hostSeal = { host, recipient, seal: await sealer.seal(recipient, plaintext) };
-        const hashes = [hashOf(hostSeal), ...(this.#own?.hashes ?? [])].slice(0, RECENT_HOST_SEALS);
-        this.#own = { digest, hostSeal, hashes };
-        await this.#write(OWN_HOST_SEAL.put(host, this.#own));
+      if (!this.#isStale) return this.#own;
+      this.#isStale = false;
+      try {
+        await this.#seal(recipient, await hostState());
+      } catch (thrown) {
+        // Receipts matter more, so they go on naming the previous seal until the next attempt.
+        log.warn({ hint: CHECK_DISK }, `failed to renew the host seal: ${errorText(thrown)}`);
       }
-      this.#sealedVersion = version;
       return this.#own;
     });
+  }
+
+  async #seal(recipient: string, plaintext: Uint8Array): Promise<void> {
+    const { self: host, sealer } = this.#deps;
+    using _owned = new Secret(plaintext);
+    const digest = taggedHashHex('bzzz/host-state/1', recipient, plaintext);
+    if (digest === this.#own?.digest) return;
+    const hostSeal = { host, recipient, seal: await sealer.seal(recipient, plaintext) };
+    // After a restore, peers keep the snapshot's seal until this host can prove all of its keys.
+    const stored = this.#accepted.get(host);
+    const kept = stored !== undefined && this.isAcceptable(stored) ? [hashOf(stored)] : [];
+    const all = new Set([hashOf(hostSeal), ...kept, ...(this.#own?.hashes ?? [])]);
+    this.#own = { digest, hostSeal, hashes: [...all].slice(0, RECENT_HOST_SEALS) };
+    await this.#write(OWN_HOST_SEAL.put(host, this.#own));
   }
 
   /** Swaps reports with the listed hosts among `peers`, which may include this one. Never rejects. */

@@ -98,6 +98,7 @@ export class Redundancy {
       }),
       every(clock, DAY_MS, () => {
         this.#step({ type: 'daily' });
+        hosts.invalidate();
         void hosts.exchange(this.#online());
       }),
     );

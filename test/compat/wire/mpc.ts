@@ -1,6 +1,5 @@
 /** Samples of the threshold protocols: key generation, signing, repair and changes of keys. */
 
-import { hostSealRpc, sealSetsRpc } from '../../../src/mpc/redundancy/seal-wire.ts';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import type { ChangeId, RequestId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -49,6 +48,7 @@ import {
   receiptsRpc,
   recheckMessage,
 } from '../../../src/mpc/redundancy/receipt.ts';
+import { hostSealRpc, sealSetsRpc } from '../../../src/mpc/redundancy/seal-wire.ts';
 import {
   protectionRpc,
   type ReplacementMessage,
@@ -297,14 +297,26 @@ export const topics: Record<string, Samples> = {
   },
   'mpc/host-seal': {
     report: sample(
-      { v: 1 as const, hostSeal: { host: peer, recipient: 'age1a', seal: bytes(9) }, snapshot: { createdAtMs: 1_000, coverage: bytes(16) } },
+      {
+        v: 1 as const,
+        hostSeal: { host: peer, recipient: 'age1a', seal: bytes(9) },
+        snapshot: { createdAtMs: 1_000, coverage: bytes(16) },
+      },
       hostSealRpc.request.encode,
       hostSealRpc.request.decode,
     ),
   },
   'mpc/seal-sets': {
-    request: sample({ v: 1 as const, keyId, host: null }, sealSetsRpc.request.encode, sealSetsRpc.request.decode),
-    response: sample({ v: 1 as const, sets: [], hostSeal: null }, sealSetsRpc.response.encode, sealSetsRpc.response.decode),
+    request: sample(
+      { v: 1 as const, keyId, host: null },
+      sealSetsRpc.request.encode,
+      sealSetsRpc.request.decode,
+    ),
+    response: sample(
+      { v: 1 as const, sets: [], hostSeal: null },
+      sealSetsRpc.response.encode,
+      sealSetsRpc.response.decode,
+    ),
   },
   'mpc/recheck': {
     message: sample(

@@ -171,3 +171,17 @@ describe('challenges', () => {
     expect(sizes).toEqual([...Array(62).fill(64), 32]);
   });
 });
+
+describe('a restored key', () => {
+  it('resumes only with a threshold of fresh proofs', () => {
+    const driver = new Driver({ type: 'changed', targets: [target({ quorum: 2 })] });
+    const proof = { confirms: false, provesState: true };
+    driver.answer(a, proof);
+    driver.now += FRESH_MS + 1;
+    driver.answer(b, proof);
+    driver.answer(a, proof);
+    expect(driver.resumed).toEqual([]);
+    driver.answer(b, proof);
+    expect(driver.resumed).toHaveLength(1);
+  });
+});
