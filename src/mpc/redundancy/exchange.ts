@@ -197,7 +197,7 @@ function answerOf(
   { key, configHash }: KeyEntry,
   claim: Claim,
   isProven: boolean,
-  { clock }: ExchangeDeps,
+  { clock, protection }: ExchangeDeps,
 ): Answer {
   const { state, links, isStopped, isUnconfirmed, backup } = claim;
   const hasLink = state?.link === key.sid;
@@ -205,7 +205,9 @@ function answerOf(
   if (share === 'verified' && !hasLink) share = 'outdated';
   if (share === 'verified' && isUnconfirmed) share = 'unconfirmed';
   if (share === 'verified' && !isProven) share = 'damaged';
-  const retained = links.filter(({ sid }) => sid !== key.sid);
+  // A holder of a protected key can stay ahead for good, on a link that too few holders have proved.
+  const mayRetainCurrent = !hasLink && isHolder(key, peerId) && protection.isProtected(key);
+  const retained = links.filter(({ sid }) => sid !== key.sid || mayRetainCurrent);
   const report = { peerId, share, checkedAtMs: clock.wallMs(), isStopped, retained, backup };
   const confirms = share === 'verified' && state?.config === configHash;
   return {

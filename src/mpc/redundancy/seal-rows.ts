@@ -13,7 +13,7 @@
  */
 import { z } from 'zod';
 import { equalBytes, sha256 } from '../../base/bytes.ts';
-import { decode, encode, field } from '../../base/codec.ts';
+import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import { linkRef, linkRefSchema } from '../keys/links.ts';
@@ -64,7 +64,7 @@ class Table<T> {
   }
 }
 
-const ownSchema = z.object({
+const ownSchema = wireObject({
   /** The hash of the recipient and the plaintext. */
   digest: field.hash<string>(),
   hostSeal: hostSealSchema,
@@ -72,7 +72,7 @@ const ownSchema = z.object({
 });
 export type OwnHostSeal = z.infer<typeof ownSchema>;
 
-export const SETS = new Table('s/', z.object({ link: linkRefSchema, set: sealSetSchema }));
+export const SETS = new Table('s/', wireObject({ link: linkRefSchema, set: sealSetSchema }));
 export const RECEIPTS = new Table('r/', signedReceiptSchema);
 export const HOST_SEALS = new Table('h/', hostSealSchema);
 export const OWN_HOST_SEAL = new Table('o/', ownSchema);

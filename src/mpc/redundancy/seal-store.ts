@@ -203,8 +203,13 @@ export class SealStore {
   /** The links of which `recovery unlock` on a host could open a share. */
   sealedLinks(key: KeyInfo, peer: PeerId): readonly LinkRef[] {
     const set = this.#sets.get(key.keyId);
-    const hasCurrent = this.#latest.get(key.keyId)?.get(peer)?.link === key.sid;
-    return [...(hasCurrent ? [key] : []), ...(set?.recipients.has(peer) ? [set.link] : [])];
+    const listed = this.#deps.protection.recipientOf(peer);
+    if (listed === undefined) return [];
+    const latest = this.#latest.get(key.keyId)?.get(peer);
+    return [
+      ...(latest?.link === key.sid && latest.recipient === listed ? [key] : []),
+      ...(set?.recipients.get(peer) === listed ? [set.link] : []),
+    ];
   }
 
   /** Identifies a key with its holders, rules and recipients. A refresh does not change it. */

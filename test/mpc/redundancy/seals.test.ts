@@ -361,6 +361,19 @@ describe('unlocking', () => {
     await sign(b, 'again');
   });
 
+  it('is not suggested for seals to a recovery key that is no longer listed', async () => {
+    const { nodes } = await start(2);
+    const [a, b] = nodes;
+    loseShares(b);
+    await checkAll(nodes);
+    expect(health(a)?.remedy?.action).toBe('unlock');
+    const { recipient } = RecoveryKey.generate(testRandom('another'));
+    await a.party.setRecoveryList(
+      a.deps.protection.list.map((one) => (one.peerId === b.peerId ? { ...one, recipient } : one)),
+    );
+    expect(health(a)?.remedy?.action).toBe('none');
+  });
+
   it('supplies the last whole set to a recovery', async () => {
     const { nodes, cluster, unlock, mute } = await start();
     const [a, b, c] = nodes;
