@@ -42,7 +42,7 @@ function rosterWaits({ roster, leadership, network }: Node): readonly string[] {
   return [
     `the restore of the roster is waiting for ${names(missing).join(', ')}: ` +
       'restore each from the same snapshot with the same --hosts (add --force to repeat a restore), and start its daemon. ' +
-      (isAway ? 'If the addresses have changed, set BZZZ_BOOTSTRAP_NODES. ' : '') +
+      (isAway ? 'If the addresses have changed, set BZZZ_DHT_BOOTSTRAP_NODES. ' : '') +
       `On a host that survived, run \`${recoverCommand({ voters: names(rollback.voters) })}\``,
   ];
 }
