@@ -15,7 +15,7 @@ import {
   uncommentedLines,
 } from './recovery-key.ts';
 
-export const MAX_RECOVERY_HOSTS = LIMITS.rosterMembers;
+const MAX_RECOVERY_HOSTS = LIMITS.rosterMembers;
 export const MAX_RECOVERY_LIST_BYTES = 131_072;
 
 export interface RecoveryLine extends RecoveryPublicKey {
