@@ -178,3 +178,15 @@ it('keeps an incomplete snapshot beside the previous one, and does not record it
     input: 'hello',
   });
 });
+
+it('supplies the shares in a snapshot to `key recover`', async () => {
+  const participants = cluster.nodes.slice(0, 2);
+  const ids = participants.map(({ peerId }) => peerId).join(',');
+  const recoveries = participants.map(async ({ name }, i) => {
+    await succeed(`recovery unlock -i @${name}.key`, {}, i);
+    const options = `--participants ${ids} --from @lab.snap -i @${name}.key --yes release`;
+    const { stderr } = await succeed(`key recover release ${options}`, {}, i);
+    expect(stderr).not.toContain('has no share');
+  });
+  await Promise.all(recoveries);
+});

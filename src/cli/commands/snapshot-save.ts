@@ -15,8 +15,14 @@ import { withByteProgress } from '../terminal/byte-progress.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context, Io } from '../terminal/context.ts';
 import { beforeFatalSignal } from '../terminal/fatal-signals.ts';
-import { fields, mebibytes } from '../terminal/text.ts';
-import { COMPLETE_IT, manifestJson, manifestRows, printWarnings } from './texts/snapshot-text.ts';
+import { fields } from '../terminal/text.ts';
+import {
+  COMPLETE_IT,
+  manifestJson,
+  manifestRows,
+  printWarnings,
+  sizeText,
+} from './texts/snapshot-text.ts';
 
 /** The default timeout between two chunks. The daemon is silent while it challenges the holders. */
 const SILENCE_MS = 600_000;
@@ -110,7 +116,7 @@ export async function saveSnapshot(context: Context, path: string): Promise<void
       saved.warnings.push(`the snapshot is saved, but was not recorded: ${errorText(thrown)}`);
     });
   }
-  const text = fields([...manifestRows(saved), ['written to', `${file} (${mebibytes(bytes)})`]]);
+  const text = fields([...manifestRows(saved), ['written to', `${file} (${sizeText(bytes)})`]]);
   const result = { complete: isComplete, file, bytes, keys, ...manifestJson(saved) };
   if (path === '-') context.inform(text.trimEnd());
   else

@@ -122,7 +122,9 @@ async function readBackupSeals(backup: DecryptedBackup, origin: ShareSource): Pr
     return { entry, sets: set ? [verifySealSet(set, { clusterId: origin.clusterId })] : [] };
   });
   const recipients = new Map<PeerId, Set<string>>();
-  for (const { holder, recipient } of [...sets.values()].flatMap((set) => set.receipts.map(sealIn))) {
+  for (const { holder, recipient } of [...sets.values()].flatMap((set) =>
+    set.receipts.map(sealIn),
+  )) {
     recipients.set(holder, (recipients.get(holder) ?? new Set()).add(recipient));
   }
   return { origin, keys, recipients };

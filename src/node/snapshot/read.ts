@@ -220,10 +220,7 @@ function takeKey(entries: BufferedEntries, name: string, { clusterId }: Manifest
 }
 
 /** Returns each host's recipients. It has several if a seal predates its current recovery key. */
-export function recipientsOf({
-  hostSeals,
-  keys,
-}: SnapshotContents): Map<PeerId, Set<string>> {
+export function recipientsOf({ hostSeals, keys }: SnapshotContents): Map<PeerId, Set<string>> {
   const found = new Map(
     [...hostSeals].map(([host, { recipient }]) => [host, new Set([recipient])]),
   );

@@ -10,6 +10,9 @@ import { mebibytes, visible } from '../../terminal/text.ts';
 export const COMPLETE_IT =
   'start the offline hosts, check the keys and recovery lists with `bzzz doctor`, and save again; if a key or file is lost for good, retire or delete it';
 
+export const sizeText = (bytes: number): string =>
+  bytes < 1_048_576 ? counted(bytes, 'byte') : mebibytes(bytes);
+
 export function manifestJson(manifest: Manifest): object {
   const { clusterName: cluster, clusterId, savedBy, digest, files, problems, warnings } = manifest;
   const createdAt = new Date(manifest.createdAtMs).toISOString();
@@ -24,7 +27,7 @@ export function manifestRows(manifest: Manifest): (readonly [string, string])[] 
     ['created', new Date(manifest.createdAtMs).toISOString()],
     ['digest', manifest.digest],
     ['keys', String(manifest.keys)],
-    ['files', `${addresses} (${counted(versions, 'version')}, ${mebibytes(bytes)})`],
+    ['files', `${addresses} (${counted(versions, 'version')}, ${sizeText(bytes)})`],
   ];
 }
 
