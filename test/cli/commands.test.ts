@@ -170,6 +170,21 @@ describe('--json prints the responses of the control API', () => {
     expect([code, stderr]).toEqual([0, expect.stringContaining('not confirmed by shelf')]);
   });
 
+  it.each([
+    ['changeRules', ['rules', 'release', '--policy', 'approve']],
+    ['retireKey', ['retire', 'release', '--json']],
+  ] as const)('an unconfirmed %s fails only for a protected key', async (method, args) => {
+    const original = h.node[method];
+    const lastChange = { confirmed: false, waitingFor: [PEER_B] };
+    h.node.set(method, async () => ({ ...KEY, lastChange }));
+    const plain = await run(['key', ...args]);
+    h.node.set(method, async () => ({ ...KEY, lastChange: { ...lastChange, needsProofs: true } }));
+    const { code, stdout, stderr } = await run(['key', ...args]);
+    h.node.set(method, original);
+    expect([plain.code, code === 0]).toEqual([0, false]);
+    expect(stdout + stderr).toContain('is not confirmed');
+  });
+
   it('key repair, retire', async () => {
     expect(await json(['key', 'repair', 'release', PEER_B])).toEqual(KEY);
     expect(await json(['key', 'retire', 'release', '--wipe'])).toMatchObject({ status: 'retired' });
