@@ -42,7 +42,7 @@ it('protects existing keys, and saves a snapshot that a recovery key opens', asy
   expect(await type(attic, steps('snapshot:verify', { attic: 'n1' }))).toContain('release');
   const keys = { attic: 'n1', 'cellar.key': 'n2.key -i n3.key', 'app.tar.gz': 'hosts.txt' };
   await type(attic, steps('offline:snapshot', keys));
-  await type(attic, 'bzzz verify --key release --file hosts.txt --signature-file app.sig');
+  await type(attic, 'bzzz verify release --file hosts.txt --signature-file app.sig');
 });
 
 it('refuses a wrong list, and keeps the current one', async () => {
