@@ -38,7 +38,7 @@ export interface SealSet {
   readonly receipts: readonly SignedReceipt[];
 }
 
-export const SEAL_SET_BYTES = 3 * LIMITS.recordBytes;
+const SEAL_SET_BYTES = 3 * LIMITS.recordBytes;
 export const sealSetSchema: z.ZodType<SealSet> = wireObject({
   certificate: field.bytesUpTo(LIMITS.recordBytes),
   config: keyConfigSchema,

@@ -296,7 +296,8 @@ export const topics: Record<string, Samples> = {
     ),
   },
   'mpc/host-seal': {
-    report: sample(
+    // The request has the same format.
+    response: sample(
       {
         v: 1 as const,
         hostSeal: { host: peer, recipient: 'age1a', seal: bytes(9) },
