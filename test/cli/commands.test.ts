@@ -178,7 +178,10 @@ describe('--json prints the responses of the control API', () => {
     const lastChange = { confirmed: false, waitingFor: [PEER_B] };
     h.node.set(method, async () => ({ ...KEY, lastChange }));
     const plain = await run(['key', ...args]);
-    h.node.set(method, async () => ({ ...KEY, lastChange: { ...lastChange, needsProofs: true } }));
+    h.node.set(method, async () => ({
+      ...KEY,
+      lastChange: { ...lastChange, needsProofs: true as const },
+    }));
     const { code, stdout, stderr } = await run(['key', ...args]);
     h.node.set(method, original);
     expect([plain.code, code === 0]).toEqual([0, false]);
