@@ -198,10 +198,28 @@ describe.skipIf(reason !== undefined)('the service', () => {
     await host.sh(`${SUDO}\n${steps('service:reset')}`);
     await host.start();
     await until('it waits for a cluster', async () => (await status()).peerId === null);
-    const restore = 'bzzz restore /media/usb/attic.backup --passphrase-file /root/backup.pass';
-    expect(await host.as('root', restore)).toContain('sudo -u bzzz env');
+    const passphrase = 'bzzz key passphrase --file /root/backup.pass';
+    expect(await host.as('root', passphrase)).toContain('sudo -u bzzz env');
     expect(await host.stop()).toEqual([0, null]);
     await host.sh(`${SUDO}\n${steps('service:restore')}`);
+    await host.start();
+    await isReady();
+    expect((await status()).peerId).toBe(peerId);
+    expect(await host.stop()).toEqual([0, null]);
+  });
+
+  it('is restored from a snapshot that only root can read', async () => {
+    await host.start();
+    await isReady();
+    const { peerId } = await status();
+    await host.sh(`cd /root; umask 077
+      bzzz recovery keygen ${peerId} --out attic.key >hosts.txt
+      bzzz recovery set hosts.txt
+      bzzz snapshot save lab.snap`);
+    expect(await host.stop()).toEqual([0, null]);
+    const restore = steps('snapshot:restore', { 'attic,cellar': `${peerId} --yes lab --force` });
+    await host.sh(`${SUDO}\ncd /root\n${restore}`);
+    expect(await host.sh('find /var/lib/bzzz/replaced-1 /var/lib/bzzz/db ! -user bzzz')).toBe('');
     await host.start();
     await isReady();
     expect((await status()).peerId).toBe(peerId);

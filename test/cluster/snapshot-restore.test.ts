@@ -44,7 +44,11 @@ const toolEnv = (node: TestNode): NodeJS.ProcessEnv => ({
 
 async function sh(node: TestNode, ...lines: readonly string[]): Promise<string> {
   const options = { env: toolEnv(node), cwd: cluster.home };
-  const { code, stdout, stderr } = await run('sh', ['-ec', lines.join('\n')], options);
+  const { code, stdout, stderr } = await run(
+    'sh',
+    ['-ec', ['sudo() { "$@"; }', ...lines].join('\n')],
+    options,
+  );
   if (code !== 0) throw new Error(`${lines.join('\n')}\nexited with ${code}\n${stderr}${stdout}`);
   return stderr + stdout;
 }
@@ -172,12 +176,15 @@ it('restores two hosts at new addresses, with two commands each', async () => {
     BZZZ_DHT_BOOTSTRAP_NODES: `${bootstrap}/p2p/${attic.peerId}`,
   });
   for (const node of [attic, cellar]) {
-    const restore = `bzzz snapshot restore lab.snap -i ${node.name}.key --hosts n2,n3 --yes lab`;
+    const restore = steps('snapshot:restore', {
+      'attic,cellar': 'n2,n3 --yes lab',
+      attic: node.name,
+    });
     const printed = await sh(node, restore);
     expect(printed).toMatch(/recover key wallet:\n.*2 of n2, n3\n.*\n *policy +approve/);
     expect(printed).toMatch(/not restored +settings, audit logs, cached signatures/);
     await node.start();
-    await sh(node, 'bzzz resume --yes');
+    await sh(node, steps('snapshot:resume', { resume: 'resume --yes' }));
     if (node !== attic) continue;
     // The consent and the pass survive a crash.
     await attic.kill();

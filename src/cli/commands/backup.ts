@@ -18,7 +18,7 @@ import type { Command } from '../terminal/examples.ts';
 import type { RouteInput } from '../terminal/routes.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { fields, visible } from '../terminal/text.ts';
-import { ownSettings } from './local-node.ts';
+import { restoreTarget } from './local-node.ts';
 import { addBackupVerify } from './offline.ts';
 import { restorePrompt } from './prompts.ts';
 import { incompleteBackup, keyRows } from './texts/backup-text.ts';
@@ -158,17 +158,22 @@ async function clientWarnings(opened: DecryptedBackup, config: Config): Promise<
 }
 
 async function restore(context: Context, file: string, options: Options): Promise<void> {
-  const [{ summaryOf }, { checkReadable, fileSource }, { foreignData, restoreBackup }, system] =
+  const [{ summaryOf }, { checkReadable, heldFile }, { foreignData, restoreBackup }, system] =
     await Promise.all([
       import('../../node/backup/contents.ts'),
       import('../../node/backup/file-io.ts'),
       import('../../node/backup/restore.ts'),
       import('../../system/system.ts'),
     ]);
-  const { config } = await ownSettings(context, 'restore FILE --passphrase-file FILE');
+  const { config, becomeOwner } = await restoreTarget(
+    context,
+    'restore FILE --passphrase-file FILE',
+  );
   await checkReadable(file);
-  const opened = await open(fileSource(file), options.passphraseFile);
+  await using input = heldFile(file);
+  const opened = await open(input.source, options.passphraseFile);
   try {
+    becomeOwner();
     if (options.force === true) {
       await confirm(context, options.yes, () =>
         restorePrompt(config.dataDir, opened.head.clusterName),

@@ -3,14 +3,16 @@
  * the system service that the Debian package installs.
  * @module
  */
+import { stat } from 'node:fs/promises';
 import { BzzzError } from '../../base/errors.ts';
-import { type EffectiveConfig, isGiven } from '../../config/config.ts';
+import { type Config, type EffectiveConfig, isGiven } from '../../config/config.ts';
 import {
   hasIdentity,
   hasService,
   isNodeNamed,
   SYSTEM,
 } from '../../node/control-socket/find-socket.ts';
+import { exists } from '../../storage/datadir.ts';
 import type { Context } from '../terminal/context.ts';
 
 /**
@@ -30,6 +32,31 @@ export async function ownSettings(context: Context, command: string): Promise<Ef
     why: `the service uses ${SYSTEM.dataDir}, and your user has no data directory of its own`,
     hint: `stop the service, then run: sudo -u bzzz env ${env} bzzz ${command}`,
   });
+}
+
+export interface RestoreTarget {
+  readonly config: Config;
+  /** Must be called once the inputs are open, and before the data directory is touched. */
+  becomeOwner(): void;
+}
+
+/**
+ * Like {@link ownSettings}, but lets root restore the system service. Root opens the inputs, and
+ * then drops its privileges for good, so it never writes in a directory that another user controls.
+ */
+export async function restoreTarget(context: Context, command: string): Promise<RestoreTarget> {
+  const shown = process.getuid?.() === 0 ? await settingsToShow(context) : undefined;
+  if (!shown?.isOfService || !(await exists(SYSTEM.dataDir)))
+    return { config: (await ownSettings(context, command)).config, becomeOwner() {} };
+  const { uid, gid } = await stat(SYSTEM.dataDir);
+  const becomeOwner = (): void => {
+    process.setgroups?.([gid]);
+    process.setgid?.(gid);
+    process.setuid?.(uid);
+  };
+  const { config } = shown.effective;
+  const { keyPassphraseFile = config.keyPassphraseFile } = (await context.settings()).config;
+  return { config: { ...config, keyPassphraseFile }, becomeOwner };
 }
 
 export interface ShownSettings {

@@ -15,6 +15,7 @@ import {
   type RecoveryEntry,
 } from '../../mpc/protection/recovery-list.ts';
 import { matchesMember, resolveMember } from '../../net/members/reference.ts';
+import { heldFile } from '../../node/backup/file-io.ts';
 import { restoreWarnings, wipeHostState } from '../../node/backup/host-state.ts';
 import { SILENT } from '../../node/backup/read-keys.ts';
 import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../node/snapshot/read.ts';
@@ -28,7 +29,7 @@ import { confirm, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { readInput } from '../terminal/input.ts';
 import { fields, visible } from '../terminal/text.ts';
-import { ownSettings } from './local-node.ts';
+import { restoreTarget } from './local-node.ts';
 import { restorePrompt } from './prompts.ts';
 import { listText, reviewKeys } from './texts/restore-text.ts';
 
@@ -52,7 +53,7 @@ function resolveHost({ chain: { view }, file }: Snapshot, name: string): PeerId 
     return resolveMember(known, name) as PeerId;
   } catch (thrown) {
     const { code, message, why = message } = toBzzzError(thrown);
-    const hint = `run \`bzzz snapshot verify ${file}\` to list the hosts`;
+    const hint = `run \`bzzz snapshot verify ${file}\` to list its hosts; specify any other by its peer ID`;
     throw new BzzzError(code, message, { why, hint });
   }
 }
@@ -84,18 +85,22 @@ async function readList(snapshot: Snapshot, file: string): Promise<RecoveryEntry
   return lines.map(({ host, ...key }) => ({ peerId: resolveHost(snapshot, host), ...key }));
 }
 
-/** Opens and checks all inputs, and shows the recovery list. `secrets` wipes what it opens. */
+/** Opens and checks all inputs, and shows the recovery list. `resources` owns what it opens. */
 async function prepare(
   context: Context,
   file: string,
   flags: RestoreFlags,
-  secrets: DisposableStack,
+  resources: AsyncDisposableStack,
 ): Promise<SnapshotRestore> {
   const keys: RecoveryKey[] = [];
   for (const path of flags.identity)
-    keys.push(secrets.use(await readRecoveryKeyFile(path, context.io.stdin)));
+    keys.push(resources.use(await readRecoveryKeyFile(path, context.io.stdin)));
   const snapshot = await withByteProgress(context, 'verifying snapshot', (onProgress) =>
-    openSnapshot(file, { signal: context.signal, onProgress }),
+    openSnapshot(
+      file,
+      { signal: context.signal, onProgress },
+      resources.use(heldFile(file)).source,
+    ),
   );
   const [self, ...others] = new Set(
     keys.map(({ recipient }, i) => hostOfRecoveryKey(snapshot, recipient, flags.identity[i] ?? '')),
@@ -106,7 +111,7 @@ async function prepare(
     });
   }
   const hosts = flags.hosts && resolveHosts(snapshot, flags.hosts, self);
-  const state = secrets.adopt(await openHostSeal(snapshot, self, keys), wipeHostState);
+  const state = resources.adopt(await openHostSeal(snapshot, self, keys), wipeHostState);
   const given = flags.recoveryList && (await readList(snapshot, flags.recoveryList));
   const list = given || readRecoveryList(state.recoveryList);
   if (!context.json) context.io.err.write(listText(snapshot, self, list));
@@ -166,9 +171,10 @@ export async function runRestore(
       hint: 'save it to a file first',
     });
   }
-  const { config } = await ownSettings(context, 'snapshot restore FILE -i KEY');
-  using secrets = new DisposableStack();
-  const restore = await prepare(context, file, flags, secrets);
+  const { config, becomeOwner } = await restoreTarget(context, 'snapshot restore FILE -i KEY');
+  await using resources = new AsyncDisposableStack();
+  const restore = await prepare(context, file, flags, resources);
+  becomeOwner();
   const { snapshot, state, hosts } = restore;
   const { clusterName: cluster, clusterId, createdAtMs } = snapshot.manifest;
   const force = flags.force === true;

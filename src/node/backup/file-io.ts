@@ -94,6 +94,23 @@ export function fileSource(path: string): BackupSource {
   };
 }
 
+/** Like {@link fileSource}, but opens the file only once, so it stays readable after `setuid`. */
+export function heldFile(path: string): { readonly source: BackupSource } & AsyncDisposable {
+  let file: FileHandle | undefined;
+  return {
+    async *source() {
+      file ??= await open(path, 'r');
+      for (let position = 0; ; ) {
+        const { buffer, bytesRead } = await file.read(new Uint8Array(READ_BYTES), { position });
+        if (bytesRead === 0) return;
+        position += bytesRead;
+        yield buffer.subarray(0, bytesRead);
+      }
+    },
+    [Symbol.asyncDispose]: async () => file?.close(),
+  };
+}
+
 /** The CBOR with which each format version starts: a map with the fields `v` and `kdf`. */
 const HEADERS = [
   { version: 1, offset: 0, bytes: Buffer.from('\xa4av\x01ckdf', 'latin1') },

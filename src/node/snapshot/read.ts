@@ -61,12 +61,19 @@ interface ReadOptions {
  * Verifies a whole snapshot file. An incomplete snapshot opens, and has `manifest.problems`.
  * @throws NOT_FOUND, DISK_FAILED, BAD_MESSAGE, SCHEMA_TOO_NEW.
  */
-export async function openSnapshot(path: string, options: ReadOptions = {}): Promise<Snapshot> {
-  const contents = await readSnapshot(path, fileSource(path)(), options);
+export async function openSnapshot(
+  path: string,
+  options: ReadOptions = {},
+  source = fileSource(path),
+): Promise<Snapshot> {
+  const contents = await readSnapshot(path, source(), options);
   return {
     ...contents,
     async *files() {
-      await using reader = new ArchiveReader(watched(path, fileSource(path)(), options), path);
+      await using reader = new ArchiveReader(
+        watched(path, source(), { ...options, onProgress() {} }),
+        path,
+      );
       for await (const entry of reader.entries()) if (isStoredFile(entry)) yield entry;
       if ((await reader.manifest()).digest === contents.manifest.digest) return;
       throw new BzzzError('CONFLICT', `snapshot ${path} was replaced while it was being read`, {

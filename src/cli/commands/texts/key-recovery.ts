@@ -16,18 +16,22 @@ import { limitRows } from './keys-text.ts';
 const hostList = (peers: readonly string[], nameOf: NameLookup): string =>
   [...new Set(peers)].map(nameOf).sort().join(', ');
 
-export const configRows = ({ threshold, parties, requesters, policy, limits = {}, allow = [] }: RecoveryReview['config'], suite: KeyView['suite'], nameOf: NameLookup): readonly Detail[] => [
-    row(
-      'holders',
-      `${threshold} of ${hostList(
-        parties.map(({ peerId }) => peerId),
-        nameOf,
-      )}`,
-    ),
-    row('requesters', hostList(requesters, nameOf)),
-    row('policy', policy),
-    ...limitRows({ limits, suite }).map(([label, text]) => row(label, text)),
-    ...allow.map((rule) => row('may sign', ruleText(rule, quoteIfOdd))),
+export const configRows = (
+  { threshold, parties, requesters, policy, limits = {}, allow = [] }: RecoveryReview['config'],
+  suite: KeyView['suite'],
+  nameOf: NameLookup,
+): readonly Detail[] => [
+  row(
+    'holders',
+    `${threshold} of ${hostList(
+      parties.map(({ peerId }) => peerId),
+      nameOf,
+    )}`,
+  ),
+  row('requesters', hostList(requesters, nameOf)),
+  row('policy', policy),
+  ...limitRows({ limits, suite }).map(([label, text]) => row(label, text)),
+  ...allow.map((rule) => row('may sign', ruleText(rule, quoteIfOdd))),
 ];
 
 /** Shows all rules and not only their changes, because a restored host's own may be outdated. */
@@ -85,7 +89,8 @@ export function recoveryResultText(
     lines.push(`Within an hour, run this on ${hostList(missing, nameOf)}:`, `  ${command}`);
   if (done.some(({ key }) => key.threshold === key.parties.length)) {
     lines.push(
-      'A key without a spare holder stops if one host fails. Add a holder:',
+      'A key without a spare holder stops if one host fails. Replace a lost holder, or add one:',
+      '  bzzz roster replace OLD NEW',
       '  bzzz key reshare NAME --threshold T --participants HOST,...',
     );
   }

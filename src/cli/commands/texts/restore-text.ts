@@ -70,6 +70,7 @@ export function reviewKeys(
     ...[...groups].map(
       ([rules, group]) => `They will recover ${visible(keyList(group))}:\n${rules}`,
     ),
+    'Afterwards, `bzzz roster replace OLD NEW` gives the keys of a lost holder to a new host.\n',
   ].join('');
   const warnings = Object.entries(SKIPPED).flatMap(([state, why]) => {
     const skipped = keys.filter(({ plan }) => plan === state);
