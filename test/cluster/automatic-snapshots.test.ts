@@ -9,7 +9,7 @@ const WAIT = { timeout: 90_000, interval: 250 };
 let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await Cluster.start(3, { BZZZ_SNAPSHOT_KEEP: '1' });
+  cluster = await Cluster.start(3, { BZZZ_SNAPSHOT_KEEP: '1', BZZZ_HTTP_LISTEN: '127.0.0.1:0' });
   await protect(cluster);
 });
 afterAll(() => cluster?.stop());

@@ -148,7 +148,7 @@ it('exports content that only other hosts have, and ignores later writes', async
   ] as const) {
     const bytes = randomContent(path, size);
     const { address, pin } = await put(host, path, bytes);
-    written.set(address, digest(bytes));
+    if (path !== 'deleted') written.set(address, digest(bytes));
     pins.set(path, pin);
     await synced();
   }
@@ -162,10 +162,13 @@ it('exports content that only other hosts have, and ignores later writes', async
   }
   await synced();
   await a.node.records.files.contents.drop([pins.get('note')!]);
+  const pruned = pins.get('deleted')!;
+  for (const { node } of running)
+    await node.records.files.contents.drop([pruned], new Map([[pruned, 7]]));
   expect(blocksOf(a).has(pins.get('log')!)).toBe(false);
 
   saved = await save(a, () => put(a, 'late', Uint8Array.of(1)));
-  expect(saved.summary).toMatchObject({ addresses: 6, versions: 10, contents: 9, missing: 0 });
+  expect(saved.summary).toMatchObject({ addresses: 6, versions: 10, contents: 8, missing: 0 });
   // The two versions of the log share two blocks.
   expect(saved.entries.filter(({ name }) => name.endsWith('.block'))).toHaveLength(7);
 });
@@ -234,6 +237,8 @@ it('reads every version after all hosts were lost and two were restored', async 
   expect(await history(b, 'note')).toEqual(before);
   for (const path of ['deleted', 'released'])
     await expect(read(b, at(path))).rejects.toMatchObject({ code: 'GONE' });
+  const pruned = await b.node.records.versions.prunedVersion(pins.get('deleted')!);
+  expect(pruned).toMatchObject({ at: at('deleted'), seq: 1 });
   expect((await save(b)).summary).toEqual(saved.summary);
   expect(await put(b, 'log', Uint8Array.of(3))).toMatchObject({ version: 3, ack: 'quorum' });
 });
