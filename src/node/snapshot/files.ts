@@ -21,7 +21,7 @@ export interface FileEntry {
   readonly bytes: Uint8Array;
 }
 
-export const FILE_ENTRY_BYTES = 2 * 1_048_576;
+const FILE_ENTRY_BYTES = 2 * 1_048_576;
 export const MISSING_EXAMPLES = 20;
 
 export const filesSummarySchema = z.object({
