@@ -5,7 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, expect, it } from 'vitest';
-import { createRecoveryKeyFile, readRecoveryKeyFile } from '../../src/cli/recovery-key-file.ts';
+import {
+  createRecoveryKeyFile,
+  readRecoveryKeyFile,
+} from '../../src/cli/terminal/recovery-key-file.ts';
 import { RecoveryKey } from '../../src/mpc/protection/recovery-key.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { lacks } from '../support/programs.ts';

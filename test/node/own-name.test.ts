@@ -1,7 +1,7 @@
 /** Tests which name a host announces. */
 import { expect, it } from 'vitest';
 import type { Config } from '../../src/config/config.ts';
-import { ownName } from '../../src/node/own-name.ts';
+import { ownName } from '../../src/net/members/own-name.ts';
 import { memoryKeyValue } from '../support/world.ts';
 
 const settings = (nodeName: string, layer: 'default' | 'env') => ({

@@ -12,9 +12,9 @@ import { openOwnSeal, sealSetCodec, verifySealSet } from '../../mpc/redundancy/s
 import { reveal } from '../../mpc/secret.ts';
 import type { RecoveryListView } from '../../node/schemas/recovery-schemas.ts';
 import { systemRandom } from '../../system/system.ts';
-import { readRecoveryKeyFile } from '../recovery-key-file.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
+import { readRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
 import { fields } from '../terminal/text.ts';
 
 interface Unlocking {

@@ -7,12 +7,12 @@ import { fileText } from '../../base/file-text.ts';
 import { ageRecipient } from '../../mpc/formats/age-key.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryListView } from '../../node/schemas/recovery-schemas.ts';
-import { createRecoveryKeyFile } from '../recovery-key-file.ts';
 import type { Act } from '../terminal/command.ts';
 import { requireName, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { readInput, readStdin, repeated } from '../terminal/input.ts';
+import { createRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
 import { visible } from '../terminal/text.ts';
 
 interface KeygenOptions {

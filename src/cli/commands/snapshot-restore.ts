@@ -23,11 +23,11 @@ import { checkTarget, restoreSnapshot, type SnapshotRestore } from '../../node/s
 import { doubtAbout, listedKey, openHostSeal } from '../../node/snapshot/restore-host.ts';
 import { dataDirPaths, prepareDataDir } from '../../storage/datadir.ts';
 import { systemClock, systemRandom } from '../../system/system.ts';
-import { readRecoveryKeyFile } from '../recovery-key-file.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';
 import { confirm, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { readInput } from '../terminal/input.ts';
+import { readRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
 import { fields, visible } from '../terminal/text.ts';
 import { restoreTarget } from './local-node.ts';
 import { restorePrompt } from './prompts.ts';

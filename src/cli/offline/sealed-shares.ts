@@ -8,8 +8,8 @@ import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { openOwnSeal } from '../../mpc/redundancy/seal-set.ts';
 import type { SavedKey, SavedKeys, SavedShare, SavedState } from '../../node/backup/read-keys.ts';
 import type { SnapshotKey } from '../../node/snapshot/contents.ts';
-import { readRecoveryKeyFile } from '../recovery-key-file.ts';
 import type { Context } from '../terminal/context.ts';
+import { readRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
 
 /** A recovery key from the option `--identity`. */
 export interface Identity {

@@ -15,8 +15,6 @@ import { Task, type TaskContext } from '../../base/task.ts';
 import { currentLink } from '../certificate/history.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import { isRecoveryOf } from '../proposal.ts';
-import type { Recoveries } from '../protocols/dkg/recoveries.ts';
-import type { RepairKind } from '../protocols/repair/kind.ts';
 import { connectedPeers } from '../runtime/presence.ts';
 import type { Services } from '../runtime/services.ts';
 import { type Condition, type Effect, type Input, type Job, type Jobs, step } from './machine.ts';
@@ -25,16 +23,29 @@ import { deleteConsent, deleteRestore, loadRestore } from './rows.ts';
 const TICK_MS = 1_000;
 const MAX_WARNINGS = 4;
 
+/** The party service supplies both protocols, because no other folder may import them. */
+interface Recoveries {
+  hasConsent(keyId: KeyId): boolean;
+  recover(
+    request: { key: KeyId; participants: PeerId[]; planHash: string },
+    signal: AbortSignal,
+  ): Promise<{ readonly state: string; readonly waitingFor: readonly string[] }>;
+}
+
+interface Repairs {
+  repair(request: { key: KeyId; peer: PeerId }, signal: AbortSignal): Promise<void>;
+}
+
 export class Restoration {
   readonly #services: Services;
   readonly #recoveries: Recoveries;
-  readonly #repairs: RepairKind;
+  readonly #repairs: Repairs;
   readonly #unsubscribe: Cancel[] = [];
   #task: Task | undefined;
   #restore: Awaited<ReturnType<typeof loadRestore>>;
   #jobs: Jobs = new Map();
 
-  constructor(services: Services, recoveries: Recoveries, repairs: RepairKind) {
+  constructor(services: Services, recoveries: Recoveries, repairs: Repairs) {
     this.#services = services;
     this.#recoveries = recoveries;
     this.#repairs = repairs;

@@ -9,6 +9,7 @@ import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
 import { restoreHostSeal } from '../../mpc/redundancy/seal-rows.ts';
+import { HOST_NAME_ROW } from '../../net/members/own-name.ts';
 import { planRestore } from '../../roster/rollback.ts';
 import { saveRoster } from '../../roster/store.ts';
 import type { DataDirPaths } from '../../storage/datadir.ts';
@@ -21,7 +22,6 @@ import {
   restoreHost,
   type SavedHost,
 } from '../backup/restore.ts';
-import { HOST_NAME_ROW } from '../own-name.ts';
 import { importFiles } from './files-import.ts';
 import type { Snapshot } from './read.ts';
 import { type KeyDeps, restoreKeys } from './restore-keys.ts';

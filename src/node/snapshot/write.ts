@@ -3,11 +3,13 @@
  * snapshot is recorded once its reader has stored all of it.
  * @module
  */
+
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Clock, KeyValue, Logger, Signer } from '../../base/ports.ts';
 import { verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Party } from '../../mpc/service/party.ts';
+import { HOST_NAME_ROW } from '../../net/members/own-name.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { loadRoster } from '../../roster/store.ts';
 import { scratchStore } from '../backup/read-keys.ts';
@@ -31,7 +33,7 @@ export interface SnapshotDeps {
 /** How many recent snapshots a client can still confirm. */
 const MAX_UNCONFIRMED = 8;
 /** The promises and the name of this host, which another host must not inherit. */
-const OWN_ROWS: readonly string[] = ['roster/signed', 'roster/consent', 'network/host-name'];
+const OWN_ROWS: readonly string[] = ['roster/signed', 'roster/consent', `network/${HOST_NAME_ROW}`];
 
 export class SnapshotMaker {
   readonly #deps: SnapshotDeps;

@@ -4,13 +4,13 @@
  * @module
  */
 import { spawnSync } from 'node:child_process';
-import { BzzzError, errorText, systemCode } from '../base/errors.ts';
-import { fileText } from '../base/file-text.ts';
-import { shellQuote } from '../base/shell-quote.ts';
-import { RecoveryKey } from '../mpc/protection/recovery-key.ts';
-import { writePrivateFile } from '../storage/datadir.ts';
-import type { Io } from './terminal/context.ts';
-import { readInput, readStdin } from './terminal/input.ts';
+import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
+import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import { writePrivateFile } from '../../storage/datadir.ts';
+import type { Io } from './context.ts';
+import { readInput, readStdin } from './input.ts';
 
 const MAX_FILE_BYTES = 65_536;
 const AGE_FILE = /^\s*(?:age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE-----)/;

@@ -7,9 +7,9 @@
  * 4. The system's host name.
  * @module
  */
-import { equalBytes, utf8Bytes } from '../base/bytes.ts';
-import type { KeyValue } from '../base/ports.ts';
-import { type EffectiveConfig, isGiven } from '../config/config.ts';
+import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
+import type { KeyValue } from '../../base/ports.ts';
+import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 
 export const HOST_NAME_ROW = 'host-name';
 
