@@ -60,7 +60,7 @@ describe('hints', () => {
     for (const { file, command } of commands) {
       const reason = await usageError(
         command
-          .replace(/ < \S+$/, '')
+          .replace(/ (?:<|>>) \S+$/, '')
           .split(' ')
           .slice(1),
       );

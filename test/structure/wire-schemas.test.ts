@@ -36,7 +36,10 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/ucxl/records.ts',
   ],
   'is content, named by its hash: one content has one list': ['src/dht/blocks/list.ts'],
-  'is a backup: a host that skipped a part of it would lose that part': ['src/node/backup'],
+  'is a backup: a host that skipped a part of it would lose that part': [
+    'src/node/backup',
+    'src/node/snapshot/files.ts itemSchema',
+  ],
   'stays on the disk of its host': [
     'src/dht/blocks/store.ts',
     'src/election/evidence.ts',
@@ -45,6 +48,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/election/jobs/records.ts',
     'src/election/store.ts',
     'src/mpc/protocols/dkg/attestation.ts',
+    'src/mpc/restoration/rows.ts',
     'src/mpc/sessions/refusals.ts',
     'src/mpc/sessions/store.ts',
     'src/auth/token-store.ts',

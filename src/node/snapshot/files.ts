@@ -4,10 +4,11 @@
  * that it refers to, so one pass can verify or import it. See docs/reference/snapshot-format.md.
  * @module
  */
+
 import { z } from 'zod';
 import type { ClusterId } from '../../base/brands.ts';
 import { sha256, utf8Bytes } from '../../base/bytes.ts';
-import { contentPin, decode, field } from '../../base/codec.ts';
+import { contentPin, decode, field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { openStatement } from '../../dht/blocks/keep-statement.ts';
@@ -24,7 +25,7 @@ export interface FileEntry {
 const FILE_ENTRY_BYTES = 2 * 1_048_576;
 export const MISSING_EXAMPLES = 20;
 
-export const filesSummarySchema = z.object({
+export const filesSummarySchema = wireObject({
   addresses: field.uint,
   versions: field.uint,
   contents: field.uint,

@@ -6,12 +6,13 @@
  * so it cannot show that every byte is unchanged. This reader accepts only what the writer produces.
  * @module
  */
+
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import type { ClusterId } from '../../base/brands.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
-import { check, encode, field } from '../../base/codec.ts';
+import { check, encode, field, wireObject } from '../../base/codec.ts';
 import { openEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError, errorText, isBadMessage } from '../../base/errors.ts';
 import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
@@ -37,14 +38,14 @@ export interface Entry {
   readonly bytes: Uint8Array;
 }
 
-const headSchema = z.object({
+const headSchema = wireObject({
   clusterId: field.hash<ClusterId>(),
   clusterName: field.text(LIMITS.nameBytes),
   savedBy: field.peerId,
   createdAtMs: field.uint.max(LAST_INSTANT_MS),
 });
 const sentences = z.array(z.string()).readonly();
-const outcomeSchema = z.object({
+const outcomeSchema = wireObject({
   /** The reasons why the snapshot is incomplete. */
   problems: sentences,
   warnings: sentences,
@@ -168,7 +169,7 @@ export class ArchiveReader implements AsyncDisposable {
       });
     }
     const entry = await this.#next();
-    const { version } = this.#parse(entry, z.object({ version: z.int().min(1) }));
+    const { version } = this.#parse(entry, wireObject({ version: z.int().min(1) }));
     if (version !== VERSION) {
       throw new BzzzError('SCHEMA_TOO_NEW', `snapshot ${this.#file} has an unknown format`, {
         why: `its format version is ${version}, so it is from a newer release or was modified`,
