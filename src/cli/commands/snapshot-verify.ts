@@ -7,9 +7,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { ageSealer } from '../../mpc/protection/seal.ts';
-import { Secret } from '../../mpc/secret.ts';
-import { decodeHostState, wipeHostState } from '../../node/backup/host-state.ts';
+import { openHostState, wipeHostState } from '../../node/backup/host-state.ts';
 import { type SnapshotKey, usableSet } from '../../node/snapshot/contents.ts';
 import {
   hostOfRecoveryKey,
@@ -59,9 +57,7 @@ async function drill(snapshot: SnapshotContents, { file, key }: Identity): Promi
   let hostSeal = false;
   if (sealed?.recipient === key.recipient) {
     try {
-      const plaintext = await ageSealer.open(key, sealed.seal);
-      using _owned = new Secret(plaintext);
-      const state = decodeHostState(plaintext);
+      const state = await openHostState(key, sealed.seal);
       wipeHostState(state);
       hostSeal = state.peerId === peerId;
       if (!hostSeal) faults.push('host seal: it has the identity of another host');

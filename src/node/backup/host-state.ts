@@ -23,6 +23,8 @@ import { shellQuote } from '../../base/shell-quote.ts';
 import type { Config } from '../../config/config.ts';
 import { decrypt, encrypt, KEY_BYTES, takeKey, wipe } from '../../mpc/keys/sharefile.ts';
 import { RECOVERY_TABLE, readRecoveryList } from '../../mpc/protection/protection.ts';
+import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
+import { ageSealer } from '../../mpc/protection/seal.ts';
 import type { NodeFiles } from '../../storage/cluster.ts';
 import { installIdentity } from '../../storage/creation.ts';
 import { type DataDirPaths, writePrivateFile } from '../../storage/datadir.ts';
@@ -206,6 +208,19 @@ export function decodeHostState(bytes: Uint8Array): HostState {
   // A malformed token would keep the restored daemon from starting.
   for (const [, token] of state.tokens) decodeToken(token);
   return { ...state, peerId: peerIdOf(parseIdentity(state.identity)) };
+}
+
+/**
+ * Decrypts a host seal. Like {@link decodeHostState}, it does not authenticate the result.
+ * @throws NOT_DECRYPTABLE, BAD_MESSAGE.
+ */
+export async function openHostState(key: RecoveryKey, seal: Uint8Array): Promise<HostState> {
+  const plaintext = await ageSealer.open(key, seal);
+  try {
+    return decodeHostState(plaintext);
+  } finally {
+    wipe(plaintext);
+  }
 }
 
 /** @throws BAD_MESSAGE. */

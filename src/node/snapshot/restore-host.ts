@@ -11,8 +11,7 @@ import { persistentHolders } from '../../mpc/certificate/consents.ts';
 import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
-import { ageSealer } from '../../mpc/protection/seal.ts';
-import { decodeHostState, type HostState, wipeHostState } from '../backup/host-state.ts';
+import { type HostState, openHostState, wipeHostState } from '../backup/host-state.ts';
 import type { SnapshotContents } from './read.ts';
 
 /** @throws NOT_FOUND, NOT_DECRYPTABLE, BAD_MESSAGE. */
@@ -25,7 +24,7 @@ export async function openHostSeal(
   if (sealed === undefined || !chain.view.members.has(self)) {
     throw new BzzzError('NOT_FOUND', `host ${nameOf(self)} cannot be restored from ${file}`, {
       why: sealed ? 'it had been removed from the cluster' : 'the snapshot lacks its host seal',
-      hint: 'use another snapshot, or restore other hosts; `bzzz offline` can still use its shares',
+      hint: 'use another snapshot, or restore other hosts; `bzzz offline sign` and `bzzz offline decrypt` can still use its shares',
     });
   }
   const key = keys.find(({ recipient }) => recipient === sealed.recipient);
@@ -34,10 +33,7 @@ export async function openHostSeal(
       hint: `add the key of ${sealed.recipient} with a second -i`,
     });
   }
-  const plain = await ageSealer.open(key, sealed.seal);
-  using wiping = new DisposableStack();
-  wiping.defer(() => plain.fill(0));
-  const state = decodeHostState(plain);
+  const state = await openHostState(key, sealed.seal);
   if (state.peerId === self) return state;
   wipeHostState(state);
   throw new BzzzError('BAD_MESSAGE', `the host seal of ${nameOf(self)} has the wrong identity`, {

@@ -117,7 +117,7 @@ async function replaceable(path: string, clusterId: string | null): Promise<stri
  * Reads a file's first entry without authenticating it. Returns undefined if that is invalid.
  * @throws file system errors.
  */
-export async function peekSnapshot(path: string): Promise<Head | undefined> {
+async function peekSnapshot(path: string): Promise<Head | undefined> {
   await using reader = new ArchiveReader(fileSource(path)(), path);
   return await reader.head().catch((thrown: unknown) => {
     if (thrown instanceof BzzzError) return undefined;
