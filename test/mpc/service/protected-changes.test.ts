@@ -21,7 +21,7 @@ import { testRandom } from '../../support/world.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import { consented, converged, entryAt, idsOf, key, send, sign } from './key-fixture.ts';
 import { protect, unlock } from './protect.ts';
-import { recover, savedShare, start } from './recovery-fixture.ts';
+import { consent, recover, review, savedShare, start } from './recovery-fixture.ts';
 
 const MONTHS_MS = 100 * 86_400_000;
 const proofDeps = { clusterId, random: testRandom('thief') };
@@ -227,6 +227,16 @@ describe('a thief', () => {
     expect((await offer({ threshold: 3 })).added).toBe(true);
   });
 
+  it('cannot change the rules through a file that is given to `key recover`', async () => {
+    const { a, b, keys } = await startProtected(false);
+    for (const node of [a, b]) await unlock(node, keys);
+    const saved = await savedShare(a);
+    const certificate = forgeChange([a, b], rate(9)).amended();
+    const backups = [{ ...saved, certificate, config: { ...saved.config, ...rate(9) } }];
+    await review(a, [a, b], { backups });
+    expect(entryAt(a).changeCount).toBe(0);
+  });
+
   it('gets no forged branch through `key resolve`, and no forged link through `key trust`', async () => {
     const { a, b, c, byIndex } = await startProtected(false);
     const evidence = {
@@ -357,6 +367,21 @@ describe('honest hosts', () => {
       'the restored host confirms',
       () => a.party.key(key).lastChange?.waitingFor.length === 0,
     );
+  });
+
+  it('recover from files that are newer than their own state', async () => {
+    const { a, b, all, keys, cluster, refresh, restore } = await startProtected(true);
+    await setRate(a, 1);
+    await refresh();
+    const files = await Promise.all([a, b].map(savedShare));
+    await cluster.stop();
+    await restore(a, b);
+    await protect([a, b], all);
+    for (const node of [a, b]) await unlock(node, keys);
+    for (const [i, node] of [a, b].entries()) await review(node, [a, b], { backups: [files[i]] });
+    for (const node of [a, b]) await consent(node, [a, b]);
+    await converged([a, b], 2);
+    expect(entryAt(a).key).toMatchObject(rate(1));
   });
 
   it('follow a recovery in which they took no part', async () => {

@@ -290,8 +290,7 @@ export class Recoveries {
       throw passRequired(deps.nameOf?.(self) ?? self);
     if (backups.length > 0) this.#shares.supply(key, backups);
     // Catch up first. Otherwise the next exchange of certificates would void the consent.
-    for (const { certificate } of backups)
-      await deps.keyring.add(certificate, { keyId, isTrusted: true });
+    for (const { certificate } of backups) await deps.keyring.add(certificate, { keyId });
     await Promise.all(peers.map((peer) => peer !== self && states.compare(keyId, peer)));
     const ports = {
       inventories: (request?: InventoryRequest) => this.#inventories(keyId, peers, request),
