@@ -309,7 +309,7 @@ describe("members of the daemon's group", () => {
       }),
     );
     expect(scopes.filter(([, scope]) => scope === 'owner').sort()).toEqual(
-      OWNER_ONLY.map((route) => [route, 'owner']),
+      [...OWNER_ONLY, 'GET /v1/snapshot'].sort().map((route) => [route, 'owner']),
     );
   });
 });
