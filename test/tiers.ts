@@ -49,6 +49,7 @@ export const CI: readonly string[] = [
   'mpc/service/key-history',
   'mpc/service/key-recovery',
   'mpc/service/key-recovery-faults',
+  'mpc/service/restoration',
   'mpc/service/large-messages',
   'mpc/service/long-request',
   'mpc/service/nonce-reuse',
