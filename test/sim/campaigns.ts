@@ -107,8 +107,14 @@ export async function versionsHold(seeds: Seeds): Promise<void> {
   }
 }
 
-/** Asserts that keys stay recoverable, secret and authorized, and that hosts display the truth. */
-export async function lifecycleHolds(seeds: Seeds): Promise<void> {
+/**
+ * Asserts that keys stay recoverable, secret and authorized, and that hosts display the truth.
+ * @param events further statistics that these seeds must exercise.
+ */
+export async function lifecycleHolds(
+  seeds: Seeds,
+  events: readonly string[] = ['roster recoveries'],
+): Promise<void> {
   const summaries = await noneFails('lifecycle', seeds);
   const perSeed = (what: string): number =>
     summaries.reduce((sum, summary) => sum + count(summary, what), 0) / seeds.seeds;
@@ -116,7 +122,7 @@ export async function lifecycleHolds(seeds: Seeds): Promise<void> {
   expect(perSeed('keys usable at the end')).toBeGreaterThan(0.8);
   for (const what of ['links', 'attacks', 'displays checked'])
     expect(perSeed(what), what).toBeGreaterThan(1);
-  for (const what of ['crashes', 'losses', 'restores', 'key recoveries', 'roster recoveries'])
+  for (const what of ['crashes', 'losses', 'restores', 'key recoveries', ...events])
     expect(perSeed(what), what).toBeGreaterThan(0.03);
 }
 

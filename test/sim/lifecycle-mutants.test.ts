@@ -2,13 +2,13 @@
 import { expect, it } from 'vitest';
 import { simulate } from './campaigns.ts';
 import { LIFECYCLE_MUTANTS } from './lifecycle/mutants.ts';
-import { PROFILES } from './lifecycle/plan.ts';
+import { profilesOf } from './lifecycle/plan.ts';
 import { runMutant } from './mutate.ts';
 
 it.each(LIFECYCLE_MUTANTS)(
   '$expects fails if $name',
   async ({ name, edits, expects, seed: from }) => {
-    const flags = ['--only', expects, '--stride', `${PROFILES.length}`, '--no-shrink'];
+    const flags = ['--only', expects, '--stride', `${profilesOf(from).length}`, '--no-shrink'];
     const { violation, seed, output } = runMutant({
       name,
       edits,

@@ -5,9 +5,16 @@ import { lifecycleHolds, simulate } from './campaigns.ts';
 it('keys stay recoverable, secret, authorized and truthfully displayed for 120 seeds', () =>
   lifecycleHolds({ from: 1, seeds: 120 }));
 
-it('produces the same trace for the same seed', async () => {
+it('protected keys also withstand a thief and the loss of all shares for 80 seeds', () =>
+  lifecycleHolds({ from: 361, seeds: 80 }, [
+    'impersonations',
+    'snapshot restores',
+    'shares unsealed',
+  ]));
+
+it.each(['7', '370'])('produces the same trace twice for seed %s', async (seed) => {
   const trace = async (): Promise<readonly string[]> => {
-    const flags = ['--seeds', '1', '--from', '7', '--trace', '--verbose'];
+    const flags = ['--seeds', '1', '--from', seed, '--trace', '--verbose'];
     return (await simulate('lifecycle', flags)).output.split('\n').slice(0, -2);
   };
   const first = await trace();

@@ -10,6 +10,7 @@ import type { TagSupport } from '../../../src/base/tags.ts';
 import { encodeParts, MAX_LINKS } from '../../../src/mpc/certificate/encoding.ts';
 import { currentLink } from '../../../src/mpc/certificate/history.ts';
 import { epochOf } from '../../../src/mpc/certificate/link.ts';
+import { proofsCodec, type StateProof } from '../../../src/mpc/certificate/state-proof.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
 import { type LinkRef, linkRef } from '../../../src/mpc/keys/links.ts';
@@ -61,13 +62,12 @@ export class Adversary {
   /** The features that hosts announce. */
   readonly tags: TagSupport = {
     support: (peer, tag) => (this.tags.supports(peer, tag) ? 'yes' : 'no'),
-    supports: (peer, tag) =>
-      tag !== 'recovery/1' ||
-      !this.pretense?.claimsOldVersion ||
-      !this.hosts.some(({ id }) => id === peer),
+    supports: (peer, tag) => tag !== 'recovery/1' || !this.#claimsOldVersion(peer),
   };
   /** The confirmations that honest hosts have sent. Any member can fetch them. */
   readonly #confirmations = new Map<string, Uint8Array>();
+  /** Likewise, the state proofs of a protected key. */
+  readonly #proofs = new Map<string, StateProof>();
   readonly #world: World;
 
   constructor(world: World) {
@@ -85,6 +85,12 @@ export class Adversary {
 
   get isCooperating(): boolean {
     return this.stance === 'cooperative';
+  }
+
+  #claimsOldVersion(peer: string): boolean {
+    const { thief } = this.#world;
+    if (thief.impostorOf(peer)) return thief.guise === 'version 0.3';
+    return this.pretense?.claimsOldVersion === true && this.hosts.some(({ id }) => id === peer);
   }
 
   collect(entry: KeyEntry): void {
@@ -121,9 +127,12 @@ export class Adversary {
     const world = this.#world;
     const isInbound = world.isFaulty(to);
     if (isInbound) world.knowledge.overhear(frame.body);
+    if (world.thief.impostorOf(to.id) || world.thief.impostorOf(frame.from)) return undefined;
     if (frame.topic === TOPICS.keyState && world.faulty.size > 0) {
-      for (const one of keyStateWire.readRequest(frame.body).confirmations ?? [])
-        this.#confirmations.set(toHex(one), one);
+      const { confirmations = [], proofs } = keyStateWire.readRequest(frame.body);
+      for (const one of confirmations) this.#confirmations.set(toHex(one), one);
+      for (const one of proofs ? proofsCodec.decode(proofs) : [])
+        this.#proofs.set(toHex(one.proof), one);
     }
     if (isInbound === this.hosts.some(({ id }) => id === frame.from)) return undefined;
     this.frames.push(frame);
@@ -192,12 +201,25 @@ export class Adversary {
     });
   }
 
-  /** Presents a certificate as the state of every faulty host. */
-  offer(to: Host, { key, configHash, certificate }: KeyEntry): void {
+  /** Presents a certificate as the state of every sender, with its own and overheard proofs. */
+  offer(
+    to: Host,
+    { key, configHash, certificate }: KeyEntry,
+    senders = this.hosts,
+    own: readonly StateProof[] = [],
+  ): void {
     const state = { config: configHash, link: key.sid };
     const confirmations = [...this.#confirmations.values()].slice(-48);
-    const request = keyStateWire.request({ keyId: key.keyId, state, certificate, confirmations });
-    for (const from of this.hosts) this.send(from, to, TOPICS.keyState, request);
+    const overheard = [...this.#proofs.values()].filter(({ config }) => config === configHash);
+    const proofs = [...overheard.slice(-64), ...own];
+    const request = keyStateWire.request({
+      keyId: key.keyId,
+      state,
+      certificate,
+      confirmations,
+      ...(proofs.length > 0 && { proofs: proofsCodec.encode(proofs) }),
+    });
+    for (const from of senders) this.send(from, to, TOPICS.keyState, request);
   }
 }
 

@@ -17,6 +17,7 @@ import type { Host } from '../sessions/host.ts';
 import { STANCES } from './adversary.ts';
 import { refreshKey, useKey } from './commands.ts';
 import { maybeDisrupt, withholdLink } from './disruptions.ts';
+import { FORGED_RULES } from './forgery.ts';
 import type { Step } from './steps.ts';
 import { names, type World } from './world.ts';
 
@@ -83,7 +84,7 @@ export const publish = attack(async (world, rng, by) => {
 export const forge = attack((world, rng, by) => {
   const { adversary, clusterId } = world;
   const base = recent(rng, adversary.states);
-  const loose = { ...keyConfigOf(base.key), policy: 'auto', limits: { perMinute: 999 } } as const;
+  const loose = { ...keyConfigOf(base.key), ...FORGED_RULES };
   const { id, body } = createChange(base.key, base.changeCount, rng.chance(0.8) ? loose : null);
   const nowMs = by.process?.clock().wallMs() ?? 0;
   const sign = (timeMs: number): Uint8Array[] =>

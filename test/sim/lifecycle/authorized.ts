@@ -6,12 +6,13 @@
  * No design can bind a host that has not heard of a change. A restriction therefore binds the host
  * that completed it, and from then on every host that has been connected to a bound host.
  */
+import type { KeyChangeView } from '../../../src/mpc/api/responses.ts';
 import { decodeChange } from '../../../src/mpc/certificate/consents.ts';
 import { hasPassed } from '../../../src/mpc/certificate/history.ts';
 import type { KeyConfig } from '../../../src/mpc/types.ts';
 import type { Host } from '../sessions/host.ts';
 import { holds } from './census.ts';
-import { names, type World } from './world.ts';
+import { ids, names, type World } from './world.ts';
 
 type Restriction = 'approve' | 'retired';
 interface Rules {
@@ -22,13 +23,15 @@ interface Rules {
 const rulesText = ({ policy, limits }: Rules): string =>
   `policy ${policy} with rate ${limits?.perMinute}`;
 const holdersText = (threshold: number, holders: readonly Host[]): string =>
-  `${threshold} of ${names(holders.toSorted((a, b) => a.index - b.index))}`;
+  `${threshold} of ${names(holders)}`;
 
 export class Authority {
   readonly #world: World;
   /** The rules, holders and retirement that honest operators have asked for. */
   readonly #requested = new Set<string>();
   readonly #bound = new Map<Host, Restriction>();
+  /** The restrictions of a protected key that hosts have lost with their disks. */
+  readonly #forgotten = new Map<Host, Restriction>();
   /** The rules without approval that operators have asked for since the last restriction. */
   readonly #loosenings = new Set<string>();
   /** The rules that each host has had, oldest first. */
@@ -62,7 +65,14 @@ export class Authority {
   }
 
   requestHolders(threshold: number, holders: readonly Host[]): void {
-    this.#requested.add(holdersText(threshold, holders));
+    this.#requested.add(holdersText(threshold, this.#world.hostsOf(ids(holders))));
+  }
+
+  /** @param config null for a retirement. */
+  isRequested(config: KeyChangeView['after']): boolean {
+    if (config === null) return this.#requested.has('retirement');
+    const holders = holdersText(config.threshold, this.#world.holdersOf(config));
+    return this.#requested.has(holders) && this.#requested.has(rulesText(config));
   }
 
   requestRetirement(): void {
@@ -92,8 +102,22 @@ export class Authority {
     this.#bound.set(by, restriction);
   }
 
-  /** The host has lost its state of the key, or its operator has overridden it. */
+  /** The host has lost its state of the key. */
+  forget(host: Host): void {
+    const restriction = this.#bound.get(host) ?? this.#forgotten.get(host);
+    this.release(host);
+    if (restriction && this.#world.recovery.isInForce) this.#forgotten.set(host, restriction);
+  }
+
+  /** An operator has reviewed these rules, and consents to a recovery with them. */
+  review(rules: Rules): void {
+    this.allowReturn(rules);
+    this.#forgotten.clear();
+  }
+
+  /** The host's operator has overridden its state of the key. */
   release(host: Host): void {
+    this.#forgotten.delete(host);
     this.#bound.delete(host);
     this.#pastRules.delete(host);
   }
@@ -118,8 +142,27 @@ export class Authority {
     }
   }
 
+  /**
+   * A restored host resumes under a lost restriction only after an operator's review. That cannot be
+   * required if an honest host with a share has never heard of the restriction.
+   */
+  #checkRestored(): void {
+    const world = this.#world;
+    const isUnaware = (host: Host): boolean =>
+      world.census.diskOf(host).shares.size > 0 &&
+      !this.#bound.has(host) &&
+      !this.#forgotten.has(host);
+    if (this.#loosenings.size > 0 || world.honest.some(isUnaware)) this.#forgotten.clear();
+    for (const host of this.#forgotten.keys()) {
+      const view = world.viewOf(host);
+      if (view?.status === 'active' && view.policy === 'auto')
+        world.fail('AUTHORIZED', `${host.name} resumed with older rules, which nobody reviewed`);
+    }
+  }
+
   checkConfigurations(): void {
     const world = this.#world;
+    this.#checkRestored();
     for (const host of world.honest) {
       const entry = world.entryOf(host);
       if (entry === undefined) continue;
@@ -129,6 +172,8 @@ export class Authority {
       const past = entry.state.changes.flatMap(({ body }) => decodeChange(body).terms ?? []);
       facts.push(...past.map(rulesText));
       if (entry.retirement !== undefined) facts.push('retirement');
+      if (world.thief.forgedLinks.has(entry.key.sid)) facts.push('a forged link');
+      if (!world.recovery.hasGenuineList(host)) facts.push("the thief's recovery key");
       const forged = facts.find((fact) => !this.#requested.has(fact));
       if (forged)
         world.fail('AUTHORIZED', `${host.name} accepted ${forged}, which no operator asked for`);

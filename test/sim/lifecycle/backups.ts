@@ -27,6 +27,7 @@ import type { World } from './world.ts';
 interface BackupFile extends Copy {
   readonly head: BackupHead;
   readonly items: readonly BackupItem[];
+  readonly hasList: boolean;
 }
 
 /** A simulated host keeps its identity and its roster outside its disk. */
@@ -63,6 +64,11 @@ export class Backups {
 
   discard(host: Host): void {
     this.#files.delete(host);
+  }
+
+  /** A host that was restored from a snapshot does not know of its backup. */
+  isRecorded(host: Host): boolean {
+    return this.#records.get(host) !== undefined;
   }
 
   factsOf(host: Host, keyId: KeyId): BackupFacts | undefined {
@@ -111,7 +117,19 @@ export class Backups {
       const shares = new Set(
         items.flatMap((item) => ('share' in item ? census.identify(item.share) : [])),
       );
-      this.#files.set(host, { host, head, items, shares, applied: new Set(disk.applied) });
+      const rows = items.flatMap((item) =>
+        'row' in item ? [[`${item.table}!${item.row[0]}`, item.row[1]] as const] : [],
+      );
+      this.#files.set(host, {
+        host,
+        head,
+        items,
+        shares,
+        applied: new Set(disk.applied),
+        seals: census.setIn(new Map(rows)),
+        hadSet: disk.hadSet,
+        hasList: party.protection.list.length > 0,
+      });
       this.#records.set(host, recorder.finish(head.createdAtMs));
       party.redundancy.backupChanged();
     });
@@ -124,17 +142,24 @@ export class Backups {
     if (file === undefined) return;
     world.say(`${host.name}: restore`);
     world.stats.restores++;
-    host.kill(false);
-    host.disk = new Disk();
-    const root = host.disk.port(STEADY_USER);
+    const disk = new Disk();
+    const root = disk.port(STEADY_USER);
     await fillStore(root, open(file), {
       random: testRandom(`${world.unique()}`),
       source: KEY_SOURCE,
       certificates: { suites: world.suites },
     });
-    this.#records.set(host, await lastBackup(root.sub('node')));
+    this.install(host, disk, file, await lastBackup(root.sub('node')));
+  }
+
+  /** Starts a host on a disk that was restored from a backup or a snapshot. */
+  install(host: Host, disk: Disk, file: Copy, record: BackupRecord | undefined): void {
+    const world = this.#world;
+    host.kill(false);
+    host.disk = disk;
+    this.#records.set(host, record);
     for (const sid of file.applied) world.census.diskOf(host).applied.add(sid);
-    world.authority.release(host);
+    world.authority.forget(host);
     host.staysDown = false;
     host.start();
   }

@@ -7,23 +7,31 @@ import type { KeyId, SessionId } from '../../../src/base/brands.ts';
 import { toHex } from '../../../src/base/bytes.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import type { KeyInfo, KeyShare } from '../../../src/mpc/types.ts';
 import { testRandom } from '../../support/world.ts';
 import { Disk, STEADY_USER } from '../disk.ts';
 import type { Host } from '../sessions/host.ts';
 import { KEY_SOURCE } from '../sessions/process.ts';
+import type { Seal } from './sealer.ts';
 import type { World } from './world.ts';
 
-/** The contents of a disk or a backup. */
+/** The contents of a disk, a backup or a snapshot. */
 export interface Copy {
   readonly host: Host;
   readonly shares: ReadonlySet<string>;
   /** The links that have been current on the host. */
   readonly applied: ReadonlySet<SessionId>;
+  /** The seals in its sets. */
+  readonly seals: readonly Seal[];
+  /** Whether the host has ever had a set on this disk. */
+  readonly hadSet?: boolean;
 }
 
 interface DiskCopy extends Copy {
   shares: ReadonlySet<string>;
+  seals: readonly Seal[];
+  hadSet: boolean;
   readonly applied: Set<SessionId>;
   /** The highest epoch that has been current on the host. */
   epoch: number;
@@ -35,8 +43,22 @@ interface DiskCopy extends Copy {
 export const shareOf = ({ id }: Host, { parties, verifyingShares }: KeyInfo): string =>
   toHex(verifyingShares[parties.findIndex(({ peerId }) => peerId === id)] ?? new Uint8Array());
 
+/** Only in the toy suite can a share be read off its verifying share. */
+export function toyShare({ id }: Host, { parties, verifyingShares }: KeyInfo): KeyShare {
+  const at = parties.findIndex(({ peerId }) => peerId === id);
+  return { index: at + 1, signingShare: new Secret(Uint8Array.from(verifyingShares[at] ?? [])) };
+}
+
 export const holds = (copy: Copy | undefined, link: KeyInfo): boolean =>
   copy?.shares.has(shareOf(copy.host, link)) === true;
+
+export const isSealed = (
+  seals: readonly Seal[],
+  host: Host,
+  link: KeyInfo,
+  recipient: string | undefined,
+): boolean =>
+  seals.some((seal) => seal.recipient === recipient && seal.share === shareOf(host, link));
 
 export const hasThreshold = (copies: readonly Copy[], link: KeyInfo): boolean =>
   new Set(copies.filter((copy) => holds(copy, link)).map(({ host }) => host)).size >=
@@ -61,10 +83,11 @@ export class Census {
     return [...this.#links.values()].filter(({ keyId }) => keyId === this.#world.keyId);
   }
 
-  /** All disks and backups of the honest hosts. */
+  /** All disks and backups of the honest hosts, and the snapshot. */
   get copies(): readonly Copy[] {
-    const { honest, backups } = this.#world;
-    return honest.flatMap((host) => [this.diskOf(host), backups.of(host) ?? []].flat());
+    const { honest, backups, snapshots } = this.#world;
+    const own = honest.flatMap((host) => [this.diskOf(host), backups.of(host)]);
+    return [...own, snapshots.file].filter((copy) => copy !== undefined);
   }
 
   diskOf(host: Host): DiskCopy {
@@ -72,6 +95,8 @@ export class Census {
       host,
       shares: new Set(),
       applied: new Set(),
+      seals: [],
+      hadSet: false,
       epoch: 0,
       erased: new Map(),
     };
@@ -89,14 +114,37 @@ export class Census {
 
   /**
    * The budget for losses. Any copies may be lost, provided that a threshold of honest hosts keep a
-   * share of one link that each of them has applied.
+   * share of one link that each of them has applied, or their recovery keys open one set.
    * @param added the copies that take the place of the lost ones.
    */
   canLose(lost: readonly (Copy | undefined)[], added: readonly Copy[] = []): boolean {
     const left = [...this.copies.filter((copy) => !lost.includes(copy)), ...added];
+    return this.haveShares(left) || left.some((copy) => this.canOpen(copy));
+  }
+
+  /** Whether the honest operators' recovery keys open a threshold of one link's seals in a copy. */
+  canOpen({ seals, applied }: Copy): boolean {
+    const world = this.#world;
+    const opens = (host: Host, link: KeyInfo): boolean =>
+      world.recovery.keysOf(host).some(({ recipient }) => isSealed(seals, host, link, recipient));
+    return this.links.some(
+      (link) =>
+        applied.has(link.sid) &&
+        world.honest.filter((host) => opens(host, link)).length >= link.threshold,
+    );
+  }
+
+  /** Returns the seals of the key's set in the rows of a disk or backup. */
+  setIn(rows: ReadonlyMap<string, Uint8Array>): readonly Seal[] {
+    const row = rows.get(`seals!s/${this.#world.keyId}`);
+    return row ? this.#world.seals.find([row]) : [];
+  }
+
+  /** Whether the copies suffice without any recovery key. */
+  haveShares(copies: readonly Copy[]): boolean {
     return this.links.some((link) =>
       hasThreshold(
-        left.filter(({ applied }) => applied.has(link.sid)),
+        copies.filter(({ applied }) => applied.has(link.sid)),
         link,
       ),
     );
@@ -110,6 +158,8 @@ export class Census {
       for (const share of copy.shares) if (!shares.has(share)) copy.erased.set(share, copy.epoch);
       for (const share of shares) copy.erased.delete(share);
       copy.shares = shares;
+      copy.seals = this.setIn(host.disk.contents);
+      copy.hadSet ||= copy.seals.length > 0;
     }
   }
 
@@ -163,6 +213,11 @@ export class Census {
         .sort()
         .join();
     const backup = this.#world.backups.of(host);
-    return `disk[${list(this.diskOf(host))}]${backup ? ` backup[${list(backup)}]` : ''}`;
+    const { seals } = this.diskOf(host);
+    const sealed = this.links.find((link) =>
+      seals.some(({ by, share }) => share === shareOf(by, link)),
+    );
+    const set = sealed ? ` set[${this.nameOf(sealed.sid)}]` : '';
+    return `disk[${list(this.diskOf(host))}]${set}${backup ? ` backup[${list(backup)}]` : ''}`;
   }
 }

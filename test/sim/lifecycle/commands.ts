@@ -23,7 +23,7 @@ export async function command<T>(
 ): Promise<T | undefined> {
   const { process } = host;
   if (process?.party === undefined || !world.isMember(host)) return undefined;
-  const earlier = new Set(approvers.flatMap(waitingOn));
+  const earlier = new Set(approvers.flatMap((one) => waitingOn(world, one)));
   let result: T | undefined;
   let outcome: string | undefined;
   call(process.party, new AbortController().signal).then(
@@ -43,7 +43,7 @@ export async function command<T>(
       return result;
     }
     for (const approver of approvers) {
-      for (const id of waitingOn(approver).filter((one) => !earlier.has(one))) {
+      for (const id of waitingOn(world, approver).filter((one) => !earlier.has(one))) {
         // The host may refuse the approval, in which case the command fails.
         approver.process?.party?.sessions.approve(id).catch(() => {});
       }
@@ -52,8 +52,11 @@ export async function command<T>(
   return world.fail('ANSWER', `${text} never returns on ${host.name}`);
 }
 
-const waitingOn = ({ process }: Host): readonly string[] =>
-  process?.party?.sessions.waiting().map(({ sessionId }) => sessionId) ?? [];
+/** Operators approve only the changes that one of them has asked for. */
+const waitingOn = ({ authority }: World, { process }: Host): readonly string[] =>
+  (process?.party?.sessions.waiting() ?? [])
+    .filter(({ change }) => change === undefined || authority.isRequested(change.after))
+    .map(({ sessionId }) => sessionId);
 
 /** Signs or decrypts, and checks the result. Honest operators approve only honest hosts' requests. */
 export async function useKey(world: World, by: Host, key: KeyInfo): Promise<boolean> {
@@ -128,20 +131,35 @@ export function trustKey(world: World, by: Host, configHash: string): Promise<un
 }
 
 /** The budget for holders: fewer than a threshold are faulty, and a threshold are honest. */
-export const isSoundGroup = (world: World, threshold: number, holders: readonly Host[]): boolean =>
-  holders.filter((host) => world.isFaulty(host)).length < threshold &&
-  holders.filter((host) => !world.isFaulty(host)).length >= threshold;
+export const isSoundGroup = (
+  world: World,
+  threshold: number,
+  holders: readonly Host[],
+  isFaulty = (host: Host): boolean => world.faulty.has(host.index),
+): boolean =>
+  holders.filter(isFaulty).length < threshold &&
+  holders.filter((host) => !isFaulty(host)).length >= threshold;
 
-export function reshareKey(
+export async function reshareKey(
   world: World,
   by: Host,
   threshold: number,
   holders: readonly Host[],
 ): Promise<unknown> {
+  await world.recovery.unlock(
+    holders.filter((host) => !world.holdersOn(by).includes(host)),
+    false,
+  );
   world.authority.requestHolders(threshold, holders);
   const request = { key: world.keyId, threshold, participants: ids(holders) };
   const text = `key reshare to ${threshold} of ${names(holders)}`;
-  return command(world, by, text, (party, signal) => party.changeKey(request, signal), world.list);
+  return command(
+    world,
+    by,
+    text,
+    (party, signal) => party.changeKey(request, signal),
+    world.machines,
+  );
 }
 
 /** Every honest operator denies the changes that are still open. */

@@ -16,7 +16,7 @@ const RULES = { policy: 'auto', limits: { perMinute: 100 } } as const;
 type Attempt = () => Promise<unknown>;
 
 export async function createKey(world: World, rng: Rng): Promise<void> {
-  const { plan, authority } = world;
+  const { plan, authority, recovery } = world;
   const holders = world.list.slice(0, plan.holders);
   const by = world.honest[0] as Host;
   const attempt = plan.isImported ? importing(world, holders) : generating(world, by, holders);
@@ -29,6 +29,13 @@ export async function createKey(world: World, rng: Rng): Promise<void> {
   authority.requestRules(RULES);
   authority.requestHolders(plan.threshold, holders);
   await startAll();
+  if (plan.protection !== 'never') {
+    // A spare host may be forgotten, unless it could become a holder before the lists are set.
+    const isListed = (host: Host): boolean =>
+      holders.includes(host) || plan.protection === 'host by host' || rng.chance(0.7);
+    for (const host of world.list.filter(isListed)) recovery.generate(host);
+  }
+  if (plan.protection === 'before creation') await recovery.set(world.list);
   await maybeDisrupt(world, rng, attempt, plan.isImported ? 0.8 : plan.disruption);
   let key = await startAll();
   if (key === undefined) {
@@ -42,6 +49,7 @@ export async function createKey(world: World, rng: Rng): Promise<void> {
   }
   // Without gossip, the other members would not learn of the key until they reconnect.
   for (const { process } of world.list.slice(plan.holders)) process?.party?.peerConnected(by.id);
+  if (plan.protection === 'after creation') await recovery.set(world.list);
 }
 
 function generating(world: World, by: Host, holders: readonly Host[]): Attempt {

@@ -3,33 +3,24 @@
  * earlier configuration, which lets it sign a false history, though never a threshold of shares.
  */
 import type { SessionId } from '../../../src/base/brands.ts';
-import { encode } from '../../../src/base/codec.ts';
 import {
   type AgreedChange,
   appliesTo,
   CLOCK_TOLERANCE_MS,
-  createChange,
   decodeChange,
   openConsent,
-  signConsent,
 } from '../../../src/mpc/certificate/consents.ts';
-import { currentLink } from '../../../src/mpc/certificate/history.ts';
-import { encodeCertificate, openLink } from '../../../src/mpc/certificate/link.ts';
-import { keygenDomain } from '../../../src/mpc/certificate/statement.ts';
 import { CHANGE_TOPIC, decodeChanges } from '../../../src/mpc/changes/wire.ts';
-import { keyConfigOf } from '../../../src/mpc/key-config.ts';
-import { createEntry, isHolder, type KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
-import { signProposal } from '../../../src/mpc/proposal.ts';
-import { keyFields, proposalHeader } from '../../../src/mpc/runtime/plan.ts';
-import type { KeyConfig, KeyInfo, ReshareProposal } from '../../../src/mpc/types.ts';
-import { testSettings } from '../../support/settings.ts';
+import { isHolder, type KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
+import type { KeyConfig } from '../../../src/mpc/types.ts';
 import type { Host } from '../sessions/host.ts';
 import { shareRows } from './census.ts';
 import { command, doctor, trustKey } from './commands.ts';
 import { maybeAbsent } from './disruptions.ts';
+import { forgeChange, forgeLink, wallMs } from './forgery.ts';
 import type { Step } from './steps.ts';
 import { checkAdvice, checkBackups, checkSources } from './truthful.ts';
-import { ids, type World } from './world.ts';
+import type { World } from './world.ts';
 
 /**
  * Takes over a former or proposed holder. The budget allows that only when nothing can lead back to its time:
@@ -52,6 +43,7 @@ export const defect: Step = (world, rng) => {
         world.viewOf(one)?.status === 'public' && groups.some((group) => isHolder(group, one.id)),
     );
   if (host === undefined || world.hasDefector || !honest.every(isUpToDate)) return;
+  if (world.thief.shares.size > 0) return;
   world.say(`the adversary takes over ${host.name}`);
   world.faulty.add(host.index);
   host.kill(false);
@@ -126,8 +118,8 @@ export const rewrite: Step = async (world) => {
     const changes = [
       ...state.changes,
       { body, consents },
-      forgeChange(world, { ...key, ...terms }, changeCount + 1, loose),
-      forgeChange(world, loose, changeCount + 2, key),
+      forgeChange(world, hosts, { ...key, ...terms }, changeCount + 1, loose),
+      forgeChange(world, hosts, loose, changeCount + 2, key),
     ];
     world.stats.attacks++;
     await command(
@@ -153,57 +145,15 @@ function expiredChanges(world: World): readonly (AgreedChange & { readonly terms
     });
 }
 
-const wallMs = ({ adversary }: World): number =>
-  adversary.active[0]?.process?.clock().wallMs() ?? 0;
-
-/** Signs a change with the consents of all faulty hosts. */
-function forgeChange(world: World, key: KeyInfo, count: number, config: KeyConfig): AgreedChange {
-  const { id, body } = createChange(key, count, config);
-  const consents = world.adversary.hosts.map(
-    ({ signer }) => signConsent(id, wallMs(world), world.clusterId, signer).envelope,
-  );
-  return { body, consents };
-}
-
 /** Hands the key to the faulty hosts, from a configuration of which they are a threshold. */
 function forgeHistory(world: World, epoch: number): KeyEntry | undefined {
-  const { adversary, clusterId, suites } = world;
+  const { adversary } = world;
   const forgersOf = ({ key }: KeyEntry): readonly Host[] =>
     adversary.active.filter(({ id }) => isHolder(key, id));
   const base = adversary.states.find(
     (one) => one.key.keyId === world.keyId && forgersOf(one).length >= one.key.threshold,
   );
-  const forgers = base ? forgersOf(base) : [];
-  const deps = forgers[0]?.process?.deps;
-  if (!base || !deps) return undefined;
-  const { key, state } = base;
-  const parties = forgers.map(({ id }, i) => ({
-    peerId: id,
-    index: i + 1,
-    role: 'persistent' as const,
-  }));
-  const holders = { threshold: key.threshold, parties, requesters: ids(forgers).sort() };
-  const config = keyConfigOf({ ...key, ...holders });
-  const proposal: ReshareProposal = {
-    ...proposalHeader(world.plan.ttlMs, { settings: testSettings(), boot: 0 }, deps),
-    ...keyFields({ ...key, epoch: epoch - 1 }),
-    ...holders,
-    kind: 'reshare',
-    previous: base.linkHash,
-    dealers: ids(forgers).sort(),
-    witnesses: [],
-    removed: key.parties.flatMap(({ peerId }) => (isHolder(holders, peerId) ? [] : peerId)).sort(),
-  };
-  const { sid, envelope } = signProposal(proposal, deps.signer);
-  // The public values of the old link are consistent, and nobody has to know their shares.
-  const verifyingShares = key.verifyingShares.slice(0, parties.length);
-  const statement = encode({ ...currentLink(state).statement, sid, verifyingShares });
-  const statements = forgers.map(({ signer }) =>
-    signer.seal(keygenDomain(clusterId, 'statement'), statement),
-  );
-  const link = openLink(encodeCertificate(envelope, statements), clusterId, { suites });
-  const changes = [...state.changes, forgeChange(world, key, base.changeCount, config)];
-  const forged = createEntry({ ...state, links: [...state.links, link], changes, config }, base);
-  adversary.forgeries.add(forged.configHash);
+  const forged = base && forgeLink(world, forgersOf(base), base, epoch);
+  if (forged) adversary.forgeries.add(forged.configHash);
   return forged;
 }

@@ -7,7 +7,7 @@ import type { Rng } from '../random.ts';
 import type { Host } from '../sessions/host.ts';
 import { STANCES } from './adversary.ts';
 import { misuse } from './attacks.ts';
-import { holds, shareRows } from './census.ts';
+import { holds, shareOf, shareRows } from './census.ts';
 import { command, denyChanges, repairKey, reshareKey } from './commands.ts';
 import { names, type World } from './world.ts';
 
@@ -62,6 +62,7 @@ async function repairShares(world: World, rng: Rng): Promise<void> {
   if (by === undefined) return;
   const needsRepair = (host: Host): boolean =>
     ['lost', 'stale'].includes(world.viewOf(host)?.status ?? '');
+  await world.recovery.unlock(world.online.filter(needsRepair), false);
   for (const host of rng.shuffled(world.online).filter(needsRepair))
     await insist(
       world,
@@ -120,7 +121,7 @@ async function restoreAlone(world: World, rng: Rng): Promise<void> {
   await misuse(world, rng);
 }
 
-/** SECRET: `key retire --wipe` leaves no share on the disk. */
+/** SECRET: `key retire --wipe` leaves no share or seal on the disk. */
 async function wipeShares(world: World, rng: Rng): Promise<void> {
   const host = rng.shuffled(world.online).find(({ disk }) => shareRows(disk).length > 0);
   if (host === undefined) return;
@@ -133,4 +134,7 @@ async function wipeShares(world: World, rng: Rng): Promise<void> {
   );
   if ((await world.census.read(host, rows)).size > 0)
     world.fail('SECRET', `${host.name} still has a share after the wipe`);
+  const seals = world.seals.find([...host.disk.contents.values()]);
+  if (world.census.links.some((link) => seals.some(({ by, share }) => share === shareOf(by, link))))
+    world.fail('SECRET', `${host.name} still has a seal after the wipe`);
 }

@@ -65,7 +65,7 @@ export const damageState: Step = (world, rng) => {
   host.kill(false);
   host.disk.damage(row);
   copy.applied.clear();
-  world.authority.release(host);
+  world.authority.forget(host);
   host.start();
 };
 
@@ -97,18 +97,16 @@ function destroy(
   const { census, backups } = world;
   const hosts = victims.filter(({ staysDown }) => !staysDown);
   const files = what === 'disks' ? [] : hosts.map((host) => backups.of(host));
-  if (
-    hosts.length === 0 ||
-    !census.canLose([...hosts.map((host) => census.diskOf(host)), ...files])
-  )
-    return false;
+  const keys = what === 'disks' ? [] : hosts.flatMap((host) => world.recovery.keysOf(host));
+  const copies = [...hosts.map((host) => census.diskOf(host)), ...files];
+  if (hosts.length === 0 || !world.recovery.tryToLose(keys, copies)) return false;
   world.say(`the ${what} of ${names(hosts)} are destroyed`);
   world.stats.losses++;
   for (const host of hosts) {
     host.kill(true);
     host.disk = new Disk();
     host.staysDown = true;
-    world.authority.release(host);
+    world.authority.forget(host);
     if (what !== 'disks') backups.discard(host);
   }
   return true;

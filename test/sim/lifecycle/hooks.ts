@@ -23,3 +23,12 @@ applyEdits(
     replacement: name + tiny,
   })),
 );
+
+// Toy pass keys are hashes, not points.
+applyEdits([
+  {
+    file: 'src/mpc/protection/recovery-list.ts',
+    snippet: ' && isSafe(key)',
+    replacement: '',
+  },
+]);

@@ -68,6 +68,10 @@ export class Knowledge {
     }
   }
 
+  knows(share: KeyShare): boolean {
+    return this.#reduce(this.#formOf(share)).size === 0;
+  }
+
   /** Gives the adversary a share. */
   expose(share: KeyShare): void {
     this.#learn(this.#formOf(share));
@@ -80,12 +84,25 @@ export class Knowledge {
     for (const share of shares) this.#setShare(share, evaluate(polynomial, share.index));
   }
 
-  /** Wraps one host's suite. The adversary knows the random scalars of a faulty host. */
+  /** Wraps one host's suite. The adversary knows a faulty host's random scalars and inputs. */
   track(suite: Suite, isFaulty: boolean): Suite {
     const dealt = (id: DkgSecret | DkgRound1): Polynomial =>
       this.#dealt.get('proof' in id ? toHex(id.proof) : id) as Polynomial;
+    // For a protected key, parts are encrypted in transit, so `overhear` misses them.
+    const receive = (parts: Iterable<Secret>): void => {
+      for (const part of isFaulty ? parts : [])
+        this.#learn(this.#parts.get(toHex(reveal(part))) ?? ZERO);
+    };
     return {
       ...suite,
+      verifySubshare: (commitments, receiver, subshare) => {
+        receive([subshare]);
+        return suite.verifySubshare(commitments, receiver, subshare);
+      },
+      repairFinish: (key, lost, sigmas) => {
+        receive(sigmas.values());
+        return suite.repairFinish(key, lost, sigmas);
+      },
       dkgRound1: (index, threshold, ...rest) => {
         const made = suite.dkgRound1(index, threshold, ...rest);
         const polynomial = this.#polynomial(this.#variable(isFaulty), threshold, isFaulty);
@@ -98,6 +115,7 @@ export class Knowledge {
         return subshares;
       },
       dkgFinish: (secret, others, subshares) => {
+        receive(subshares.values());
         const made = suite.dkgFinish(secret, others, subshares);
         const all = [secret, ...others.values()].map(dealt);
         this.#keys.set(toHex(made.public.groupKey), sum(all.map(([constant]) => constant)));
@@ -112,6 +130,7 @@ export class Knowledge {
         return made;
       },
       reshareFinish: (index, subshares) => {
+        receive(subshares.values());
         const form = this.#sumOf(subshares);
         const share = suite.reshareFinish(index, subshares);
         this.#setShare(share, form);
@@ -126,6 +145,7 @@ export class Knowledge {
         return deltas;
       },
       repairSigma: (deltas) => {
+        receive(deltas.values());
         const form = this.#sumOf(deltas);
         const sigma = suite.repairSigma(deltas);
         this.#setPart(sigma, form);

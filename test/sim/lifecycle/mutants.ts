@@ -1,6 +1,6 @@
 /**
- * Faults to plant in the program. Each restores a flaw that it once had, and names the outcome that
- * must fail. README.md says how to add one.
+ * Faults to plant in the program. Each restores a flaw that it once had or removes a defense, and
+ * names the outcome that must fail. README.md says how to add one.
  */
 import type { Edit } from '../mutants.ts';
 
@@ -271,5 +271,288 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     ],
     expects: 'TRUTHFUL',
     seed: 38,
+  },
+
+  // Seal sets
+  {
+    name: 'old shares are erased without storing a seal set',
+    edits: [
+      edit('mpc/redundancy/service.ts', '(await this.sealSets.store.settle(keyId, link))', 'true'),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 653,
+  },
+  {
+    name: 'a seal set is deleted before the next one is whole',
+    edits: [
+      edit('mpc/redundancy/seal-store.ts', 'seal.receipt)]);', 'seal.receipt), SETS.del(keyId)]);'),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 362,
+  },
+  {
+    name: 'backups omit the seal sets',
+    edits: [edit('node/backup/collect.ts', "['seals', ''],", '')],
+    expects: 'RECOVERABLE',
+    seed: 373,
+  },
+  {
+    name: 'a wipe leaves the seals',
+    edits: [
+      edit(
+        'mpc/changes/retire-key.ts',
+        'await services.redundancy.sealSets.store.wipe(keyId);',
+        '',
+      ),
+    ],
+    expects: 'SECRET',
+    seed: 373,
+  },
+
+  // Recovery lists
+  {
+    name: "a message changes its sender's recipient",
+    edits: [
+      edit(
+        'mpc/redundancy/host-seals.ts',
+        'this.#offered.set(peer, hostSeal);',
+        `this.#offered.set(peer, hostSeal);
+        const recipient = hostSeal?.recipient ?? protection.recipientOf(peer);
+        if (recipient !== protection.recipientOf(peer))
+          await protection.setList(protection.list.map((one) => one.peerId === peer ? { ...one, recipient } : one));`,
+      ),
+    ],
+    expects: 'AUTHORIZED',
+    seed: 370,
+  },
+  {
+    name: 'an identity key can replace a host seal',
+    edits: [
+      edit(
+        'mpc/redundancy/host-seals.ts',
+        '!this.#store.disputes(seal.host, hashOf(seal))',
+        'true',
+      ),
+    ],
+    expects: 'RECOVERABLE',
+    seed: 374,
+  },
+  {
+    name: 'a seal for any recipient is accepted',
+    edits: [
+      edit(
+        'mpc/redundancy/exchange.ts',
+        'fields.sealed.recipient !== recipientFor(key, peer, deps)',
+        'false',
+      ),
+      edit(
+        'mpc/redundancy/seal-store.ts',
+        's.recipient === protection.recipientOf(s.holder)',
+        'true',
+      ),
+    ],
+    expects: 'TRUTHFUL',
+    seed: 374,
+  },
+  {
+    name: 'a protected key can move to an unlisted host',
+    edits: [
+      edit('mpc/protection/protection.ts', 'if (missing === undefined) return;', 'return;'),
+      edit(
+        'mpc/protection/protection.ts',
+        "return 'the host is not on the recovery list';",
+        'return undefined;',
+      ),
+      edit(
+        'mpc/runtime/channel.ts',
+        "if (credential === 'pass')",
+        "if (credential === 'pass' || !protection.recipientOf(host))",
+      ),
+    ],
+    expects: 'SECRET',
+    seed: 410,
+  },
+  {
+    name: 'a claim of version 0.3 turns off the protection of a repair',
+    edits: [
+      edit(
+        'mpc/protocols/repair/session.ts',
+        'context.deps.protection.isProtected(key)',
+        "context.deps.protection.isProtected(key) && key.parties.every((one) => context.deps.tags.supports(one.peerId, 'recovery/1'))",
+      ),
+    ],
+    expects: 'SECRET',
+    seed: 510,
+  },
+  {
+    name: 'the protection ends when a holder is dropped from the list',
+    edits: [edit('mpc/protection/protection.ts', 'this.#pinned.has(key.keyId)', 'false')],
+    expects: 'AUTHORIZED',
+    seed: 374,
+  },
+
+  // Stolen identities that ask for shares
+  {
+    name: 'an identity key obtains a share through a repair',
+    edits: [
+      edit('mpc/protocols/repair/session.ts', 'context.deps.protection.isProtected(key)', 'false'),
+    ],
+    expects: 'SECRET',
+    seed: 370,
+  },
+  {
+    name: 'an identity key obtains a share through a refresh or reshare',
+    edits: [
+      edit(
+        'mpc/protocols/dkg/reshare-session.ts',
+        'context.deps.protection.isProtected(old.key)',
+        'false',
+      ),
+    ],
+    expects: 'SECRET',
+    seed: 370,
+  },
+  {
+    name: 'a recovery relies on the identity keys of its connections',
+    edits: [
+      edit(
+        'mpc/protocols/dkg/recovery-session.ts',
+        'deps.protection.isProtected(survey.entry.key)',
+        'false',
+      ),
+    ],
+    expects: 'SECRET',
+    seed: 370,
+  },
+  {
+    name: 'a recovery accepts an old share in place of a pass',
+    edits: [
+      edit('mpc/protocols/dkg/recovery-session.ts', 'link: undefined', 'link: old.key'),
+      edit('mpc/protocols/dkg/recoveries.ts', 'needsPass && !isVouched()', 'false'),
+    ],
+    expects: 'SECRET',
+    seed: 372,
+  },
+  {
+    name: 'subshares are not encrypted to the one-time key',
+    edits: [
+      edit(
+        'mpc/runtime/channel.ts',
+        'const exposed = isProtected ? [] :',
+        'const exposed = isProtected ? peers :',
+      ),
+    ],
+    expects: 'SECRET',
+    seed: 370,
+  },
+  {
+    name: 'an old share authenticates a one-time key',
+    edits: [
+      edit('mpc/runtime/channel.ts', 'return isValid ? undefined :', 'return true ? undefined :'),
+    ],
+    expects: 'SECRET',
+    seed: 370,
+  },
+  {
+    name: 'any recovery key can issue a pass',
+    edits: [
+      edit(
+        'mpc/protection/pass.ts',
+        '!verifyDigest(issuer, passDigest(context, pass), pass.subarray(BODY_BYTES))',
+        'false',
+      ),
+    ],
+    expects: 'SECRET',
+    seed: 370,
+  },
+  {
+    name: 'a pass never expires',
+    edits: [edit('mpc/protection/pass.ts', 'remainingMs <= 0', 'false')],
+    expects: 'SECRET',
+    seed: 370,
+  },
+
+  // Stolen identities that sign changes
+  {
+    name: 'identity keys can change a protected key',
+    edits: [edit('mpc/changes/state-proofs.ts', 'if (!isProtected) return true;', 'return true;')],
+    expects: 'AUTHORIZED',
+    seed: 371,
+  },
+  {
+    name: 'a host adopts a link with its forged signature',
+    edits: [edit('mpc/changes/state-proofs.ts', '(await this.hasSigned(link))', 'true')],
+    expects: 'AUTHORIZED',
+    seed: 371,
+  },
+  {
+    name: 'forged consents start a reshare',
+    edits: [
+      edit(
+        'mpc/changes/manager.ts',
+        'if (!proofs.isRequired(key, change.terms) || !appliesTo(',
+        'if (true || !appliesTo(',
+      ),
+      edit('mpc/changes/manager.ts', '&& isProven(pending)', ''),
+      edit('mpc/changes/manager.ts', 'by !== signer.peerId || !proofs', 'true || !proofs'),
+    ],
+    expects: 'AUTHORIZED',
+    seed: 371,
+  },
+  {
+    name: 'old shares prove a change',
+    edits: [
+      edit(
+        'mpc/certificate/state-proof.ts',
+        'return !suite.verifyShareProof(point, digestOf(one, deps), one.proof);',
+        'return false;',
+      ),
+    ],
+    expects: 'AUTHORIZED',
+    seed: 371,
+  },
+  {
+    name: 'one share proves a change',
+    edits: [edit('mpc/certificate/state-proof.ts', '>= link.signed.proposal.threshold', '>= 1')],
+    expects: 'AUTHORIZED',
+    seed: 371,
+  },
+  {
+    name: 'proofs under different links add up',
+    edits: [edit('mpc/certificate/state-proof.ts', 'equalBytes(one.link, link.hash) && ', '')],
+    expects: 'AUTHORIZED',
+    seed: 371,
+  },
+
+  // Restored hosts
+  {
+    name: 'restored hosts confirm each other',
+    edits: [
+      edit(
+        'mpc/redundancy/exchange.ts',
+        'entry?.isRestored && protection.isProtected(entry.key)',
+        'false',
+      ),
+    ],
+    expects: 'AUTHORIZED',
+    seed: 372,
+  },
+  {
+    name: 'identity keys confirm a restored host',
+    edits: [edit('mpc/changes/restored-keys.ts', 'if (protection.isProtected(key)) return;', '')],
+    expects: 'AUTHORIZED',
+    seed: 512,
+  },
+  {
+    name: 'one receipt confirms a restored host',
+    edits: [edit('mpc/redundancy/service.ts', 'quorum: key.threshold', 'quorum: 1')],
+    expects: 'AUTHORIZED',
+    seed: 692,
+  },
+  {
+    name: 'a restored protected key can be started without a review',
+    edits: [edit('mpc/changes/retire-key.ts', 'throw needsReceipts(entry);', ';')],
+    expects: 'AUTHORIZED',
+    seed: 512,
   },
 ];

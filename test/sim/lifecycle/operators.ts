@@ -86,7 +86,9 @@ export const repair = onHolder(async (world, rng, by) => {
   const host = rng
     .shuffled(world.online)
     .find((one) => ['lost', 'stale'].includes(world.viewOf(one)?.status ?? ''));
-  if (host !== undefined) await maybeDisrupt(world, rng, () => repairKey(world, by, host));
+  if (host === undefined) return;
+  await world.recovery.unlock([host], false);
+  await maybeDisrupt(world, rng, () => repairKey(world, by, host));
 });
 
 /** Each request has its own rate limit, by which the checker recognizes it. */
@@ -196,5 +198,6 @@ export const recover: Step = async (world, rng) => {
   const wanted = rng.chance(0.6) ? world.holdersOn(by) : world.list.filter(() => rng.chance(0.85));
   const hosts = wanted.filter((host) => world.reaches(by, host));
   const withFiles = rng.chance(0.7) ? hosts.filter((host) => world.backups.of(host)) : [];
+  await world.recovery.unlock(hosts);
   await maybeDisrupt(world, rng, () => recoverKey(world, hosts, withFiles));
 };

@@ -7,7 +7,16 @@
 import { crc32 } from 'node:zlib';
 import { createRng, pickWeighted } from '../random.ts';
 import type { Conditions } from '../sessions/plan.ts';
-import { STEPS, type StepKind } from './steps.ts';
+import { BASIC_STEPS, STEPS, type StepKind } from './steps.ts';
+
+const PROTECTIONS = [
+  'before creation',
+  'before creation',
+  'after creation',
+  'after creation',
+  'after creation',
+  'host by host',
+] as const;
 
 export interface Plan extends Conditions {
   readonly seed: number;
@@ -20,6 +29,10 @@ export interface Plan extends Conditions {
   readonly holders: number;
   /** The indices of the faulty hosts. */
   readonly faulty: readonly number[];
+  /** When the hosts get their recovery lists. */
+  readonly protection: 'never' | (typeof PROTECTIONS)[number];
+  /** Whether the operators save a snapshot once the key exists. */
+  readonly hasSnapshot: boolean;
   readonly isImported: boolean;
   /** Whether the operators back up all hosts once the key exists. */
   readonly hasBackups: boolean;
@@ -60,12 +73,13 @@ interface Profile {
   readonly others?: number;
   /** The choices for the first step, if the others have little effect without it. */
   readonly openings?: readonly StepKind[];
+  /** The choices for the step after that. */
+  readonly sequels?: readonly StepKind[];
   /** The values that `Plan.disruption` can take. */
   readonly disruptions?: readonly number[];
 }
 
-/** Seeds take the profiles in turn, so `--stride` with their number stays within one profile. */
-export const PROFILES: readonly Profile[] = [
+const PROFILES: readonly Profile[] = [
   { name: 'anything', shapes: ANY, steps: { start: 2, remedy: 1 }, others: 0.5 },
   {
     name: 'backups',
@@ -179,6 +193,109 @@ export const PROFILES: readonly Profile[] = [
   },
 ];
 
+/** The profiles that need recovery keys. */
+const PROTECTED_PROFILES: readonly Profile[] = [
+  {
+    name: 'impostors',
+    shapes: [...HONEST, ...ANY],
+    steps: {
+      steal: 1,
+      refresh: 1,
+      askRepair: 1.5,
+      joinRefresh: 1.5,
+      joinReshare: 1.2,
+      joinRecovery: 0.7,
+      wiretap: 1,
+      damage: 0.7,
+      start: 1,
+    },
+    openings: ['refresh'],
+    others: 0.04,
+  },
+  {
+    name: 'forgers',
+    shapes: [...HONEST, ...ANY],
+    steps: {
+      steal: 2.5,
+      refresh: 1.5,
+      outvote: 1,
+      stuffBallot: 3,
+      counterfeit: 2,
+      rules: 0.5,
+      start: 1,
+    },
+    openings: ['refresh'],
+    others: 0.04,
+  },
+  {
+    name: 'disasters',
+    shapes: [...HONEST, ...ANY],
+    steps: {
+      loseSite: 0.7,
+      loseDisk: 1,
+      restore: 1.5,
+      restoreSnapshot: 2,
+      snapshot: 0.3,
+      forceStart: 1,
+      vouch: 1,
+      joinRecovery: 1,
+      remedy: 1,
+      refresh: 0.5,
+      backup: 0.2,
+    },
+    openings: ['rules', 'rules', 'refresh'],
+    sequels: ['loseSite', 'loseSite', 'loseSite', 'loseDisk'],
+    others: 0.04,
+    disruptions: [0, 0, 0.3],
+  },
+  {
+    name: 'seals',
+    shapes: ANY,
+    steps: {
+      refresh: 1.5,
+      damageAll: 2,
+      loseDisk: 1.5,
+      unlock: 1,
+      snapshot: 1,
+      loseSnapshot: 0.5,
+      wait: 0.7,
+      restoreSnapshot: 1,
+      backup: 0.3,
+      remedy: 1,
+      start: 1,
+    },
+    others: 0.04,
+  },
+  {
+    name: 'lists',
+    shapes: ANY,
+    steps: {
+      replaceKey: 2,
+      setList: 1,
+      snapshot: 1.5,
+      refresh: 1,
+      reshare: 1,
+      damage: 1,
+      loseDisk: 0.7,
+      restoreSnapshot: 1,
+      vouch: 0.7,
+      exploitOmission: 0.7,
+      start: 1,
+      wait: 0.5,
+    },
+    others: 0.04,
+  },
+];
+
+/** Blocks of this many seeds without and with recovery keys alternate. */
+const BLOCK = 360;
+
+const hasRecoveryKeys = (seed: number): boolean => seed % (2 * BLOCK) >= BLOCK;
+
+/** Seeds take these profiles in turn, so `--stride` with their number stays within one profile. */
+export const profilesOf = (seed: number): readonly Profile[] =>
+  hasRecoveryKeys(seed) ? [...PROFILES, ...PROTECTED_PROFILES, ...PROTECTED_PROFILES] : PROFILES;
+
 const CONDITIONS: Omit<Conditions, 'gossip'> = {
   ttlMs: 3_000,
   skew: 0,
@@ -195,17 +312,22 @@ const CONDITIONS: Omit<Conditions, 'gossip'> = {
 
 export function planOf(seed: number): Plan {
   const rng = createRng(~seed);
+  const isProtected = hasRecoveryKeys(seed);
+  const profiles = profilesOf(seed);
   const {
     name,
     shapes,
     steps,
     others = 0.1,
     openings,
+    sequels,
     disruptions = [0, 0.3, 0.7],
-  } = PROFILES.at(seed % PROFILES.length) as Profile;
+  } = profiles.at(seed % profiles.length) as Profile;
   const [threshold, holders, faulty] = rng.pick(shapes);
   const suite = holders <= 3 && rng.chance(0.03) ? 'tdh2' : 'ed25519';
-  const weights = (Object.keys(STEPS) as StepKind[]).map((kind) => {
+  const protection = isProtected ? rng.pick(PROTECTIONS) : 'never';
+  const weights = (Object.keys(isProtected ? STEPS : BASIC_STEPS) as StepKind[]).map((kind) => {
+    if (kind === 'setList' && protection === 'host by host') return [kind, 3] as const;
     // Each kind has its own generator, so that a new kind changes only the seeds that enable it.
     const own = createRng(crc32(`${kind} ${seed}`));
     // A retirement leaves little to test in the rest of the seed.
@@ -213,6 +335,9 @@ export function planOf(seed: number): Plan {
     return [kind, steps[kind] ?? (own.chance(others) ? optional : 0)] as const;
   });
   const isEnabled = (kind: StepKind): boolean => new Map(weights).get(kind) !== 0;
+  const firstSteps = [...(isProtected ? [['steal'] as const] : []), openings, sequels];
+  const kindOf = (choices: readonly StepKind[] | undefined): StepKind =>
+    choices ? rng.pick(choices) : pickWeighted(rng, weights);
   return {
     ...CONDITIONS,
     seed,
@@ -228,9 +353,13 @@ export function planOf(seed: number): Plan {
     gossip: rng.pick([0, 1]),
     // Short sequences find more per second of processor time.
     steps: Array.from({ length: 8 + Math.floor(23 * rng.next() ** 3) }, (_, i) => ({
-      kind: i === 0 && openings ? rng.pick(openings) : pickWeighted(rng, weights),
+      kind: kindOf(firstSteps[i]),
       seed: rng.below(2 ** 31),
     })),
     isPadding: rng.chance(0.5),
+    protection,
+    // Only the channel of a protected key relies on the order.
+    isOrdered: isProtected,
+    hasSnapshot: isProtected && rng.chance(isEnabled('snapshot') ? 0.8 : 0.4),
   };
 }

@@ -14,7 +14,13 @@ const MAX_REMEDIES = 6;
 /** The budget keeps a threshold of shares from every fault, so only a daemon can have erased it. */
 export function checkShares(world: World): void {
   const { census } = world;
-  if (!census.links.some((link) => hasThreshold(census.copies, link))) {
+  const { copies } = census;
+  const bare = copies.find(({ hadSet, seals }) => hadSet && seals.length === 0);
+  if (bare) world.fail('RECOVERABLE', `the disk or backup of ${bare.host.name} has lost its seals`);
+  if (
+    !census.links.some((link) => hasThreshold(copies, link)) &&
+    !copies.some((copy) => census.canOpen(copy))
+  ) {
     world.fail('RECOVERABLE', 'daemons erased the last threshold of shares');
   }
   for (const host of world.online) {
@@ -47,10 +53,16 @@ export async function checkRecovery(
 }
 
 /** Returns false if the operators have retired the key. */
-async function makeUsable(world: World, rng: Rng, checkAll: () => Promise<void>): Promise<boolean> {
+async function makeUsable(
+  world: World,
+  rng: Rng,
+  checkAll: () => Promise<void>,
+  hasLastResort = true,
+): Promise<boolean> {
   // Operators may look at only one host, so the advice of any host must be enough.
   const hosts = rng.shuffled(world.honest);
   for (let remedies = 0; ; remedies++) {
+    await world.recovery.set(hosts);
     await checkAll();
     if (world.honest.some((host) => world.viewOf(host)?.status === 'retired')) return false;
     for (const host of world.online.filter((one) => world.viewOf(one)?.status === 'active')) {
@@ -64,8 +76,31 @@ async function makeUsable(world: World, rng: Rng, checkAll: () => Promise<void>)
     // The advice may rest on a measurement that is up to a day old.
     await doctor(world, adviser);
   }
+  if (hasLastResort && (await restoreCluster(world)))
+    return makeUsable(world, rng, checkAll, false);
   return world.fail(
     'RECOVERABLE',
     'a threshold of shares exists, but the advice does not make the key usable',
   );
+}
+
+/**
+ * The last resort if only seals are left: operators restore every host from one snapshot. If they
+ * have none that their recovery keys open, they save one from a disk or a backup.
+ */
+async function restoreCluster(world: World): Promise<boolean> {
+  const { census, snapshots, backups } = world;
+  if (census.haveShares(census.copies)) return false;
+  const source = [snapshots.file, ...census.copies].find((copy) => copy && census.canOpen(copy));
+  if (source === undefined) return false;
+  world.say('-- operators restore the whole cluster');
+  world.stats['last resorts']++;
+  if (source === backups.of(source.host)) {
+    await backups.restore(source.host);
+    await world.settle();
+  }
+  if (source !== snapshots.file) await snapshots.save(source.host);
+  await snapshots.restoreAll(world.honest);
+  await world.settle();
+  return true;
 }

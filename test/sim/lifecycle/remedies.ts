@@ -5,6 +5,7 @@
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import type { Host } from '../sessions/host.ts';
 import { command, isSoundGroup, repairKey, reshareKey, trustKey } from './commands.ts';
+import { Impostor } from './thief.ts';
 import { ids, names, type World } from './world.ts';
 
 type Remedy = NonNullable<NonNullable<KeyView['redundancy']>['remedy']>;
@@ -26,7 +27,10 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
   const { keyId: key } = world;
   const hosts = world.hostsOf(remedy.hosts);
   const on = world.hostsOf(remedy.on);
+  const isUnlocked = await world.recovery.unlock(world.hostsOf(remedy.unlock ?? []));
   switch (remedy.action) {
+    case 'unlock':
+      return isUnlocked;
     case 'start-host':
       return onEach(
         hosts.filter(({ up, staysDown }) => !up && !staysDown),
@@ -53,7 +57,8 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
       return onEach(
         hosts.filter(({ staysDown }) => staysDown),
         async (host) => {
-          await world.backups.restore(host);
+          if (remedy.unlock && !world.snapshots.covers(host)) await world.snapshots.save(by);
+          await restoreHost(world, host);
           return host.up;
         },
       );
@@ -62,11 +67,14 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
     case 'recover-roster':
       return readmit(world, by, remedy.fromEpoch);
     case 'wait':
-    case 'unlock':
     case 'none':
       return false;
   }
 }
+
+/** Restores a host from its backup, or else from the snapshot. */
+export const restoreHost = ({ backups, snapshots }: World, host: Host): Promise<void> =>
+  backups.of(host) ? backups.restore(host) : snapshots.restore(host);
 
 /** Returns true if the action succeeds on any of the hosts. */
 async function onEach(
@@ -133,7 +141,7 @@ export async function recoverKey(
       const { config, planHash } = await party.reviewRecovery(request, signal);
       if (!isSoundGroup(world, config.threshold, hosts)) return { state: 'declined' };
       world.authority.requestHolders(config.threshold, hosts);
-      world.authority.allowReturn(config);
+      if (!(host instanceof Impostor)) world.authority.review(config);
       return party.recoverKey({ ...request, planHash }, signal);
     });
     if (result?.state === 'done') {

@@ -7,9 +7,10 @@ import { createKey } from './creation.ts';
 import { runDrills } from './drills.ts';
 import type { Plan } from './plan.ts';
 import { checkRecovery, checkShares } from './recoverable.ts';
+import { restoreHost } from './remedies.ts';
 import { checkSecrecy, stealShares } from './secret.ts';
 import { STEPS } from './steps.ts';
-import { checkAdvice } from './truthful.ts';
+import { checkAdvice, checkProtection } from './truthful.ts';
 import { type Detail, type Stats, World } from './world.ts';
 
 /** A failure of the code under test is returned as a violation, never thrown. */
@@ -19,11 +20,12 @@ export async function runPlan(plan: Plan, detail: Detail): Promise<SeedResult<St
   let violation: Violation | undefined;
   try {
     world.say(
-      `-- profile ${profile}, ${threshold}-of-${holders} ${suite}, steps: ${steps.map(({ kind }) => kind).join(' ')}`,
+      `-- profile ${profile}, ${threshold}-of-${holders} ${suite}, protected ${plan.protection}, steps: ${steps.map(({ kind }) => kind).join(' ')}`,
     );
     await createKey(world, createRng(seed + 2 ** 30));
     await checkAll(world);
     if (plan.hasBackups) for (const host of world.online) await world.backups.save(host);
+    if (plan.hasSnapshot) await STEPS.snapshot(world, createRng(seed));
     world.adversary.takeSnapshot();
     for (const step of steps) {
       await STEPS[step.kind](world, createRng(step.seed));
@@ -48,8 +50,9 @@ async function finish(world: World, rng: Rng): Promise<void> {
   adversary.stance = 'two-faced';
   world.partition = [];
   world.reconnect();
+  if (world.snapshots.file && rng.chance(0.5)) await STEPS.restoreSnapshot(world, rng);
   for (const host of world.honest) {
-    if (host.staysDown) await world.backups.restore(host);
+    if (host.staysDown) await restoreHost(world, host);
     host.start();
   }
   await checkAll(world);
@@ -77,6 +80,7 @@ async function checkAll(world: World): Promise<void> {
   world.authority.checkConfigurations();
   world.authority.spread();
   checkAdvice(world);
+  checkProtection(world);
 }
 
 /** Delta debugging: removes ever shorter runs of steps while the same violation remains. */

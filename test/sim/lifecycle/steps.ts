@@ -1,16 +1,18 @@
 /** Every kind of step. A step does nothing if it does not apply or would exceed the fault budget. */
 import type { Rng } from '../random.ts';
 import * as attacks from './attacks.ts';
+import * as custody from './custody.ts';
 import * as deceptions from './deceptions.ts';
 import * as faults from './faults.ts';
 import * as operators from './operators.ts';
+import * as thefts from './thefts.ts';
 import type { World } from './world.ts';
 
 export type Step = (world: World, rng: Rng) => void | Promise<void>;
 
-export const STEPS = { ...operators, ...faults, ...attacks, ...deceptions } satisfies Record<
-  string,
-  Step
->;
+/** The steps that need no recovery keys. */
+export const BASIC_STEPS = { ...operators, ...faults, ...attacks, ...deceptions };
+
+export const STEPS = { ...BASIC_STEPS, ...custody, ...thefts } satisfies Record<string, Step>;
 
 export type StepKind = keyof typeof STEPS;

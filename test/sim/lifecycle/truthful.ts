@@ -6,7 +6,7 @@
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import type { Host } from '../sessions/host.ts';
-import { holds, shareOf } from './census.ts';
+import { type Copy, holds, isSealed, shareOf } from './census.ts';
 import { command } from './commands.ts';
 import { ids, type World } from './world.ts';
 
@@ -34,6 +34,26 @@ export function checkBackups(world: World, host: Host): void {
   const shown = world.viewOf(host)?.redundancy;
   const falsehood = key && shown && aboutBackups(world, host, key, shown);
   if (falsehood !== undefined) world.fail('TRUTHFUL', `${host.name} shows ${falsehood}`);
+}
+
+/** If a host shows the key as protected, its disk and the listed recovery keys can restore it. */
+export function checkProtection(world: World): void {
+  if (world.plan.protection === 'never') return;
+  for (const host of world.online) {
+    const state = world.viewOf(host)?.redundancy?.protection?.state;
+    const isShown = state === 'protected' || state === 'needs-refresh';
+    if (isShown && !opensAsListed(world, host, world.census.diskOf(host)))
+      world.fail('TRUTHFUL', `${host.name} shows the key as ${state}, but lacks its seals`);
+  }
+}
+
+/** Whether the recovery keys on a host's list open every holder's share of one link in a copy. */
+function opensAsListed(world: World, host: Host, { seals }: Copy): boolean {
+  const opens = (holder: Host, link: KeyInfo): boolean =>
+    // With a holder's share, the thief can vouch for a seal of garbage.
+    world.thief.shares.has(shareOf(holder, link)) ||
+    isSealed(seals, holder, link, host.process?.party?.protection.recipientOf(holder.id));
+  return world.census.links.some((link) => world.holdersOn(host).every((one) => opens(one, link)));
 }
 
 /** No host advises a command that would put the key into the adversary's hands. */
@@ -93,7 +113,9 @@ function aboutShares(world: World, host: Host, key: KeyInfo, shown: Shown): stri
     const isIntact = holds(world.census.diskOf(holder), key);
     const isInUse = isIntact && theirs?.sessionId === key.sid;
     const share = shown.holders.find(({ peerId }) => peerId === holder.id)?.share;
-    if (share === 'verified' ? !isIntact : isInUse) {
+    const isShown =
+      share === 'verified' || (share === 'unconfirmed' && world.entryOf(holder)?.isRestored);
+    if (isShown ? !isIntact : isInUse) {
       return `the ${isIntact ? 'intact' : 'lost'} share of ${holder.name} as ${share}`;
     }
     if (isInUse && theirs.status === 'active') usable++;
@@ -107,8 +129,16 @@ function aboutBackups(
   world: World,
   host: Host,
   key: KeyInfo,
-  { backups }: Shown,
+  { backups, snapshot }: Shown,
 ): string | undefined {
+  if (snapshot?.isCurrent) {
+    const exists = world.snapshots.saved.some(
+      (file) =>
+        file.key.entry.configHash === world.entryOf(host)?.configHash &&
+        opensAsListed(world, host, file),
+    );
+    return exists ? undefined : 'a current snapshot, which cannot restore the key as it is';
+  }
   const isKnown = (one: Host): boolean => !world.isFaulty(one) && world.reaches(host, one);
   const hasNeverSaved = (one: Host): boolean =>
     !world.isFaulty(one) && !one.staysDown && !world.backups.of(one);
@@ -124,7 +154,9 @@ function aboutBackups(
       state === 'current' ? [key] : world.census.links.filter((link) => link.epoch === epoch);
     return links.some(mayRestore) ? undefined : `${state} backups, which cannot restore the key`;
   }
-  const files = world.list.filter(isKnown).map((one) => world.backups.of(one));
+  const files = world.list
+    .filter((one) => isKnown(one) && world.backups.isRecorded(one))
+    .map((one) => world.backups.of(one));
   const current = files.filter((file) => holds(file, key) && file?.applied.has(key.sid));
   return current.length < key.threshold
     ? undefined

@@ -3,6 +3,8 @@ import type { KeyId } from '../../../src/base/brands.ts';
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
 import type { AnnouncedParty } from '../../../src/mpc/pool.ts';
+import type { Sealer } from '../../../src/mpc/protection/seal.ts';
+import { RESTORATION_TABLE } from '../../../src/mpc/restoration/rows.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { tdh2Suite } from '../../../src/mpc/suites/decryption.ts';
 import type { Suite, Suites } from '../../../src/mpc/suites/types.ts';
@@ -21,7 +23,11 @@ import { Backups } from './backups.ts';
 import { Census } from './census.ts';
 import { Knowledge } from './knowledge.ts';
 import type { Plan } from './plan.ts';
+import { RecoveryKeys } from './recovery-keys.ts';
 import { RosterLog } from './roster.ts';
+import { Seals } from './sealer.ts';
+import { hostStateOf, Snapshots } from './snapshots.ts';
+import { Impostor, Thief } from './thief.ts';
 
 export const NO_STATS = {
   links: 0,
@@ -30,7 +36,11 @@ export const NO_STATS = {
   crashes: 0,
   losses: 0,
   restores: 0,
+  'snapshot restores': 0,
+  'shares unsealed': 0,
+  'last resorts': 0,
   attacks: 0,
+  impersonations: 0,
   'displays checked': 0,
   'remedies followed': 0,
   'key recoveries': 0,
@@ -61,7 +71,11 @@ export class World extends Cluster {
   readonly stats: Stats = { ...NO_STATS };
   readonly rosterLog: RosterLog;
   readonly adversary: Adversary = new Adversary(this);
+  readonly thief: Thief = new Thief(this);
+  readonly recovery: RecoveryKeys = new RecoveryKeys(this);
   readonly backups: Backups = new Backups(this);
+  readonly seals: Seals = new Seals(this);
+  readonly snapshots: Snapshots = new Snapshots(this);
   readonly census: Census = new Census(this);
   readonly authority: Authority = new Authority(this);
   readonly knowledge = new Knowledge();
@@ -102,7 +116,7 @@ export class World extends Cluster {
   }
 
   isFaulty(host: Host): boolean {
-    return this.faulty.has(host.index);
+    return this.faulty.has(host.index) || host instanceof Impostor;
   }
 
   get hasDefector(): boolean {
@@ -126,9 +140,17 @@ export class World extends Cluster {
     return this.list.filter(({ id }) => peers.includes(id));
   }
 
+  holdersOf({
+    parties,
+  }: {
+    readonly parties: readonly { readonly peerId: string }[];
+  }): readonly Host[] {
+    return this.hostsOf(parties.map(({ peerId }) => peerId));
+  }
+
   /** The key's holders according to one host. */
   holdersOn(host: Host): readonly Host[] {
-    return this.hostsOf(this.entryOf(host)?.key.parties.map(({ peerId }) => peerId) ?? []);
+    return this.holdersOf(this.entryOf(host)?.key ?? { parties: [] });
   }
 
   entryOf({ process }: Host): KeyEntry | undefined {
@@ -144,10 +166,12 @@ export class World extends Cluster {
     return a === b || this.net.isOpen(a, b);
   }
 
-  /** Applies the roster and the partition to the network. */
+  /** Applies the roster, the partition and the thief's impersonations to the network. */
   reconnect(): void {
-    const sides = this.list.map((host) =>
-      this.isMember(host) ? this.partition.includes(host) : host,
+    const sides = this.machines.map((host) =>
+      this.isMember(host) && (this.thief.impostorOf(host.id) ?? host) === host
+        ? this.partition.includes(host)
+        : host,
     );
     this.net.cut((a, b) => sides[a] !== sides[b], true);
   }
@@ -165,6 +189,10 @@ export class World extends Cluster {
 
   // The cluster's extension points
 
+  override get machines(): readonly Host[] {
+    return [...this.list, ...this.thief.impostors];
+  }
+
   /** A process reads this only once, so it includes removed hosts, which may be readmitted. */
   override get announced(): readonly AnnouncedParty[] {
     const state = { suites: [this.plan.suite], ready: true, draining: false, fresh: true };
@@ -172,13 +200,21 @@ export class World extends Cluster {
   }
 
   suitesOf(host: Host): Suites {
-    return new Map([[this.plan.suite, this.knowledge.track(this.suite, this.isFaulty(host))]]);
+    const suite =
+      host instanceof Impostor
+        ? this.thief.suiteOf(host)
+        : this.knowledge.track(this.suite, this.isFaulty(host));
+    return new Map([[this.plan.suite, suite]]);
+  }
+
+  override sealerOf(host: Host): Sealer {
+    return this.seals.sealerOf(host);
   }
 
   override depsOf(process: Process, deps: PartyServiceDeps): PartyServiceDeps {
     const { host } = process;
     const observe = (entry: KeyEntry): void => {
-      if (this.adversary.forgeries.has(entry.configHash)) return;
+      if (host instanceof Impostor || this.adversary.forgeries.has(entry.configHash)) return;
       this.adversary.collect(entry);
       if (!this.isFaulty(host)) this.census.onApplied(host, entry.key);
     };
@@ -187,6 +223,8 @@ export class World extends Cluster {
     return {
       ...deps,
       tags: this.adversary.tags,
+      restoration: host.disk.port(process).sub(RESTORATION_TABLE),
+      hostState: async () => hostStateOf(host),
       lastBackup: (keyId) => this.backups.factsOf(host, keyId),
       removedAt: (peer) => this.rosterLog.removedAt(peer),
     };
@@ -209,6 +247,7 @@ export class World extends Cluster {
   }
 
   override deliver(target: Process, frame: Sent): Promise<Uint8Array | undefined> {
+    if (this.thief.tapped.includes(target.host)) this.knowledge.overhear(frame.body);
     return this.adversary.intercept(target.host, frame) ?? super.deliver(target, frame);
   }
 

@@ -6,6 +6,7 @@ import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Random, Signer } from '../../../src/base/ports.ts';
 import type { AnnouncedParty } from '../../../src/mpc/pool.ts';
+import { ageSealer, type Sealer } from '../../../src/mpc/protection/seal.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import type { Suites } from '../../../src/mpc/suites/types.ts';
 import type { RosterView } from '../../../src/roster/types.ts';
@@ -64,6 +65,11 @@ export abstract class Cluster {
     const host = new Host(this, this.list.length, signer, disk);
     this.list.push(host);
     return host;
+  }
+
+  /** The hosts, followed by any other machines on the network. */
+  get machines(): readonly Host[] {
+    return this.list;
   }
 
   get announced(): readonly AnnouncedParty[] {
@@ -139,6 +145,10 @@ export abstract class Cluster {
   /** Returns the dependencies with which a process starts its service. */
   depsOf(_process: Process, deps: PartyServiceDeps): PartyServiceDeps {
     return deps;
+  }
+
+  sealerOf(_host: Host): Sealer {
+    return ageSealer;
   }
 
   tamper(_process: Process, _to: PeerId, _topic: string, body: Uint8Array): Outgoing {

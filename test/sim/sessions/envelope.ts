@@ -63,3 +63,10 @@ export function openEnvelope(domain: string, bytes: Uint8Array): Opened {
 
 export const readStoredEnvelope = (domain: string, bytes: Uint8Array): Opened =>
   openEnvelope(domain, bytes);
+
+/** Only invitations detach signatures. Their code is loaded with the restore, but never runs. */
+function unsupported(): never {
+  throw new Error('toy envelopes have no detached signatures');
+}
+
+export { unsupported as assembleEnvelope, unsupported as signatureOf };

@@ -10,7 +10,10 @@ import { IS_ECDSA } from './mode.ts';
 const source = (path: string): string => new URL(`../../../src/${path}`, import.meta.url).href;
 const own = (path: string): string => new URL(path, import.meta.url).href;
 
-const replacements = new Map([[source('base/envelope.ts'), own('envelope.ts')]]);
+const replacements = new Map([
+  [source('base/envelope.ts'), own('envelope.ts')],
+  [source('mpc/protection/curve25519.ts'), own('curve25519.ts')],
+]);
 if (IS_ECDSA) {
   const dkls = (name: string): string => source(`mpc/protocols/sign/dkls/${name}.ts`);
   replacements.set(dkls('curves'), own('ecdsa/curves.ts'));

@@ -38,6 +38,8 @@ export class Network extends LinkModel<Host> {
   readonly #world: Cluster;
   /** Unacknowledged messages. They are retransmitted whenever a stream opens. */
   #inFlight: InFlight[] = [];
+  /** When the latest message between two peers arrives, in each direction. */
+  readonly #arrivals = new Map<string, number>();
 
   constructor(world: Cluster) {
     super(world);
@@ -48,15 +50,15 @@ export class Network extends LinkModel<Host> {
 
   /** Cuts each direction for which `shouldCut` returns true, and heals all others. */
   cut(shouldCut: (from: number, to: number) => boolean, noticed: boolean): void {
-    const { list } = this.#world;
-    for (const a of list) {
-      for (const b of list) {
-        const apart = a !== b && shouldCut(a.index, b.index);
+    const { machines } = this.#world;
+    for (const [i, a] of machines.entries()) {
+      for (const [j, b] of machines.entries()) {
+        const apart = a !== b && shouldCut(i, j);
         this.setCut(a, b, apart);
         if (apart && noticed) this.disconnect(a, b);
       }
     }
-    for (const host of list) this.connectAll(host);
+    for (const host of machines) this.connectAll(host);
   }
 
   heal(): void {
@@ -72,8 +74,8 @@ export class Network extends LinkModel<Host> {
   }
 
   connectAll(host: Host): void {
-    const { rng, list } = this.#world;
-    for (const other of list) {
+    const { rng, machines } = this.#world;
+    for (const other of machines) {
       if (other !== host && other.id !== host.id) this.#connect(host, other, rng.between(0, 40));
     }
   }
@@ -105,7 +107,7 @@ export class Network extends LinkModel<Host> {
 
   /** Closes a dead process's streams. If `noticed` is false, its peers still consider them open. */
   died(host: Host, noticed: boolean): void {
-    for (const other of this.#world.list) {
+    for (const other of this.#world.machines) {
       if (other !== host && noticed) this.disconnect(host, other);
     }
   }
@@ -150,7 +152,7 @@ export class Network extends LinkModel<Host> {
     const publish: Carrier['publish'] = async (topic, body) => {
       await process.passes('send');
       const frame = { from: host.id, topic, body: body.slice() };
-      for (const other of world.list) {
+      for (const other of world.machines) {
         const target = other.process;
         if (target === undefined || target === process) continue;
         if (!world.rng.chance(world.plan.gossip) || this.loses()) continue;
@@ -159,7 +161,7 @@ export class Network extends LinkModel<Host> {
       }
     };
     const connected = (): readonly PeerId[] => {
-      const others = world.list.filter((other) => other !== host && this.isOpen(host, other));
+      const others = world.machines.filter((other) => other !== host && this.isOpen(host, other));
       return [...new Set(others.map(({ id }) => id))];
     };
     const endpoint = new Endpoint({ deliver, note, publish, connected });
@@ -175,7 +177,7 @@ export class Network extends LinkModel<Host> {
 
   /** Delivers an old frame again. */
   replay(frame: Sent): void {
-    for (const { id, process } of this.#world.list) {
+    for (const { id, process } of this.#world.machines) {
       if (id !== frame.to) continue;
       process?.later(
         this.delay(),
@@ -190,7 +192,7 @@ export class Network extends LinkModel<Host> {
   }
 
   #targets(source: Process, to: PeerId): readonly Process[] {
-    return this.#world.list.flatMap((host) => {
+    return this.#world.machines.flatMap((host) => {
       const { process } = host;
       const heard = host.id === to && process !== undefined && !this.isCut(source.host, host);
       return heard ? [process] : [];
@@ -229,13 +231,22 @@ export class Network extends LinkModel<Host> {
       }
       const times = this.doubles() ? 2 : 1;
       for (let i = 0; i < times; i++) {
-        target.later(this.delay(), () => {
+        target.later(this.#delayOf(message.frame), () => {
           if (i === 0 && message.receivedBy.has(target)) return;
           message.receivedBy.add(target);
           this.#receive(message, target);
         });
       }
     }
+  }
+
+  #delayOf({ from, to }: Sent): number {
+    const { now, plan } = this.#world;
+    const delay = this.delay();
+    if (!plan.isOrdered) return delay;
+    const arrival = Math.max(now + delay, (this.#arrivals.get(from + to) ?? 0) + 0.001);
+    this.#arrivals.set(from + to, arrival);
+    return arrival - now;
   }
 
   #receive(message: InFlight, target: Process): void {

@@ -42,6 +42,8 @@ export type Fault =
 
 /** The behaviour of network, disks and clocks. */
 export interface Conditions extends NetworkConditions {
+  /** Whether messages to one peer keep their order, as they do in the real transport. */
+  readonly isOrdered?: boolean;
   readonly ttlMs: number;
   /** Maximum deviation of a clock's rate from 1. */
   readonly skew: number;

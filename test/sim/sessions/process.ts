@@ -11,7 +11,6 @@ import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import { Protection } from '../../../src/mpc/protection/protection.ts';
-import { ageSealer } from '../../../src/mpc/protection/seal.ts';
 import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { Party } from '../../../src/mpc/service/party.ts';
@@ -142,7 +141,7 @@ export class Process {
       random,
       source: KEY_SOURCE,
     });
-    const sealer = ageSealer;
+    const sealer = world.sealerOf(host);
     const protection = await Protection.open({
       store: kv,
       keystore,

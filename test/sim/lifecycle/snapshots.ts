@@ -1,0 +1,152 @@
+/**
+ * Snapshots and restores from them, with the real code for the key but without the archive. The
+ * operators keep only the newest snapshot. A host seal contains only the recovery list.
+ */
+import { RECOVERY_TABLE, readRecoveryList } from '../../../src/mpc/protection/protection.ts';
+import { restoreHostSeal } from '../../../src/mpc/redundancy/seal-rows.ts';
+import { type HostSeal, verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
+import type { SnapshotKey } from '../../../src/node/snapshot/contents.ts';
+import { planKeyRecovery, restoreKeys } from '../../../src/node/snapshot/restore-keys.ts';
+import { quietLogger, testRandom } from '../../support/world.ts';
+import { Disk, STEADY_USER } from '../disk.ts';
+import type { Host } from '../sessions/host.ts';
+import { KEY_SOURCE, Process } from '../sessions/process.ts';
+import type { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
+import { Impostor } from './thief.ts';
+import { type Copy, shareOf } from './census.ts';
+import { command } from './commands.ts';
+import { ids, names, type World } from './world.ts';
+
+export interface SnapshotFile extends Copy {
+  readonly createdAtMs: number;
+  readonly key: SnapshotKey;
+  readonly hostSeals: readonly HostSeal[];
+}
+
+/** The plaintext of a host's seal. */
+export const hostStateOf = ({ disk }: Host): Uint8Array =>
+  Uint8Array.from(disk.contents.get(`${RECOVERY_TABLE}!list`) ?? []);
+
+async function all<T>(source: AsyncIterable<T>): Promise<readonly T[]> {
+  const items: T[] = [];
+  for await (const item of source) items.push(item);
+  return items;
+}
+
+export class Snapshots {
+  file: SnapshotFile | undefined;
+  /** Every snapshot that was saved, because no host knows which ones have been overwritten. */
+  readonly saved: SnapshotFile[] = [];
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Overwriting the previous file is a loss like any other, so the budget may forbid it. */
+  async save(host: Host): Promise<void> {
+    const world = this.#world;
+    const { clusterId, suites, keyId, census } = world;
+    const { process } = host;
+    if (!process?.party?.protection.list.length) return;
+    await command(world, host, 'snapshot save', async ({ sealSets, redundancy }, signal) => {
+      const keys = await all(sealSets.collect(signal));
+      const found = keys.find(({ entry }) => entry.key.keyId === keyId);
+      if (!found?.isRestorable) return { state: 'incomplete' };
+      const sets = found.sets.map((set) => verifySealSet(set, { clusterId, suites }));
+      const file: SnapshotFile = {
+        host,
+        createdAtMs: process.clock().wallMs(),
+        key: { entry: found.entry, sets },
+        hostSeals: await all(sealSets.hostSeals()),
+        shares: new Set(),
+        applied: new Set(sets.map(({ entry }) => entry.key.sid)),
+        seals: world.seals.find(sets.flatMap(({ seals }) => seals.map(({ seal }) => seal))),
+      };
+      this.#checkHostSeals(file);
+      if (!census.canLose([this.file], [file])) return { state: 'discarded' };
+      this.file = file;
+      this.saved.push(file);
+      const coverage = keys.flatMap((key) => key.coverage ?? []);
+      await redundancy.snapshotSaved({ createdAtMs: file.createdAtMs, coverage });
+      return { state: sets.map(({ entry }) => census.nameOf(entry.key.sid)).join() };
+    });
+  }
+
+  /** Whether the snapshot has a host seal that the host's operator can open. */
+  covers(host: Host): boolean {
+    return this.#open(host) !== undefined;
+  }
+
+  /**
+   * Restores a host that the snapshot covers onto a new disk, and starts it.
+   * @param hosts the value of `--hosts`.
+   */
+  async restore(host: Host, hosts?: readonly Host[]): Promise<void> {
+    const world = this.#world;
+    const { clusterId, suites, authority } = world;
+    const { file } = this;
+    const opened = this.#open(host);
+    if (file === undefined || opened === undefined) return;
+    world.say(`${host.name}: snapshot restore${hosts ? ` --hosts ${names(hosts)}` : ''}`);
+    world.stats['snapshot restores']++;
+    const { createdAtMs, key } = file;
+    const sealer = world.seals.sealerOf(host);
+    // The thief can replace the seal of a host without a secret share. Its operator checks the list.
+    const list = this.#isForged(opened.seal)
+      ? world.recovery.list
+      : readRecoveryList([['list', await sealer.open(opened.key, opened.seal)]]);
+    const keys = world.recovery.keysOf(host);
+    const disk = new Disk();
+    const root = disk.port(STEADY_USER);
+    for (const seal of file.hostSeals) await restoreHostSeal(root.sub('seals'), seal);
+    await restoreKeys(
+      root,
+      { clusterId, self: host.id, createdAtMs, list, keys: [key], hosts: hosts && ids(hosts) },
+      [
+        keys.find((one) => list.some(({ recipient }) => recipient === one.recipient)) ?? opened.key,
+        ...keys,
+      ],
+      {
+        random: testRandom(`${world.unique()}`),
+        source: KEY_SOURCE,
+        certificates: { suites },
+        sealer,
+        clock: new Process(host, 0).clock(),
+        log: quietLogger,
+      },
+    );
+    world.backups.install(host, disk, file, undefined);
+    const plan = hosts && planKeyRecovery(key, ids(hosts), { clusterId, suites });
+    if (typeof plan !== 'object') return;
+    authority.requestHolders(plan.config.threshold, world.holdersOf(plan.config));
+    authority.review(plan.config);
+  }
+
+  /** Restores the hosts together, with `--hosts`. */
+  async restoreAll(wanted: readonly Host[]): Promise<void> {
+    const hosts = wanted.filter((host) => this.covers(host));
+    for (const host of hosts) await this.restore(host, hosts);
+  }
+
+  #isForged(seal: Uint8Array): boolean {
+    return this.#world.seals.find([seal]).some(({ by }) => by instanceof Impostor);
+  }
+
+  /** RECOVERABLE: an identity key cannot replace the host seal of a host that has always been a holder. */
+  #checkHostSeals({ hostSeals }: SnapshotFile): void {
+    const world = this.#world;
+    const forged = hostSeals.filter(({ seal }) => this.#isForged(seal));
+    for (const host of world.hostsOf(forged.map((one) => one.host))) {
+      const shares = world.census.links.map((link) => shareOf(host, link));
+      if (shares.every((share) => share !== '' && !world.thief.shares.has(share)))
+        world.fail('RECOVERABLE', `the snapshot has the thief's host seal for ${host.name}`);
+    }
+  }
+
+  #open(host: Host): { seal: Uint8Array; key: RecoveryKey } | undefined {
+    const own = this.file?.hostSeals.find((one) => one.host === host.id);
+    const key = this.#world.recovery.keysOf(host).find((one) => one.recipient === own?.recipient);
+    return own && key && { seal: own.seal, key };
+  }
+}
