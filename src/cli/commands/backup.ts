@@ -17,7 +17,7 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import type { RouteInput } from '../terminal/routes.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
-import { fields, visible } from '../terminal/text.ts';
+import { fields } from '../terminal/text.ts';
 import { restoreTarget } from './local-node.ts';
 import { addBackupVerify } from './offline.ts';
 import { restorePrompt } from './prompts.ts';
@@ -74,14 +74,8 @@ async function backup(context: Context, file: string, options: Options): Promise
     (s) => fields([...rows(s), ...keyRows(keys, context.full)]),
     () => [file],
   );
-  warn(context, warnings);
+  context.warn(warnings);
   if (damaged.length > 0) throw incompleteBackup(file, damaged);
-}
-
-/** With `--json`, the warnings are part of the result. */
-function warn(context: Context, warnings: readonly string[]): void {
-  if (context.json) return;
-  for (const warning of warnings) context.io.err.write(`warning: ${visible(warning)}\n`);
 }
 
 /**
@@ -204,7 +198,7 @@ async function restore(context: Context, file: string, options: Options): Promis
         ]),
       ({ dataDir }) => [dataDir],
     );
-    warn(context, warnings);
+    context.warn(warnings);
   } finally {
     opened.close();
   }

@@ -12,7 +12,7 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
-import { fields, visible } from '../terminal/text.ts';
+import { fields } from '../terminal/text.ts';
 import { ownSettings } from './local-node.ts';
 
 interface Options {
@@ -62,8 +62,7 @@ async function passphrase(
       ['identity', d.identityEncrypted ? 'encrypted' : 'not encrypted'],
     ]),
   );
-  if (!context.json)
-    for (const text of warnings) context.io.err.write(`warning: ${visible(text)}\n`);
+  context.warn(warnings);
   const setting = wanted === undefined ? 'unset' : 'set';
   const value = wanted === undefined ? '' : `=${shellQuote(wanted)}`;
   context.inform(`next: ${setting} BZZZ_KEY_PASSPHRASE_FILE${value}, then run \`bzzz daemon\``);

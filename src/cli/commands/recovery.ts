@@ -115,8 +115,7 @@ function listText({ hosts, unlockedUntil }: RecoveryListView): string {
 
 function printList(context: Context, list: RecoveryListView): void {
   context.result(list, listText, ({ hosts }) => hosts.map(({ peerId }) => peerId));
-  if (context.json) return;
-  for (const warning of list.warnings) context.io.err.write(`warning: ${visible(warning)}\n`);
+  context.warn(list.warnings);
 }
 
 export function addRecovery(program: Command, act: Act): void {

@@ -8,7 +8,7 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { readLine } from '../terminal/input.ts';
-import { fields, visible } from '../terminal/text.ts';
+import { fields, visible, warningLines } from '../terminal/text.ts';
 
 interface Options {
   readonly list?: boolean;
@@ -25,9 +25,6 @@ const labelOf = ({ kind, name }: Item): string => `${kind}:${name}`;
 /** Unlike a table, this never truncates the permissions that the owner is reviewing. */
 const itemsText = (state: string, items: readonly Item[]): string =>
   items.map((item) => `${state} ${visible(`${labelOf(item)} (${item.detail})`)}\n`).join('');
-
-const warningsText = (warnings: readonly string[]): string =>
-  warnings.map((warning) => `warning: ${visible(warning)}\n`).join('');
 
 function select(all: readonly Item[], labels: readonly string[]): readonly Item[] {
   const known = new Set(all.map(labelOf));
@@ -48,7 +45,7 @@ async function confirmAll(
 ): Promise<void> {
   const count = counted(items.length, 'item');
   if (!context.json) {
-    context.io.err.write(itemsText('suspended', items) + warningsText(warnings));
+    context.io.err.write(itemsText('suspended', items) + warningLines(warnings));
     if (context.interactive) {
       context.io.err.write(`Resume ${count}? [y/N] `);
       if (/^y(?:es)?$/i.test(await readLine(context.io.stdin))) return;
@@ -84,7 +81,7 @@ async function resume(
     ({ resumed, suspended, warnings, restore }) =>
       itemsText('resumed', resumed) +
       (itemsText('suspended', suspended) || 'nothing is suspended\n') +
-      warningsText(warnings) +
+      warningLines(warnings) +
       (restore.length === 0
         ? 'no roster or key recovery is pending from a restore\n'
         : fields(restore.map(({ step, done, detail }) => [step, done ? 'finished' : detail]))),

@@ -28,7 +28,7 @@ import { confirm, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { readInput } from '../terminal/input.ts';
 import { readRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
-import { fields, visible } from '../terminal/text.ts';
+import { fields } from '../terminal/text.ts';
 import { restoreTarget } from './local-node.ts';
 import { restorePrompt } from './prompts.ts';
 import { listText, reviewKeys } from './texts/restore-text.ts';
@@ -183,8 +183,7 @@ export async function runRestore(
   const warnings: string[] = [];
   const warn = (...texts: readonly string[]): void => {
     warnings.push(...texts);
-    if (!context.json)
-      for (const text of texts) context.io.err.write(`warning: ${visible(text)}\n`);
+    context.warn(texts);
   };
   const review = hosts && reviewKeys(context, snapshot, hosts);
   if (review && !context.json) context.io.err.write(review.text);

@@ -16,13 +16,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Context, Io } from '../terminal/context.ts';
 import { beforeFatalSignal } from '../terminal/fatal-signals.ts';
 import { fields } from '../terminal/text.ts';
-import {
-  COMPLETE_IT,
-  manifestJson,
-  manifestRows,
-  printWarnings,
-  sizeText,
-} from './texts/snapshot-text.ts';
+import { COMPLETE_IT, manifestJson, manifestRows, sizeText } from './texts/snapshot-text.ts';
 
 /** The default timeout between two chunks. The daemon is silent while it challenges the holders. */
 const SILENCE_MS = 600_000;
@@ -125,7 +119,7 @@ export async function saveSnapshot(context: Context, path: string): Promise<void
       () => text,
       () => [file],
     );
-  printWarnings(context, saved);
+  context.warn(saved.warnings);
   if (isComplete) return;
   throw new BzzzError('INSUFFICIENT_PARTIES', `wrote an incomplete snapshot to ${file}`, {
     why: problems.join('; '),

@@ -21,7 +21,7 @@ import { withByteProgress } from '../terminal/byte-progress.ts';
 import type { Context } from '../terminal/context.ts';
 import { checkOneStdin } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
-import { COMPLETE_IT, manifestJson, manifestRows, printWarnings } from './texts/snapshot-text.ts';
+import { COMPLETE_IT, manifestJson, manifestRows } from './texts/snapshot-text.ts';
 
 /** The result of opening the seals of one recovery key. */
 interface Drill {
@@ -165,7 +165,7 @@ export async function verifySnapshot(
   context.result({ valid, file, ...manifestJson(manifest), hosts, keys, opened }, (report) =>
     reportText(context, snapshot, report),
   );
-  printWarnings(context, manifest);
+  context.warn(manifest.warnings);
   if (failed !== undefined) {
     const seals = counted(failed.faults.length, 'invalid seal');
     throw new BzzzError(

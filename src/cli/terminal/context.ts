@@ -11,7 +11,7 @@ import type { RawValue } from '../../config/values.ts';
 import { isClientPackage } from '../../system/version.ts';
 import type { ControlClient } from './client.ts';
 import { durationMs } from './duration.ts';
-import { cutMiddle, visible, WIDTH } from './text.ts';
+import { cutMiddle, visible, WIDTH, warningLines } from './text.ts';
 
 /** The global options, as parsed by commander. */
 export interface SharedOptions {
@@ -285,6 +285,11 @@ export class Context {
   /** Writes to stdout. */
   data(text: string | Uint8Array): void {
     this.io.out.write(text);
+  }
+
+  /** Prints warnings to stderr. With `--json`, the caller must put them in the result instead. */
+  warn(warnings: readonly string[]): void {
+    if (!this.json && warnings.length > 0) this.io.err.write(warningLines(warnings));
   }
 
   /** Prints progress or advice to stderr, but only for an interactive user. */

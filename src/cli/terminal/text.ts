@@ -124,3 +124,6 @@ export function fields(pairs: readonly (readonly [string, unknown])[]): string {
     .map((line) => `${line}\n`)
     .join('');
 }
+
+export const warningLines = (warnings: readonly string[]): string =>
+  warnings.map((warning) => `warning: ${visible(warning)}\n`).join('');

@@ -4,8 +4,7 @@
  */
 import { counted } from '../../../base/counted.ts';
 import type { Manifest } from '../../../node/snapshot/format.ts';
-import type { Context } from '../../terminal/context.ts';
-import { mebibytes, visible } from '../../terminal/text.ts';
+import { mebibytes } from '../../terminal/text.ts';
 
 export const COMPLETE_IT =
   'start the offline hosts, check the keys and recovery lists with `bzzz doctor`, and save again; if a key or file is lost for good, retire or delete it';
@@ -29,9 +28,4 @@ export function manifestRows(manifest: Manifest): (readonly [string, string])[] 
     ['keys', String(manifest.keys)],
     ['files', `${addresses} (${counted(versions, 'version')}, ${sizeText(bytes)})`],
   ];
-}
-
-/** With `--json`, the warnings are part of the result. */
-export function printWarnings({ json, io }: Context, { warnings }: Manifest): void {
-  if (!json) for (const warning of warnings) io.err.write(`warning: ${visible(warning)}\n`);
 }
