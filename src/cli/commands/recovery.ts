@@ -3,7 +3,6 @@
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
 import { ageRecipient } from '../../mpc/formats/age-key.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryListView } from '../../node/schemas/recovery-schemas.ts';
@@ -11,7 +10,7 @@ import type { Act } from '../terminal/command.ts';
 import { requireName, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { readInput, readStdin, repeated } from '../terminal/input.ts';
+import { repeated } from '../terminal/input.ts';
 import { createRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
 import { visible } from '../terminal/text.ts';
 
@@ -70,18 +69,8 @@ async function refuseClusterKeys(context: Context, recipients: readonly string[]
 }
 
 async function set(context: Context, file: string): Promise<void> {
-  const { parseRecoveryList, MAX_RECOVERY_LIST_BYTES: max } = await import(
-    '../../mpc/protection/recovery-list.ts'
-  );
-  const hint = 'specify a file with the line that `bzzz recovery keygen` printed for each host';
-  const tooLarge = (what: string): BzzzError =>
-    new BzzzError('TOO_LARGE', `${what} is larger than ${max} bytes`, { hint });
-  const bytes = await (file === '-'
-    ? readStdin(context.io.stdin, max, tooLarge)
-    : readInput(file, max, tooLarge));
-  const source = file === '-' ? 'standard input' : file;
-  const hosts = parseRecoveryList(fileText(bytes), source);
-  if (hosts.length === 0) throw new BzzzError('BAD_USAGE', `${source} lists no hosts`, { hint });
+  const { readRecoveryListFile } = await import('../terminal/recovery-list-file.ts');
+  const hosts = await readRecoveryListFile(file, context.io.stdin);
   const client = await context.client({ waitForStart: true });
   printList(context, await client.invoke('POST /v1/recovery', { json: { hosts } }));
   context.inform('next: set the same list on every other host, then run `bzzz snapshot save FILE`');

@@ -6,14 +6,9 @@
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
 import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
-import {
-  MAX_RECOVERY_LIST_BYTES,
-  parseRecoveryList,
-  type RecoveryEntry,
-} from '../../mpc/protection/recovery-list.ts';
+import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
 import { matchesMember, resolveMember } from '../../net/members/reference.ts';
 import { heldFile } from '../../node/backup/file-io.ts';
 import { restoreWarnings, wipeHostState } from '../../node/backup/host-state.ts';
@@ -26,8 +21,9 @@ import { systemClock, systemRandom } from '../../system/system.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';
 import { confirm, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
-import { readInput } from '../terminal/input.ts';
+import { checkOneStdin } from '../terminal/input.ts';
 import { readRecoveryKeyFile } from '../terminal/recovery-key-file.ts';
+import { readRecoveryListFile } from '../terminal/recovery-list-file.ts';
 import { fields } from '../terminal/text.ts';
 import { restoreTarget } from './local-node.ts';
 import { restorePrompt } from './prompts.ts';
@@ -75,13 +71,12 @@ function resolveHosts(snapshot: Snapshot, names: readonly string[], self: PeerId
   return hosts;
 }
 
-async function readList(snapshot: Snapshot, file: string): Promise<RecoveryEntry[]> {
-  const tooLarge = (): BzzzError =>
-    new BzzzError('TOO_LARGE', `${file} is too large to be a recovery list`, {
-      hint: 'specify the file that you gave to `bzzz recovery set`',
-    });
-  const bytes = await readInput(file, MAX_RECOVERY_LIST_BYTES, tooLarge);
-  const lines = parseRecoveryList(fileText(bytes), file);
+async function readList(
+  { io }: Context,
+  snapshot: Snapshot,
+  file: string,
+): Promise<RecoveryEntry[]> {
+  const lines = await readRecoveryListFile(file, io.stdin);
   return lines.map(({ host, ...key }) => ({ peerId: resolveHost(snapshot, host), ...key }));
 }
 
@@ -112,7 +107,7 @@ async function prepare(
   }
   const hosts = flags.hosts && resolveHosts(snapshot, flags.hosts, self);
   const state = resources.adopt(await openHostSeal(snapshot, self, keys), wipeHostState);
-  const given = flags.recoveryList && (await readList(snapshot, flags.recoveryList));
+  const given = flags.recoveryList && (await readList(context, snapshot, flags.recoveryList));
   const list = given || readRecoveryList(state.recoveryList);
   if (!context.json) context.io.err.write(listText(snapshot, self, list));
   const own = listedKey(list, self, keys);
@@ -171,6 +166,7 @@ export async function runRestore(
       hint: 'save it to a file first',
     });
   }
+  checkOneStdin([...flags.identity, flags.recoveryList]);
   const { config, becomeOwner } = await restoreTarget(context, 'snapshot restore FILE -i KEY');
   await using resources = new AsyncDisposableStack();
   const restore = await prepare(context, file, flags, resources);

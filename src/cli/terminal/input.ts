@@ -144,6 +144,15 @@ export const readStdin = (
   tooLarge: (what: string) => BzzzError,
 ): Promise<Uint8Array> => collect(stdin, max, () => tooLarge('stdin'));
 
+/** Like {@link readInput}, but reads stdin if `path` is `-`. */
+export const readFileOrStdin = (
+  path: string,
+  stdin: AsyncIterable<string | Buffer>,
+  max: number,
+  tooLarge: (what: string) => BzzzError,
+): Promise<Uint8Array> =>
+  path === '-' ? readStdin(stdin, max, tooLarge) : readInput(path, max, tooLarge);
+
 /** Transforms a stream while it is read. */
 export type StreamTransform = (parts: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
 

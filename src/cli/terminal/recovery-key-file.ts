@@ -10,7 +10,7 @@ import { shellQuote } from '../../base/shell-quote.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { writePrivateFile } from '../../storage/datadir.ts';
 import type { Io } from './context.ts';
-import { readInput, readStdin } from './input.ts';
+import { readFileOrStdin } from './input.ts';
 
 const MAX_FILE_BYTES = 65_536;
 const AGE_FILE = /^\s*(?:age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE-----)/;
@@ -30,9 +30,7 @@ export async function readRecoveryKeyFile(
   stdin: Io['stdin'] = process.stdin,
 ): Promise<RecoveryKey> {
   const source = path === '-' ? 'standard input' : path;
-  const bytes = await (path === '-'
-    ? readStdin(stdin, MAX_FILE_BYTES, tooLarge)
-    : readInput(path, MAX_FILE_BYTES, tooLarge));
+  const bytes = await readFileOrStdin(path, stdin, MAX_FILE_BYTES, tooLarge);
   const text = fileText(bytes);
   bytes.fill(0);
   if (!AGE_FILE.test(text)) return RecoveryKey.parse(text, source);

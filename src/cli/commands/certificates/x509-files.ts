@@ -19,7 +19,7 @@ import { fileKind } from '../../../mpc/formats/files/file-kind.ts';
 import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
 import { type Certificate, readCertificate } from '../../../mpc/formats/x509-cert.ts';
 import type { Context } from '../../terminal/context.ts';
-import { readInput, readStdin } from '../../terminal/input.ts';
+import { readFileOrStdin } from '../../terminal/input.ts';
 import { requireSafeOverwrite, writeOutputFile } from '../../terminal/output-file.ts';
 import { fields, visible } from '../../terminal/text.ts';
 
@@ -69,9 +69,7 @@ export const DAMAGED = 'the file is corrupt or truncated, or contains a differen
 export function readBytes({ io }: Context, path: string, kind: Kind): Promise<Uint8Array> {
   const tooLarge = (what: string): BzzzError =>
     invalidFile(what, kind, `it is larger than ${MAX_FILE_BYTES} bytes`);
-  return path === '-'
-    ? readStdin(io.stdin, MAX_FILE_BYTES, tooLarge)
-    : readInput(path, MAX_FILE_BYTES, tooLarge);
+  return readFileOrStdin(path, io.stdin, MAX_FILE_BYTES, tooLarge);
 }
 
 /**

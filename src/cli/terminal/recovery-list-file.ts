@@ -1,0 +1,31 @@
+/**
+ * Reads the owner's copy of the recovery list, for `recovery set` and `snapshot restore`.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
+import {
+  MAX_RECOVERY_LIST_BYTES,
+  parseRecoveryList,
+  type RecoveryLine,
+} from '../../mpc/protection/recovery-list.ts';
+import type { Io } from './context.ts';
+import { readFileOrStdin } from './input.ts';
+
+/**
+ * @param path `-` for standard input.
+ * @throws BAD_USAGE if the list is empty; BAD_REQUEST, TOO_LARGE, NOT_FOUND, DISK_FAILED.
+ */
+export async function readRecoveryListFile(
+  path: string,
+  stdin: Io['stdin'],
+): Promise<RecoveryLine[]> {
+  const hint = 'specify a file with the line that `bzzz recovery keygen` printed for each host';
+  const tooLarge = (what: string): BzzzError =>
+    new BzzzError('TOO_LARGE', `${what} is larger than ${MAX_RECOVERY_LIST_BYTES} bytes`, { hint });
+  const bytes = await readFileOrStdin(path, stdin, MAX_RECOVERY_LIST_BYTES, tooLarge);
+  const source = path === '-' ? 'standard input' : path;
+  const lines = parseRecoveryList(fileText(bytes), source);
+  if (lines.length === 0) throw new BzzzError('BAD_USAGE', `${source} lists no hosts`, { hint });
+  return lines;
+}
