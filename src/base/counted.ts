@@ -13,3 +13,7 @@ export const counted = (n: number, singular: string, plural = `${singular}s`): s
 /** Joins names as in `attic, cellar and shed`. */
 export const joinNames = (names: readonly string[]): string =>
   names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
+
+/** Lists at most `max` names, as in `attic, cellar and 3 more`. */
+export const truncatedList = (names: readonly string[], max: number): string =>
+  names.slice(0, max).join(', ') + (names.length > max ? ` and ${names.length - max} more` : '');

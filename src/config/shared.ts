@@ -6,6 +6,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { PeerId } from '../base/brands.ts';
+import { truncatedList } from '../base/counted.ts';
 import type { Setting } from '../base/setting.ts';
 import { type EffectiveConfig, isGiven, SETTING_LIST, type SettingKey } from './config.ts';
 import { settingText } from './format.ts';
@@ -102,12 +103,8 @@ export function driftWarnings(
   settings: readonly SettingComparison[],
   nameOf: (peer: PeerId) => string,
 ): readonly string[] {
-  const where = (hosts: readonly PeerId[]): string => {
-    const named = hosts.slice(0, MAX_NAMED_HOSTS).map(nameOf).join(', ');
-    return hosts.length > MAX_NAMED_HOSTS
-      ? `${named} and ${hosts.length - MAX_NAMED_HOSTS} more`
-      : named;
-  };
+  const where = (hosts: readonly PeerId[]): string =>
+    truncatedList(hosts.map(nameOf), MAX_NAMED_HOSTS);
   return settings.flatMap(({ key, same, values }) => {
     if (same) return [];
     const found = values.map(({ value, hosts }) => `${value} on ${where(hosts)}`).join('; ');

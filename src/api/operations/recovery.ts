@@ -3,6 +3,8 @@
  * line, which signs the pass and opens the seals.
  * @module
  */
+
+import { toBase64 } from '../../base/base64.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
@@ -70,8 +72,7 @@ const listSeals = operation({
     const keyId = party.findKey(params.name ?? '').keyId as KeyId;
     const sets: string[] = [];
     for await (const collected of party.sealSets.collect(signal, [keyId]))
-      for (const set of collected.sets)
-        sets.push(Buffer.from(sealSetCodec.encode(set)).toString('base64'));
+      for (const set of collected.sets) sets.push(toBase64(sealSetCodec.encode(set)));
     return { sets };
   },
 });

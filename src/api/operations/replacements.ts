@@ -14,7 +14,7 @@ import { BzzzError } from '../../base/errors.ts';
 import * as s from '../../mpc/api/replacements.ts';
 import type { HostPair } from '../../mpc/replacement/plan.ts';
 import { checkMember } from '../../mpc/selection.ts';
-import { matchesMember, resolveMember } from '../../net/members/reference.ts';
+import { resolvePreferring } from '../../net/members/reference.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { type AuditDescription, operation, type RouteTable } from '../core/operation.ts';
@@ -38,7 +38,7 @@ function resolveHosts(node: Node, names: { old: string; new: string }): readonly
   const others = all.filter(({ peerId }) => !newPeers.includes(peerId));
   const hosts = newPeers.map((peer, i) => {
     const name = olds[i]?.trim() ?? '';
-    const old = resolveMember(matchesMember(others, name) ? others : all, name) as PeerId;
+    const old = resolvePreferring(others, all, name) as PeerId;
     return { old, new: peer };
   });
   if (new Set(hosts.flatMap(Object.values)).size < 2 * hosts.length) {

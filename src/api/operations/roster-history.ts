@@ -9,7 +9,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LAST_INSTANT_MS } from '../../base/limits.ts';
-import { matchesMember, resolveMember } from '../../net/members/reference.ts';
+import { resolvePreferring } from '../../net/members/reference.ts';
 import type { Node } from '../../node/node.ts';
 import * as s from '../../node/schemas/schemas.ts';
 import type { Entry } from '../../roster/entry.ts';
@@ -57,8 +57,7 @@ function resolveHosts({ roster, network }: Node, body: s.RollbackBody): Rollback
   const atEpoch = [...firstNames(chainAt(roster.chain, body.fromEpoch))].map(
     ([peer, formerName]) => ({ ...network.names.of(peer), formerName }),
   );
-  const resolve = (name: string): PeerId =>
-    resolveMember(matchesMember(atEpoch, name) ? atEpoch : all, name) as PeerId;
+  const resolve = (name: string): PeerId => resolvePreferring(atEpoch, all, name) as PeerId;
   const voters = body.voters.map(resolve);
   checkDistinct(voters, body.voters);
   const [without, readmit] = [body.without.map(resolve), body.readmit.map(resolve)];

@@ -3,6 +3,8 @@
  * that the daemon never sees the recovery key.
  * @module
  */
+
+import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { encodeSuppliedShare } from '../../mpc/keys/supplied-share.ts';
@@ -49,7 +51,7 @@ export async function unlock(context: Context, file: string): Promise<void> {
   const issued = issuePass(key, { clusterId, host, nowMs: Date.now() }, systemRandom);
   using secret = issued.oneTimeSecret;
   const json = {
-    pass: Buffer.from(issued.pass).toString('base64'),
+    pass: toBase64(issued.pass),
     oneTimeSecret: Buffer.from(reveal(secret)).toString('hex'),
   };
   const unlocked = await client.invoke('POST /v1/recovery/unlock', { json, timeoutMs });

@@ -9,7 +9,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
-import { matchesMember, resolveMember } from '../../net/members/reference.ts';
+import { resolvePreferring } from '../../net/members/reference.ts';
 import { heldFile } from '../../node/backup/file-io.ts';
 import { restoreWarnings, wipeHostState } from '../../node/backup/host-state.ts';
 import { SILENT } from '../../node/backup/read-keys.ts';
@@ -42,11 +42,8 @@ const NOT_RESTORED = ['settings', 'audit logs', 'cached signatures', 'key stops'
 /** @throws NOT_FOUND or CONFLICT. */
 function resolveHost({ chain: { view }, file }: Snapshot, name: string): PeerId {
   const members = [...view.members.values()];
-  const known = matchesMember(members, name)
-    ? members
-    : [...members, ...view.formerMembers.values()];
   try {
-    return resolveMember(known, name) as PeerId;
+    return resolvePreferring(members, [...members, ...view.formerMembers.values()], name) as PeerId;
   } catch (thrown) {
     const { code, message, why = message } = toBzzzError(thrown);
     const hint = `run \`bzzz snapshot verify ${file}\` to list its hosts; specify any other by its peer ID`;

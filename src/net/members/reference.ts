@@ -55,6 +55,13 @@ export function resolveMember(members: readonly Named[], reference: string): str
   return found.peerId;
 }
 
+/** Like {@link resolveMember}, but searches `all` only if none of the `preferred` hosts matches. */
+export const resolvePreferring = (
+  preferred: readonly Named[],
+  all: readonly Named[],
+  reference: string,
+): string => resolveMember(matchesMember(preferred, reference) ? preferred : all, reference);
+
 /** The member's name if it is unambiguous, and otherwise its peer id. */
 export function shortNameOf(members: readonly Named[], peerId: string): string {
   const name = members.find((member) => member.peerId === peerId)?.name;

@@ -5,7 +5,7 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import { encode } from '../../base/codec.ts';
-import { counted, joinNames } from '../../base/counted.ts';
+import { counted, joinNames, truncatedList } from '../../base/counted.ts';
 import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
 import { encodeState } from '../../mpc/keys/key-rows.ts';
 import {
@@ -65,9 +65,7 @@ const LISTED_NAMES = 5;
 const LISTED_FINDINGS = 50;
 
 const someOf = (names: readonly string[]): string =>
-  names.length > LISTED_NAMES
-    ? `${names.slice(0, LISTED_NAMES).join(', ')} and ${names.length - LISTED_NAMES} more`
-    : joinNames(names);
+  names.length > LISTED_NAMES ? truncatedList(names, LISTED_NAMES) : joinNames(names);
 
 /** Groups keys or hosts by what is wrong with them. One offline host affects thousands of keys. */
 class Findings {

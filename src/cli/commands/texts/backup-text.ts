@@ -3,7 +3,7 @@
  * @module
  */
 import { compareText } from '../../../base/bytes.ts';
-import { counted } from '../../../base/counted.ts';
+import { counted, truncatedList } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { BackupReport } from '../../../node/schemas/schemas.ts';
 
@@ -30,8 +30,7 @@ export function keyRows(
 
 /** @param damaged the names of the keys whose share was left out. */
 export function incompleteBackup(file: string, damaged: readonly string[]): BzzzError {
-  const more = damaged.length > MAX_LISTED ? ` and ${damaged.length - MAX_LISTED} more` : '';
-  const names = damaged.slice(0, MAX_LISTED).join(', ') + more;
+  const names = truncatedList(damaged, MAX_LISTED);
   return new BzzzError('SHARE_CORRUPT', `the backup lacks the corrupt share of key ${names}`, {
     why: `everything else was saved to ${file}`,
     hint: `keep the previous backup file, apply the remedy from \`bzzz key show ${damaged[0]}\`, and back up again`,
