@@ -21,6 +21,7 @@ import { signedReceiptSchema } from './receipt.ts';
 import { type HostSeal, hostSealSchema, sealSetSchema, type VerifiedSet } from './seal-set.ts';
 import { snapshotRecordSchema } from './seal-wire.ts';
 
+export const SEALS_TABLE = 'seals';
 const CHECKSUM_BYTES = 32;
 
 class Table<T> {

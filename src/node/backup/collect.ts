@@ -23,6 +23,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock, KeyValue } from '../../base/ports.ts';
 import type { Keystore, StoredShare } from '../../mpc/keys/keystore.ts';
 import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';
+import { SEALS_TABLE } from '../../mpc/redundancy/seal-rows.ts';
 import { SESSION_PREFIXES } from '../../mpc/sessions/store.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { NodeFiles } from '../../storage/cluster.ts';
@@ -63,7 +64,7 @@ const ROWS: readonly (readonly [table: string, prefix: string])[] = [
   // Operators' decisions on key changes.
   ['changes', ''],
   // Seal sets and host seals, which only recovery keys can open.
-  ['seals', ''],
+  [SEALS_TABLE, ''],
   // Members' addresses.
   ['network', ''],
 ];

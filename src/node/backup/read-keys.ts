@@ -7,23 +7,23 @@
 
 import { z } from 'zod';
 import type { KeyId, PeerId } from '../../base/brands.ts';
-import { compareText } from '../../base/bytes.ts';
 import { decode, field } from '../../base/codec.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
+import type { KeyValue, Logger } from '../../base/ports.ts';
 import type { CertificateDeps } from '../../mpc/certificate/link.ts';
 import { earlierStates } from '../../mpc/certificate/recovery.ts';
 import { createEntry } from '../../mpc/keys/key-entry.ts';
 import { type KeyEntry, Keyring } from '../../mpc/keys/keyring.ts';
 import { matchesLink } from '../../mpc/keys/links.ts';
-import { SETS } from '../../mpc/redundancy/seal-rows.ts';
+import { SEALS_TABLE, SETS } from '../../mpc/redundancy/seal-rows.ts';
 import type { SealSet } from '../../mpc/redundancy/seal-set.ts';
 import { suiteOf } from '../../mpc/suites/index.ts';
 import type { Sharing } from '../../mpc/suites/types.ts';
 import type { KeyInfo, KeyShare } from '../../mpc/types.ts';
 import { loadRoster } from '../../roster/store.ts';
 import type { BackupShare, DecryptedBackup } from './contents.ts';
+import { scratchStore } from './scratch-store.ts';
 
 /** An active, disabled, pending or retained share. It has not been matched with a link yet. */
 export interface SavedShare {
@@ -157,7 +157,7 @@ export async function readHostNames(backup: DecryptedBackup): Promise<Map<PeerId
 
 /** Returns the seal sets in a backup by key id, unverified. */
 export async function readSealSets(backup: DecryptedBackup): Promise<Map<string, SealSet>> {
-  const table = await readTable(backup, 'seals');
+  const table = await readTable(backup, SEALS_TABLE);
   const sets = new Map<string, SealSet>();
   for await (const [keyId, { set }] of SETS.all(table, SILENT)) sets.set(keyId, set);
   return sets;
@@ -201,26 +201,3 @@ function rowsMentioning(nameOrId: string, rows: Rows): Rows {
 
 /** The keyring logs the rows that it rejects. They are reported in `damaged` instead. */
 export const SILENT: Logger = { error() {}, warn() {}, info() {}, debug() {}, child: () => SILENT };
-
-/** One namespace in memory. It is writable, because loading migrates old rows. */
-export function scratchStore(rows: Rows): KeyValue {
-  const batch = async (ops: readonly KeyValueOp[]): Promise<void> => {
-    for (const op of ops) {
-      if (op.type === 'put') rows.set(op.key, op.value);
-      else rows.delete(op.key);
-    }
-  };
-  return {
-    batch,
-    get: async (key) => rows.get(key),
-    put: (key, value) => batch([{ type: 'put', key, value }]),
-    del: (key) => batch([{ type: 'del', key }]),
-    async *entries(prefix = '', from = '') {
-      const found = [...rows].filter(([key]) => key.startsWith(prefix) && key >= from);
-      yield* found.sort(([a], [b]) => compareText(a, b));
-    },
-    sub() {
-      throw new BzzzError('INTERNAL', 'a backup has no nested namespaces');
-    },
-  };
-}

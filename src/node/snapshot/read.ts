@@ -15,7 +15,7 @@ import type { Genesis } from '../../roster/genesis.ts';
 import { loadRoster } from '../../roster/store.ts';
 import { rowSchema } from '../backup/contents.ts';
 import { fileSource } from '../backup/file-io.ts';
-import { scratchStore } from '../backup/read-keys.ts';
+import { scratchStore } from '../backup/scratch-store.ts';
 import {
   type CheckedHostSeal,
   Completeness,

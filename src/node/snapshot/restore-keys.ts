@@ -20,7 +20,7 @@ import { Protection } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
 import { ageSealer, type Sealer } from '../../mpc/protection/seal.ts';
-import { restoreSealSets } from '../../mpc/redundancy/seal-rows.ts';
+import { restoreSealSets, SEALS_TABLE } from '../../mpc/redundancy/seal-rows.ts';
 import { openOwnSeal, type VerifiedSet } from '../../mpc/redundancy/seal-set.ts';
 import { putConsent, putRestore, RESTORATION_TABLE } from '../../mpc/restoration/rows.ts';
 import { SUITE_TABLE, suiteOf } from '../../mpc/suites/index.ts';
@@ -127,7 +127,7 @@ export async function restoreKeys(
   for (const saved of keys) {
     const entry = initialEntry(saved, hosts === undefined);
     await table.batch(putEntry(entry));
-    await restoreSealSets(root.sub('seals'), saved.sets);
+    await restoreSealSets(root.sub(SEALS_TABLE), saved.sets);
     // This host may have wiped its share of a retired key. `bzzz offline` can still open the seals.
     if (entry.retirement !== undefined) continue;
     for (const set of saved.sets.toSorted(byEpoch)) {

@@ -8,7 +8,7 @@ import type { KeyValue } from '../../base/ports.ts';
 import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
-import { restoreHostSeal } from '../../mpc/redundancy/seal-rows.ts';
+import { restoreHostSeal, SEALS_TABLE } from '../../mpc/redundancy/seal-rows.ts';
 import { HOST_NAME_ROW } from '../../net/members/own-name.ts';
 import { planRestore } from '../../roster/rollback.ts';
 import { saveRoster } from '../../roster/store.ts';
@@ -70,7 +70,8 @@ export async function restoreSnapshot(
     const target = { ...options, view: snapshot.chain.view, self, spool: staged.spool };
     await importFiles(root, snapshot.files(), target);
     for (const { state: proof, host, recipient, seal } of snapshot.hostSeals.values()) {
-      if (proof !== 'disputed') await restoreHostSeal(root.sub('seals'), { host, recipient, seal });
+      if (proof !== 'disputed')
+        await restoreHostSeal(root.sub(SEALS_TABLE), { host, recipient, seal });
     }
     for (const row of state.recoveryList) await root.sub(RECOVERY_TABLE).put(...row);
     // The keys come last, because the lifetime of the pass begins with them.

@@ -12,7 +12,7 @@ import type { Party } from '../../mpc/service/party.ts';
 import { HOST_NAME_ROW } from '../../net/members/own-name.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { loadRoster } from '../../roster/store.ts';
-import { scratchStore } from '../backup/read-keys.ts';
+import { scratchStore } from '../backup/scratch-store.ts';
 import type { Records } from '../records/records.ts';
 import { Completeness, hostEntries, keyEntries, type Row, rowEntries } from './contents.ts';
 import { exportFiles } from './files-export.ts';
