@@ -1,15 +1,17 @@
 /**
  * Deletes old automatic snapshots. It works from this host's own list of the names that it has
- * used, so neither another host's files nor a wrong clock can affect what is deleted.
+ * used, so it never deletes another host's files, or the newest file because of a wrong clock.
  * @module
  */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 
 const TEMPORARY = /^(.*)\.[0-9a-f]+\.part$/;
+const TIME_OF_DAY = /T\d{6}Z-[0-9a-f]+\.snap$/;
 
 /**
- * Keeps the newest `keep` complete snapshots, and the first and last incomplete one after them.
+ * Keeps `keep` complete snapshots, and the first and last incomplete one after them. The last one of
+ * each day has priority, because any member can cause a burst of snapshots.
  * No save may be in progress, because temporary files are deleted too.
  * @param names the names that this host has tried to save under, oldest first.
  * @param keep at least 1.
@@ -26,7 +28,12 @@ export async function pruneSnapshots(
   const incomplete = names
     .slice(names.findLastIndex((name) => files.has(name)) + 1)
     .filter((name) => files.has(`${name}.incomplete`));
-  const kept = new Set([...complete.slice(-keep), incomplete[0], incomplete.at(-1)]);
+  const days = complete.map((name) => name.replace(TIME_OF_DAY, ''));
+  const ranked = [
+    ...complete.filter((_, i) => days[i] === days[i + 1]),
+    ...complete.filter((_, i) => days[i] !== days[i + 1]),
+  ];
+  const kept = new Set([...ranked.slice(-keep), incomplete[0], incomplete.at(-1)]);
   const own = new Set(names);
   for (const file of files) {
     const name = file.replace(/\.incomplete$/, '');

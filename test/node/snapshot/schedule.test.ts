@@ -141,6 +141,17 @@ it('keeps the last snapshots that it wrote and all other files, whatever the clo
   expect(host.files()).toEqual(['3', '4', 'x', 'x', 'x', 'x']);
 });
 
+it('keeps the snapshots of earlier days during a burst of changes', async () => {
+  const host = await started();
+  host.settings.snapshotKeep = 3;
+  expect(await host.run(48.1 * HOUR)).toBe(3);
+  for (let i = 0; i < 5; i++) {
+    host.change();
+    await host.run(MINUTE);
+  }
+  expect(host.files()).toEqual(['1', '2', '8']);
+});
+
 it.each([
   ['incomplete', ['1', '2', '8'], 'key ca is missing'],
   ['crash', ['1', '8'], 'crashed'],
