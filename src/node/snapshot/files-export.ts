@@ -10,6 +10,7 @@ import { isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { asBlockList } from '../../dht/blocks/list.ts';
 import { nextTurn } from '../../system/system.ts';
+import { isShared } from '../../ucxl/agents.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
 import { readBatch } from '../../ucxl/versions/store.ts';
@@ -104,7 +105,7 @@ class FileExport {
   async *#batch(versions: readonly Version[]): AsyncGenerator<FileItem> {
     const small = await this.#smallContents(versions);
     for (const version of versions) {
-      const { id, pin, author, envelope } = version;
+      const { id, pin, envelope } = version;
       if (!this.#isIntact(version)) {
         yield this.#corrupt(labelOf(version));
         continue;
@@ -113,7 +114,7 @@ class FileExport {
         this.#contents.add(pin);
         const bytes = small.get(pin);
         if (bytes === undefined) yield* this.#fromRecordStore(pin, version);
-        else yield { t: 'small', bytes, by: author };
+        else yield* this.#content(pin, bytes, version);
       }
       this.#versions.add(id);
       yield { t: 'version', bytes: envelope };
@@ -156,7 +157,12 @@ class FileExport {
         });
     const bytes = found?.value;
     if (bytes === undefined) yield await this.#absent(pin, found === undefined, version);
-    else if (asBlockList(bytes) === undefined) yield { t: 'small', bytes, by: version.author };
+    else yield* this.#content(pin, bytes, version);
+  }
+
+  /** The bytes decide whether content has blocks, because a version can state any size. */
+  async *#content(pin: string, bytes: Uint8Array, version: Version): AsyncGenerator<FileItem> {
+    if (asBlockList(bytes) === undefined) yield { t: 'small', bytes, by: version.author };
     else yield* this.#large(pin, bytes, version.author, version);
   }
 
@@ -200,10 +206,20 @@ class FileExport {
     if (isUnpinned || isRemovedHere) return { t: 'deleted', pin, statements };
     const isOnline = !versions.isStale && backends.store.usesNetwork;
     const askedAll = isOnline && versions.unreachable.length + this.#failed.size === 0;
-    const isLatest = version && (await files.store.latest(parseSeries(version.at)))?.pin === pin;
-    if (isCertain && askedAll && !isLatest) return { t: 'pruned', pin, statements: [] };
+    const isRequired = version !== undefined && (await this.#isRequired(version));
+    if (isCertain && askedAll && !isRequired) return { t: 'pruned', pin, statements: [] };
     this.#addExample(version === undefined ? pin : labelOf(version));
     return { t: 'missing', pin, statements: [] };
+  }
+
+  /**
+   * Whether a version has the latest content of its file. A removed host's own files are exempt:
+   * nobody can delete them, so they would keep all snapshots incomplete.
+   */
+  async #isRequired({ at, pin, author }: Version): Promise<boolean> {
+    const { store, isMember } = this.#records.files;
+    const address = parseSeries(at);
+    return (isShared(address) || isMember(author)) && (await store.latest(address))?.pin === pin;
   }
 
   #corrupt(label: string): FileItem {

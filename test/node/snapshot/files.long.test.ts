@@ -3,8 +3,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
+import { createSigner } from '../../../src/base/envelope.ts';
 import {
   type FileEntry,
   type FileItem,
@@ -14,11 +15,13 @@ import {
 import { exportFiles } from '../../../src/node/snapshot/files-export.ts';
 import { importFiles } from '../../../src/node/snapshot/files-import.ts';
 import { dataDirPaths } from '../../../src/storage/datadir.ts';
+import { loadIdentity } from '../../../src/storage/identity.ts';
 import { initNode, joinNode } from '../../../src/storage/setup.ts';
 import { openStore } from '../../../src/storage/store.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
+import { signVersion } from '../../../src/ucxl/versions/version.ts';
 import { type Host, startHost } from '../../budget/world.ts';
 import { digest, randomContent } from '../../dht/blocks-support.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
@@ -203,6 +206,34 @@ it('reports unavailable content as missing, unless it is old and every host lack
   expect((await save(a)).summary.missingExamples).toContain(example);
   c = await start('c');
   await synced();
+});
+
+it("exports a file's blocks although a version presents their list as small content", async () => {
+  const { pin } = await put(a, 'victim', randomContent('victim', 50_000));
+  const { store, contents, clusterId } = a.node.records.files;
+  const blocks = async () => (await save(a)).entries.filter(({ name }) => name.endsWith('.block'));
+  const before = (await blocks()).length;
+  const list = blocksOf(a).describe(pin).list!;
+  const signer = createSigner((await loadIdentity(dataDirPaths(c.dir)))!);
+  const body = { at: at('decoy'), seq: 1, parents: [], timeMs: 0, type: 'text/plain' };
+  await contents.put([list], new Map([[pin, c.peerId]]));
+  await store.add([signVersion(signer, clusterId, { ...body, pin, size: list.length })]);
+  expect((await blocks()).length).toBe(before);
+  await remove(a, 'decoy');
+  await synced();
+});
+
+it('does not wait forever for a file that only a removed host could delete', async () => {
+  const { versions, resolver } = c.node.records;
+  const address = at('own').replace('shared', 'self');
+  const { pin } = await versions.put(resolver, address, randomContent('own', 50_000), {});
+  await blocksOf(c).drop(pin);
+  await synced();
+  expect((await save(a)).summary.missing).toBe(1);
+  using _removed = vi
+    .spyOn(a.node.records.files, 'isMember')
+    .mockImplementation((peer) => peer !== c.peerId);
+  expect((await save(a)).summary.missing).toBe(0);
 });
 
 // The snapshot has the keep statement of its saver, a, but not that of b.
