@@ -108,13 +108,17 @@ async function prepare(
   const list = given || readRecoveryList(state.recoveryList);
   if (!context.json) context.io.err.write(listText(snapshot, self, list));
   const own = listedKey(list, self, keys);
-  const doubt = given ? undefined : doubtAbout(snapshot, state);
-  if (own === undefined || doubt !== undefined) {
+  const doubt = doubtAbout(snapshot, state);
+  const isInDoubt = doubt !== undefined;
+  if (own === undefined || (isInDoubt && !given)) {
     throw new BzzzError(
       'CONFLICT',
       `cannot trust the recovery list in ${flags.recoveryList ?? file}`,
       {
-        why: doubt ?? `it does not have the given recovery key for ${snapshot.nameOf(self)}`,
+        why:
+          own && isInDoubt
+            ? doubt
+            : `it does not have the given recovery key for ${snapshot.nameOf(self)}`,
         hint: 'the snapshot may have been modified; use another, or pass your own copy of the list with --recovery-list FILE',
       },
     );
@@ -124,10 +128,10 @@ async function prepare(
   const trusted = isDisputed
     ? { ...state, tlsKey: null, tokens: [], settings: {}, recoveryList: [] }
     : state;
-  return { snapshot, state: trusted, list, recoveryKeys: [own, ...keys], hosts };
+  return { snapshot, state: trusted, isInDoubt, list, recoveryKeys: [own, ...keys], hosts };
 }
 
-function warningsOf({ snapshot, state, hosts }: SnapshotRestore): readonly string[] {
+function warningsOf({ snapshot, state, isInDoubt, hosts }: SnapshotRestore): readonly string[] {
   const { voters } = snapshot.chain.view;
   const proof = snapshot.hostSeals.get(state.peerId)?.state;
   const abstains = hosts === undefined && voters.length > 1 && voters.includes(state.peerId);
@@ -136,6 +140,9 @@ function warningsOf({ snapshot, state, hosts }: SnapshotRestore): readonly strin
     proof === 'disputed' && 'the TLS key and the API tokens may be forged, and are not restored',
     proof === 'unproven' &&
       'no key share vouches for the recovery list, the TLS key and the API tokens of this host',
+    proof === 'proven' &&
+      isInDoubt &&
+      'the API tokens may be forged; unless you recognize the digest, create new ones instead of resuming them',
     abstains &&
       `this host will not vote until you run \`bzzz roster demote ${snapshot.nameOf(state.peerId)}\` on another voter and restart this daemon`,
   ].filter((text) => text !== false);
@@ -169,7 +176,7 @@ export async function runRestore(
   const restore = await prepare(context, file, flags, resources);
   becomeOwner();
   const { snapshot, state, hosts } = restore;
-  const { clusterName: cluster, clusterId, createdAtMs } = snapshot.manifest;
+  const { clusterName: cluster, clusterId, createdAtMs, digest } = snapshot.manifest;
   const force = flags.force === true;
   await checkTarget(dataDirPaths(config.dataDir), snapshot, state.peerId);
 
@@ -202,6 +209,7 @@ export async function runRestore(
     cluster,
     clusterId,
     createdAt: new Date(createdAtMs).toISOString(),
+    digest,
     keys: snapshot.keys.size,
     fileVersions: snapshot.manifest.files.versions,
     recoveryList: restore.list,

@@ -54,9 +54,12 @@ export const hostEntries = (hostSeal: HostSeal): Entry[] => [
   { name: `hosts/${hostSeal.host}.age`, bytes: hostSeal.seal },
 ];
 
+/** Whether a set can restore its key. A forged link never has that many receipts. */
+export const isUsable = ({ entry, seals }: VerifiedSet): boolean =>
+  seals.length >= entry.key.threshold;
+
 /** Returns the first set that can restore the key. */
-export const usableSet = ({ sets }: SnapshotKey): VerifiedSet | undefined =>
-  sets.find(({ entry, seals }) => seals.length >= entry.key.threshold);
+export const usableSet = ({ sets }: SnapshotKey): VerifiedSet | undefined => sets.find(isUsable);
 
 export const hostName = ({ members, formerMembers }: RosterView, peer: PeerId): string =>
   (members.get(peer) ?? formerMembers.get(peer))?.name ?? peer;
@@ -94,7 +97,7 @@ export class Completeness {
   readonly #problems = new Findings();
   readonly #warnings = new Findings();
   readonly #sealed: { name: string; threshold: number; holders: readonly PeerId[] }[] = [];
-  readonly #hosts = new Set<PeerId>();
+  readonly #hosts = new Map<PeerId, CheckedHostSeal['state']>();
   #keys = 0;
 
   constructor(view: RosterView) {
@@ -135,10 +138,11 @@ export class Completeness {
 
   addHost(hostSeal: HostSeal): CheckedHostSeal {
     const checked = { ...hostSeal, ...this.#check.of(hostSeal) };
-    this.#hosts.add(hostSeal.host);
+    this.#hosts.set(hostSeal.host, checked.state);
+    // One faulty holder can cause this, so it is a problem only for a key that needs that holder.
     if (checked.state === 'disputed') {
       const text = `the host seal does not match the receipts for ${someOf(checked.disputedBy)}`;
-      this.#problems.add('host', hostName(this.#view, hostSeal.host), text);
+      this.#warnings.add('host', hostName(this.#view, hostSeal.host), text);
     }
     return checked;
   }
@@ -149,7 +153,10 @@ export class Completeness {
       this.#warnings.add('host', hostName(this.#view, peerId), 'not restorable: no host seal');
     }
     for (const { name, threshold, holders } of this.#sealed) {
-      if (holders.filter((holder) => this.#hosts.has(holder)).length >= threshold) continue;
+      const restorable = holders.filter(
+        (holder) => (this.#hosts.get(holder) ?? 'disputed') !== 'disputed',
+      );
+      if (restorable.length >= threshold) continue;
       this.#problems.add('key', name, 'too few holders have a host seal');
     }
     const [problems, warnings] = [this.#problems.sentences(), this.#warnings.sentences()];

@@ -231,8 +231,11 @@ export function recipientsOf({ hostSeals, keys }: SnapshotContents): Map<PeerId,
   const found = new Map(
     [...hostSeals].map(([host, { recipient }]) => [host, new Set([recipient])]),
   );
+  const taken = new Set([...hostSeals.values()].map(({ recipient }) => recipient));
   for (const { sets } of keys.values()) {
     for (const { holder, recipient } of sets.flatMap(({ seals }) => seals)) {
+      // A faulty holder can name another host's recipient in a set that it supplied.
+      if (taken.has(recipient)) continue;
       found.set(holder, (found.get(holder) ?? new Set()).add(recipient));
     }
   }

@@ -6,12 +6,14 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { BzzzError } from '../../base/errors.ts';
+import { assert, BzzzError } from '../../base/errors.ts';
 import { persistentHolders } from '../../mpc/certificate/consents.ts';
 import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
+import { type HolderSeal, hostSealHash, type VerifiedSet } from '../../mpc/redundancy/seal-set.ts';
 import { type HostState, openHostState, wipeHostState } from '../backup/host-state.ts';
+import { isUsable } from './contents.ts';
 import type { SnapshotContents } from './read.ts';
 
 /** @throws NOT_FOUND, NOT_DECRYPTABLE, BAD_MESSAGE. */
@@ -42,21 +44,32 @@ export async function openHostSeal(
   });
 }
 
-/** Returns a reason to doubt the recovery list in a host seal, if there is one. */
+/**
+ * Returns a reason to doubt a host seal, if there is one. The shares of all sets are restored, so all
+ * must name the seal. Otherwise, a forged or stolen link could vouch for it in place of the real one.
+ */
 export function doubtAbout(
   { hostSeals, keys, nameOf }: SnapshotContents,
   { peerId: self, recoveryList }: HostState,
 ): string | undefined {
-  const { state, disputedBy = [] } = hostSeals.get(self) ?? {};
-  if (state === 'disputed') return `the receipt for key ${disputedBy[0]} names another host seal`;
+  const sealed = hostSeals.get(self);
+  assert(sealed !== undefined, 'the state comes from a host seal');
+  const hash = hostSealHash(sealed);
+  const ownSeals = (sets: readonly VerifiedSet[]): HolderSeal[] =>
+    sets.flatMap(({ seals }) => seals.filter(({ holder }) => holder === self));
   const listed = new Map(readRecoveryList(recoveryList).map((one) => [one.peerId, one.recipient]));
   for (const { entry, sets } of keys.values()) {
     if (entry.retirement !== undefined) continue;
-    if (state === 'unproven' && persistentHolders(entry.key).includes(self))
-      return `the host holds key ${entry.key.name}, but no receipt vouches for its seal`;
+    const { name } = entry.key;
+    if (ownSeals(sets).some((own) => !own.hostSeals.includes(hash)))
+      return `a receipt for key ${name} names another host seal`;
+    const usable = sets.filter(isUsable);
+    const isVouched = usable.length > 0 ? ownSeals(usable).length > 0 : sealed.state === 'proven';
+    if (!isVouched && persistentHolders(entry.key).includes(self))
+      return `the host holds key ${name}, but no receipt vouches for its seal`;
     const other = sets[0]?.seals.find(({ holder, recipient }) => listed.get(holder) !== recipient);
     if (other !== undefined)
-      return `${nameOf(other.holder)} sealed key ${entry.key.name} to an unlisted recovery key`;
+      return `${nameOf(other.holder)} sealed key ${name} to an unlisted recovery key`;
   }
   return undefined;
 }

@@ -33,6 +33,8 @@ export interface SavedKeys {
   readonly createdAtMs: number;
   readonly list: readonly RecoveryEntry[];
   readonly keys: readonly SnapshotKey[];
+  /** Set if the host seal may be forged, so that it cannot show which keys were protected. */
+  readonly isInDoubt?: boolean;
   /** The hosts that restart a lost cluster. Undefined if this host rejoins a living one. */
   readonly hosts?: readonly PeerId[] | undefined;
 }
@@ -89,7 +91,7 @@ function initialEntry({ entry, sets }: SnapshotKey, isRejoining: boolean): KeyEn
  */
 export async function restoreKeys(
   root: KeyValue,
-  { clusterId, self, createdAtMs, list, keys, hosts }: SavedKeys,
+  { clusterId, self, createdAtMs, list, keys, hosts, isInDoubt }: SavedKeys,
   recoveryKeys: readonly [RecoveryKey, ...RecoveryKey[]],
   { random, source, clock, log, certificates = {}, sealer = ageSealer }: KeyDeps,
 ): Promise<ReadonlyMap<string, string>> {
@@ -123,13 +125,19 @@ export async function restoreKeys(
     );
   };
 
-  await protection.setList(list);
+  // Keys that the host seal's list protects stay protected under the owner's list.
+  await protection.setList(
+    list,
+    keys.map(({ entry }) => entry.key),
+  );
   for (const saved of keys) {
     const entry = initialEntry(saved, hosts === undefined);
     await table.batch(putEntry(entry));
     await restoreSealSets(root.sub(SEALS_TABLE), saved.sets);
     // This host may have wiped its share of a retired key. `bzzz offline` can still open the seals.
     if (entry.retirement !== undefined) continue;
+    // Every list covers a key without holders, so this pins the key if a holder is unlisted.
+    if (isInDoubt) await protection.keepProtected({ ...entry.key, parties: [] }, entry.key);
     for (const set of saved.sets.toSorted(byEpoch)) {
       await protection.keepProtected(set.entry.key, entry.key);
       await restoreShare(set, entry);

@@ -30,6 +30,8 @@ import { type KeyDeps, restoreKeys } from './restore-keys.ts';
 export interface SnapshotRestore {
   readonly snapshot: Snapshot;
   readonly state: HostState;
+  /** Whether `state` may be forged. */
+  readonly isInDoubt: boolean;
   /** Replaces the list in `state`. */
   readonly list: readonly RecoveryEntry[];
   readonly recoveryKeys: readonly [RecoveryKey, ...RecoveryKey[]];
@@ -60,7 +62,7 @@ export async function restoreSnapshot(
   restore: SnapshotRestore,
   options: RestoreOptions & Pick<KeyDeps, 'clock' | 'log'>,
 ): Promise<{ replaced: string | undefined; unopened: ReadonlyMap<string, string> }> {
-  const { snapshot, state, list, recoveryKeys, hosts } = restore;
+  const { snapshot, state, list, recoveryKeys, hosts, isInDoubt } = restore;
   const { clusterId, createdAtMs, digest } = snapshot.manifest;
   const self = state.peerId;
   let unopened: ReadonlyMap<string, string> = new Map();
@@ -75,7 +77,8 @@ export async function restoreSnapshot(
     }
     for (const row of state.recoveryList) await root.sub(RECOVERY_TABLE).put(...row);
     // The keys come last, because the lifetime of the pass begins with them.
-    const saved = { clusterId, self, createdAtMs, list, hosts, keys: [...snapshot.keys.values()] };
+    const keys = [...snapshot.keys.values()];
+    const saved = { clusterId, self, createdAtMs, list, hosts, keys, isInDoubt };
     unopened = await restoreKeys(root, saved, recoveryKeys, { ...options, source });
   };
   const host: SavedHost = {

@@ -20,11 +20,15 @@ const namesIn = ({ chain: { view } }: Snapshot): NameLookup =>
   ]);
 
 export function listText(snapshot: Snapshot, self: PeerId, list: readonly RecoveryEntry[]): string {
-  const { clusterName, clusterId, createdAtMs } = snapshot.manifest;
+  const { clusterName, clusterId, createdAtMs, digest } = snapshot.manifest;
   const nameOf = namesIn(snapshot);
   const head = fields([
     ['cluster', `${clusterName} (${clusterId})`],
     ['saved', new Date(createdAtMs).toISOString()],
+    ['digest', digest],
+    ...[...snapshot.chain.view.members.keys()].map(
+      (peer) => ['member', `${nameOf(peer)} (${peer})`] as const,
+    ),
     ['host', `${nameOf(self)} (${self})`],
   ]);
   const lines = list.map(
