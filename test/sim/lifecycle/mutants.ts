@@ -292,7 +292,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
   },
   {
     name: 'backups omit the seal sets',
-    edits: [edit('node/backup/collect.ts', "['seals', ''],", '')],
+    edits: [edit('node/backup/collect.ts', "[SEALS_TABLE, ''],", '')],
     expects: 'RECOVERABLE',
     seed: 373,
   },
@@ -388,7 +388,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     name: 'the protection ends when a holder is dropped from the list',
     edits: [edit('mpc/protection/protection.ts', 'this.#pinned.has(key.keyId)', 'false')],
     expects: 'AUTHORIZED',
-    seed: 374,
+    seed: 494,
   },
 
   // Stolen identities that ask for shares
@@ -431,7 +431,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       edit('mpc/protocols/dkg/recoveries.ts', 'needsPass && !isVouched()', 'false'),
     ],
     expects: 'SECRET',
-    seed: 372,
+    seed: 1877,
   },
   {
     name: 'subshares are not encrypted to the one-time key',

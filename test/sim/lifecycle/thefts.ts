@@ -135,7 +135,8 @@ export const stuffBallot = raid(
       .filter((party) => party !== removed)
       .map((party, i) => ({ ...party, index: i + 1 }));
     const removes = rng.chance(0.6) && parties.length >= key.threshold;
-    const config = { ...key, ...FORGED_RULES, ...(removes && { parties }) };
+    const requesters = key.requesters.filter((peer) => peer !== removed.peerId);
+    const config = { ...key, ...FORGED_RULES, ...(removes && { parties, requesters }) };
     const change = forgeChange(
       world,
       [...thief.victims, ...adversary.hosts],
