@@ -54,6 +54,7 @@ export const CI: readonly string[] = [
   'mpc/service/long-request',
   'mpc/service/nonce-reuse',
   'mpc/service/protected-changes',
+  'mpc/service/protection-gaps',
   'mpc/service/roles',
   'mpc/service/stolen-identity',
   'mpc/service/simultaneous-commands',

@@ -70,7 +70,7 @@ export async function trustKey(
       hint: `copy the hash from \`bzzz key show ${name}\` on a holder that you trust`,
     });
   }
-  const isProtected = states.proofs.isRequired(entry.key);
+  const isProtected = states.proofs.isRequired(entry.key, newest.config);
   if (isProtected) newest = await withGenuineLink(claimed, entry, compared, services);
   await services.shares.update(await deps.keyring.trust(newest, undefined, !isProtected));
   // Compare again, so that the other hosts also see that the conflict is gone.

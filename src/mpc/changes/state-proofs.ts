@@ -77,7 +77,7 @@ const EMPTY: ProofRow = { proofs: [], approvals: [], signed: [] };
 /** The part of a stored attestation that determines the link, given its session. */
 const attestationSchema = z.looseObject({ commitments: elements, transcript: z.unknown() });
 
-/** A key's first state needs no proof, because the key's id determines it. */
+/** A key's first state needs no proof, because the key's id determines its configuration. */
 const isInitial = ({ key, changeCount }: KeyEntry): boolean => key.epoch === 0 && changeCount === 0;
 
 export class StateProofs implements KeyGuard {
@@ -103,9 +103,7 @@ export class StateProofs implements KeyGuard {
     key: Pick<KeyInfo, 'keyId' | 'parties'>,
     after?: Pick<KeyInfo, 'parties'> | null,
   ): boolean {
-    return [key, after ?? key].some(({ parties }) =>
-      this.protection.isProtected({ keyId: key.keyId, parties }),
-    );
+    return this.protection.isProtected(key, after ?? key);
   }
 
   /** Decides which of the states in the evidence the keyring may adopt. */
@@ -244,7 +242,8 @@ export class StateProofs implements KeyGuard {
    */
   async recordSigning(sid: SessionId, change: DecodedChange): Promise<void> {
     if (this.protection.list.length === 0) return;
-    const { keyId } = change;
+    const { keyId, terms } = change;
+    if (terms !== null) await this.#deps.keyring.protectInAdvance(keyId, terms);
     await this.#queue.run(keyId, () => {
       const row = this.#row(keyId);
       const signed = [...row.signed, { sid, config: configHashAfter(change) }].slice(-MAX_SIGNED);

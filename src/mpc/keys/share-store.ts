@@ -265,14 +265,19 @@ export class ShareStore {
   /**
    * Makes a share from a seal the active one, if it is this host's missing share of the current link.
    * The caller keeps the share.
+   * @param linkHash the link of the seal. A forged link can have the same verifying shares.
    * @returns undefined if the share is not of the current link.
    * @throws DISK_FAILED, SHARE_CORRUPT.
    */
-  install(keyId: KeyId, share: KeyShare): Promise<'intact' | 'repaired' | undefined> {
+  install(
+    keyId: KeyId,
+    linkHash: Uint8Array,
+    share: KeyShare,
+  ): Promise<'intact' | 'repaired' | undefined> {
     const { keyring, keystore, suites, self } = this.#deps;
     return this.#queue.run(keyId, async () => {
       const entry = keyring.byId(keyId);
-      if (entry === undefined) return undefined;
+      if (entry === undefined || !equalBytes(entry.linkHash, linkHash)) return undefined;
       const { key } = entry;
       const isOwn = (one: KeyShare): boolean =>
         matchesLink(one, key, suiteOf(key.suite, suites), self);

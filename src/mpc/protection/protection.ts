@@ -48,13 +48,14 @@ interface HeldKey {
   readonly parties: readonly { readonly peerId: PeerId }[];
 }
 
+type Holders = Pick<HeldKey, 'parties'>;
 type Row = readonly [string, Uint8Array];
 type List = ReadonlyMap<PeerId, RecoveryEntry>;
 
 const byPeer = (entries: readonly RecoveryEntry[]): List =>
   new Map(entries.map((entry) => [entry.peerId, entry]));
 
-const covers = (list: List, { parties }: HeldKey): boolean =>
+const covers = (list: List, { parties }: Holders): boolean =>
   list.size > 0 && parties.every(({ peerId }) => list.has(peerId));
 
 const pin = (keyId: KeyId): KeyValueOp => ({
@@ -86,6 +87,12 @@ export const passRequired = (host: string): BzzzError =>
       hint: `unlock ${host} with its recovery key, and repeat this command within an hour`,
     },
   );
+
+export const notAuthenticated = (host: string, by: string, problem: string): BzzzError =>
+  new BzzzError('REFUSED_BY_POLICY', `${by} cannot authenticate ${host}: ${problem}`, {
+    why: 'the key is protected, so an identity key alone cannot obtain a share',
+    hint: `run \`bzzz recovery set FILE\` with the same list on both hosts, and then \`bzzz recovery unlock -i FILE\` on ${host}`,
+  });
 
 export class Protection {
   readonly #deps: ProtectionDeps;
@@ -124,8 +131,12 @@ export class Protection {
     return this.#list.get(peer)?.recipient;
   }
 
-  isProtected(key: HeldKey): boolean {
-    return covers(this.#list, key) || this.#pinned.has(key.keyId);
+  /**
+   * @param after the holders after a reshare or recovery. The list may already lack a departing
+   * holder, and the new shares must still be protected from the start.
+   */
+  isProtected(key: HeldKey, after: Holders = key): boolean {
+    return covers(this.#list, key) || covers(this.#list, after) || this.#pinned.has(key.keyId);
   }
 
   unlisted(peers: readonly PeerId[]): PeerId[] {
@@ -151,11 +162,7 @@ export class Protection {
   }
 
   /** Like {@link requireListed}, for the holders that a reshare adds. */
-  requireNewHoldersListed(
-    key: HeldKey,
-    target: Pick<HeldKey, 'parties'>,
-    nameOf?: (peer: PeerId) => string,
-  ): void {
+  requireNewHoldersListed(key: HeldKey, target: Holders, nameOf?: (peer: PeerId) => string): void {
     const holders = key.parties.map(({ peerId }) => peerId);
     const added = target.parties.flatMap(({ peerId }) => (holders.includes(peerId) ? [] : peerId));
     this.requireListed(key, added, nameOf);
@@ -192,10 +199,19 @@ export class Protection {
   async keepProtected(before: HeldKey, after: HeldKey): Promise<void> {
     if (this.#list.size === 0) return;
     await this.#writes.run(async () => {
-      if (!this.isProtected(before) || this.isProtected(after)) return;
-      await this.#deps.store.sub(RECOVERY_TABLE).batch([pin(after.keyId)], { sync: true });
-      this.#pinned.add(after.keyId);
+      if (this.isProtected(before)) await this.#pin(after);
     });
+  }
+
+  /** Protects a key although the list may lack one of its holders. */
+  pin(key: HeldKey): Promise<void> {
+    return this.#writes.run(() => this.#pin(key));
+  }
+
+  async #pin(key: HeldKey): Promise<void> {
+    if (this.#list.size === 0 || this.isProtected(key)) return;
+    await this.#deps.store.sub(RECOVERY_TABLE).batch([pin(key.keyId)], { sync: true });
+    this.#pinned.add(key.keyId);
   }
 
   /** Calls `listener` after each {@link setList}. */
@@ -242,10 +258,6 @@ export class Protection {
   proveWithPass(digest: Uint8Array): Uint8Array | undefined {
     const pass = this.#validPass();
     return pass && passProof(pass, digest);
-  }
-
-  verifyPassProof(peer: PeerId, digest: Uint8Array, proof: Uint8Array): boolean {
-    return this.passProblem(peer, digest, proof) === undefined;
   }
 
   /** Returns the reason why a host's proof is invalid, or undefined if it is valid. */

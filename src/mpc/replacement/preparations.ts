@@ -47,7 +47,7 @@ export class Preparations {
   /** Returns the commands that must run before `key` can be reshared to the holders of `next`. */
   missing(key: KeyInfo, next: KeyConfig): readonly Preparation[] {
     const { protection, signer } = this.#deps;
-    if (!protection.isProtected(key)) return [];
+    if (!protection.isProtected(key, next)) return [];
     const holders = next.parties.map(({ peerId }) => peerId);
     return holders.flatMap((peerId) => {
       const report = peerId === signer.peerId ? this.#ownReport() : this.#reports.get(peerId);

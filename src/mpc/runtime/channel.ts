@@ -18,10 +18,10 @@
 import type { KeyObject } from 'node:crypto';
 import type { ClusterId, PeerId, SessionId } from '../../base/brands.ts';
 import { taggedHash, utf8Bytes } from '../../base/bytes.ts';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { type BzzzError, toBzzzError } from '../../base/errors.ts';
 import { decrypt, encrypt } from '../keys/sharefile.ts';
 import { KEY_BYTES, publicKeyOf, sharedKey } from '../protection/curve25519.ts';
-import { passRequired } from '../protection/protection.ts';
+import { notAuthenticated, passRequired } from '../protection/protection.ts';
 import { Secret } from '../secret.ts';
 import { suiteOf } from '../suites/index.ts';
 import type { KeyInfo } from '../types.ts';
@@ -68,14 +68,7 @@ function rejectionError(
   { nameOf = String }: Pick<PartyDeps, 'nameOf'>,
 ): BzzzError {
   if (problem === null) return passRequired(nameOf(host));
-  return new BzzzError(
-    'REFUSED_BY_POLICY',
-    `${nameOf(by)} cannot authenticate ${nameOf(host)}: ${problem}`,
-    {
-      why: 'the key is protected, so an identity key alone cannot obtain a share',
-      hint: `run \`bzzz recovery set FILE\` with the same list on both hosts, and then \`bzzz recovery unlock -i FILE\` on ${nameOf(host)}`,
-    },
-  );
+  return notAuthenticated(nameOf(host), nameOf(by), problem);
 }
 
 export class Channel {

@@ -32,7 +32,8 @@ export async function installShares(
   const others: SuppliedShare[] = [];
   let isRepaired = false;
   for (const one of opened) {
-    const outcome = await shares.install(keyId, one.share);
+    const link = openEvidence(one.certificate, { clusterId, suites }).links.at(-1);
+    const outcome = link && (await shares.install(keyId, link.hash, one.share));
     if (outcome === undefined) others.push(one);
     isRepaired ||= outcome === 'repaired';
   }

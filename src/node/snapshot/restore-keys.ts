@@ -49,6 +49,10 @@ export interface KeyDeps extends FillDeps {
 const isProven = ({ entry, confirmedBy }: VerifiedSet): boolean =>
   confirmedBy.length >= entry.key.threshold;
 
+/** Whether a set belongs to a protected key, even if the recovery list has lost a holder since. */
+const wasProtected = ({ missing, seals }: VerifiedSet): boolean =>
+  missing.length === 0 || seals.some(({ needsRefresh }) => !needsRefresh);
+
 const byEpoch = (a: VerifiedSet, b: VerifiedSet): number => a.entry.key.epoch - b.entry.key.epoch;
 
 /**
@@ -140,6 +144,7 @@ export async function restoreKeys(
     if (isInDoubt) await protection.keepProtected({ ...entry.key, parties: [] }, entry.key);
     for (const set of saved.sets.toSorted(byEpoch)) {
       await protection.keepProtected(set.entry.key, entry.key);
+      if (wasProtected(set)) await protection.pin(entry.key);
       await restoreShare(set, entry);
     }
     const plan = hosts && planKeyRecovery(saved, hosts, deps);

@@ -146,5 +146,5 @@ it('believes no inventory of a protected key that a pass does not cover', async 
   await unlock(b, recoveryKeys);
   expect(await review(a, [a, b])).toMatchObject({ state: 'needed' });
   lie(b, a, { isRetired: true });
-  await expect(review(a, [a, b])).rejects.toThrow(`${b.peerId} needs a pass`);
+  await expect(review(a, [a, b])).rejects.toThrow(`cannot authenticate ${b.peerId}`);
 });

@@ -2,19 +2,17 @@
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { describe, expect, it } from 'vitest';
 import { toHex } from '../../../src/base/bytes.ts';
-import { readPlain } from '../../../src/base/plain-cbor.ts';
 import { currentLink } from '../../../src/mpc/certificate/history.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { hasFlag } from '../../../src/mpc/proposal.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
-import { decodeFrame, isChannelFrame } from '../../../src/mpc/runtime/channel-wire.ts';
-import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { reveal } from '../../../src/mpc/secret.ts';
 import { testRandom } from '../../support/world.ts';
 import { forever, restoreDisk, type TestCluster, type TestNode, until } from './cluster.ts';
 import { converged, entryAt, idsOf, key, sign } from './key-fixture.ts';
 import { protect, unlock } from './protect.ts';
 import { recover, savedShare, start } from './recovery-fixture.ts';
+import { exposedIn, takeTraffic } from './traffic.ts';
 
 const SIGNING = { suite: 'ed25519' };
 const WARNING = 'warn a participant failed to authenticate';
@@ -25,25 +23,6 @@ const reshare = (by: TestNode, to: readonly TestNode[]) =>
   by.party.changeKey({ key, participants: idsOf(to) }, forever());
 const needsPass = ({ peerId }: TestNode): string =>
   `${peerId} needs a pass; run \`bzzz recovery unlock -i FILE\` on that host`;
-
-/** The kinds of the session messages since the last call, and the credentials of the hellos. */
-function takeTraffic({ net }: TestCluster, from?: TestNode, to?: TestNode): readonly string[] {
-  return net.frames
-    .splice(0)
-    .filter(({ topic }) => topic === TOPICS.message)
-    .filter((one) => (from?.peerId ?? one.from) === one.from && (to?.peerId ?? one.to) === one.to)
-    .map(({ body }) => {
-      const { envelope } = wire.readMessage(body);
-      if (!isChannelFrame(envelope))
-        return (readPlain(envelope) as { kind?: string } | undefined)?.kind ?? 'signing';
-      const frame = decodeFrame(envelope);
-      return frame.type === 'hello' ? `hello ${frame.credential}` : frame.type;
-    });
-}
-
-/** The packets that should have gone through the channel. */
-const exposedIn = (traffic: readonly string[]) =>
-  traffic.filter((kind) => ['round1', 'echo', 'round2', 'delta', 'sigma'].includes(kind));
 
 async function loseShare(node: TestNode): Promise<void> {
   await node.deps.keystore.dropActive(entryAt(node).key.keyId);

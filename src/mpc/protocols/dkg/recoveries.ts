@@ -29,7 +29,7 @@ import { isHolder } from '../../keys/key-entry.ts';
 import { linkRef } from '../../keys/links.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { asRecovery, isRecoveryOf } from '../../proposal.ts';
-import { passRequired } from '../../protection/protection.ts';
+import { notAuthenticated, passRequired } from '../../protection/protection.ts';
 import { NONCE_BYTES } from '../../redundancy/receipt.ts';
 import { checkSender, ownParticipant, redeemJoinToken } from '../../runtime/admit.ts';
 import { badRequest, type Plan, proposalHeader, signPlan, timeoutOf } from '../../runtime/plan.ts';
@@ -286,7 +286,7 @@ export class Recoveries {
     const peers = request.participants as readonly PeerId[];
     await checkParticipants(peers, signal, this.#context);
     deps.protection.requireListed(key, peers, deps.nameOf);
-    if (deps.protection.isProtected(key) && deps.protection.unlockedUntilMs === undefined)
+    if (this.#needsPasses(keyId, peers) && deps.protection.unlockedUntilMs === undefined)
       throw passRequired(deps.nameOf?.(self) ?? self);
     if (backups.length > 0) this.#shares.supply(key, backups);
     // Catch up first. Otherwise the next exchange of certificates would void the consent.
@@ -306,24 +306,30 @@ export class Recoveries {
     return found;
   }
 
+  #needsPasses(keyId: KeyId, participants: readonly PeerId[]): boolean {
+    const { protection, keyring } = this.#context.deps;
+    const parties = participants.map((peerId) => ({ peerId }));
+    return protection.isProtected(keyring.get(keyId).key, { parties });
+  }
+
   async #inventories(
     keyId: KeyId,
     peers: readonly PeerId[],
     request: InventoryRequest = { keyId, link: null },
   ): Promise<Inventories> {
     const { self, deps } = this.#context;
-    const { protection, keyring, random, direct } = deps;
+    const { protection, random, direct, nameOf = String } = deps;
     // A stolen identity could hide a share or a retirement, or invent rules. A share proof would not
     // do either, because old shares may be stolen too.
-    const needsPass = protection.isProtected(keyring.get(keyId).key);
+    const needsPass = this.#needsPasses(keyId, peers);
     const sent = needsPass ? { nonce: random.bytes(NONCE_BYTES), ...request } : request;
     const ask = async (peer: PeerId): Promise<[PeerId, Inventory]> => {
       const inventory = await inventoryRpc.call(direct, peer, sent, REQUEST_MS);
+      if (!needsPass) return [peer, inventory];
       const { passProof } = inventory;
-      const isVouched = (): boolean =>
-        passProof !== undefined &&
-        protection.verifyPassProof(peer, reportDigest(self, sent, inventory), passProof);
-      if (needsPass && !isVouched()) throw passRequired(deps.nameOf?.(peer) ?? peer);
+      if (passProof === undefined) throw passRequired(nameOf(peer));
+      const problem = protection.passProblem(peer, reportDigest(self, sent, inventory), passProof);
+      if (problem !== undefined) throw notAuthenticated(nameOf(peer), nameOf(self), problem);
       return [peer, inventory];
     };
     const others = await Promise.all(peers.filter((peer) => peer !== self).map(ask));

@@ -57,7 +57,10 @@ export class RecoverySession extends DkgSession<ReshareProposal> {
       epoch: signed.proposal.keyEpoch + 1,
       dealing: (dealingDeps) => reshareDealing(signed, old, dealingDeps),
       // Only passes count, because a share of an earlier link may have been stolen.
-      channel: { isProtected: deps.protection.isProtected(survey.entry.key), link: undefined },
+      channel: {
+        isProtected: deps.protection.isProtected(survey.entry.key, config),
+        link: undefined,
+      },
       beforeAttesting: async () => {
         agreed = await collectConsents(signed, survey, consent, context);
         await context.states.proofs.recordSigning(signed.sid, change);

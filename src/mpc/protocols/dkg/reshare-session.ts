@@ -43,7 +43,7 @@ export class ReshareSession extends DkgSession<ReshareProposal> {
       epoch: signed.proposal.keyEpoch + 1,
       dealing: (deps) => reshareDealing(signed, old, deps),
       channel: {
-        isProtected: context.deps.protection.isProtected(old.key),
+        isProtected: context.deps.protection.isProtected(old.key, signed.proposal),
         link: old.key,
         exempt: signed.proposal.witnesses.filter((peer) => !signed.proposal.dealers.includes(peer)),
       },
