@@ -405,7 +405,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     edits: [
       edit(
         'mpc/protocols/dkg/reshare-session.ts',
-        'context.deps.protection.isProtected(old.key)',
+        'context.deps.protection.isProtected(old.key, signed.proposal)',
         'false',
       ),
     ],
@@ -417,7 +417,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     edits: [
       edit(
         'mpc/protocols/dkg/recovery-session.ts',
-        'deps.protection.isProtected(survey.entry.key)',
+        'deps.protection.isProtected(survey.entry.key, config)',
         'false',
       ),
     ],
@@ -428,7 +428,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     name: 'a recovery accepts an old share in place of a pass',
     edits: [
       edit('mpc/protocols/dkg/recovery-session.ts', 'link: undefined', 'link: old.key'),
-      edit('mpc/protocols/dkg/recoveries.ts', 'needsPass && !isVouched()', 'false'),
+      edit('mpc/protocols/dkg/recoveries.ts', 'if (!needsPass) return', 'return'),
     ],
     expects: 'SECRET',
     seed: 1877,
