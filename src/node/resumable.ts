@@ -1,13 +1,14 @@
 /**
  * The kinds of state that a restore brings back inactive, because they may have been revoked after
  * the snapshot or backup. To add a kind to `bzzz resume`, add it to {@link resumablesOf}.
+ * CONTRIBUTING.md explains how to save and restore its rows.
  * @module
  */
 import { permissionText } from '../auth/scope.ts';
 import { isoTime } from '../base/iso-time.ts';
 import type { Node } from './node.ts';
 
-interface SuspendedItem {
+export interface SuspendedItem {
   /** Never reused, so that the owner resumes exactly the item that was shown. */
   readonly id: string;
   readonly name: string;

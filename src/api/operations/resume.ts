@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { text } from '../../base/api-schemas.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { resumablesOf } from '../../node/resumable.ts';
+import { type Resumable, resumablesOf, type SuspendedItem } from '../../node/resumable.ts';
 import { restoreProgress } from '../../status/restore-progress.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
@@ -47,15 +47,11 @@ const resume = operation({
   body: z.strictObject({ items: z.array(reference).min(1).max(MAX_ITEMS) }),
   response: z.strictObject({ resumed: z.array(item) }),
   run: async ({ node }, { body }) => {
-    const suspended = new Map(
-      resumablesOf(node).flatMap((resumable) =>
-        resumable
-          .suspended()
-          .map(
-            (found) => [`${resumable.kind}:${found.id}` as string, { resumable, found }] as const,
-          ),
-      ),
-    );
+    const suspended = new Map<string, { resumable: Resumable; found: SuspendedItem }>();
+    for (const resumable of resumablesOf(node)) {
+      for (const found of resumable.suspended())
+        suspended.set(`${resumable.kind}:${found.id}`, { resumable, found });
+    }
     const chosen = body.items.map(({ kind, id }) => {
       const match = suspended.get(`${kind}:${id}`);
       if (match !== undefined) return match;
@@ -66,7 +62,8 @@ const resume = operation({
     });
     const resumed: z.infer<typeof item>[] = [];
     for (const { resumable, found } of new Set(chosen)) {
-      const [{ kind }, { id, name }] = [resumable, found];
+      const { kind } = resumable;
+      const { id, name } = found;
       await resumable.resume(id);
       // One event per item, because a later item may fail, and the audit log truncates long lists.
       node.deps.recorder.record({

@@ -59,7 +59,7 @@ export async function unlock(context: Context, file: string): Promise<void> {
   let firstError: unknown;
   for (const { keyId, name } of unlocked.keys) {
     try {
-      const state = await openSeals(keyId, { client, key, clusterId, host, timeoutMs });
+      const state = await installSealedShares(keyId, { client, key, clusterId, host, timeoutMs });
       keys.push({ name, state });
     } catch (thrown) {
       if (context.signal.aborted) throw thrown;
@@ -94,7 +94,7 @@ function checkOwnKey({ hosts, self }: RecoveryListView, key: RecoveryKey, file: 
   });
 }
 
-async function openSeals(keyId: string, unlocking: Unlocking): Promise<ShareState> {
+async function installSealedShares(keyId: string, unlocking: Unlocking): Promise<ShareState> {
   const { client, key, clusterId, host, timeoutMs } = unlocking;
   const call = { params: { name: keyId }, timeoutMs };
   const shares: string[] = [];

@@ -24,7 +24,7 @@ import { fields, table } from '../terminal/text.ts';
 import { COMPLETE_IT, manifestJson, manifestRows } from './texts/snapshot-text.ts';
 
 /** The result of opening the seals of one recovery key. */
-interface Drill {
+interface OpenedSeals {
   readonly file: string;
   readonly peerId: PeerId;
   readonly shares: number;
@@ -49,7 +49,10 @@ interface HostReport {
   readonly recipients: readonly string[];
 }
 
-async function drill(snapshot: SnapshotContents, { file, key }: Identity): Promise<Drill> {
+async function tryRecoveryKey(
+  snapshot: SnapshotContents,
+  { file, key }: Identity,
+): Promise<OpenedSeals> {
   const peerId = hostOfRecoveryKey(snapshot, key.recipient, file);
   using opened = await openSeals(snapshot.keys.values(), key);
   const faults = [...opened.faults];
@@ -95,9 +98,9 @@ function hostReports(snapshot: SnapshotContents): HostReport[] {
 function reportText(
   context: Context,
   { manifest, nameOf }: SnapshotContents,
-  { hosts, keys, opened }: { hosts: HostReport[]; keys: KeyReport[]; opened: Drill[] },
+  { hosts, keys, opened }: { hosts: HostReport[]; keys: KeyReport[]; opened: OpenedSeals[] },
 ): string {
-  const drills = opened.map(({ file, peerId, shares, hostSeal }) => {
+  const openedRows = opened.map(({ file, peerId, shares, hostSeal }) => {
     const what = `${counted(shares, 'share')}${hostSeal ? ' and the host seal' : ''}`;
     return ['opened', `${what} of ${nameOf(peerId)}, with ${file}`] as const;
   });
@@ -125,7 +128,7 @@ function reportText(
   // Shortened recipients or lists of hosts would be useless.
   const width = Number.POSITIVE_INFINITY;
   return [
-    fields([...manifestRows(manifest), ['saved by', nameOf(manifest.savedBy)], ...drills]),
+    fields([...manifestRows(manifest), ['saved by', nameOf(manifest.savedBy)], ...openedRows]),
     table(['HOST', 'PEER ID', 'HOST SEAL', 'RECOVERY KEY'], hostRows, width),
     table(['KEY', 'KEY ID', 'SUITE', 'STATUS', 'RECOVERY KEYS NEEDED'], keyRows, width),
   ].join('\n');
@@ -154,8 +157,8 @@ export async function verifySnapshot(
       ? readSnapshot('stdin', stdinOf(context), options)
       : openSnapshot(path, options);
   });
-  const opened: Drill[] = [];
-  for (const identity of identities) opened.push(await drill(snapshot, identity));
+  const opened: OpenedSeals[] = [];
+  for (const identity of identities) opened.push(await tryRecoveryKey(snapshot, identity));
   const { file, manifest } = snapshot;
   const byName = (a: { name: string }, b: { name: string }): number => compareText(a.name, b.name);
   const hosts = hostReports(snapshot).sort(byName);

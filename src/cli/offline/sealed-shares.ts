@@ -31,7 +31,7 @@ export async function readIdentities(
   return identities;
 }
 
-/** Returns the verified shares of one recovery key. An invalid seal is skipped, and is a fault. */
+/** Returns the verified shares of one recovery key. Invalid seals are listed in `faults`. */
 export async function openSeals(
   sealed: Iterable<SnapshotKey>,
   recoveryKey: RecoveryKey,

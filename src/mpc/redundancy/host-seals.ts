@@ -89,7 +89,7 @@ export class HostSeals {
       try {
         await this.#seal(recipient, await hostState());
       } catch (thrown) {
-        // Receipts matter more, so they go on naming the previous seal until the next attempt.
+        // A failure here must not block receipts. They list the previous seal until the next attempt.
         log.warn({ hint: CHECK_DISK }, `failed to renew the host seal: ${errorText(thrown)}`);
       }
       return this.#own;

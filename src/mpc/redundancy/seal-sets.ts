@@ -25,7 +25,7 @@ import type { SealDeps } from './types.ts';
 /** The most sets of other links that are taken from peers for one key. */
 const FETCHED_SETS = 2;
 /** The total time for which one collection waits for each peer's stored seals. */
-const PATIENCE_MS = 60_000;
+const PEER_TIME_LIMIT_MS = 60_000;
 
 export interface CollectedKey {
   readonly entry: KeyEntry;
@@ -129,13 +129,14 @@ export class SealSets {
     signal?.throwIfAborted();
     if (keyIds === undefined) await this.hosts.exchange([self, ...direct.connected()]);
     const listed = direct.connected().filter((peer) => protection.recipientOf(peer));
-    const sources: Sources = new Map(listed.map((peer) => [peer, PATIENCE_MS]));
+    const sources: Sources = new Map(listed.map((peer) => [peer, PEER_TIME_LIMIT_MS]));
     const fetched = new Map<KeyId, readonly VerifiedSet[]>();
     for (const entry of keyIds?.flatMap((id) => keyring.byId(id) ?? []) ?? keyring.list()) {
       signal?.throwIfAborted();
       fetched.set(entry.key.keyId, await this.#fetchSets(entry, sources));
     }
-    // Host seals are read first. A later receipt still names them, but an earlier one would not.
+    // Read the host seals before the receipts below. A receipt lists the hashes of its host's recent
+    // seals, so it authenticates an older seal but not a newer one.
     if (keyIds === undefined) this.#collectedHosts = await this.#fetchHostSeals(sources);
     for (const [keyId, others] of fetched) {
       signal?.throwIfAborted();

@@ -4,7 +4,7 @@
  * shares. A key change, such as a refresh or reshare, produces a new certificate and new shares,
  * which are pending until the change completes.
  *
- * There is no snapshot, and a key may change during the backup, so the read order matters:
+ * The reads are not atomic, and a key may change during the backup, so the read order matters:
  *
  * 1. This host's promises to take part in a key change are read before the certificates. If the
  *    change completes in between, the backup still has the promise or the new certificate.

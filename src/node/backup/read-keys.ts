@@ -199,5 +199,5 @@ function rowsMentioning(nameOrId: string, rows: Rows): Rows {
   return new Map([...rows].filter(([row]) => ids.has(keyIdInRow(row))));
 }
 
-/** The keyring logs the rows that it rejects. They are reported in `damaged` instead. */
+/** For daemon code that runs in a command. The command reports any problems itself. */
 export const SILENT: Logger = { error() {}, warn() {}, info() {}, debug() {}, child: () => SILENT };

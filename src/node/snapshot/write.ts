@@ -32,7 +32,7 @@ export interface SnapshotDeps {
 
 /** How many recent snapshots a client can still confirm. */
 const MAX_UNCONFIRMED = 8;
-/** The promises and the name of this host, which another host must not inherit. */
+/** This host's roster vote, recovery consent and name, which other hosts must not inherit. */
 const OWN_ROWS: readonly string[] = ['roster/signed', 'roster/consent', `network/${HOST_NAME_ROW}`];
 
 export class SnapshotMaker {
