@@ -96,6 +96,16 @@ describe('the stored snapshot', () => {
   });
 });
 
+describe('snapshot restore', () => {
+  it.each([
+    ['-i @n1.key --recovery-list -', 'standard input lists no hosts'],
+    ['-i - --recovery-list -', 'only one input can come from stdin'],
+  ])('refuses %s with an empty list', async (options, message) => {
+    const ran = await bzzz(`snapshot restore @lab.snap --data-dir @new ${options}`, '# none\n');
+    expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining(message) });
+  });
+});
+
 describe('snapshot verify', () => {
   it('lists the cluster, hosts, keys, files and recovery keys', async () => {
     const { code, stdout, stderr } = await bzzz('snapshot verify - -i @n2.key', original);
