@@ -335,7 +335,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       ),
     ],
     expects: 'RECOVERABLE',
-    seed: 374,
+    seed: 454,
   },
   {
     name: 'a seal for any recipient is accepted',
@@ -352,7 +352,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       ),
     ],
     expects: 'TRUTHFUL',
-    seed: 374,
+    seed: 534,
   },
   {
     name: 'a protected key can move to an unlisted host',
@@ -422,7 +422,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       ),
     ],
     expects: 'SECRET',
-    seed: 370,
+    seed: 410,
   },
   {
     name: 'a recovery accepts an old share in place of a pass',
@@ -443,7 +443,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       ),
     ],
     expects: 'SECRET',
-    seed: 370,
+    seed: 410,
   },
   {
     name: 'an old share authenticates a one-time key',
@@ -497,7 +497,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       edit('mpc/changes/manager.ts', 'by !== signer.peerId || !proofs', 'true || !proofs'),
     ],
     expects: 'AUTHORIZED',
-    seed: 371,
+    seed: 451,
   },
   {
     name: 'old shares prove a change',
@@ -509,7 +509,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       ),
     ],
     expects: 'AUTHORIZED',
-    seed: 371,
+    seed: 391,
   },
   {
     name: 'one share proves a change',
@@ -535,7 +535,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       ),
     ],
     expects: 'AUTHORIZED',
-    seed: 372,
+    seed: 512,
   },
   {
     name: 'identity keys confirm a restored host',
