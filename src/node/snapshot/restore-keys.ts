@@ -140,11 +140,9 @@ export async function restoreKeys(
     await restoreSealSets(root.sub(SEALS_TABLE), saved.sets);
     // This host may have wiped its share of a retired key. `bzzz offline` can still open the seals.
     if (entry.retirement !== undefined) continue;
-    // Every list covers a key without holders, so this pins the key if a holder is unlisted.
-    if (isInDoubt) await protection.keepProtected({ ...entry.key, parties: [] }, entry.key);
+    if (isInDoubt || saved.sets.some(wasProtected)) await protection.pin(entry.key);
     for (const set of saved.sets.toSorted(byEpoch)) {
       await protection.keepProtected(set.entry.key, entry.key);
-      if (wasProtected(set)) await protection.pin(entry.key);
       await restoreShare(set, entry);
     }
     const plan = hosts && planKeyRecovery(saved, hosts, deps);
