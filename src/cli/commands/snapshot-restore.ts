@@ -11,7 +11,7 @@ import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
 import { resolvePreferring } from '../../net/members/reference.ts';
 import { heldFile } from '../../node/backup/file-io.ts';
-import { restoreWarnings, wipeHostState } from '../../node/backup/host-state.ts';
+import { identityOnly, restoreWarnings, wipeHostState } from '../../node/backup/host-state.ts';
 import { SILENT } from '../../node/backup/read-keys.ts';
 import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../node/snapshot/read.ts';
 import { checkTarget, restoreSnapshot, type SnapshotRestore } from '../../node/snapshot/restore.ts';
@@ -125,9 +125,7 @@ async function prepare(
   }
   // The identity proves itself, but a forger would know the TLS key and the tokens.
   const isDisputed = snapshot.hostSeals.get(self)?.state === 'disputed';
-  const trusted = isDisputed
-    ? { ...state, tlsKey: null, tokens: [], settings: {}, recoveryList: [] }
-    : state;
+  const trusted = isDisputed ? identityOnly(state) : state;
   return { snapshot, state: trusted, isInDoubt, list, recoveryKeys: [own, ...keys], hosts };
 }
 

@@ -81,6 +81,17 @@ export interface HostState extends Readonly<Omit<z.infer<typeof stateSchema>, 'v
 export const wipeHostState = ({ identity, tlsKey }: HostState): void =>
   wipe(identity, tlsKey ?? NO_DATA);
 
+/** Drops everything that the forger of a host seal could have chosen. It shares `identity`. */
+export const identityOnly = ({ peerId, identity }: HostState): HostState => ({
+  peerId,
+  identity,
+  tlsKey: null,
+  settings: {},
+  recoveryList: [],
+  tokens: [],
+  omittedTokens: 0,
+});
+
 const settingsOf = ({
   httpListen,
   httpNames,
