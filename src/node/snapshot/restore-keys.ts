@@ -27,7 +27,7 @@ import { SUITE_TABLE, suiteOf } from '../../mpc/suites/index.ts';
 import type { FillDeps } from '../backup/restore.ts';
 import type { SnapshotKey } from './contents.ts';
 
-export interface SavedKeys {
+export interface KeysToRestore {
   readonly clusterId: ClusterId;
   readonly self: PeerId;
   readonly createdAtMs: number;
@@ -95,7 +95,7 @@ function initialEntry({ entry, sets }: SnapshotKey, isRejoining: boolean): KeyEn
  */
 export async function restoreKeys(
   root: KeyValue,
-  { clusterId, self, createdAtMs, list, keys, hosts, isInDoubt }: SavedKeys,
+  { clusterId, self, createdAtMs, list, keys, hosts, isInDoubt }: KeysToRestore,
   recoveryKeys: readonly [RecoveryKey, ...RecoveryKey[]],
   { random, source, clock, log, certificates = {}, sealer = ageSealer }: KeyDeps,
 ): Promise<ReadonlyMap<string, string>> {
