@@ -182,7 +182,9 @@ describe('commands in the docs', () => {
   it('create no key without a spare holder', () => {
     const shapes = found.flatMap(({ page, command }) => {
       const threshold = /key (?:create|reshare) .*--threshold (\d+)/.exec(command)?.[1];
-      const counts = [...command.matchAll(/--(?:parties |role \w+=)(\d+)/g)].map(([, n]) => Number(n));
+      const counts = [...command.matchAll(/--(?:parties |role \w+=)(\d+)/g)].map(([, n]) =>
+        Number(n),
+      );
       const named = /--participants (\S+)/.exec(command)?.[1]?.split(',').length ?? 0;
       const holders = counts.reduce((sum, n) => sum + n, named);
       return threshold === undefined ? [] : { page, spare: holders - Number(threshold) };

@@ -88,12 +88,9 @@ const remedy = z.strictObject({
   configHash: hex.optional(),
   fromEpoch: count.optional(),
   returning: z.array(peerId).optional(),
-  unlock: z
-    .array(peerId)
-    .optional()
-    .meta({
-      description: 'Run `bzzz recovery unlock` on these hosts, and on any new holder, first',
-    }),
+  unlock: z.array(peerId).optional().meta({
+    description: 'Run `bzzz recovery unlock` on these hosts, and on any new holder, first',
+  }),
   command: z.string().optional(),
   text: z.string(),
 });

@@ -44,12 +44,9 @@ const backupStatus = z.strictObject({
   outdated: z
     .array(peerId)
     .meta({ description: 'Hosts whose latest backup is older than their key shares' }),
-  snapshotAt: time
-    .nullable()
-    .optional()
-    .meta({
-      description: 'When any host last saved a complete snapshot (absent without recovery keys)',
-    }),
+  snapshotAt: time.nullable().optional().meta({
+    description: 'When any host last saved a complete snapshot (absent without recovery keys)',
+  }),
 });
 export type BackupStatus = ViewOf<typeof backupStatus>;
 

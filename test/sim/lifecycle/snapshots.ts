@@ -3,6 +3,7 @@
  * operators keep only the newest snapshot. A host seal contains only the recovery list.
  */
 import { RECOVERY_TABLE, readRecoveryList } from '../../../src/mpc/protection/protection.ts';
+import type { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { restoreHostSeal } from '../../../src/mpc/redundancy/seal-rows.ts';
 import { type HostSeal, verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
 import type { SnapshotKey } from '../../../src/node/snapshot/contents.ts';
@@ -11,10 +12,9 @@ import { quietLogger, testRandom } from '../../support/world.ts';
 import { Disk, STEADY_USER } from '../disk.ts';
 import type { Host } from '../sessions/host.ts';
 import { KEY_SOURCE, Process } from '../sessions/process.ts';
-import type { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
-import { Impostor } from './thief.ts';
 import { type Copy, shareOf } from './census.ts';
 import { command } from './commands.ts';
+import { Impostor } from './thief.ts';
 import { ids, names, type World } from './world.ts';
 
 export interface SnapshotFile extends Copy {
