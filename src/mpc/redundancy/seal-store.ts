@@ -167,11 +167,17 @@ export class SealStore {
     const seals = this.current(key);
     const stored = await SETS.get(this.#deps.seals, key.keyId, this.#deps.log);
     if (retirement !== undefined) return stored === undefined ? [] : [stored.set];
-    if (stored?.link.sid === key.sid && seals.length < stored.set.receipts.length)
-      return [createSet(entry, stored.set.receipts.map(sealIn))];
+    // A new host seal does not rewrite the stored set, so only the latest receipts name it.
+    const renewed = (stored?.set.receipts ?? []).map(sealIn).map((seal) => {
+      const latest = this.#latest.get(key.keyId)?.get(seal.holder);
+      return isSame(seal, latest) ? latest : seal;
+    });
+    if (stored?.link.sid === key.sid && seals.length < renewed.length)
+      return [createSet(entry, renewed)];
+    const receipts = renewed.map(({ receipt }) => receipt);
     return [
       ...(seals.length > 0 ? [createSet(entry, seals)] : []),
-      ...(stored !== undefined && stored.link.sid !== key.sid ? [stored.set] : []),
+      ...(stored !== undefined && stored.link.sid !== key.sid ? [{ ...stored.set, receipts }] : []),
     ];
   }
 

@@ -302,6 +302,22 @@ describe('a host seal', () => {
     expect(check.of(seal).state).toBe('proven');
   });
 
+  it('stays valid while its host has yet to confirm a refresh', async () => {
+    const { nodes, states, mute } = await start();
+    const [a, , c] = nodes;
+    const before = (await hostSealAt(a, c)).seal;
+    states.set(c.name, 'a new token');
+    c.party.redundancy.hostStateChanged();
+    await settled(nodes);
+    expect((await hostSealAt(a, c)).seal).not.toEqual(before);
+    mute(c);
+    await refreshUnconfirmed(nodes);
+    // Otherwise, the host would supply its own receipt from its stored seals.
+    vi.spyOn(c.party.sealSets.store, 'sets').mockResolvedValue([]);
+    const { seal, check } = await hostSealAt(a, c);
+    expect(check.of(seal).state).toBe('proven');
+  });
+
   it('that cannot be renewed does not prevent receipts', async () => {
     const { nodes, states } = await start();
     const [a] = nodes;
