@@ -23,6 +23,7 @@ export function recoveryListView(node: Node): RecoveryListView {
   const known = [...node.network.names.list(), ...view.formerMembers.values()];
   const persistent = [...view.members.values()].filter(({ role }) => role === 'persistent');
   const unlisted = list.length === 0 ? [] : protection.unlisted(persistent.map((m) => m.peerId));
+  const removed = list.filter(({ peerId }) => !view.members.has(peerId));
   return {
     clusterId: view.clusterId,
     self,
@@ -31,9 +32,14 @@ export function recoveryListView(node: Node): RecoveryListView {
       name: known.find(({ peerId }) => peerId === entry.peerId)?.name ?? null,
     })),
     unlockedUntil: unlockedUntilMs === undefined ? null : new Date(unlockedUntilMs).toISOString(),
-    warnings: unlisted.map(
-      (peer) => `${nameOf(node, peer)} is not on the list, so a snapshot cannot restore it`,
-    ),
+    warnings: [
+      ...unlisted.map(
+        (peer) => `${nameOf(node, peer)} is not on the list, so a snapshot cannot restore it`,
+      ),
+      ...removed.map(
+        ({ peerId }) => `${peerId} is no longer a member; delete its line once its keys have moved`,
+      ),
+    ],
   };
 }
 

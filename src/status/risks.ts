@@ -22,9 +22,13 @@ export function risksOf(facts: RiskFacts): readonly Risk[] {
   const isRollingBack = !facts.hosts.some(({ isVoter }) => isVoter);
   const all = [...(isRollingBack ? ofHosts.map(duringRollback) : ofHosts), ...backups(facts)];
   const shown = [...all, ...snapshotRisks(facts)].filter(({ id }) => !isIgnored(id, facts));
-  // The backup warnings already ask for a snapshot.
-  const isAsked = shown.some(({ id }) => id === 'no-backup' || id === 'backup');
-  return [...shown.filter(({ id }) => id !== 'no-snapshot' || !isAsked), ...refreshRisks(facts)];
+  // Both groups ask for a snapshot. Once one exists, `no-snapshot` explains why it is not enough.
+  const ofBackups = shown.filter(({ id }) => id === 'no-backup' || id === 'backup');
+  const ofSnapshots = shown.filter(({ id }) => id === 'no-snapshot');
+  const [kept, redundant] =
+    facts.snapshotAtMs === undefined ? [ofBackups, ofSnapshots] : [ofSnapshots, ofBackups];
+  const distinct = shown.filter((risk) => kept.length === 0 || !redundant.includes(risk));
+  return [...distinct, ...refreshRisks(facts)];
 }
 
 /** Hosts that have yet to roll back appear offline, so the usual remedies would not help. */

@@ -82,3 +82,9 @@ it('deletes the list only after confirmation, and returns to the previous data f
   expect(await office.json(['recovery', 'clear', '--yes', name])).toMatchObject({ hosts: [] });
   expect(format(office)).toContain('bzzz-data 2');
 });
+
+it('points out the line of a removed host', async () => {
+  await attic.json(['roster', 'remove', office.name]);
+  const { stderr } = await attic.cli(['recovery', 'show']);
+  expect(stderr).toContain(`${office.peerId} is no longer a member`);
+});

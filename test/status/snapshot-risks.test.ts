@@ -53,3 +53,9 @@ it('asks for a snapshot once if there is no backup either, unless that is ignore
   expect(risksOf(facts)).toMatchObject([{ id: 'no-backup', remedy }]);
   expect(risksOf({ ...facts, ignored: ['no-backup'] })).toEqual([]);
 });
+
+it('reports an outdated snapshot instead of a missing backup', () => {
+  const facts = factsOf({ notInBackup: ['ca'] }, {}, false);
+  expect(risksOf(facts)).toMatchObject([{ id: 'no-snapshot' }]);
+  expect(risksOf({ ...facts, ignored: ['no-snapshot'] })).toMatchObject([{ id: 'no-backup' }]);
+});

@@ -73,7 +73,9 @@ async function set(context: Context, file: string): Promise<void> {
   const hosts = await readRecoveryListFile(file, context.io.stdin);
   const client = await context.client({ waitForStart: true });
   printList(context, await client.invoke('POST /v1/recovery', { json: { hosts } }));
-  context.inform('next: set the same list on every other host, then run `bzzz snapshot save FILE`');
+  context.inform(
+    'next: set the same list on every other host, refresh any keys that are not yet protected, and run `bzzz snapshot save FILE`',
+  );
 }
 
 async function clear(context: Context, yes: string | undefined): Promise<void> {

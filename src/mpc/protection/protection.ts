@@ -85,6 +85,7 @@ export const passRequired = (host: string): BzzzError =>
     {
       why: 'the key is protected, so an identity key alone cannot obtain a share',
       hint: `unlock ${host} with its recovery key, and repeat this command within an hour`,
+      details: { rule: 'pass' },
     },
   );
 

@@ -80,7 +80,8 @@ function problemWith(
   if (host.length > LIMITS.nameBytes || /\p{C}/u.test(host)) return 'invalid host name';
   if (!isValid('age', recipient, isSafeX25519Key)) return `invalid age recipient for ${host}`;
   if (!isValid(PASS_KEY_PREFIX, passKey, isSafePassKey)) return `invalid pass key for ${host}`;
-  if (earlier.some((other) => other.host === host)) return `${host} is listed twice`;
+  if (earlier.some((other) => other.host === host))
+    return `${host} is listed twice; delete its old line`;
   const twin = earlier.find((other) => other.recipient === recipient || other.passKey === passKey);
   return twin && `${twin.host} and ${host} have the same recovery key, which would open two shares`;
 }

@@ -73,7 +73,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     case 'restore':
       if (on.length === 0 && unlock)
         return run(
-          'bzzz snapshot restore FILE -i FILE',
+          'bzzz snapshot restore FILE -i KEY',
           '',
           ` to rebuild ${names(hosts)} from a snapshot, which any remaining host can still save`,
         );

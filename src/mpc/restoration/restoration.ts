@@ -189,6 +189,7 @@ export class Restoration {
   }
 
   #explain(keyId: KeyId, { code, message, hint, details }: BzzzError): string {
+    if (details.rule === 'pass') return message;
     const consent = this.#restore?.consents.get(keyId);
     if (this.#restore === undefined || consent === undefined) return `${message}; ${hint}`;
     const time = new Date(this.#restore.createdAtMs).toISOString();

@@ -58,7 +58,7 @@ export const notABackup = (cause?: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'the file is not a valid bzzz backup', {
     cause,
     why: 'the file has an unknown header, is truncated, or was created by a newer version of bzzz',
-    hint: 'specify a file created by `bzzz backup`',
+    hint: 'specify a file created by `bzzz backup`; for a snapshot, see `bzzz snapshot --help`',
   });
 
 /** A wrong passphrase is indistinguishable from a tampered file, so both get this error. */

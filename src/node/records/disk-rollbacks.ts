@@ -49,13 +49,15 @@ export class DiskRollbacks {
 
   /**
    * Stops reporting voters that were demoted or removed. A later promotion does not resume the
-   * report.
+   * report. A recovery counts as a demotion, because it appoints its voters anew.
    */
   rosterChanged(changes: readonly Change[]): void {
     for (const change of changes) {
-      if (change.kind !== 'demote') continue;
-      this.#demoted.set(change.peer, this.#deps.clock.now());
-      this.#voters.delete(change.peer);
+      if (change.kind !== 'demote' && change.kind !== 'recover') continue;
+      for (const peer of change.kind === 'demote' ? [change.peer] : change.voters) {
+        this.#demoted.set(peer, this.#deps.clock.now());
+        this.#voters.delete(peer);
+      }
     }
     for (const peer of this.#voters) if (!this.#canBeDemoted(peer)) this.#voters.delete(peer);
   }

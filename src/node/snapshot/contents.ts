@@ -150,7 +150,9 @@ export class Completeness {
   finish(files: FilesSummary): Outcome {
     for (const { peerId, role } of this.#view.members.values()) {
       if (role !== 'persistent' || this.#hosts.has(peerId)) continue;
-      this.#warnings.add('host', hostName(this.#view, peerId), 'not restorable: no host seal');
+      const text =
+        'not restorable: no host seal; each host must be on the recovery list, and have run `bzzz recovery set`';
+      this.#warnings.add('host', hostName(this.#view, peerId), text);
     }
     for (const { name, threshold, holders } of this.#sealed) {
       const restorable = holders.filter(

@@ -59,3 +59,11 @@ it.each([[[attic, cellar]], [[shed]]])(
     expect([disks.list(), events]).toEqual([[], ['disk.older']]);
   },
 );
+
+it('does not warn about the voters of a recovery, whichever is seen first', () => {
+  const { disks } = setup();
+  disks.noticed(shed);
+  disks.rosterChanged([{ kind: 'recover', voters: [attic, cellar, shed] }]);
+  disks.noticed(cellar);
+  expect(disks.list()).toEqual([]);
+});

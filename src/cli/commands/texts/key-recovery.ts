@@ -96,7 +96,8 @@ export function recoveryResultText(
   }
   if (done.length > 0)
     lines.push(
-      'Run `bzzz backup` on every holder, and keep the old backups until you have verified the new ones.',
+      'Run `bzzz snapshot save FILE` on one host or, without recovery keys, `bzzz backup` on every holder.',
+      'Keep the old snapshots and backups until you have verified the new ones.',
     );
   return `${lines.join('\n')}\n`;
 }
