@@ -382,7 +382,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
       ),
     ],
     expects: 'SECRET',
-    seed: 510,
+    seed: 1315,
   },
   {
     name: 'the protection ends when a holder is dropped from the list',
