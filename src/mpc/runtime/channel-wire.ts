@@ -17,6 +17,11 @@ const frameSchema = z.union([
     key: field.bytes(KEY_BYTES) as z.ZodType<Uint8Array>,
     credential: z.enum(['share', 'pass', 'none']),
     proof: bytes(256),
+    /** The sender's listed pass keys of the hosts involved. Sent with a pass if it protects the key. */
+    passKeys: z
+      .array(z.tuple([field.peerId, field.text(128)]))
+      .max(2 * LIMITS.parties)
+      .exactOptional(),
   }),
   wireObject({ type: z.literal('data'), ciphertext: bytes(LIMITS.sessionMessageBytes) }),
   /** Explains the refusal that follows it. `problem` is null if `host` offered no credential. */

@@ -18,6 +18,7 @@
 import type { KeyObject } from 'node:crypto';
 import type { ClusterId, PeerId, SessionId } from '../../base/brands.ts';
 import { taggedHash, utf8Bytes } from '../../base/bytes.ts';
+import { encode } from '../../base/codec.ts';
 import { type BzzzError, toBzzzError } from '../../base/errors.ts';
 import { decrypt, encrypt } from '../keys/sharefile.ts';
 import { KEY_BYTES, publicKeyOf, sharedKey } from '../protection/curve25519.ts';
@@ -162,15 +163,36 @@ export class Channel {
   }
 
   /** Returns undefined if the credential is valid. */
-  #verify(host: PeerId, { key, credential, proof }: Hello): Rejection['problem'] | undefined {
+  #verify(
+    host: PeerId,
+    { key, credential, proof, passKeys }: Hello,
+  ): Rejection['problem'] | undefined {
     const { protection, suites } = this.#services.deps;
     const { link } = this.#rules;
-    const digest = this.#helloDigest(host, key);
-    if (credential === 'pass') return protection.passProblem(host, digest, proof);
+    const digest = this.#helloDigest(host, key, passKeys);
+    if (credential === 'pass')
+      return protection.passProblem(host, digest, proof) ?? this.#listProblem(passKeys);
     const point = link?.verifyingShares[link.parties.findIndex(({ peerId }) => peerId === host)];
     if (credential === 'none' || link === undefined || point === undefined) return null;
     const isValid = suiteOf(link.suite, suites).verifyShareProof(point, digest, proof);
     return isValid ? undefined : 'the proof does not match its current share';
+  }
+
+  /** A host with a pass is about to receive a share, so it must guard that share as this host does. */
+  #listProblem(passKeys: Hello['passKeys']): string | undefined {
+    if (passKeys === undefined)
+      return 'its recovery list lacks a holder of the key; list all holders there with `bzzz recovery set FILE`';
+    const own = new Map(this.#passKeys());
+    return passKeys.every(([peer, passKey]) => passKey === (own.get(peer) ?? passKey))
+      ? undefined
+      : 'it lists another recovery key for a holder; run `bzzz recovery set FILE` with the same list on both hosts';
+  }
+
+  #passKeys(): NonNullable<Hello['passKeys']> {
+    const holders = this.#rules.link?.parties.map(({ peerId }) => peerId) ?? [];
+    return this.#services.deps.protection.list
+      .filter(({ peerId }) => holders.includes(peerId) || this.#session.parties.includes(peerId))
+      .map(({ peerId, passKey }) => [peerId, passKey]);
   }
 
   #greet(): void {
@@ -189,15 +211,22 @@ export class Channel {
     const { self, shares, deps } = this.#services;
     const { link } = this.#rules;
     const key = publicKeyOf('X25519', this.#ownSecret());
-    const digest = this.#helloDigest(self, key);
     const share = link && (await shares.open(link));
     using _owned = share?.signingShare;
+    const passKeys = this.#rules.isProtected && !share ? this.#passKeys() : undefined;
+    const digest = this.#helloDigest(self, key, passKeys);
     const proof =
       link && share
         ? suiteOf(link.suite, deps.suites).proveShare(share, digest, deps.random)
         : deps.protection.proveWithPass(digest);
     const credential = share ? 'share' : proof ? 'pass' : 'none';
-    return { type: 'hello', key, credential, proof: proof ?? new Uint8Array() };
+    return {
+      type: 'hello',
+      key,
+      credential,
+      proof: proof ?? new Uint8Array(),
+      ...(passKeys && { passKeys }),
+    };
   }
 
   #flush(): void {
@@ -234,10 +263,11 @@ export class Channel {
   }
 
   /** The session id covers the key and the participants. */
-  #helloDigest(host: PeerId, key: Uint8Array): Uint8Array {
+  #helloDigest(host: PeerId, key: Uint8Array, passKeys: Hello['passKeys']): Uint8Array {
     const { clusterId } = this.#services;
     const link = this.#rules.link?.sid ?? '';
-    return taggedHash('bzzz/channel/hello/1', clusterId, this.#session.sid, link, host, key);
+    const list = encode(passKeys ?? null);
+    return taggedHash('bzzz/channel/hello/1', clusterId, this.#session.sid, link, host, key, list);
   }
 
   #guardedAuthor(packet: Uint8Array): PeerId | undefined {

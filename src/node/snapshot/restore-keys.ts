@@ -5,10 +5,10 @@
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';
-import { errorText } from '../../base/errors.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
 import { persistentHolders } from '../../mpc/certificate/consents.ts';
-import type { HistoryDeps } from '../../mpc/certificate/history.ts';
+import { configHash, type HistoryDeps } from '../../mpc/certificate/history.ts';
 import { planRecovery, type RecoveryPlan } from '../../mpc/certificate/recovery.ts';
 import { sameHolders } from '../../mpc/key-config.ts';
 import { createEntry, isHolder, type KeyEntry } from '../../mpc/keys/key-entry.ts';
@@ -79,14 +79,25 @@ export function planKeyRecovery(
   const states = persistentHolders(entry.key)
     .filter((peer) => hosts.includes(peer))
     .map((peer) => ({ peer, current: entry.state, source: source.state }));
-  return planRecovery(states, deps);
+  const plan = planRecovery(states, deps);
+  // The plan takes the newest rules, and anyone can append a change to the source's certificate.
+  return configHash(plan.newest) === entry.configHash ? plan : 'unconfirmed';
 }
 
 /** A host that rejoins starts from a proven state, and learns the rest from the other holders. */
-function initialEntry({ entry, sets }: SnapshotKey, isRejoining: boolean): KeyEntry {
+function initialEntry({ entry, sets }: SnapshotKey, self: PeerId, isRejoining: boolean): KeyEntry {
   const proven = isRejoining && !entry.retirement ? sets.find(isProven)?.entry : undefined;
-  const { state, isPortable } = proven ?? entry;
-  return createEntry(state, { ...entry, isPortable, reshareEpoch: null, isRestored: false });
+  const { key, state, isPortable, retirement } = proven ?? entry;
+  if (!retirement && !sameHolders(state.config, key)) {
+    throw new BzzzError('BAD_MESSAGE', `the holders of key ${key.name} do not match its shares`, {
+      why: 'the snapshot was modified',
+      hint: 'use another snapshot; `bzzz offline` can still use the shares in this one',
+    });
+  }
+  // Startup marks only the keys that this host holds, and a forged state can deny that it does.
+  const isRestored =
+    !retirement && sets.some(({ seals }) => seals.some(({ holder }) => holder === self));
+  return createEntry(state, { ...entry, isPortable, reshareEpoch: null, isRestored });
 }
 
 /**
@@ -135,7 +146,7 @@ export async function restoreKeys(
     keys.map(({ entry }) => entry.key),
   );
   for (const saved of keys) {
-    const entry = initialEntry(saved, hosts === undefined);
+    const entry = initialEntry(saved, self, hosts === undefined);
     await table.batch(putEntry(entry));
     await restoreSealSets(root.sub(SEALS_TABLE), saved.sets);
     // This host may have wiped its share of a retired key. `bzzz offline` can still open the seals.

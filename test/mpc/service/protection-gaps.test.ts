@@ -12,16 +12,17 @@ import {
   type VerifiedLink,
 } from '../../../src/mpc/certificate/link.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
-import type { KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
+import { createEntry, type KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
 import { dkgPeers, signProposal } from '../../../src/mpc/proposal.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { signMessage } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
 import type { DkgProposal } from '../../../src/mpc/types.ts';
 import type { SnapshotKey } from '../../../src/node/snapshot/contents.ts';
-import { restoreKeys } from '../../../src/node/snapshot/restore-keys.ts';
+import { planKeyRecovery, restoreKeys } from '../../../src/node/snapshot/restore-keys.ts';
+import { all } from '../../node/backup/contents.ts';
 import { memoryKeyValue, testRandom } from '../../support/world.ts';
-import { clusterId, forever, type TestNode, until } from './cluster.ts';
+import { clusterId, forever, type TestCluster, type TestNode, until } from './cluster.ts';
 import { consented, converged, entryAt, idsOf, key } from './key-fixture.ts';
 import { protect, unlock } from './protect.ts';
 import { recover, review, savedShare, start } from './recovery-fixture.ts';
@@ -41,6 +42,25 @@ function forge(
     signMessage(clusterId, signerOf(peer), 'statement', payload),
   );
   return openLink(encodeCertificate(envelope, statements), clusterId);
+}
+
+async function snapshotKey({ party }: TestNode): Promise<SnapshotKey> {
+  const { entry, sets } = (await all(party.sealSets.collect()))[0]!;
+  return { entry, sets: sets.map((set) => verifySealSet(set, { clusterId })) };
+}
+
+/** Stops the cluster, and starts only `node`, from a snapshot of one key. */
+async function restore(cluster: TestCluster, node: TestNode, one: SnapshotKey, own: RecoveryKey) {
+  const { list } = node.deps.protection;
+  const saved = { clusterId, self: node.peerId, createdAtMs: 0, list, keys: [one] };
+  const read = async () => [new Uint8Array(32).fill(7)];
+  await cluster.stop();
+  node.disk.clear();
+  await restoreKeys(memoryKeyValue(node.disk), saved, [own], {
+    ...node.deps,
+    source: { kind: 'file', path: 'memory', read },
+  });
+  await cluster.boot(node);
 }
 
 /** Starts four hosts, and prepares to replace the holder `c` by `d`. The list lacks `c`. */
@@ -162,17 +182,73 @@ it.each([true, false])('restores whether a partly listed key is protected: %s', 
   if (was) await protect(cluster.nodes);
   await a.party.redundancy.check();
   const recoveryKeys = await protect([a, b]);
-  const keys: SnapshotKey[] = [];
-  for await (const { entry, sets } of a.party.sealSets.collect())
-    keys.push({ entry, sets: sets.map((set) => verifySealSet(set, { clusterId })) });
-  const saved = { clusterId, self: a.peerId, createdAtMs: 0, list: a.deps.protection.list, keys };
-  const read = async () => [new Uint8Array(32).fill(7)];
-  await cluster.stop();
-  a.disk.clear();
-  await restoreKeys(memoryKeyValue(a.disk), saved, [recoveryKeys.get(a.peerId)!], {
-    ...a.deps,
-    source: { kind: 'file', path: 'memory', read },
-  });
-  await cluster.boot(a);
+  await restore(cluster, a, await snapshotKey(a), recoveryKeys.get(a.peerId)!);
   expect(a.party.protection.isProtected(entryAt(a).key)).toBe(was);
+});
+
+it.each(['lacks a holder', 'another recovery key'])(
+  'repairs no share on a host with a bad list: %s',
+  async (problem) => {
+    const { a, b, cluster } = await start(3, { suite: 'ed25519' });
+    const keys = await protect(cluster.nodes);
+    const list = a.deps.protection.list.filter(({ peerId }) => peerId !== b.peerId);
+    if (problem === 'another recovery key')
+      list.push({ ...RecoveryKey.generate(testRandom('thief')), peerId: b.peerId });
+    await protect([a], []);
+    await a.party.setRecoveryList(list);
+    await unlock(a, keys);
+    await a.deps.keystore.dropActive(entryAt(a).key.keyId);
+    await a.party.redundancy.check();
+    const repair = () => a.party.kinds.repair.repair({ key, peer: a.peerId }, forever());
+    await expect(repair()).rejects.toThrow(problem);
+    await protect([a], cluster.nodes);
+    await repair();
+    expect(a.party.key(key).status).toBe('active');
+  },
+);
+
+it('installs a protected share only on a host that protects the key', async () => {
+  const { a, b, cluster, refresh } = await start(3, { suite: 'ed25519' });
+  await protect(cluster.nodes);
+  await refresh();
+  await a.party.redundancy.check();
+  const sealed = await savedShare(a);
+  await a.deps.keystore.dropActive(entryAt(a).key.keyId);
+  await protect([a], []);
+  await protect([a], [a, b]);
+  await expect(a.party.installShare([sealed])).rejects.toThrow('lacks a holder');
+  await protect([a], cluster.nodes);
+  expect(await a.party.installShare([sealed])).toBe('repaired');
+});
+
+it('plans no recovery with the rules of an unproven copy of a set', async () => {
+  const { a, b, cluster } = await start(3, { suite: 'ed25519' });
+  await protect(cluster.nodes);
+  const { entry, sets } = await snapshotKey(a);
+  const config = { ...keyConfigOf(entry.key), requesters: [b.peerId] };
+  const changes = [consented(entry.key, 0, config, [a, b])];
+  const certificate = encodeParts({ links: entry.state.links, changes });
+  const copy = verifySealSet({ ...sets[0]!.set, certificate, config }, { clusterId });
+  const plan = planKeyRecovery({ entry, sets: [...sets, copy] }, idsOf([a, b]), { clusterId });
+  expect(plan).toBe('unconfirmed');
+});
+
+it('restores no state whose holders differ from those of its link', async () => {
+  const { a, d, cluster } = await start(4, { suite: 'ed25519' });
+  const own = (await protect(cluster.nodes)).get(a.peerId)!;
+  const { state } = entryAt(a);
+  const parties = state.config.parties.with(0, { index: 1, peerId: d.peerId, role: d.role });
+  const entry = createEntry({ ...state, config: { ...state.config, parties } }, entryAt(a));
+  await expect(restore(cluster, a, { entry, sets: [] }, own)).rejects.toThrow('do not match');
+});
+
+it('awaits confirmation of a restored share, even if the state omits its holder', async () => {
+  const { a, b, d, cluster, first, replace } = await startReplacement();
+  await replace();
+  await converged([a, b, d], 1);
+  const sets = (await snapshotKey(d)).sets.map((set) => ({ ...set, confirmedBy: [] }));
+  await restore(cluster, d, { entry: first, sets }, (await protect([], [d])).get(d.peerId)!);
+  expect(entryAt(d).isRestored).toBe(true);
+  for (const node of [a, b]) await cluster.boot(node);
+  await until('the key is confirmed', () => d.party.key(key).status === 'active');
 });

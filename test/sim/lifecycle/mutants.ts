@@ -18,6 +18,9 @@ const edit = (file: string, snippet: string, replacement: string): Edit => ({
   replacement,
 });
 
+/** Impostors report their recovery lists truthfully, which a real thief would not. */
+const ANY_LIST = edit('mpc/runtime/channel.ts', ' ?? this.#listProblem(passKeys)', '');
+
 export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
   // Fixed in 0.3.0
   {
@@ -368,6 +371,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
         "if (credential === 'pass')",
         "if (credential === 'pass' || !protection.recipientOf(host))",
       ),
+      ANY_LIST,
     ],
     expects: 'SECRET',
     seed: 410,
@@ -461,13 +465,14 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
         '!verifyDigest(issuer, passDigest(context, pass), pass.subarray(BODY_BYTES))',
         'false',
       ),
+      ANY_LIST,
     ],
     expects: 'SECRET',
     seed: 370,
   },
   {
     name: 'a pass never expires',
-    edits: [edit('mpc/protection/pass.ts', 'remainingMs <= 0', 'false')],
+    edits: [edit('mpc/protection/pass.ts', 'remainingMs <= 0', 'false'), ANY_LIST],
     expects: 'SECRET',
     seed: 370,
   },
