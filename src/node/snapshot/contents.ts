@@ -155,11 +155,21 @@ export class Completeness {
       this.#warnings.add('host', hostName(this.#view, peerId), text);
     }
     for (const { name, threshold, holders } of this.#sealed) {
-      const restorable = holders.filter(
+      // `snapshot restore --hosts` accepts only persistent members, and one voter can remove them all.
+      const members = holders.filter((peer) => this.#view.members.get(peer)?.role === 'persistent');
+      for (const peer of holders.filter((holder) => !members.includes(holder))) {
+        const text = `holder ${hostName(this.#view, peer)} is not restorable: no longer a persistent member`;
+        this.#warnings.add('key', name, text);
+      }
+      const restorable = members.filter(
         (holder) => (this.#hosts.get(holder) ?? 'disputed') !== 'disputed',
       );
       if (restorable.length >= threshold) continue;
-      this.#problems.add('key', name, 'too few holders have a host seal');
+      const text =
+        members.length < threshold
+          ? 'too many holders were removed; undo that with `bzzz roster recover --from-epoch`'
+          : 'too few holders have a host seal';
+      this.#problems.add('key', name, text);
     }
     const [problems, warnings] = [this.#problems.sentences(), this.#warnings.sentences()];
     if (files.missing > 0) {

@@ -57,9 +57,13 @@ async function setUp() {
     return set;
   }
 
-  function read(sets: VerifiedSet[], seals = cluster.nodes.map((node) => hostSeal(node))) {
+  function read(
+    sets: VerifiedSet[],
+    seals = cluster.nodes.map((node) => hostSeal(node)),
+    view = cluster.roster(),
+  ) {
     const key = { entry: sets.at(-1)!.entry, sets };
-    const completeness = new Completeness(cluster.roster());
+    const completeness = new Completeness(view);
     completeness.addKey(key);
     return {
       keys: new Map([[key.entry.key.keyId, key]]),
@@ -97,6 +101,25 @@ it('is complete while a threshold of host seals are undisputed', async () => {
   const two = await naming(one, b, hostSeal(b, 'withheld'));
   expect(read([two]).manifest.problems).toEqual([expect.stringContaining('too few holders')]);
 });
+
+it.each(['removed', 'temporary'] as const)(
+  'does not count a %s host as restorable',
+  async (role) => {
+    const { b, c, cluster, set, read } = await setUp();
+    const members = new Map(cluster.roster().members);
+    const view = { ...cluster.roster(), members };
+    const without = ({ peerId }: TestNode) => {
+      if (role === 'removed') members.delete(peerId);
+      else members.set(peerId, { ...members.get(peerId)!, role });
+      return read([set], undefined, view).manifest;
+    };
+    expect(without(c)).toMatchObject({
+      problems: [],
+      warnings: [expect.stringContaining('no longer a persistent member')],
+    });
+    expect(without(b).problems).toEqual([expect.stringContaining('too many holders were removed')]);
+  },
+);
 
 it("selects the right host although another's receipt names its recovery key", async () => {
   const { a, b, set, keyOf, hostSeal, naming, read } = await setUp();
