@@ -261,14 +261,19 @@ export function failureOf({ code, signal }: Exit): string | undefined {
   return code === null ? `terminated by ${signal}` : `exit code ${code}`;
 }
 
+interface CaptureOptions extends Pick<ProgramOptions, 'input' | 'env'> {
+  readonly maxBytes: number;
+  readonly timeoutMs?: number;
+}
+
 /**
- * Runs a program with empty input and returns its output. Kills it after `timeoutMs`.
+ * Runs a program, by default with empty input, and returns its output. Kills it after `timeoutMs`.
  * @throws TOO_LARGE if the output exceeds `maxBytes`; the errors of `Program.start`.
  */
 export async function captureProgram(
   file: string,
   args: readonly string[],
-  { maxBytes, timeoutMs }: { readonly maxBytes: number; readonly timeoutMs?: number },
+  { maxBytes, timeoutMs, ...options }: CaptureOptions,
 ): Promise<{ readonly exit: Exit; readonly stdout: Buffer; readonly stderr: Buffer }> {
   const stdout: Buffer[] = [];
   const stderr: Buffer[] = [];
@@ -280,6 +285,7 @@ export async function captureProgram(
   };
   const program = await Program.start(file, args, {
     input: '',
+    ...options,
     stdout: into(stdout),
     stderr: into(stderr),
     leftovers: 'kill',

@@ -3,12 +3,12 @@
  * come from a pipe or from removable media.
  * @module
  */
-import { spawnSync } from 'node:child_process';
-import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
+import { BzzzError, systemCode } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { writePrivateFile } from '../../storage/datadir.ts';
+import { captureProgram, failureOf } from '../../system/program.ts';
 import type { Io } from './context.ts';
 import { readFileOrStdin } from './input.ts';
 
@@ -49,21 +49,27 @@ export async function createRecoveryKeyFile(
   recipients: readonly string[],
   env: Io['env'],
 ): Promise<void> {
-  const bytes = recipients.length === 0 ? Buffer.from(text) : encrypt(text, recipients, env);
+  const bytes = recipients.length === 0 ? Buffer.from(text) : await encrypt(text, recipients, env);
   await writePrivateFile(path, bytes, 'create').finally(() => bytes.fill(0));
 }
 
-function encrypt(input: string, recipients: readonly string[], env: Io['env']): Uint8Array {
+async function encrypt(
+  input: string,
+  recipients: readonly string[],
+  env: Io['env'],
+): Promise<Uint8Array> {
   const args = ['--armor', ...recipients.map((recipient) => `--recipient=${recipient}`)];
-  const { status, stdout, stderr, error } = spawnSync('age', args, { input, env });
-  if (status === 0 && error === undefined) return stdout;
-  if (systemCode(error) === 'ENOENT') {
+  const options = { input, env, maxBytes: MAX_FILE_BYTES };
+  const { exit, stdout, stderr } = await captureProgram('age', args, options).catch((thrown) => {
+    if (systemCode(thrown) !== 'ENOENT') throw thrown;
     throw new BzzzError('BAD_USAGE', '--to requires the age command', {
       hint: 'install age, or omit --to',
     });
-  }
+  });
+  const failure = failureOf(exit);
+  if (failure === undefined) return stdout;
   throw new BzzzError('BAD_USAGE', 'age could not encrypt the recovery key', {
-    why: stderr?.toString().split('\n', 1)[0] || errorText(error ?? `exit code ${status}`),
+    why: stderr.toString().split('\n', 1)[0] || failure,
     hint: 'check the recipient after --to, and that its age plugin is installed',
   });
 }
