@@ -73,8 +73,11 @@ export const proofRowSchema = z.object({
   proofs: proofList,
   /** The operator's consents, each given in the configuration `before`. */
   approvals: z.array(z.object({ before: hash, config: hash, untilMs: field.uint })).readonly(),
-  /** The reshares and recoveries that this host signed, with the configuration that it checked. */
-  signed: z.array(z.object({ sid: hash, config: hash })).readonly(),
+  /**
+   * The reshares and recoveries that this host signed, with the configuration that it checked and
+   * those that it may replace. A recovery can skip numbers, and must not undo a later change.
+   */
+  signed: z.array(z.object({ sid: hash, config: hash, replaces: z.array(hash) })).readonly(),
 });
 export type ProofRow = z.infer<typeof proofRowSchema>;
 

@@ -36,9 +36,12 @@ import { sameKeyConfig } from '../key-config.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import { type ConflictServices, compareWithAll } from './key-conflicts.ts';
 import type { Comparison } from './key-states.ts';
+import { isProvable } from './state-proofs.ts';
 
 /** Maximum number of no-op changes that one resolution adds to the target branch. */
 const MAX_PADDING = 4;
+/** Maximum number of steps that one command proves at a time, or applies one by one. */
+const MAX_PROVEN_STEPS = 2 * MAX_PADDING;
 
 /** The inputs for planning a resolution. */
 interface Fork {
@@ -62,13 +65,16 @@ export async function resolveKey(
   let fork = await findFork(keyId, request, services);
   let waitingFor: readonly PeerId[] = [];
   // This host may have to pad its own branch before it can safely consent to the other branch's
-  // changes (see `isSafe`), so run two rounds.
-  for (let round = 0; round < 2 && fork !== undefined; round++) {
-    const { target } = fork;
+  // changes (see `isSafe`), so run two rounds. A protected key may advance by only one step per
+  // round (see `isProvable`), so it gets further rounds while it makes progress.
+  for (let round = 0; round < MAX_PROVEN_STEPS && fork !== undefined; round++) {
+    const { target, entry } = fork;
     waitingFor = await consentAndApply(fork, services);
     fork = await findFork(keyId, { ...request, configHash: undefined }, services);
     if (fork !== undefined && !sameOutcome(fork.target, target))
       throw changedMeanwhile(request, fork.entry);
+    const hasAdvanced = fork?.entry.configHash !== entry.configHash;
+    if (round > 0 && !(hasAdvanced && services.states.proofs.isRequired(entry.key))) break;
   }
   return fork === undefined ? { state: 'done', waitingFor: [] } : { state: 'waiting', waitingFor };
 }
@@ -191,7 +197,7 @@ function checkTarget(other: KeyHistory, target: KeyHistory, name: string): void 
   });
 }
 
-/** @returns the holders whose consents are still missing. */
+/** @returns the holders whose consents or proofs are still missing. */
 async function consentAndApply(
   { entry, reports, target, other }: Fork,
   services: ConflictServices,
@@ -213,11 +219,14 @@ async function consentAndApply(
   const own = [...new Set(signed.map(({ change }) => change.id))].map((id) =>
     signConsent(id, deps.clock.wallMs(), clusterId, deps.signer),
   );
+  const missing = new Set<PeerId>();
   if (states.proofs.isRequired(entry.key)) {
     const untilMs = deps.clock.wallMs() + CONSENT_TTL_MS;
-    // All branches end in the same configuration, and only the end needs proofs.
-    const last = signed.find((step) => plan.some((branch) => branch.at(-1) === step));
-    if (last !== undefined) await states.proofs.approve(last.change, untilMs);
+    const provable = signed.filter(({ change }) => isProvable(change, entry));
+    for (const { change } of provable.slice(0, MAX_PROVEN_STEPS))
+      await states.proofs.approve(change, untilMs);
+    for (const peer of plan.flatMap((branch) => missingProofs(branch, entry, services)))
+      missing.add(peer);
   }
   const voters = [...new Set(steps.flatMap(({ before }) => persistentHolders(before)))];
   states.resolutionConsents.set(keyId, { consents: own, voters });
@@ -227,7 +236,6 @@ async function consentAndApply(
       .filter(({ peer }) => voters.includes(peer))
       .flatMap((report) => consentsOf(report, services)),
   ];
-  const missing = new Set<PeerId>();
   for (const branch of plan) {
     const votes = branch.map((step) => ({ ...step, given: votesFor(step, consents) }));
     const belowQuorum = votes.filter(({ before, given }) => given.length < before.threshold);
@@ -245,6 +253,18 @@ async function consentAndApply(
     await distribute(keyId, encodeParts({ links, changes }), reports, services);
   }
   return [...missing];
+}
+
+/** Returns the other holders that have yet to prove the first step that a branch cannot reach. */
+function missingProofs(
+  branch: readonly PlannedChange[],
+  entry: KeyEntry,
+  { self, states }: ConflictServices,
+): readonly PeerId[] {
+  const given = branch.map(({ change }) => new Set(states.proofs.supporters(entry, change)));
+  const next = given[given.findLastIndex(({ size }) => size >= entry.key.threshold) + 1];
+  if (next === undefined) return [];
+  return persistentHolders(entry.key).filter((peer) => peer !== self && !next.has(peer));
 }
 
 /**

@@ -8,7 +8,7 @@
  */
 import { z } from 'zod';
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
-import { equalBytes } from '../../base/bytes.ts';
+import { equalBytes, toHex } from '../../base/bytes.ts';
 import { decode, encode } from '../../base/codec.ts';
 import { errorText, isBadMessage } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
@@ -80,6 +80,14 @@ const attestationSchema = z.looseObject({ commitments: elements, transcript: z.u
 /** A key's first state needs no proof, because the key's id determines its configuration. */
 const isInitial = ({ key, changeCount }: KeyEntry): boolean => key.epoch === 0 && changeCount === 0;
 
+/**
+ * Whether a host may prove its consent to a change. A proof names only the resulting configuration
+ * and its number. If it skipped a number, it could undo whichever change takes that number, because
+ * stolen identities can forge the steps from there. A retired state has no number.
+ */
+export const isProvable = ({ number, terms }: DecodedChange, { changeCount }: KeyEntry): boolean =>
+  terms === null || number <= changeCount + 1;
+
 export class StateProofs implements KeyGuard {
   readonly protection: PartyDeps['protection'];
   readonly #deps: ProofDeps;
@@ -128,7 +136,9 @@ export class StateProofs implements KeyGuard {
       const { sid, proposal } = link.signed;
       const isProtected = this.isRequired({ keyId, parties: known.config.parties }, proposal);
       if (!isProtected) return true;
-      const isChecked = signed.some((one) => one.sid === sid && one.config === config);
+      const isChecked = signed.some(
+        (one) => one.sid === sid && one.config === config && one.replaces.includes(unchanged),
+      );
       if (own.has(link) && (config === unchanged || isChecked)) return true;
       const given = verified(link).filter((one) => one.config === config);
       return isQuorum(link, given);
@@ -207,16 +217,21 @@ export class StateProofs implements KeyGuard {
 
   /** Whether this host has signed a link for a change, and so has checked its proofs before. */
   wasSigned(change: DecodedChange): boolean {
-    return this.#row(change.keyId).signed.some(({ config }) => config === configHashAfter(change));
+    return this.#row(change.keyId).signed.some(
+      ({ config, replaces }) =>
+        config === configHashAfter(change) && replaces.includes(toHex(change.before)),
+    );
   }
 
   /**
-   * Records and proves the consent of this host's operator.
+   * Records and proves the consent of this host's operator, if the change {@link isProvable}.
    * @throws DISK_FAILED.
    */
   approve(change: DecodedChange, untilMs: number): Promise<void> {
     const config = configHashAfter(change);
-    return this.#update(change.keyId, (row, { configHash: before }) => {
+    return this.#update(change.keyId, (row, entry) => {
+      if (!isProvable(change, entry)) return row;
+      const before = entry.configHash;
       const others = row.approvals.filter((one) => one.config !== config);
       return { ...row, approvals: [...others, { before, config, untilMs }].slice(-MAX_APPROVALS) };
     });
@@ -243,10 +258,12 @@ export class StateProofs implements KeyGuard {
   async recordSigning(sid: SessionId, change: DecodedChange): Promise<void> {
     if (this.protection.list.length === 0) return;
     const { keyId, terms } = change;
+    const replaces = [this.#deps.keyring.get(keyId).configHash, toHex(change.before)];
+    const record = { sid, config: configHashAfter(change), replaces };
     if (terms !== null) await this.#deps.keyring.protectInAdvance(keyId, terms);
     await this.#queue.run(keyId, () => {
       const row = this.#row(keyId);
-      const signed = [...row.signed, { sid, config: configHashAfter(change) }].slice(-MAX_SIGNED);
+      const signed = [...row.signed, record].slice(-MAX_SIGNED);
       return this.#deps.keyring.proofs.put(keyId, { ...row, signed });
     });
   }

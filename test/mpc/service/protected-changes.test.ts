@@ -10,6 +10,7 @@ import { advance, configHashAfter, currentLink } from '../../../src/mpc/certific
 import { encodeCertificate, openLink } from '../../../src/mpc/certificate/link.ts';
 import { proofsCodec, proveState } from '../../../src/mpc/certificate/state-proof.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
+import { StateProofs } from '../../../src/mpc/changes/state-proofs.ts';
 import { CHANGE_TOPIC, type ChangeMessage, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
@@ -112,6 +113,20 @@ function forgeLink(holders: readonly TestNode[], real?: Uint8Array) {
     signMessage(clusterId, one.signer, 'statement', statement),
   );
   return openLink(encodeCertificate(envelope, statements), clusterId);
+}
+
+/** Extends the first host's history by one change per rate limit, signed only with identities. */
+const branch = (by: readonly TestNode[], rates: readonly number[]) =>
+  rates.reduce((state, n) => {
+    const before = { ...entryAt(by[0]!).key, ...state.config };
+    const change = consented(before, state.changes.length, { ...state.config, ...rate(n) }, by);
+    return advance(state, { links: [], changes: [change] }, proofDeps);
+  }, entryAt(by[0]!).state);
+
+/** Puts each holder on the branch with its rate limits. */
+async function fork(holders: readonly TestNode[], rates: readonly (readonly number[])[]) {
+  const states = rates.map((one) => branch(holders, one));
+  await Promise.all(holders.map(({ deps }, i) => deps.keyring.trust(states[i]!)));
 }
 
 const gossip = (from: TestNode, to: TestNode, message: ChangeMessage) =>
@@ -235,6 +250,36 @@ describe('a thief', () => {
     const backups = [{ ...saved, certificate, config: { ...saved.config, ...rate(9) } }];
     await review(a, [a, b], { backups });
     expect(entryAt(a).changeCount).toBe(0);
+  });
+
+  it('cannot undo a later change with proofs from `key resolve`', async () => {
+    const { a, b, c, d, cluster } = await startProtected(true);
+    await fork([a, b, c], [[9], [9], [1, 2, 3, 4]]);
+    const { keyring } = a.deps;
+    const { keyId } = entryAt(a).key;
+    // Each holder resolves while the other is unreachable, so that no padding is applied.
+    await cluster.kill(b);
+    await a.party.resolveKey({ key, with: a.peerId });
+    const first = keyring.proofs.get(keyId)!.proofs;
+    await cluster.kill(a);
+    await cluster.boot(b);
+    await b.party.resolveKey({ key, with: b.peerId });
+    const proofs = proofsCodec.encode([...first, ...b.deps.keyring.proofs.get(keyId)!.proofs]);
+    await cluster.kill(c);
+    await cluster.boot(a);
+    await setRate(a, 5);
+    await push(d, a, encodeParts(branch([a, b], [9, 9, 9])), proofs);
+    expect(entryAt(a).key).toMatchObject(rate(5));
+  });
+
+  it('cannot undo a later change with a signed recovery that skips numbers', async () => {
+    const { a, b, d } = await startProtected(true);
+    const skipping = decodeChange(branch([a, b], [9, 9]).changes[1]!.body);
+    const proofs = new StateProofs({ ...a.deps, clusterId, shares: undefined as never });
+    await proofs.recordSigning(entryAt(a).key.sid, skipping);
+    await setRate(a, 5);
+    await push(d, a, encodeParts(branch([a, b], [9])));
+    expect(entryAt(a).key).toMatchObject(rate(5));
   });
 
   it('gets no forged branch through `key resolve`, and no forged link through `key trust`', async () => {
@@ -392,19 +437,31 @@ describe('honest hosts', () => {
   });
 
   it.each([
+    [[6], [5, 7, 8, 9], 'target'],
+    [[9, 8, 7, 6], [5], 'other'],
+  ])('take turns to resolve %j and %j from the %s branch', async (target, other, side) => {
+    const { a, b, c } = await startProtected(false);
+    const isTarget = side === 'target';
+    await fork([a, b, c], isTarget ? [target, target, other] : [other, other, target]);
+    const request = { key, with: (isTarget ? a : c).peerId };
+    for (const node of [a, b, a, b, a]) {
+      const { state, waitingFor } = await node.party.resolveKey(request);
+      if (state === 'done') break;
+      expect(waitingFor).toContain((node === a ? b : a).peerId);
+    }
+    await converged([a, b, c]);
+    expect(entryAt(a).key).toMatchObject(rate(6));
+  });
+
+  it.each([
     [[5], [6]],
     [[5, 7], [6]],
     [[5], [7, 6]],
+    [[5, 7, 8, 9], [6]],
+    [[5], [9, 8, 7, 6]],
   ])('resolve a fork of %j and %j', async (own, others) => {
     const { a, b, c } = await startProtected(false);
-    const branch = (rates: readonly number[]) =>
-      rates.reduce((state, n, i) => {
-        const before = { ...entryAt(a).key, ...state.config };
-        const change = consented(before, i, { ...state.config, ...rate(n) }, [a, b]);
-        return advance(state, { links: [], changes: [change] }, proofDeps);
-      }, entryAt(a).state);
-    const states = [own, others, others].map(branch);
-    await Promise.all([a, b, c].map(({ deps }, i) => deps.keyring.trust(states[i]!)));
+    await fork([a, b, c], [own, others, others]);
     for (const { party } of [a, c]) await party.resolveKey({ key, with: b.peerId });
     await converged([a, b, c]);
     expect(entryAt(a).key).toMatchObject(rate(6));
