@@ -49,7 +49,7 @@ export async function compareWithAll(
 /**
  * Adopts a peer's state of a key without checking that operators approved the changes in it. This
  * is the only way to bypass the validation in certificate/history.ts.
- * @throws NOT_FOUND if no member reports a state with that hash; DISK_FAILED.
+ * @throws NOT_FOUND if no member reports a state with that hash; CONFLICT; DISK_FAILED.
  */
 export async function trustKey(
   { key, configHash: hash }: TrustKeyRequest,
@@ -72,7 +72,14 @@ export async function trustKey(
   }
   const isProtected = states.proofs.isRequired(entry.key, newest.config);
   if (isProtected) newest = await withGenuineLink(claimed, entry, compared, services);
-  await services.shares.update(await deps.keyring.trust(newest, undefined, !isProtected));
+  const isExpected = (now: KeyEntry): boolean => !isProtected || now.key.sid === entry.key.sid;
+  const trusted = await deps.keyring.trust(newest, isExpected, !isProtected);
+  if (isProtected && trusted.configHash !== hash) {
+    throw new BzzzError('CONFLICT', `key ${name} got new shares during the command`, {
+      hint: `check \`bzzz key show ${name}\` and run the command again`,
+    });
+  }
+  await services.shares.update(trusted);
   // Compare again, so that the other hosts also see that the conflict is gone.
   await compareWithAll(keyId, services);
   deps.log.warn(
@@ -89,28 +96,60 @@ export async function trustKey(
 }
 
 /**
+ * Returns the highest epoch that this host has adopted and knows to be genuine, or 0. Its own share
+ * or proof is enough, because a thief can intercept the other holders' proofs.
+ */
+async function provenEpoch(
+  entry: KeyEntry,
+  { deps, self, shares, states: { proofs } }: ConflictServices,
+): Promise<number> {
+  for (const known of [entry, ...deps.keyring.formerStates(entry.key.keyId)]) {
+    const { key, state } = known;
+    const link = currentLink(state);
+    const stored = proofs.verify(link, proofs.field(known).proofs);
+    const hasProved = stored.some(({ index }) => key.parties[index - 1]?.peerId === self);
+    if (hasProved || isQuorum(link, stored)) return key.epoch;
+    const share = await shares.openAny(key);
+    share?.signingShare.wipe();
+    if (share !== undefined) return key.epoch;
+  }
+  return 0;
+}
+
+/**
  * Chooses the state of a protected key to trust. The operator's hash covers only the configuration,
- * and a forged link would displace this host's share.
+ * and a forged link would displace this host's share. An older link has genuine proofs that anyone
+ * can replay, and would make stolen shares current again.
  * @param claimed newest first.
  * @throws CONFLICT.
  */
 async function withGenuineLink(
   claimed: readonly KeyHistory[],
-  { key, state: own }: KeyEntry,
+  entry: KeyEntry,
   compared: readonly Comparison[],
-  { states: { proofs } }: ConflictServices,
+  services: ConflictServices,
 ): Promise<KeyHistory> {
-  for (const state of claimed) {
+  const { key, state: own } = entry;
+  const { proofs } = services.states;
+  const minEpoch = await provenEpoch(entry, services);
+  const recent = claimed.filter((state) => epochOf(currentLink(state)) >= minEpoch);
+  for (const state of recent) {
     const link = currentLink(state);
     const given = compared.flatMap((report) => proofs.verify(link, report.proofs));
     if (isQuorum(link, given) || (await proofs.hasSigned(link))) return state;
   }
   const fitting = claimed.find(({ config }) => sameHolders(config, key));
   if (fitting !== undefined) return { ...fitting, links: own.links };
+  if (recent.length === 0) {
+    throw new BzzzError('CONFLICT', `that configuration of key ${key.name} has older shares`, {
+      why: 'the key is protected, and returning to an earlier epoch would make stolen shares usable again',
+      hint: 'start the holders that have its newest shares, or run `bzzz key recover` with this host as a participant',
+    });
+  }
   // A retired key uses no link, and a key's first link has no proofs until the key changes.
-  const retired = claimed.find((state) => state.retired !== undefined);
+  const retired = recent.find((state) => state.retired !== undefined);
   if (retired !== undefined) return retired;
-  const first = claimed.find((state) => epochOf(currentLink(state)) === 0);
+  const first = recent.find((state) => epochOf(currentLink(state)) === 0);
   if (first !== undefined) return { ...first, links: own.links.slice(0, 1) };
   throw new BzzzError(
     'CONFLICT',

@@ -139,7 +139,14 @@ export class StateProofs implements KeyGuard {
       const isChecked = signed.some(
         (one) => one.sid === sid && one.config === config && one.replaces.includes(unchanged),
       );
-      if (own.has(link) && (config === unchanged || isChecked)) return true;
+      // A recovery that starts from another configuration may shorten the history. Confirming the
+      // discarded one under its link would prove a future number (see `isProvable`).
+      const isDiscarded = signed.some(
+        ({ replaces: [applied, base], ...one }) =>
+          one.sid === sid && applied === unchanged && base !== unchanged,
+      );
+      const isKept = config === unchanged && (link === current || !isDiscarded);
+      if (own.has(link) && (isKept || isChecked)) return true;
       const given = verified(link).filter((one) => one.config === config);
       return isQuorum(link, given);
     };

@@ -79,7 +79,13 @@ export function planKeyRecovery(
   const states = persistentHolders(entry.key)
     .filter((peer) => hosts.includes(peer))
     .map((peer) => ({ peer, current: entry.state, source: source.state }));
-  const plan = planRecovery(states, deps);
+  let plan: RecoveryPlan;
+  try {
+    plan = planRecovery(states, deps);
+  } catch {
+    // A thief can give a key of its own an inconsistent history. That must not block other keys.
+    return 'unconfirmed';
+  }
   // The plan takes the newest rules, and anyone can append a change to the source's certificate.
   return configHash(plan.newest) === entry.configHash ? plan : 'unconfirmed';
 }

@@ -282,6 +282,33 @@ describe('a thief', () => {
     expect(entryAt(a).key).toMatchObject(rate(5));
   });
 
+  it('gets no confirmation of the rules that a signed link discards', async () => {
+    const { a, b, c, fixture } = await startProtected(true);
+    const shortening = decodeChange(branch([a, b], [9]).changes[0]!.body);
+    for (const n of [1, 2]) await setRate(a, n);
+    await converged([a, b, c]);
+    const link = await fixture.withheldLink(c, () => a.party.changeKey({ key }, forever()));
+    const proofs = new StateProofs({ ...a.deps, clusterId, shares: undefined as never });
+    await proofs.recordSigning(openLink(link, clusterId).signed.sid, shortening);
+    expect((await a.deps.keyring.addEpoch(shortening.keyId, link)).added).toBe(false);
+  });
+
+  it('cannot replay the proofs of an older link to `key trust`', async () => {
+    const { a, d, cluster, refresh } = await startProtected(true);
+    await setRate(a, 1);
+    await confirmedAt(d);
+    const { configHash } = entryAt(d);
+    await cluster.kill(d);
+    await setRate(a, 2);
+    await refresh();
+    await cluster.stop();
+    await cluster.boot(d);
+    d.deps.keyring.add = async () => ({ entry: entryAt(d), added: false });
+    await cluster.boot(a);
+    const trusted = await a.party.trustKey({ key, configHash });
+    expect(trusted).toMatchObject({ epoch: 1, status: 'active' });
+  });
+
   it('gets no forged branch through `key resolve`, and no forged link through `key trust`', async () => {
     const { a, b, c, byIndex } = await startProtected(false);
     const evidence = {

@@ -133,6 +133,28 @@ it('gets no forged link through `key trust` on a host that missed the replacemen
   await expect(d.party.trustKey({ key, configHash })).rejects.toThrow('have not proved');
 });
 
+it('does not return to the first link through `key trust`', async () => {
+  const { a, b, c, d, first, replace } = await startReplacement();
+  await replace();
+  await converged([a, b, c, d], 1);
+  c.deps.keyring.add = async () => ({ entry: entryAt(c), added: false });
+  const { configHash } = await c.deps.keyring.trust(first.state);
+  await expect(a.party.trustKey({ key, configHash })).rejects.toThrow('older shares');
+});
+
+it('leaves an unproven link for an older one through `key trust`', async () => {
+  const { a, b, d, cluster, refresh } = await start(4, { suite: 'ed25519' });
+  await protect(cluster.nodes);
+  await refresh();
+  const stored = () => a.deps.keyring.proofs.get(entryAt(a).key.keyId)?.proofs.length;
+  await until('the link is proven', () => stored() === 3);
+  const { state, key: info, configHash } = entryAt(a);
+  const links = [forge(cluster.nodes, currentLink(state), { proposal: { keyEpoch: 9 } })];
+  const changes = [consented(info, 0, { ...state.config, requesters: [b.peerId] }, [a, b])];
+  await d.deps.keyring.trust(advance(state, { links, changes }, { clusterId }));
+  expect(await d.party.trustKey({ key, configHash })).toMatchObject({ configHash, epoch: 1 });
+});
+
 it('installs a sealed share only under the link that it was sealed with', async () => {
   const { a, cluster, refresh } = await start(3, { suite: 'ed25519' });
   await protect(cluster.nodes);
@@ -229,6 +251,17 @@ it('plans no recovery with the rules of an unproven copy of a set', async () => 
   const changes = [consented(entry.key, 0, config, [a, b])];
   const certificate = encodeParts({ links: entry.state.links, changes });
   const copy = verifySealSet({ ...sets[0]!.set, certificate, config }, { clusterId });
+  const plan = planKeyRecovery({ entry, sets: [...sets, copy] }, idsOf([a, b]), { clusterId });
+  expect(plan).toBe('unconfirmed');
+});
+
+it('reports a key with a circular history as unconfirmed', async () => {
+  const { a, b, cluster } = await start(3, { suite: 'ed25519' });
+  await protect(cluster.nodes);
+  const { entry, sets } = await snapshotKey(a);
+  const changes = [0, 2].map((n) => consented(entry.key, n, entry.state.config, [a, b]));
+  const certificate = encodeParts({ links: entry.state.links, changes });
+  const copy = verifySealSet({ ...sets[0]!.set, certificate }, { clusterId });
   const plan = planKeyRecovery({ entry, sets: [...sets, copy] }, idsOf([a, b]), { clusterId });
   expect(plan).toBe('unconfirmed');
 });
