@@ -76,7 +76,7 @@ export interface Remedy {
    * and `reshare`, where the new holders must be listed and unlocked.
    */
   readonly unlock?: readonly PeerId[];
-  /** For `trust`. */
+  /** For `trust`. Absent if the key is protected and only peers' unproven reports name the hash. */
   readonly configHash?: string;
   /** For `recover-roster`: the last roster epoch in which the holders were members. */
   readonly fromEpoch?: number;
@@ -331,13 +331,15 @@ function remedyOf(holders: readonly AssessedHolder[], spare: number, facts: KeyF
  * Applies if a threshold of hosts have newer shares under a history that this host rejected. Former
  * holders can forge one, so `key trust` is suggested only if a threshold of the holders report it.
  */
-function followOthers({ conflicts, key, self, online }: KeyFacts): Remedy | undefined {
+function followOthers(facts: KeyFacts): Remedy | undefined {
+  const { conflicts, key, self, online } = facts;
   const newer = conflicts.filter(({ epoch = -1 }) => epoch > key.epoch);
   let disputed: Remedy | undefined;
   for (const [configHash, reports] of Map.groupBy(newer, (report) => report.configHash)) {
     const hosts = reports.map(({ peer }) => peer).sort(compareText);
     const vouching = hosts.filter((peer) => isHolder(key, peer));
-    if (vouching.length >= key.threshold) return { action: 'trust', hosts, on: [self], configHash };
+    if (vouching.length >= key.threshold)
+      return { action: 'trust', hosts, on: [self], ...(!isProtected(facts) && { configHash }) };
     // Only a host can withdraw its own report, so an offline one could hide every other remedy.
     const isOpen = hosts.length >= key.threshold && hosts.some((peer) => online.has(peer));
     if (isOpen) disputed = { action: 'resolve', hosts, on: [] };

@@ -60,8 +60,9 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
       return run(reshareCommand({ name: key }), unlocking, ' with persistent hosts');
     case 'trust':
       return run(
-        `bzzz key trust ${key} ${configHash}`,
+        `bzzz key trust ${key} ${configHash ?? 'HASH'}`,
         `if the key's holders and rules on ${names(hosts)} are correct, `,
+        configHash ? '' : `, copying HASH from \`bzzz key show ${key}\` on a holder that you trust`,
       );
     case 'resolve':
       return run(`bzzz key show ${key}`, '', ' and resolve the conflict between the holders');

@@ -23,6 +23,16 @@ const rival = (epoch: number): HostState => ({
   conflict: { configHash: 'other', epoch },
 });
 
+it('suggests no hash from unproven reports for a protected key', () => {
+  const { remedy } = assessKey({
+    ...keyFacts({ attic: {}, cellar: rival(9), shed: rival(9) }, 2, 'attic'),
+    recovery: { state: 'protected', unlisted: [], sealedLinks: () => [], snapshot: undefined },
+  });
+  expect(remedyText(remedy!, 'ca', { self: 'attic', nameOf: String }).text).toContain(
+    '`bzzz key trust ca HASH`, copying HASH from `bzzz key show ca` on a holder that you trust',
+  );
+});
+
 it('raises no alarm for unchecked shares, and does not count them as verified', () => {
   expect(assess({ cellar: unknown, shed: { ...unknown, share: 'unverifiable' } })).toMatchObject({
     ...{ state: 'healthy', verified: 1, spare: 1, remedy: undefined },

@@ -11,6 +11,7 @@ import {
   openLink,
   type VerifiedLink,
 } from '../../../src/mpc/certificate/link.ts';
+import { proofsCodec } from '../../../src/mpc/certificate/state-proof.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { createEntry, type KeyEntry } from '../../../src/mpc/keys/key-entry.ts';
 import { dkgPeers, signProposal } from '../../../src/mpc/proposal.ts';
@@ -224,6 +225,7 @@ it.each(['lacks a holder', 'another recovery key'])(
     const repair = () => a.party.kinds.repair.repair({ key, peer: a.peerId }, forever());
     await expect(repair()).rejects.toThrow(problem);
     await protect([a], cluster.nodes);
+    await until('the key is confirmed', () => !entryAt(a).isRestored);
     await repair();
     expect(a.party.key(key).status).toBe('active');
   },
@@ -284,4 +286,95 @@ it('awaits confirmation of a restored share, even if the state omits its holder'
   expect(entryAt(d).isRestored).toBe(true);
   for (const node of [a, b]) await cluster.boot(node);
   await until('the key is confirmed', () => d.party.key(key).status === 'active');
+});
+
+it.each(['before', 'after'])(
+  'activates no share of a replayed first link, with the list set %s it',
+  async (when) => {
+    const { a, b, c, cluster, refresh } = await start(3, { suite: 'ed25519' });
+    const keys = await protect(cluster.nodes);
+    const sealed = await savedShare(a);
+    await refresh();
+    await cluster.stop();
+    a.disk.clear();
+    await cluster.boot(a);
+    if (when === 'before') await protect([a], cluster.nodes);
+    await a.deps.keyring.add(sealed.certificate);
+    if (when === 'after') await protect([a], cluster.nodes);
+    await a.party.installShare([sealed]);
+    expect(a.party.key(key).status).toBe('stopped');
+    for (const node of [b, c]) await cluster.boot(node);
+    await until('the key is confirmed', () => !entryAt(a).isRestored);
+    await unlock(a, keys);
+    await a.party.kinds.repair.repair({ key, peer: a.peerId }, forever());
+    expect(a.party.key(key)).toMatchObject({ epoch: 1, status: 'active' });
+  },
+);
+
+it.each([
+  ['adds the holder', 'd'],
+  ['makes the key protected', 'a'],
+] as const)('activates no share of a replayed link that %s', async (_, name) => {
+  const world = await startReplacement();
+  const { a, b, d, cluster, first, replace } = world;
+  const node = world[name];
+  await replace();
+  await converged([a, b, d], 1);
+  const stored = () => b.deps.keyring.proofs.get(first.key.keyId)?.proofs ?? [];
+  await b.party.redundancy.check();
+  await until(
+    'the link is proven',
+    () => stored().filter((one) => one.untilMs === null).length === 3,
+  );
+  const proofs = proofsCodec.encode([...stored()]);
+  const sealed = await savedShare(node);
+  await cluster.stop();
+  node.disk.clear();
+  await cluster.boot(node);
+  await protect([node], [a, b, d]);
+  await node.deps.keyring.add(first.certificate);
+  await node.deps.keyring.add(sealed.certificate, { proofs });
+  await node.party.installShare([sealed]);
+  expect(node.party.key(key)).toMatchObject({ epoch: 1, status: 'stopped' });
+});
+
+it('needs no confirmation of a 2-of-2 key whose certificate arrives before the session ends', async () => {
+  const { a, b, c, cluster } = await start(3, { suite: 'ed25519' });
+  await unlock(c, await protect(cluster.nodes));
+  const { keyring } = b.deps;
+  const add = keyring.add.bind(keyring);
+  keyring.add = (bytes, source) => add(bytes).then(() => add(bytes, source));
+  const request = { name: 'pair', suite: 'ed25519', threshold: 2, participants: idsOf([a, b]) };
+  await a.party.createKey(request, forever());
+  await until(
+    'the share is active',
+    () => keyring.size === 2 && b.party.key('pair').status === 'active',
+  );
+  await a.party.changeKey({ key: 'pair', participants: idsOf([a, c]) }, forever());
+  await until('the new share is active', () => c.party.key('pair').status === 'active');
+});
+
+it('recovers a 2-of-2 key that is newer than the disk of a holder', async () => {
+  const { a, b, cluster } = await start(3, { suite: 'ed25519' });
+  const keys = await protect(cluster.nodes);
+  await a.party.changeKey({ key, participants: idsOf([a, b]) }, forever());
+  await converged([a, b], 1);
+  await a.party.redundancy.check();
+  const sealed = await savedShare(a);
+  const proofs = () => b.deps.keyring.proofs.get(entryAt(b).key.keyId)?.proofs ?? [];
+  await until(
+    'the link is proven',
+    () => proofs().filter((one) => one.untilMs === null).length === 2,
+  );
+  await cluster.stop();
+  a.disk.clear();
+  await cluster.boot(a);
+  await protect([a], cluster.nodes);
+  await cluster.boot(b);
+  await until('the key is known', () => a.deps.keyring.list()[0]?.key.epoch === 1);
+  await a.party.installShare([sealed]);
+  expect(a.party.key(key).status).toBe('stopped');
+  for (const node of [a, b]) await unlock(node, keys);
+  await recover(a, b);
+  await until('the share is active', () => a.party.key(key).status === 'active');
 });

@@ -45,8 +45,13 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
       );
     case 'repair':
       return onEach(on, (host) => repairKey(world, host, hosts[0] as Host));
-    case 'trust':
-      return onEach(on, (host) => trust(world, host, remedy.configHash as string));
+    case 'trust': {
+      const trusted = hosts.find((host) => !world.isFaulty(host) && world.entryOf(host));
+      const hash = remedy.configHash ?? (trusted && world.entryOf(trusted)?.configHash);
+      return hash === undefined
+        ? resolve(world, by)
+        : onEach(on, (host) => trust(world, host, hash));
+    }
     case 'resolve':
       return resolve(world, by);
     case 'replace':
