@@ -11,7 +11,7 @@ beforeEach(async () => {
   const [a, b, c] = fixture.nodes;
   holders = [a, b, c];
   await until('all have shares', () =>
-    holders.every(({ party }) => party.key(key).status === 'active'),
+    holders.every(({ party }) => party.key(key).status === 'active' && !party.runningSessions),
   );
   fixture.cluster.net.delayMs = 10;
 });
