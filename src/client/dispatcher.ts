@@ -370,7 +370,7 @@ const timeoutError = (who: string, ms: number): BzzzError =>
 
 const noHostError = (hosts: readonly Host[]): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', 'no daemon is available for this request', {
-    why: `no configured endpoint can serve the request (${hosts.map(({ name }) => name).join(', ') || 'none'})`,
+    why: `no endpoint can serve the request (${hosts.map(({ name }) => name).join(', ') || 'none'})`,
     hint: 'add a suitable host to the `endpoints` option',
     details: { sent: false },
   });

@@ -340,7 +340,7 @@ export class Records {
       `the host that writes as ${writer} is not responding`,
       {
         why: `${name} writes as ${own}`,
-        hint: 'add that host to the endpoints, or use a "shared" address, which every host can write to',
+        hint: 'add that host to the endpoints, or use a "shared" address',
       },
     );
   }

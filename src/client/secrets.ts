@@ -12,6 +12,7 @@ const SECRET_FIELDS = [
   'share',
   'shares',
   'backups',
+  'pass',
   'oneTimeSecret',
   'keyPackage',
   'passphrase',
@@ -34,7 +35,7 @@ export function checkRecipient(body: unknown, daemons: number): void {
     'BAD_REQUEST',
     `refusing to send the ${secret} because it could reach the wrong host`,
     {
-      hint: 'connect with only the endpoint and token of the intended host',
+      hint: 'use only the endpoint and token of the intended host',
     },
   );
 }

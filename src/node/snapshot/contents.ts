@@ -167,7 +167,7 @@ export class Completeness {
       if (restorable.length >= threshold) continue;
       const text =
         members.length < threshold
-          ? 'too many holders were removed; undo that with `bzzz roster recover --from-epoch`'
+          ? 'too many holders were removed; undo that with `bzzz roster recover --from-epoch N`'
           : 'too few holders have a host seal';
       this.#problems.add('key', name, text);
     }

@@ -97,7 +97,7 @@ function initialEntry({ entry, sets }: SnapshotKey, self: PeerId, isRejoining: b
   if (!retirement && !sameHolders(state.config, key)) {
     throw new BzzzError('BAD_MESSAGE', `the holders of key ${key.name} do not match its shares`, {
       why: 'the snapshot was modified',
-      hint: 'use another snapshot; `bzzz offline` can still use the shares in this one',
+      hint: 'use another snapshot; the offline commands can still use the shares in this one',
     });
   }
   // Startup marks only the keys that this host holds, and a forged state can deny that it does.
