@@ -150,8 +150,11 @@ export class Restoration {
   /** Whether the key has the result of the consented recovery, which a restart interrupted here. */
   #hasResult({ key, state, configHash }: KeyEntry): boolean {
     const consent = this.#restore?.consents.get(key.keyId);
+    // An earlier restore of the same snapshot made the same change, and its link can be replayed.
+    const signed = this.#services.deps.keyring.proofs.get(key.keyId)?.signed ?? [];
     return (
       consent?.configHash === configHash &&
+      signed.some(({ sid }) => sid === key.sid) &&
       isRecoveryOf(currentLink(state).signed.proposal, consent.changeId) &&
       this.#services.shares.status(key.keyId) === 'stopped'
     );

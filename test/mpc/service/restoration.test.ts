@@ -1,4 +1,5 @@
 /** Tests what party services do by themselves after a restore from a snapshot. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { verifySealSet } from '../../../src/mpc/redundancy/seal-set.ts';
 import { planKey } from '../../../src/mpc/replacement/plan.ts';
@@ -8,7 +9,7 @@ import { memoryKeyValue } from '../../support/world.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import { converged, entryAt, idsOf, key, sign } from './key-fixture.ts';
 import { protect, unlock } from './protect.ts';
-import { consent, lie, review, start } from './recovery-fixture.ts';
+import { consent, lie, review, start, savedShare } from './recovery-fixture.ts';
 
 const source = {
   kind: 'file' as const,
@@ -125,6 +126,25 @@ it('finishes on a host that crashed before it stored the result', async () => {
   await fixture.restart(a);
   await active(a);
   await sign(a, 'recovered');
+});
+
+it('does not accept the result of an earlier restore as its own', async () => {
+  const { a, b, cluster, restore, destroy } = await setUp();
+  await destroy();
+  for (const node of [a, b]) await restore(node);
+  for (const node of [a, b]) await active(node);
+  const first = entryAt(a).key.sid;
+  const share = await savedShare(a);
+  await until(
+    'b has all proofs',
+    () => b.deps.keyring.proofs.get(entryAt(b).key.keyId)?.proofs.length === 2,
+  );
+  await restore(a);
+  await until('a learns the first result', () => entryAt(a).key.sid === first);
+  await cluster.kill(b);
+  expect(await a.party.installShare([share])).toBe('repaired');
+  await sleep(4_000);
+  expect(entryAt(a).isRestored).toBe(true);
 });
 
 it('repairs the shares of a rejoining host, also of keys that the snapshot lacks', async () => {
