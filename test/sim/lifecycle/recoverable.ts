@@ -62,7 +62,8 @@ async function makeUsable(
   // Operators may look at only one host, so the advice of any host must be enough.
   const hosts = rng.shuffled(world.honest);
   for (let remedies = 0; ; remedies++) {
-    await world.recovery.set(hosts);
+    // A faulty host is up only if the operators restored it, with the list that it had sealed.
+    await world.recovery.set([...hosts, ...world.adversary.hosts.filter(({ up }) => up)]);
     await checkAll();
     if (world.honest.some((host) => world.viewOf(host)?.status === 'retired')) return false;
     for (const host of world.online.filter((one) => world.viewOf(one)?.status === 'active')) {
