@@ -5,6 +5,8 @@ import { bzzzPath, run, type TestNode, until } from './cluster.ts';
 
 /** The test user owns the daemons, so `sudo` just runs its command. */
 const SUDO = 'sudo() { "$@"; }\n';
+/** Each call has its own script, because calls on one node can overlap. */
+let scripts = 0;
 
 /**
  * Runs shell lines in the node's home directory.
@@ -13,9 +15,12 @@ const SUDO = 'sudo() { "$@"; }\n';
  * @throws if any line fails.
  */
 export async function type(node: TestNode, lines: string, answer?: string): Promise<string> {
-  writeFileSync(join(node.home, 'typed'), SUDO + lines);
+  const script = `typed-${scripts++}`;
+  writeFileSync(join(node.home, script), SUDO + lines);
   const [command = '', ...args] =
-    answer === undefined ? ['sh', '-e', 'typed'] : ['script', '-qec', 'sh -e typed', '/dev/null'];
+    answer === undefined
+      ? ['sh', '-e', script]
+      : ['script', '-qec', `sh -e ${script}`, '/dev/null'];
   const path = `${dirname(bzzzPath)}:${process.env.PATH}`;
   const ran = await run(command, args, {
     env: { ...node.env, PATH: path, SHELL: '/bin/sh', NO_COLOR: '1' },
