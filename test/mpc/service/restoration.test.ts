@@ -9,7 +9,7 @@ import { memoryKeyValue } from '../../support/world.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import { converged, entryAt, idsOf, key, sign } from './key-fixture.ts';
 import { protect, unlock } from './protect.ts';
-import { consent, lie, review, start, savedShare } from './recovery-fixture.ts';
+import { consent, lie, review, savedShare, start } from './recovery-fixture.ts';
 
 const source = {
   kind: 'file' as const,
