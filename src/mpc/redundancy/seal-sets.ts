@@ -120,9 +120,13 @@ export class SealSets {
   /**
    * Yields every key, including the retired ones.
    * @param keyIds limits the collection to these keys, and skips the host seals.
+   * @returns the host seals that the yielded receipts authenticate.
    * @throws DISK_FAILED; the signal's reason.
    */
-  async *collect(signal?: AbortSignal, keyIds?: readonly KeyId[]): AsyncGenerator<CollectedKey> {
+  async *collect(
+    signal?: AbortSignal,
+    keyIds?: readonly KeyId[],
+  ): AsyncGenerator<CollectedKey, readonly HostSeal[]> {
     const { keyring, direct, protection, self } = this.#deps;
     const { store } = this;
     await this.#challenge(signal, keyIds);
@@ -137,7 +141,8 @@ export class SealSets {
     }
     // Read the host seals before the receipts below. A receipt lists the hashes of its host's recent
     // seals, so it authenticates an older seal but not a newer one.
-    if (keyIds === undefined) this.#collectedHosts = await this.#fetchHostSeals(sources);
+    const hostSeals = keyIds === undefined ? await this.#fetchHostSeals(sources) : [];
+    if (keyIds === undefined) this.#collectedHosts = hostSeals;
     for (const [keyId, others] of fetched) {
       signal?.throwIfAborted();
       const entry = keyring.byId(keyId);
@@ -159,9 +164,13 @@ export class SealSets {
         coverage: isWhole && isRestorable ? coverage : undefined,
       };
     }
+    return hostSeals;
   }
 
-  /** Yields the host seals that belong to the latest call of {@link collect}. */
+  /**
+   * Yields the host seals of the latest call of {@link collect}. Only for the lifecycle simulator.
+   * Snapshots can overlap, so they must use the return value of their own call.
+   */
   async *hostSeals(): AsyncGenerator<HostSeal> {
     yield* this.#collectedHosts;
   }

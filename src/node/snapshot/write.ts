@@ -117,13 +117,16 @@ export class SnapshotMaker {
     const completeness = new Completeness(view);
     const coverage: string[] = [];
     const deps = { clusterId };
-    for await (const found of party.sealSets.collect(signal)) {
+    await using keys = party.sealSets.collect(signal);
+    let collected = await keys.next();
+    for (; !collected.done; collected = await keys.next()) {
+      const found = collected.value;
       const key = { entry: found.entry, sets: found.sets.map((set) => verifySealSet(set, deps)) };
       completeness.addKey(key);
       if (found.coverage !== undefined) coverage.push(found.coverage);
       yield pack(keyEntries(key));
     }
-    for await (const hostSeal of party.sealSets.hostSeals()) {
+    for (const hostSeal of collected.value) {
       completeness.addHost(hostSeal);
       yield pack(hostEntries(hostSeal));
     }

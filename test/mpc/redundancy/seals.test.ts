@@ -44,12 +44,18 @@ async function collect({ party }: TestNode, name = key) {
   return expect.fail('the key was not collected');
 }
 
-async function hostSealAt(node: TestNode, { peerId }: TestNode) {
+/** @param pause runs after the receipts for the key have been read. */
+async function hostSealAt(node: TestNode, { peerId }: TestNode, pause?: () => Promise<void>) {
   const check = new HostSealCheck();
-  check.add((await collect(node)).sets);
-  for await (const seal of node.party.sealSets.hostSeals())
-    if (seal.host === peerId) return { seal, check };
-  return expect.fail('no host seal');
+  const keys = node.party.sealSets.collect();
+  let next = await keys.next();
+  for (; !next.done; next = await keys.next()) {
+    if (next.value.entry.key.name !== key) continue;
+    check.add(next.value.sets.map(verify));
+    await pause?.();
+  }
+  const seal = next.value.find(({ host }) => host === peerId) ?? expect.fail('no host seal');
+  return { seal, check };
 }
 
 /** Refreshes the key without waiting for confirmation. */
@@ -316,6 +322,22 @@ describe('a host seal', () => {
     vi.spyOn(c.party.sealSets.store, 'sets').mockResolvedValue([]);
     const { seal, check } = await hostSealAt(a, c);
     expect(check.of(seal).state).toBe('proven');
+  });
+
+  it('matches the receipts of its own snapshot when two snapshots overlap', async () => {
+    const { nodes, states } = await start();
+    const [a, , c] = nodes;
+    const before = (await hostSealAt(a, c)).seal;
+    const { seal, check } = await hostSealAt(a, c, async () => {
+      states.set(c.name, 'a new token');
+      c.party.redundancy.hostStateChanged();
+      await settled(nodes);
+      const second = await hostSealAt(a, c);
+      expect(second.seal).not.toEqual(before);
+      expect(second.check.of(second.seal).state).toBe('proven');
+    });
+    expect(check.of(seal).state).toBe('proven');
+    expect(seal).toEqual(before);
   });
 
   it('that cannot be renewed does not prevent receipts', async () => {
