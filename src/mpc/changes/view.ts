@@ -19,6 +19,7 @@ const iso = (ms: number): string => new Date(ms).toISOString();
 
 /**
  * @param name the key's name.
+ * @param nowMs wall-clock time.
  * @param lastError why the last attempt at the reshare failed.
  */
 export function changeSession(
@@ -26,10 +27,14 @@ export function changeSession(
   progress: Progress,
   name: string,
   self: PeerId,
+  nowMs: number,
   lastError?: ErrorShape,
 ): ChangeSession {
   const voteOf = (peer: PeerId): KeyChangeView['answer'] => {
-    if (consents.has(peer)) return 'approved';
+    const consent = consents.get(peer);
+    // An open change can outlive a consent, for example if it is proposed again. Ask for a new one.
+    if (consent)
+      return progress.state === 'open' && consent.untilMs <= nowMs ? 'waiting' : 'approved';
     return denials.has(peer) ? 'denied' : 'waiting';
   };
   const holder = before.parties.find(({ peerId }) => peerId === self)?.role === 'persistent';

@@ -252,6 +252,24 @@ describe('a change that the holders agree to', () => {
     expect(shareStatus(a)).toBe('active 0');
   });
 
+  it('asks for a new consent if it is proposed again after the first one expired', async () => {
+    const nodes = await startWithKey(
+      { count: 3, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
+    const [a, b] = nodes as [TestNode, TestNode];
+    await failure(reshare(b, [a, b]));
+    for (const { clock } of nodes) clock.wallMs = () => Date.now() + 2 * 86_400_000;
+    await until('the change has expired', () =>
+      nodes.every(({ party }) => !party.key('release').changes && party.timers === 0),
+    );
+    expect((await failure(reshare(a, [a, b]))).hint).toContain('bzzz session approve');
+    const [waiting] = b.party.sessions.waiting();
+    expect(waiting?.change).toMatchObject({ answer: 'waiting', needs: 1 });
+    await b.party.sessions.approve(waiting?.sessionId ?? '');
+    await all([a, b], 'active 1');
+  });
+
   it("changes a key's rules without new shares, even while a holder is offline", async () => {
     const nodes = await startWithKey({ count: 4, holders: 3, threshold: 2 });
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
