@@ -395,8 +395,12 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
 
   const sealed = ({ peerId }: HolderReport): readonly LinkRef[] =>
     (isProtected(facts) && facts.recovery?.sealedLinks(peerId)) || [];
+  // Unlocking reinstalls only the share of a host's own link. Other shares need a recovery.
   const unlockable = confirmed.filter(
-    (one) => one.problem === 'no share' && sealed(one).some(({ sid }) => sid === key.sid),
+    (one) =>
+      one.problem === 'no share' &&
+      !one.hasOtherLink &&
+      sealed(one).some(({ sid }) => sid === key.sid),
   );
   if (intact.filter(isOnline).length + unlockable.length >= key.threshold)
     return step('unlock', unlockable, unlockable);

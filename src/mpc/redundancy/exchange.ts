@@ -206,12 +206,17 @@ function answerOf(
   if (share === 'verified' && isUnconfirmed) share = 'unconfirmed';
   if (share === 'verified' && !isProven) share = 'damaged';
   // A holder of a protected key can stay ahead for good, on a link that too few holders have proved.
-  const mayRetainCurrent = !hasLink && isHolder(key, peerId) && protection.isProtected(key);
-  const retained = links.filter(({ sid }) => sid !== key.sid || mayRetainCurrent);
+  const hasOtherLink =
+    state !== null && !hasLink && isHolder(key, peerId) && protection.isProtected(key);
+  const retained = links.filter(({ sid }) => sid !== key.sid || hasOtherLink);
   const report = { peerId, share, checkedAtMs: clock.wallMs(), isStopped, retained, backup };
   const confirms = share === 'verified' && state?.config === configHash;
   return {
-    report: { ...report, ...(isUnconfirmed && { isUnconfirmed }) },
+    report: {
+      ...report,
+      ...(isUnconfirmed && { isUnconfirmed }),
+      ...(hasOtherLink && { hasOtherLink }),
+    },
     hasLink,
     confirms,
     provesState: confirms,

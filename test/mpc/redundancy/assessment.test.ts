@@ -33,6 +33,25 @@ it('suggests no hash from unproven reports for a protected key', () => {
   );
 });
 
+it('suggests a recovery, not only unlocking, if a sealed holder has moved to another link', () => {
+  const remedyWith = (cellar: HostState) => {
+    const facts = keyFacts({ attic: {}, cellar, shed: empty }, 2, 'attic');
+    const sealedLinks = (peer: string) => (peer === 'cellar' ? [facts.key] : []);
+    const recovery = {
+      state: 'protected',
+      unlisted: [],
+      sealedLinks,
+      snapshot: undefined,
+    } as const;
+    return assessKey({ ...facts, recovery }).remedy;
+  };
+  expect(remedyWith(ahead)).toMatchObject({ action: 'unlock', on: ['cellar'] });
+  expect(remedyWith({ ...ahead, hasOtherLink: true })).toMatchObject({
+    action: 'recover-key',
+    unlock: ['attic', 'cellar', 'shed'],
+  });
+});
+
 it('raises no alarm for unchecked shares, and does not count them as verified', () => {
   expect(assess({ cellar: unknown, shed: { ...unknown, share: 'unverifiable' } })).toMatchObject({
     ...{ state: 'healthy', verified: 1, spare: 1, remedy: undefined },
