@@ -335,12 +335,15 @@ export class Redundancy {
     this.#changes++;
   }
 
+  /** Returns the key's entry, unless the key has left the target's state. */
+  #entryAt({ keyId, link, config }: Target): KeyEntry | undefined {
+    const entry = this.#deps.keyring.byId(keyId);
+    return entry?.key.sid === link && entry.configHash === config ? entry : undefined;
+  }
+
   async #ask(peer: PeerId, targets: readonly Target[]): Promise<void> {
     const { keyring, reconcile, self, log } = this.#deps;
-    const entries = targets.flatMap(({ keyId, link, config }) => {
-      const entry = keyring.byId(keyId);
-      return entry?.key.sid === link && entry.configHash === config ? entry : [];
-    });
+    const entries = targets.flatMap((target) => this.#entryAt(target) ?? []);
     const answers = new Map<KeyId, Answer>();
     try {
       for await (const [keyId, answer] of challengeHost(peer, entries, this.#deps)) {
@@ -358,11 +361,14 @@ export class Redundancy {
     if (!this.#closing.signal.aborted) await this.sealSets.hosts.reconsider(peer);
   }
 
-  async #resume({ keyId }: Target): Promise<void> {
+  async #resume(target: Target): Promise<void> {
     const { keyring, log } = this.#deps;
+    const { keyId } = target;
+    const checked = this.#entryAt(target);
     try {
-      await keyring.confirm(keyId);
-      const { name } = keyring.get(keyId).key;
+      // A state that was adopted in the meantime starts its own round of challenges.
+      if (checked === undefined || !(await keyring.confirm(keyId, checked))) return;
+      const { name } = checked.key;
       log.info({ keyId, name }, 'restored key was confirmed by the other holders');
     } catch (thrown) {
       if (this.#closing.signal.aborted) return;

@@ -176,8 +176,9 @@ export class Restoration {
     const { self, deps, shares } = this.#services;
     const consent = this.#restore?.consents.get(key);
     await shares.update(deps.keyring.get(key));
+    const entry = deps.keyring.get(key);
     if (consent === undefined) await this.#repairs.repair({ key, peer: self }, signal);
-    else if (this.#hasResult(deps.keyring.get(key))) await deps.keyring.confirm(key);
+    else if (this.#hasResult(entry)) await deps.keyring.confirm(key, entry);
     else {
       const { participants, planHash } = consent;
       const outcome = await this.#recoveries.recover({ key, participants, planHash }, signal);

@@ -2,6 +2,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
+import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
 import { RecoveryKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { ageSealer } from '../../../src/mpc/protection/seal.ts';
 import { claimCodec, receiptsRpc } from '../../../src/mpc/redundancy/receipt.ts';
@@ -39,7 +40,7 @@ const settled = (nodes: readonly TestNode[]) =>
   );
 
 async function collect({ party }: TestNode, name = key) {
-  for await (const one of party.sealSets.collect())
+  for await (const one of (await party.sealSets.collect()).keys)
     if (one.entry.key.name === name) return { ...one, sets: one.sets.map(verify) };
   return expect.fail('the key was not collected');
 }
@@ -47,14 +48,13 @@ async function collect({ party }: TestNode, name = key) {
 /** @param pause runs after the receipts for the key have been read. */
 async function hostSealAt(node: TestNode, { peerId }: TestNode, pause?: () => Promise<void>) {
   const check = new HostSealCheck();
-  const keys = node.party.sealSets.collect();
-  let next = await keys.next();
-  for (; !next.done; next = await keys.next()) {
-    if (next.value.entry.key.name !== key) continue;
-    check.add(next.value.sets.map(verify));
+  const { keys, hostSeals } = await node.party.sealSets.collect();
+  for await (const { entry, sets } of keys) {
+    if (entry.key.name !== key) continue;
+    check.add(sets.map(verify));
     await pause?.();
   }
-  const seal = next.value.find(({ host }) => host === peerId) ?? expect.fail('no host seal');
+  const seal = hostSeals.find(({ host }) => host === peerId) ?? expect.fail('no host seal');
   return { seal, check };
 }
 
@@ -105,7 +105,7 @@ async function start(count = 3, { isProtected = true, threshold = 2 } = {}) {
     async unlock(node: TestNode) {
       await unlock(node, keys);
       const shares = [];
-      for (const verified of (await collect(node)).sets) {
+      for (const verified of (await node.party.collectSeals(key)).map(verify)) {
         const opened = await openOwnSeal(verified, keyOf(node));
         if (opened) shares.push({ ...verified.set, share: opened.share });
       }
@@ -412,6 +412,20 @@ describe('unlocking', () => {
     expect(health(a)?.remedy?.action).toBe('none');
   });
 
+  it('finds an earlier set that only one peer has kept, once the key is unusable', async () => {
+    const { nodes, cluster, restore, unlock } = await start();
+    const [a, b, c] = nodes;
+    await a.party.changeKey({ key }, forever());
+    await converged(nodes, 1);
+    await settled(nodes);
+    expect(a.party.keysToUnlock()).toEqual([]);
+    await cluster.kill(c);
+    await restore(b);
+    await checkAll([a, b]);
+    expect(a.party.keysToUnlock()).toMatchObject([{ name: key }]);
+    expect(await unlock(a)).toBe('supplied');
+  });
+
   it('supplies the last whole set to a recovery', async () => {
     const { nodes, cluster, unlock, mute } = await start();
     const [a, b, c] = nodes;
@@ -449,6 +463,30 @@ describe('a restored host', () => {
     );
     await cluster.boot(c);
     await until('it is confirmed', () => a.party.key(key).status === 'active');
+  });
+
+  it('is not confirmed in a state that it adopted after the receipts were checked', async () => {
+    const { nodes, cluster, restore } = await start();
+    const [a, b, c] = nodes;
+    const outdated = entryAt(a);
+    await a.party.changeRules({ key, policy: 'approve' }, forever());
+    await until('all have the rules', () => nodes.every((n) => entryAt(n).changeCount === 1));
+    await cluster.kill(c);
+    await restore(a);
+    await until('it has caught up', () => entryAt(a).configHash === entryAt(b).configHash);
+    const { keyring } = a.deps;
+    const confirm = keyring.confirm.bind(keyring);
+    const result = Promise.withResolvers<KeyEntry>();
+    vi.spyOn(keyring, 'confirm').mockImplementationOnce(async (...args) => {
+      // This update is still in the key's queue when the last receipt arrives.
+      void keyring.trust(outdated.state, undefined, false);
+      const isConfirmed = await confirm(...args);
+      result.resolve(entryAt(a));
+      return isConfirmed;
+    });
+    await cluster.boot(c);
+    const { configHash, isRestored } = await result.promise;
+    expect([configHash, isRestored]).toEqual([outdated.configHash, true]);
   });
 
   it.each([3, 2])(
