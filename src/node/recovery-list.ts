@@ -8,7 +8,7 @@ import { BzzzError } from '../base/errors.ts';
 import { ageRecipient } from '../mpc/formats/age-key.ts';
 import type { RecoveryEntry, RecoveryLine } from '../mpc/protection/recovery-list.ts';
 import { checkRecoveryList } from '../mpc/protection/recovery-list.ts';
-import { matchesMember, resolveMember, shortNameOf } from '../net/members/reference.ts';
+import { resolveCurrentOrFormer, shortNameOf } from '../net/members/reference.ts';
 import { dataDirPaths } from '../storage/datadir.ts';
 import { formatFile, lowerFormat, raiseFormat } from '../storage/format.ts';
 import type { Node } from './node.ts';
@@ -51,7 +51,13 @@ export async function setRecoveryList(
   node: Node,
   lines: readonly RecoveryLine[],
 ): Promise<RecoveryListView> {
-  const entries = lines.map((line) => ({ ...line, peerId: resolveHost(node, line) }));
+  const members = node.network.names.list();
+  // A removed host can stay on the list, because it holds its keys until it is replaced.
+  const former = [...node.roster.view.formerMembers.values()];
+  const entries = lines.map((line) => ({
+    ...line,
+    peerId: resolveCurrentOrFormer(members, former, line.host) as PeerId,
+  }));
   checkRecoveryList(entries);
   checkRecipients(node, entries);
   const warnings = [...checkVersions(node, entries), ...replacedKeyWarnings(node, entries)];
@@ -61,14 +67,6 @@ export async function setRecoveryList(
   if (node.party.protection.list.length === 0) await lowerFormat(node.store.root, file, 'recovery');
   const view = recoveryListView(node);
   return { ...view, warnings: [...warnings, ...view.warnings] };
-}
-
-/** A removed host can stay on the list, because it holds its keys until it is replaced. */
-function resolveHost(node: Node, { host }: RecoveryLine): PeerId {
-  const members = node.network.names.list();
-  const former = [...node.roster.view.formerMembers.values()];
-  const isFormer = !matchesMember(members, host) && matchesMember(former, host);
-  return resolveMember(isFormer ? former : members, host) as PeerId;
 }
 
 function checkRecipients(node: Node, entries: readonly RecoveryEntry[]): void {

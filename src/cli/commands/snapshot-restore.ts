@@ -9,7 +9,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { readRecoveryList } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
-import { resolvePreferring } from '../../net/members/reference.ts';
+import { resolveCurrentOrFormer } from '../../net/members/reference.ts';
 import { heldFile } from '../../node/backup/file-io.ts';
 import { identityOnly, restoreWarnings, wipeHostState } from '../../node/backup/host-state.ts';
 import { SILENT } from '../../node/backup/read-keys.ts';
@@ -43,7 +43,7 @@ const NOT_RESTORED = ['settings', 'audit logs', 'cached signatures', 'key stops'
 function resolveHost({ chain: { view }, file }: Snapshot, name: string): PeerId {
   const members = [...view.members.values()];
   try {
-    return resolvePreferring(members, [...members, ...view.formerMembers.values()], name) as PeerId;
+    return resolveCurrentOrFormer(members, [...view.formerMembers.values()], name) as PeerId;
   } catch (thrown) {
     const { code, message, why = message } = toBzzzError(thrown);
     const hint = `run \`bzzz snapshot verify ${file}\` to list its hosts; specify any other by its peer ID`;

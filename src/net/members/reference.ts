@@ -62,6 +62,16 @@ export const resolvePreferring = (
   reference: string,
 ): string => resolveMember(matchesMember(preferred, reference) ? preferred : all, reference);
 
+/** Like {@link resolveMember}, but searches the former members if no current member matches. */
+export function resolveCurrentOrFormer(
+  members: readonly Named[],
+  former: readonly Named[],
+  reference: string,
+): string {
+  const isFormer = !matchesMember(members, reference) && matchesMember(former, reference);
+  return resolveMember(isFormer ? former : members, reference);
+}
+
 /** The member's name if it is unambiguous, and otherwise its peer id. */
 export function shortNameOf(members: readonly Named[], peerId: string): string {
   const name = members.find((member) => member.peerId === peerId)?.name;
