@@ -1,6 +1,5 @@
 /**
- * Checks a new recovery list against the cluster's hosts and keys, and stores it. `Protection`
- * validates the list itself.
+ * Validates a new recovery list, checks it against the cluster's hosts and keys, and stores it.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';

@@ -15,7 +15,7 @@ import type { Cancel, Clock, KeyValue, KeyValueOp, Logger } from '../../base/por
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Secret } from '../secret.ts';
 import { expiryOf, type IssuedPass, PASS_BYTES, passProof, passProofProblem } from './pass.ts';
-import { checkRecoveryList, MAX_RECOVERY_LIST_BYTES, type RecoveryEntry } from './recovery-list.ts';
+import { MAX_RECOVERY_LIST_BYTES, type RecoveryEntry } from './recovery-list.ts';
 import type { Sealer } from './seal.ts';
 
 /** The table with the list and the pinned keys. Backups include all its rows. */
@@ -55,8 +55,11 @@ type List = ReadonlyMap<PeerId, RecoveryEntry>;
 const byPeer = (entries: readonly RecoveryEntry[]): List =>
   new Map(entries.map((entry) => [entry.peerId, entry]));
 
-const covers = (list: List, { parties }: Holders): boolean =>
-  list.size > 0 && parties.every(({ peerId }) => list.has(peerId));
+/** Whether a list includes every holder of a key. */
+export const covers = (
+  list: Pick<ReadonlySet<PeerId>, 'size' | 'has'>,
+  { parties }: Holders,
+): boolean => list.size > 0 && parties.every(({ peerId }) => list.has(peerId));
 
 const pin = (keyId: KeyId): KeyValueOp => ({
   type: 'put',
@@ -171,12 +174,12 @@ export class Protection {
 
   /**
    * Replaces the list. The caller must be the host's owner.
+   * @param entries must have passed `checkRecoveryList`.
    * @param keys all known keys. Those that are protected stay so, unless the new list is empty.
-   * @throws BAD_REQUEST, DISK_FAILED.
+   * @throws DISK_FAILED.
    */
   async setList(entries: readonly RecoveryEntry[], keys: readonly HeldKey[] = []): Promise<void> {
     const plain = entries.map(({ peerId, recipient, passKey }) => ({ peerId, recipient, passKey }));
-    checkRecoveryList(plain);
     await this.#deps.sealer.load?.();
     await this.#writes.run(async () => {
       const list = byPeer(plain);

@@ -5,22 +5,25 @@
  */
 import { persistentHolders } from '../certificate/consents.ts';
 import type { KeyServices } from '../changes/services.ts';
-import { checkRecoveryList, type RecoveryEntry } from '../protection/recovery-list.ts';
+import { covers } from '../protection/protection.ts';
+import type { RecoveryEntry } from '../protection/recovery-list.ts';
 import type { KeyInfo } from '../types.ts';
 
-/** @throws BAD_REQUEST, DISK_FAILED. */
+/**
+ * @param entries must have passed `checkRecoveryList`.
+ * @throws DISK_FAILED.
+ */
 export async function setRecoveryList(
   entries: readonly RecoveryEntry[],
   { deps: { keyring, protection }, self, shares }: KeyServices,
 ): Promise<void> {
-  checkRecoveryList(entries);
   const keys = (): readonly KeyInfo[] => keyring.list().map(({ key }) => key);
   const listed = new Set(entries.map(({ peerId }) => peerId));
   const already = new Set(keys().flatMap((key) => (protection.isProtected(key) ? key.keyId : [])));
   const markKeys = async (): Promise<void> => {
     for (const { key, retirement } of keyring.list()) {
-      const { keyId, parties } = key;
-      if (already.has(keyId) || !parties.every(({ peerId }) => listed.has(peerId))) continue;
+      const { keyId } = key;
+      if (already.has(keyId) || !covers(listed, key)) continue;
       if (retirement !== undefined || !persistentHolders(key).includes(self)) continue;
       if (shares.status(keyId) === 'active') continue;
       using secret = (await shares.openAny(key))?.signingShare;

@@ -18,7 +18,7 @@ import { displacedId } from '../../mpc/keys/pending-shares.ts';
 import { issuePass } from '../../mpc/protection/pass.ts';
 import { Protection } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
-import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
+import { checkRecoveryList, type RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
 import { ageSealer, type Sealer } from '../../mpc/protection/seal.ts';
 import { restoreSealSets, SEALS_TABLE } from '../../mpc/redundancy/seal-rows.ts';
 import { openOwnSeal, type VerifiedSet } from '../../mpc/redundancy/seal-set.ts';
@@ -146,6 +146,7 @@ export async function restoreKeys(
     );
   };
 
+  checkRecoveryList(list);
   // Keys that the host seal's list protects stay protected under the owner's list.
   await protection.setList(
     list,
