@@ -36,6 +36,8 @@ export interface WriteOptions {
   readonly immediate?: boolean;
 }
 
+export type KeyValueRow = readonly [key: string, value: Uint8Array];
+
 export type KeyValueOp =
   | { readonly type: 'put'; readonly key: string; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: string };
@@ -56,7 +58,7 @@ export interface KeyValue {
    * Yields the entries whose key starts with `prefix`, in key order.
    * @param from skips keys that sort before it.
    */
-  entries(prefix?: string, from?: string): AsyncIterable<readonly [string, Uint8Array]>;
+  entries(prefix?: string, from?: string): AsyncIterable<KeyValueRow>;
   /** Returns a nested namespace. */
   sub(name: string): KeyValue;
 }

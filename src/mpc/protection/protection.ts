@@ -11,7 +11,7 @@ import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
-import type { Cancel, Clock, KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
+import type { Cancel, Clock, KeyValue, KeyValueOp, KeyValueRow, Logger } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Secret } from '../secret.ts';
 import { expiryOf, type IssuedPass, PASS_BYTES, passProof, passProofProblem } from './pass.ts';
@@ -49,7 +49,6 @@ interface HeldKey {
 }
 
 type Holders = Pick<HeldKey, 'parties'>;
-type Row = readonly [string, Uint8Array];
 type List = ReadonlyMap<PeerId, RecoveryEntry>;
 
 const byPeer = (entries: readonly RecoveryEntry[]): List =>
@@ -71,7 +70,7 @@ const pin = (keyId: KeyId): KeyValueOp => ({
  * Returns the list in the rows of {@link RECOVERY_TABLE}.
  * @throws STORE_CORRUPT, because ignoring a damaged list would end the protection.
  */
-export function readRecoveryList(rows: readonly Row[]): RecoveryEntry[] {
+export function readRecoveryList(rows: readonly KeyValueRow[]): RecoveryEntry[] {
   const row = rows.find(([key]) => key === LIST_ROW)?.[1];
   try {
     return row ? decode('recovery list', rowSchema, row, MAX_RECOVERY_LIST_BYTES) : [];
@@ -107,7 +106,7 @@ export class Protection {
   #list: List;
   #pass: (IssuedPass & { readonly cancelExpiry: Cancel }) | undefined;
 
-  private constructor(deps: ProtectionDeps, rows: readonly Row[]) {
+  private constructor(deps: ProtectionDeps, rows: readonly KeyValueRow[]) {
     this.#deps = deps;
     this.#changes = new Listeners(deps.log);
     this.#unlocks = new Listeners(deps.log);
@@ -118,7 +117,7 @@ export class Protection {
 
   /** @throws STORE_CORRUPT. */
   static async open(deps: ProtectionDeps): Promise<Protection> {
-    const rows: Row[] = [];
+    const rows: KeyValueRow[] = [];
     for await (const row of deps.store.sub(RECOVERY_TABLE).entries()) rows.push(row);
     const protection = new Protection(deps, rows);
     if (protection.#list.size === 0) return protection;

@@ -6,6 +6,8 @@
 import type { PeerId } from '../../base/brands.ts';
 import { encode } from '../../base/codec.ts';
 import { counted, joinNames, truncatedList } from '../../base/counted.ts';
+import type { KeyValueRow } from '../../base/ports.ts';
+import { persistentHolders } from '../../mpc/certificate/consents.ts';
 import type { KeyEntry } from '../../mpc/keys/key-entry.ts';
 import { encodeState } from '../../mpc/keys/key-rows.ts';
 import {
@@ -19,8 +21,6 @@ import type { RosterView } from '../../roster/types.ts';
 import type { FilesSummary } from './files.ts';
 import type { Entry, Outcome } from './format.ts';
 
-export type Row = readonly [key: string, value: Uint8Array];
-
 export interface SnapshotKey {
   /** The newest state on the host that saved the snapshot. */
   readonly entry: KeyEntry;
@@ -30,7 +30,7 @@ export interface SnapshotKey {
 
 export type CheckedHostSeal = HostSeal & ReturnType<HostSealCheck['of']>;
 
-export const rowEntries = (table: string, rows: readonly Row[]): Entry[] =>
+export const rowEntries = (table: string, rows: readonly KeyValueRow[]): Entry[] =>
   rows.map((row, i) => ({ name: `${table}/${i}.cbor`, bytes: encode(row) }));
 
 export const keyEntries = ({ entry, sets }: SnapshotKey): Entry[] => [
@@ -110,11 +110,11 @@ export class Completeness {
     if (retirement !== undefined) return;
     this.#check.add(found.sets);
     const warn = (text: string): void => this.#warnings.add('key', key.name, text);
-    const persistent = key.parties.filter(({ role }) => role === 'persistent');
+    const persistent = persistentHolders(key);
     const current = found.sets.find(({ entry }) => entry.key.sid === key.sid);
     const missing = persistent
-      .filter(({ peerId }) => !current?.seals.some(({ holder }) => holder === peerId))
-      .map(({ peerId }) => hostName(this.#view, peerId));
+      .filter((peerId) => !current?.seals.some(({ holder }) => holder === peerId))
+      .map((peerId) => hostName(this.#view, peerId));
     const absent = `no current seal from ${joinNames(missing.sort())}`;
     const usable = usableSet(found);
     if (usable === undefined) {

@@ -8,6 +8,7 @@ import type { KeyId, PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { decode } from '../../base/codec.ts';
 import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
+import type { KeyValueRow } from '../../base/ports.ts';
 import { readState } from '../../mpc/keys/key-rows.ts';
 import { hostSealCodec, sealSetCodec, verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Chain } from '../../roster/chain.ts';
@@ -20,7 +21,6 @@ import {
   type CheckedHostSeal,
   Completeness,
   hostName,
-  type Row,
   type SnapshotKey,
   sealEntries,
 } from './contents.ts';
@@ -40,7 +40,10 @@ export interface SnapshotContents {
   readonly genesis: Genesis;
   readonly chain: Chain;
   /** The roster and the members' addresses, as rows of the store. */
-  readonly rows: { readonly roster: readonly Row[]; readonly network: readonly Row[] };
+  readonly rows: {
+    readonly roster: readonly KeyValueRow[];
+    readonly network: readonly KeyValueRow[];
+  };
   readonly keys: ReadonlyMap<KeyId, SnapshotKey>;
   readonly hostSeals: ReadonlyMap<PeerId, CheckedHostSeal>;
   nameOf(peer: PeerId): string;
@@ -171,7 +174,7 @@ async function parse(
   entries: BufferedEntries,
   { signal }: ReadOptions,
 ): Promise<SnapshotContents> {
-  const rowsOf = (table: string): Row[] =>
+  const rowsOf = (table: string): KeyValueRow[] =>
     entries.takeNumbered(`${table}/`).map((row) => decode(table, rowSchema, row, row.length));
   const rows = { roster: rowsOf('roster'), network: rowsOf('network') };
   const { chain } = await loadRoster(scratchStore(new Map(rows.roster)), {});

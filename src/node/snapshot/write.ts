@@ -6,7 +6,7 @@
 
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import type { Clock, KeyValue, Logger, Signer } from '../../base/ports.ts';
+import type { Clock, KeyValue, KeyValueRow, Logger, Signer } from '../../base/ports.ts';
 import { verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Party } from '../../mpc/service/party.ts';
 import { HOST_NAME_ROW } from '../../net/members/own-name.ts';
@@ -14,7 +14,7 @@ import type { RosterService } from '../../roster/service.ts';
 import { loadRoster } from '../../roster/store.ts';
 import { scratchStore } from '../backup/scratch-store.ts';
 import type { Records } from '../records/records.ts';
-import { Completeness, hostEntries, keyEntries, type Row, rowEntries } from './contents.ts';
+import { Completeness, hostEntries, keyEntries, rowEntries } from './contents.ts';
 import { exportFiles } from './files-export.ts';
 import { ArchiveWriter, type Entry } from './format.ts';
 import { type SavedSnapshot, storeSnapshot } from './save.ts';
@@ -117,16 +117,14 @@ export class SnapshotMaker {
     const completeness = new Completeness(view);
     const coverage: string[] = [];
     const deps = { clusterId };
-    await using keys = party.sealSets.collect(signal);
-    let collected = await keys.next();
-    for (; !collected.done; collected = await keys.next()) {
-      const found = collected.value;
+    const { keys, hostSeals } = await party.sealSets.collect(signal);
+    for await (const found of keys) {
       const key = { entry: found.entry, sets: found.sets.map((set) => verifySealSet(set, deps)) };
       completeness.addKey(key);
       if (found.coverage !== undefined) coverage.push(found.coverage);
       yield pack(keyEntries(key));
     }
-    for (const hostSeal of collected.value) {
+    for (const hostSeal of hostSeals) {
       completeness.addHost(hostSeal);
       yield pack(hostEntries(hostSeal));
     }
@@ -140,8 +138,8 @@ export class SnapshotMaker {
     yield bytes;
   }
 
-  async #rows(table: string): Promise<Row[]> {
-    const rows: Row[] = [];
+  async #rows(table: string): Promise<KeyValueRow[]> {
+    const rows: KeyValueRow[] = [];
     for await (const [key, value] of this.#deps.store.sub(table).entries('')) {
       if (!OWN_ROWS.includes(`${table}/${key}`)) rows.push([key, new Uint8Array(value)]);
     }
