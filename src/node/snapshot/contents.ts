@@ -17,6 +17,7 @@ import {
   sealSetCodec,
   type VerifiedSet,
 } from '../../mpc/redundancy/seal-set.ts';
+import { HOST_NAME_ROW } from '../../net/members/own-name.ts';
 import type { RosterView } from '../../roster/types.ts';
 import type { FilesSummary } from './files.ts';
 import type { Entry, Outcome } from './format.ts';
@@ -29,6 +30,15 @@ export interface SnapshotKey {
 }
 
 export type CheckedHostSeal = HostSeal & ReturnType<HostSealCheck['of']>;
+
+const OWN_ROWS: readonly string[] = ['roster/signed', 'roster/consent', `network/${HOST_NAME_ROW}`];
+
+/**
+ * Whether a row is a host's roster vote, recovery consent or name, which other hosts must not
+ * inherit. The writer omits these rows, and the restore ignores them because the file is untrusted.
+ */
+export const isOwnRow = (table: string, key: string): boolean =>
+  OWN_ROWS.includes(`${table}/${key}`);
 
 export const rowEntries = (table: string, rows: readonly KeyValueRow[]): Entry[] =>
   rows.map((row, i) => ({ name: `${table}/${i}.cbor`, bytes: encode(row) }));

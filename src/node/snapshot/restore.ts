@@ -9,7 +9,6 @@ import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
 import { restoreHostSeal, SEALS_TABLE } from '../../mpc/redundancy/seal-rows.ts';
-import { HOST_NAME_ROW } from '../../net/members/own-name.ts';
 import { planRestore } from '../../roster/rollback.ts';
 import { saveRoster } from '../../roster/store.ts';
 import type { DataDirPaths } from '../../storage/datadir.ts';
@@ -22,6 +21,7 @@ import {
   restoreHost,
   type SavedHost,
 } from '../backup/restore.ts';
+import { isOwnRow } from './contents.ts';
 import { importFiles } from './files-import.ts';
 import type { Snapshot } from './read.ts';
 import { type KeyDeps, restoreKeys } from './restore-keys.ts';
@@ -95,13 +95,13 @@ async function restoreRoster(
   root: KeyValue,
   { snapshot: { rows, chain, manifest }, state, hosts }: SnapshotRestore,
 ): Promise<void> {
-  const roster = root.sub('roster');
-  for (const row of rows.roster) await roster.put(...row);
+  for (const table of ['roster', 'network'] as const) {
+    for (const [key, value] of rows[table]) {
+      if (!isOwnRow(table, key)) await root.sub(table).put(key, value);
+    }
+  }
   // Only this host's owner can consent to a recovery, whatever the file says.
   const pending = hosts === undefined ? null : planRestore(chain, state.peerId, hosts);
-  await saveRoster(roster, { entries: [], signed: null, consent: null, pending });
+  await saveRoster(root.sub('roster'), { entries: [], pending });
   if (hosts === undefined) await markRestored(root.sub('node'), manifest.createdAtMs);
-  for (const [key, value] of rows.network) {
-    if (key !== HOST_NAME_ROW) await root.sub('network').put(key, value);
-  }
 }

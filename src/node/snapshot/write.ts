@@ -9,12 +9,11 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Clock, KeyValue, KeyValueRow, Logger, Signer } from '../../base/ports.ts';
 import { verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Party } from '../../mpc/service/party.ts';
-import { HOST_NAME_ROW } from '../../net/members/own-name.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { loadRoster } from '../../roster/store.ts';
 import { scratchStore } from '../backup/scratch-store.ts';
 import type { Records } from '../records/records.ts';
-import { Completeness, hostEntries, keyEntries, rowEntries } from './contents.ts';
+import { Completeness, hostEntries, isOwnRow, keyEntries, rowEntries } from './contents.ts';
 import { exportFiles } from './files-export.ts';
 import { ArchiveWriter, type Entry } from './format.ts';
 import { type SavedSnapshot, storeSnapshot } from './save.ts';
@@ -32,8 +31,6 @@ export interface SnapshotDeps {
 
 /** How many recent snapshots a client can still confirm. */
 const MAX_UNCONFIRMED = 8;
-/** This host's roster vote, recovery consent and name, which other hosts must not inherit. */
-const OWN_ROWS: readonly string[] = ['roster/signed', 'roster/consent', `network/${HOST_NAME_ROW}`];
 
 export class SnapshotMaker {
   readonly #deps: SnapshotDeps;
@@ -141,7 +138,7 @@ export class SnapshotMaker {
   async #rows(table: string): Promise<KeyValueRow[]> {
     const rows: KeyValueRow[] = [];
     for await (const [key, value] of this.#deps.store.sub(table).entries('')) {
-      if (!OWN_ROWS.includes(`${table}/${key}`)) rows.push([key, new Uint8Array(value)]);
+      if (!isOwnRow(table, key)) rows.push([key, new Uint8Array(value)]);
     }
     return rows;
   }
