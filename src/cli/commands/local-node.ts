@@ -42,7 +42,8 @@ export interface RestoreTarget {
 
 /**
  * Like {@link ownSettings}, but lets root restore the system service. Root opens the inputs, and
- * then drops its privileges for good, so it never writes in a directory that another user controls.
+ * then permanently drops its privileges, so it never writes in a directory that another user
+ * controls.
  */
 export async function restoreTarget(context: Context, command: string): Promise<RestoreTarget> {
   const shown = process.getuid?.() === 0 ? await settingsToShow(context) : undefined;

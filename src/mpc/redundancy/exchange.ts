@@ -205,7 +205,8 @@ function answerOf(
   if (share === 'verified' && !hasLink) share = 'outdated';
   if (share === 'verified' && isUnconfirmed) share = 'unconfirmed';
   if (share === 'verified' && !isProven) share = 'damaged';
-  // A holder of a protected key can stay ahead for good, on a link that too few holders have proved.
+  // A holder of a protected key can stay ahead indefinitely, on a link that too few holders have
+  // proved.
   const hasOtherLink =
     state !== null && !hasLink && isHolder(key, peerId) && protection.isProtected(key);
   const retained = links.filter(({ sid }) => sid !== key.sid || hasOtherLink);

@@ -49,7 +49,7 @@ export class DiskRollbacks {
 
   /**
    * Stops reporting voters that were demoted or removed. A later promotion does not resume the
-   * report. A recovery counts as a demotion, because it appoints its voters anew.
+   * report. A recovery counts as a demotion, because it reappoints its voters.
    */
   rosterChanged(changes: readonly Change[]): void {
     for (const change of changes) {

@@ -7,7 +7,7 @@ import type { Manifest } from '../../../node/snapshot/format.ts';
 import { mebibytes } from '../../terminal/text.ts';
 
 export const COMPLETE_IT =
-  'start the offline hosts, check the keys and recovery lists with `bzzz doctor`, and save again; if a key or file is lost for good, retire or delete it';
+  'start the offline hosts, check the keys and recovery lists with `bzzz doctor`, and save again; if a key or file is permanently lost, retire or delete it';
 
 export const sizeText = (bytes: number): string =>
   bytes < 1_048_576 ? counted(bytes, 'byte') : mebibytes(bytes);
