@@ -5,7 +5,6 @@
  */
 
 import { toBase64 } from '../../base/base64.ts';
-import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
 import { expiryOf } from '../../mpc/protection/pass.ts';
@@ -48,17 +47,11 @@ const unlock = operation({
   audit: 'recovery.unlock',
   body: s.unlockRequest,
   response: s.unlockResponse,
-  run: async ({ node: { party, roster } }, { body }) => {
+  run: async ({ node: { party } }, { body }) => {
     const pass = new Uint8Array(Buffer.from(body.pass, 'base64'));
     await party.protection.unlock(pass, new Secret(Buffer.from(body.oneTimeSecret, 'hex')));
     await party.checkHolders(CHECK_MS);
-    const keys = party.keys().flatMap(({ keyId, name, status }) => {
-      const { holders, isSettled } = party.redundancy.of(keyId as KeyId);
-      const own = holders.find(({ peerId }) => peerId === roster.self);
-      // Until every holder has confirmed a link, a recovery may need the seal of an earlier one.
-      const isIntact = isSettled && (own === undefined || own.share === 'verified');
-      return status === 'retired' || holders.length === 0 || isIntact ? [] : { keyId, name };
-    });
+    const keys = party.keysToUnlock().map(({ keyId, name }) => ({ keyId, name }));
     return { unlockedUntil: new Date(expiryOf(pass)).toISOString(), keys };
   },
 });
@@ -69,11 +62,8 @@ const listSeals = operation({
   budget: API_BUDGETS.session,
   response: s.sealsResponse,
   run: async ({ node: { party } }, { params, signal }) => {
-    const keyId = party.findKey(params.name ?? '').keyId as KeyId;
-    const sets: string[] = [];
-    for await (const collected of party.sealSets.collect(signal, [keyId]))
-      for (const set of collected.sets) sets.push(toBase64(sealSetCodec.encode(set)));
-    return { sets };
+    const sets = await party.collectSeals(params.name ?? '', signal);
+    return { sets: sets.map((set) => toBase64(sealSetCodec.encode(set))) };
   },
 });
 

@@ -39,6 +39,13 @@ export interface CollectedKey {
   readonly coverage: string | undefined;
 }
 
+export interface Collection {
+  /** Every key, including the retired ones. Each is read from disk when it is needed. */
+  readonly keys: AsyncIterable<CollectedKey>;
+  /** The host seals that the keys' receipts authenticate. */
+  readonly hostSeals: readonly HostSeal[];
+}
+
 /** The peers that have not failed, each with its remaining time. */
 type Sources = Map<PeerId, number>;
 
@@ -51,7 +58,6 @@ export class SealSets {
   readonly #deps: SealDeps;
   readonly #challenge: Challenger;
   readonly #listeners = new Listeners<KeyId | null>();
-  #collectedHosts: readonly HostSeal[] = [];
   #snapshotChanges = 0;
 
   constructor(deps: SealDeps, challenge: Challenger) {
@@ -118,67 +124,87 @@ export class SealSets {
   }
 
   /**
-   * Yields every key, including the retired ones.
-   * @param keyIds limits the collection to these keys, and skips the host seals.
-   * @returns the host seals that the yielded receipts authenticate.
+   * Collects the seals for a snapshot.
    * @throws DISK_FAILED; the signal's reason.
    */
-  async *collect(
-    signal?: AbortSignal,
-    keyIds?: readonly KeyId[],
-  ): AsyncGenerator<CollectedKey, readonly HostSeal[]> {
-    const { keyring, direct, protection, self } = this.#deps;
-    const { store } = this;
-    await this.#challenge(signal, keyIds);
+  async collect(signal?: AbortSignal): Promise<Collection> {
+    const { keyring, direct, self } = this.#deps;
+    await this.#challenge(signal);
     signal?.throwIfAborted();
-    if (keyIds === undefined) await this.hosts.exchange([self, ...direct.connected()]);
-    const listed = direct.connected().filter((peer) => protection.recipientOf(peer));
-    const sources: Sources = new Map(listed.map((peer) => [peer, PEER_TIME_LIMIT_MS]));
+    await this.hosts.exchange([self, ...direct.connected()]);
+    const sources = this.#sources();
     const fetched = new Map<KeyId, readonly VerifiedSet[]>();
-    for (const entry of keyIds?.flatMap((id) => keyring.byId(id) ?? []) ?? keyring.list()) {
+    for (const entry of keyring.list()) {
       signal?.throwIfAborted();
       fetched.set(entry.key.keyId, await this.#fetchSets(entry, sources));
     }
-    // Read the host seals before the receipts below. A receipt lists the hashes of its host's recent
+    // Read the host seals before the receipts. A receipt lists the hashes of its host's recent
     // seals, so it authenticates an older seal but not a newer one.
-    const hostSeals = keyIds === undefined ? await this.#fetchHostSeals(sources) : [];
-    if (keyIds === undefined) this.#collectedHosts = hostSeals;
-    for (const [keyId, others] of fetched) {
-      signal?.throwIfAborted();
-      const entry = keyring.byId(keyId);
-      if (entry === undefined) continue;
-      const missing = store.missing(entry.key);
-      const coverage = store.coverage(entry);
-      const own = await store.sets(entry);
-      const links = own.flatMap(({ receipts: [first] }) => (first ? sealIn(first).link : []));
-      const added = others.filter((one) => !links.includes(one.entry.key.sid));
-      const sets = [...own, ...added.slice(0, FETCHED_SETS).map(({ set }) => set)];
-      const isRestorable = sets.some(({ receipts, config }) => receipts.length >= config.threshold);
-      const matching = store.matchingSet(entry.key)?.link.sid;
-      const isWhole = missing.length === 0 || links.some((link) => link === matching);
-      yield {
-        entry,
-        sets,
-        isRestorable,
-        missing: isWhole ? [] : missing,
-        coverage: isWhole && isRestorable ? coverage : undefined,
-      };
-    }
-    return hostSeals;
+    const hostSeals = await this.#fetchHostSeals(sources);
+    return { keys: this.#readKeys(fetched, signal), hostSeals };
   }
 
   /**
-   * Yields the host seals of the latest call of {@link collect}. Only for the lifecycle simulator.
-   * Snapshots can overlap, so they must use the return value of their own call.
+   * Collects the sets of one key for `recovery unlock`.
+   * @param isUnusable whether to ask every peer, even if this host has all the current seals. A
+   * recovery may then need an earlier set that only one of them has kept.
+   * @throws NOT_FOUND; DISK_FAILED; the signal's reason.
    */
-  async *hostSeals(): AsyncGenerator<HostSeal> {
-    yield* this.#collectedHosts;
+  async collectSets(
+    keyId: KeyId,
+    isUnusable: boolean,
+    signal?: AbortSignal,
+  ): Promise<readonly SealSet[]> {
+    const { keyring } = this.#deps;
+    await this.#challenge(signal, [keyId]);
+    signal?.throwIfAborted();
+    const others = await this.#fetchSets(keyring.get(keyId), this.#sources(), isUnusable);
+    return (await this.#readKey(keyring.get(keyId), others)).sets;
+  }
+
+  #sources(): Sources {
+    const { direct, protection } = this.#deps;
+    const listed = direct.connected().filter((peer) => protection.recipientOf(peer));
+    return new Map(listed.map((peer) => [peer, PEER_TIME_LIMIT_MS]));
+  }
+
+  async *#readKeys(
+    fetched: ReadonlyMap<KeyId, readonly VerifiedSet[]>,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<CollectedKey> {
+    for (const [keyId, others] of fetched) {
+      signal?.throwIfAborted();
+      const entry = this.#deps.keyring.byId(keyId);
+      if (entry !== undefined) yield await this.#readKey(entry, others);
+    }
+  }
+
+  /** @param others the peers' sets of other links, newest first. */
+  async #readKey(entry: KeyEntry, others: readonly VerifiedSet[]): Promise<CollectedKey> {
+    const { store } = this;
+    const missing = store.missing(entry.key);
+    const coverage = store.coverage(entry);
+    const own = await store.sets(entry);
+    const links = own.flatMap(({ receipts: [first] }) => (first ? sealIn(first).link : []));
+    const added = others.filter((one) => !links.includes(one.entry.key.sid));
+    const sets = [...own, ...added.slice(0, FETCHED_SETS).map(({ set }) => set)];
+    const isRestorable = sets.some(({ receipts, config }) => receipts.length >= config.threshold);
+    const matching = store.matchingSet(entry.key)?.link.sid;
+    const isWhole = missing.length === 0 || links.some((link) => link === matching);
+    return {
+      entry,
+      sets,
+      isRestorable,
+      missing: isWhole ? [] : missing,
+      coverage: isWhole && isRestorable ? coverage : undefined,
+    };
   }
 
   /** Records the missing seals that peers have, and returns their sets of other links, newest first. */
   async #fetchSets(
     { key, linkHash, retirement }: KeyEntry,
     sources: Sources,
+    asksAll = false,
   ): Promise<readonly VerifiedSet[]> {
     const { protection, clusterId, suites } = this.#deps;
     const { keyId } = key;
@@ -186,7 +212,7 @@ export class SealSets {
       this.store.missing(key).filter((peer) => protection.recipientOf(peer));
     const others = new Map<SessionId, VerifiedSet>();
     for (const peer of sources.keys()) {
-      if (retirement !== undefined || wanted().length === 0) break;
+      if (retirement !== undefined || (wanted().length === 0 && !asksAll)) break;
       const sets = await this.#ask(peer, sources, { keyId, host: null }, (response) =>
         response.sets.map((set) => verifySealSet(set, { clusterId, suites })),
       );

@@ -46,7 +46,7 @@ function forge(
 }
 
 async function snapshotKey({ party }: TestNode): Promise<SnapshotKey> {
-  const { entry, sets } = (await all(party.sealSets.collect()))[0]!;
+  const { entry, sets } = (await all((await party.sealSets.collect()).keys))[0]!;
   return { entry, sets: sets.map((set) => verifySealSet(set, { clusterId })) };
 }
 

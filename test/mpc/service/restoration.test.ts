@@ -19,7 +19,7 @@ const source = {
 
 async function save({ party }: TestNode): Promise<SnapshotKey[]> {
   const keys: SnapshotKey[] = [];
-  for await (const { entry, sets } of party.sealSets.collect())
+  for await (const { entry, sets } of (await party.sealSets.collect()).keys)
     keys.push({ entry, sets: sets.map((set) => verifySealSet(set, { clusterId })) });
   return keys;
 }

@@ -51,7 +51,7 @@ async function setUp() {
   }
 
   async function collect(): Promise<VerifiedSet> {
-    const [found] = await all(a.party.sealSets.collect());
+    const [found] = await all((await a.party.sealSets.collect()).keys);
     let set = verifySealSet(found!.sets[0]!, { clusterId });
     for (const node of cluster.nodes) set = await naming(set, node, hostSeal(node));
     return set;

@@ -131,12 +131,12 @@ export class RecoveryKeys {
     const { clusterId, suites, seals, keyId, stats } = this.#world;
     const deps = { clusterId, suites, sealer: seals.sealerOf(host) };
     const shares: SuppliedShare[] = [];
-    for await (const { sets } of party.sealSets.collect(signal, [keyId])) {
-      for (const set of sets) {
-        const opened = await openOwnSeal(verifySealSet(set, deps), key, deps);
-        if (opened)
-          shares.push({ certificate: set.certificate, config: set.config, share: opened.share });
-      }
+    await party.redundancy.check([keyId]);
+    if (!party.keysToUnlock().some((one) => one.keyId === keyId)) return 'not needed';
+    for (const set of await party.collectSeals(keyId, signal)) {
+      const opened = await openOwnSeal(verifySealSet(set, deps), key, deps);
+      if (opened)
+        shares.push({ certificate: set.certificate, config: set.config, share: opened.share });
     }
     const state = shares.length === 0 ? 'no seal' : await party.installShare(shares);
     if (state === 'repaired') stats['shares unsealed']++;

@@ -50,7 +50,8 @@ export class Snapshots {
     const { process } = host;
     if (!process?.party?.protection.list.length) return;
     await command(world, host, 'snapshot save', async ({ sealSets, redundancy }, signal) => {
-      const keys = await all(sealSets.collect(signal));
+      const collection = await sealSets.collect(signal);
+      const keys = await all(collection.keys);
       const found = keys.find(({ entry }) => entry.key.keyId === keyId);
       if (!found?.isRestorable) return { state: 'incomplete' };
       const sets = found.sets.map((set) => verifySealSet(set, { clusterId, suites }));
@@ -58,7 +59,7 @@ export class Snapshots {
         host,
         createdAtMs: process.clock().wallMs(),
         key: { entry: found.entry, sets },
-        hostSeals: await all(sealSets.hostSeals()),
+        hostSeals: collection.hostSeals,
         shares: new Set(),
         applied: new Set(sets.map(({ entry }) => entry.key.sid)),
         seals: world.seals.find(sets.flatMap(({ seals }) => seals.map(({ seal }) => seal))),

@@ -1,12 +1,48 @@
 /**
- * Takes the shares that `recovery unlock` has opened from this host's seals.
+ * The daemon's part of `recovery unlock`: chooses the keys whose seals may be needed, collects those
+ * seals, and takes the shares that the command line has opened.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
 import { keyIdIn, openEvidence } from '../certificate/history.ts';
 import type { KeyServices } from '../changes/services.ts';
+import type { KeyEntry } from '../keys/key-entry.ts';
 import type { SuppliedShare } from '../keys/supplied-share.ts';
+import type { SealSet } from '../redundancy/seal-set.ts';
 import type { KeyInfo } from '../types.ts';
+import { assess } from './key-health.ts';
+
+const isUnusable = (entry: KeyEntry, services: KeyServices): boolean =>
+  assess(entry, services).state === 'unusable';
+
+/** Returns the keys for which this host may need a sealed share, according to the latest receipts. */
+export function keysToUnlock(services: KeyServices): readonly KeyInfo[] {
+  const { deps, redundancy, self } = services;
+  return deps.keyring.list().flatMap((entry) => {
+    const { key, retirement } = entry;
+    if (retirement !== undefined || deps.stops.reason(key.keyId) === 'retired') return [];
+    const { holders, isSettled } = redundancy.of(key.keyId);
+    const own = holders.find(({ peerId }) => peerId === self);
+    // A recovery may need the seal of an earlier link: until every holder has confirmed the current
+    // one, and again if too many of them fail.
+    const isIntact = isSettled && (own === undefined || own.share === 'verified');
+    return isIntact && !isUnusable(entry, services) ? [] : key;
+  });
+}
+
+/** @throws NOT_FOUND; CONFLICT if the name is ambiguous; DISK_FAILED; the signal's reason. */
+export function collectSeals(
+  nameOrId: string,
+  services: KeyServices,
+  signal?: AbortSignal,
+): Promise<readonly SealSet[]> {
+  const entry = services.deps.keyring.get(nameOrId);
+  return services.redundancy.sealSets.collectSets(
+    entry.key.keyId,
+    isUnusable(entry, services),
+    signal,
+  );
+}
 
 /**
  * - `repaired`: this host has its share of the current link again.
