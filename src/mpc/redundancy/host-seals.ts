@@ -3,8 +3,8 @@
  * hosts. Two hosts swap them when they connect, after a change, and daily.
  *
  * A thief with an identity key can send any host seal. A received seal therefore replaces the stored
- * one only when its host's receipts for all keys name it. This host's own seal follows the same rule,
- * so that the seals and receipts in a snapshot agree.
+ * one only when its host's receipts for all keys name it, and none lists it as the older of the two.
+ * This host's own seal follows the same rule, so that the seals and receipts in a snapshot agree.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -133,7 +133,7 @@ export class HostSeals {
   isAcceptable(seal: HostSeal): boolean {
     return (
       seal.recipient === this.#deps.protection.recipientOf(seal.host) &&
-      !this.#store.disputes(seal.host, hashOf(seal))
+      this.#store.namedHostSeals(seal.host).every((named) => named.includes(hashOf(seal)))
     );
   }
 
@@ -141,12 +141,24 @@ export class HostSeals {
   async reconsider(host: PeerId): Promise<void> {
     const seal = this.#offered.get(host);
     if (seal === undefined || !this.isAcceptable(seal)) return;
-    this.#offered.delete(host);
     const known = this.#accepted.get(host);
+    // A replayed seal could bring back a revoked token.
+    if (known !== undefined && this.#isOlder(seal, known)) return;
+    this.#offered.delete(host);
     if (known !== undefined && hashOf(known) === hashOf(seal)) return;
     this.#accepted.set(host, seal);
     await this.#write(HOST_SEALS.put(host, seal));
     this.#onChange('seal');
+  }
+
+  #isOlder(seal: HostSeal, other: HostSeal): boolean {
+    return this.#store
+      .namedHostSeals(seal.host)
+      .some(
+        (named) =>
+          named.includes(hashOf(other)) &&
+          named.indexOf(hashOf(other)) < named.indexOf(hashOf(seal)),
+      );
   }
 
   recordSnapshot({ createdAtMs, coverage: hashes }: SnapshotFacts): Promise<void> {

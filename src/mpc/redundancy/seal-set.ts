@@ -188,4 +188,10 @@ export class HostSealCheck {
     if (disputedBy.length > 0) return { state: 'disputed', disputedBy };
     return { state: claims.length > 0 ? 'proven' : 'unproven', disputedBy };
   }
+
+  /** Whether a receipt names a newer seal of the same host. */
+  isOutdated(seal: HostSeal): boolean {
+    const hash = hostSealHash(seal);
+    return (this.#claims.get(seal.host) ?? []).some(({ hostSeals }) => hostSeals.indexOf(hash) > 0);
+  }
 }

@@ -227,16 +227,12 @@ export class SealStore {
     return hash.slice(0, 2 * COVERAGE_BYTES);
   }
 
-  /** Whether a host's latest receipt for any key that it holds omits this hash of a host seal. */
-  disputes(host: PeerId, hash: string): boolean {
-    return this.#deps.keyring
-      .list()
-      .some(
-        ({ key, retirement }) =>
-          this.#latest.get(key.keyId)?.get(host)?.hostSeals.includes(hash) === false &&
-          retirement === undefined &&
-          isHolder(key, host),
-      );
+  /** The hashes of host seals, newest first, in a host's latest receipt for each key that it holds. */
+  namedHostSeals(host: PeerId): readonly (readonly string[])[] {
+    return this.#deps.keyring.list().flatMap(({ key, retirement }) => {
+      const latest = this.#latest.get(key.keyId)?.get(host);
+      return latest && retirement === undefined && isHolder(key, host) ? [latest.hostSeals] : [];
+    });
   }
 
   #index(keyId: KeyId, seal: HolderSeal): void {

@@ -29,7 +29,8 @@ export interface SnapshotKey {
   readonly sets: readonly VerifiedSet[];
 }
 
-export type CheckedHostSeal = HostSeal & ReturnType<HostSealCheck['of']>;
+export type CheckedHostSeal = HostSeal &
+  ReturnType<HostSealCheck['of']> & { readonly isOutdated: boolean };
 
 const OWN_ROWS: readonly string[] = ['roster/signed', 'roster/consent', `network/${HOST_NAME_ROW}`];
 
@@ -147,11 +148,16 @@ export class Completeness {
   }
 
   addHost(hostSeal: HostSeal): CheckedHostSeal {
-    const checked = { ...hostSeal, ...this.#check.of(hostSeal) };
+    const isOutdated = this.#check.isOutdated(hostSeal);
+    const checked = { ...hostSeal, ...this.#check.of(hostSeal), isOutdated };
     this.#hosts.set(hostSeal.host, checked.state);
     // One faulty holder can cause this, so it is a problem only for a key that needs that holder.
     if (checked.state === 'disputed') {
       const text = `the host seal does not match the receipts for ${someOf(checked.disputedBy)}`;
+      this.#warnings.add('host', hostName(this.#view, hostSeal.host), text);
+    } else if (isOutdated) {
+      const text =
+        'the host seal is outdated, so it may contain tokens that were revoked before the snapshot';
       this.#warnings.add('host', hostName(this.#view, hostSeal.host), text);
     }
     return checked;

@@ -340,6 +340,21 @@ describe('a host seal', () => {
     expect(seal).toEqual(before);
   });
 
+  it('is not replaced by a replay of an earlier one', async () => {
+    const { nodes, cluster, states } = await start();
+    const [a, , c] = nodes;
+    const before = (await hostSealAt(a, c)).seal;
+    states.set(c.name, 'a token was revoked');
+    c.party.redundancy.hostStateChanged();
+    await settled(nodes);
+    const after = (await hostSealAt(a, c)).seal;
+    await hostSealRpc.call(c.deps.direct, a.peerId, { v: 1, hostSeal: before, snapshot: null });
+    await cluster.kill(c);
+    const { seal, check } = await hostSealAt(a, c);
+    expect(seal).toEqual(after);
+    expect([check.isOutdated(after), check.isOutdated(before)]).toEqual([false, true]);
+  });
+
   it('that cannot be renewed does not prevent receipts', async () => {
     const { nodes, states } = await start();
     const [a] = nodes;
