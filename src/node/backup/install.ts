@@ -48,7 +48,8 @@ async function existing(paths: readonly string[]): Promise<string[]> {
 }
 
 /**
- * @param build fills a new data directory and its store, durably.
+ * @param build fills a new data directory and its store, durably. It returns the paths of any other
+ * files to move aside, besides the host's data and the files that the new directory replaces.
  * @returns the folder to which existing files were moved, if there were any.
  * @throws ALREADY_INITIALISED if the directory holds a node and `force` is not set; STORE_LOCKED if
  * a daemon or another restore is using it; DISK_FAILED; the errors of `build`.
@@ -56,7 +57,7 @@ async function existing(paths: readonly string[]): Promise<string[]> {
 export async function installDataDir(
   paths: DataDirPaths,
   { id, force }: InstallOptions,
-  build: (staged: DataDirPaths, store: Store) => Promise<void>,
+  build: (staged: DataDirPaths, store: Store) => Promise<readonly string[]>,
 ): Promise<string | undefined> {
   const built = join(paths.dir, `restore.${taggedHashHex('bzzz/restore/1', id).slice(0, 16)}`);
   const aside = await whileLocked(paths.dir, async () => {
@@ -70,9 +71,9 @@ export async function installDataDir(
     try {
       await mkdir(staged.dir, { mode: 0o700 });
       const store = await openStore(staged.db, 'create');
-      await build(staged, store).finally(() => store.close());
+      const obsolete = await build(staged, store).finally(() => store.close());
       await checkReplaceable(paths, force, true);
-      return await swap(paths, staged, built);
+      return await swap(paths, staged, built, obsolete);
     } finally {
       await remove(staged.dir);
     }
@@ -150,6 +151,7 @@ async function swap(
   paths: DataDirPaths,
   staged: DataDirPaths,
   built: string,
+  obsolete: readonly string[],
 ): Promise<string | undefined> {
   const { dir } = paths;
   const moved: (readonly [from: string, to: string])[] = [];
@@ -168,7 +170,7 @@ async function swap(
   const identity = basename(paths.identityKey);
   const arriving = [...(await readdir(staged.dir)).filter((name) => name !== identity), identity];
   const leaving = await existing([
-    ...new Set([...hostFiles(paths), ...arriving.map((name) => join(dir, name))]),
+    ...new Set([...hostFiles(paths), ...obsolete, ...arriving.map((name) => join(dir, name))]),
   ]);
   const inOld = (path: string): string => join(old, basename(path));
   // If the directory was set up again after a kill, `old` has the files of a different host.

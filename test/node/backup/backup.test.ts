@@ -1,5 +1,5 @@
 /** Tests backup encryption, restoring a data directory, and the abstention of a restored voter. */
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -19,7 +19,9 @@ import type { RosterService } from '../../../src/roster/service.ts';
 import { electionHealth } from '../../../src/status/health.ts';
 import { prepareDataDir } from '../../../src/storage/datadir.ts';
 import { beginRun, formatFile } from '../../../src/storage/format.ts';
+import { encodeHostKey, readHostKey } from '../../../src/storage/host-keys.ts';
 import { loadIdentity, peerIdOf } from '../../../src/storage/identity.ts';
+import { keySource } from '../../../src/storage/shares.ts';
 import { openStore } from '../../../src/storage/store.ts';
 import { systemRandom } from '../../../src/system/system.ts';
 import { equalSecrets } from '../../support/secret.ts';
@@ -161,6 +163,33 @@ describe('restoring a data directory', () => {
     }
     expect(boots[1]).toBeGreaterThan(boots[0]! + 1_000);
   });
+
+  it.each([
+    ['old', 'old', true],
+    ['old', 'new', false],
+    ['old', undefined, false],
+    [undefined, 'new', true],
+    [undefined, undefined, true],
+  ])(
+    'keeps an existing TLS key only if it opens: passphrase %s, then %s',
+    async (before, after, isKept) => {
+      const { paths } = await restore();
+      for (const name of ['old', 'new'])
+        await writeFile(join(home, name), `the ${name} passphrase`, { mode: 0o600 });
+      const random = systemRandom;
+      const sourceFor = (name?: string) => keySource(paths, name && join(home, name), random);
+      const encryption = { source: sourceFor(before), random, peerId: peerIdOf(identity) };
+      const file = await encodeHostKey('httpKey', utf8Bytes('TLS key'), encryption);
+      await writeFile(paths.httpKey, file, { mode: 0o600 });
+
+      const passphraseFile = after && join(home, after);
+      await restoreBackup(paths, opened(), { random, nowMs: 0, force: true, passphraseFile });
+      const key = await readHostKey(paths, 'httpKey', sourceFor(after));
+      expect(key && Buffer.from(key).toString()).toBe(isKept ? 'TLS key' : undefined);
+      if (isKept) expect((await readFile(paths.httpKey)).includes('TLS key')).toBe(!after);
+      else expect(await readFile(join(dir, 'replaced-1/http.key'))).toEqual(Buffer.from(file));
+    },
+  );
 
   it('refuses a directory that holds a node, unless --force moves its files aside', async () => {
     await restore();
