@@ -98,14 +98,22 @@ async function installSealedShares(keyId: string, unlocking: Unlocking): Promise
   const { client, key, clusterId, host, timeoutMs } = unlocking;
   const call = { params: { name: keyId }, timeoutMs };
   const shares: string[] = [];
+  let failure: unknown;
   for (const encoded of (await client.invoke('GET /v1/keys/:name/seals', call)).sets) {
     const set = verifySealSet(sealSetCodec.decode(Buffer.from(encoded, 'base64')), { clusterId });
-    const opened = await openOwnSeal(set, key);
-    using _owned = opened?.share.signingShare;
-    if (opened?.holder !== host) continue;
+    // A bad seal of one link must not block the others, so it is reported afterwards.
+    const opened = await openOwnSeal(set, host, key).catch((thrown: unknown) => {
+      failure ??= thrown;
+    });
+    if (!opened) continue;
+    using _owned = opened.share.signingShare;
     const { certificate, state } = opened.entry;
     shares.push(encodeSuppliedShare({ certificate, config: state.config, share: opened.share }));
   }
-  if (shares.length === 0) return 'no-seal';
-  return (await client.invoke('POST /v1/keys/:name/seals', { ...call, json: { shares } })).state;
+  const { state } =
+    shares.length === 0
+      ? ({ state: 'no-seal' } as const)
+      : await client.invoke('POST /v1/keys/:name/seals', { ...call, json: { shares } });
+  if (failure !== undefined && state !== 'repaired') throw failure;
+  return state;
 }

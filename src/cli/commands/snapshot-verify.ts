@@ -54,7 +54,7 @@ async function tryRecoveryKey(
   { file, key }: Identity,
 ): Promise<OpenedSeals> {
   const peerId = hostOfRecoveryKey(snapshot, key.recipient, file);
-  using opened = await openSeals(snapshot.keys.values(), key);
+  using opened = await openSeals(snapshot.keys.values(), peerId, key);
   const faults = [...opened.faults];
   const sealed = snapshot.hostSeals.get(peerId);
   let hostSeal = false;

@@ -2,7 +2,7 @@
  * Opens the seals in a snapshot or backup with recovery keys.
  * @module
  */
-import type { KeyId } from '../../base/brands.ts';
+import type { KeyId, PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { openOwnSeal } from '../../mpc/redundancy/seal-set.ts';
@@ -31,9 +31,10 @@ export async function readIdentities(
   return identities;
 }
 
-/** Returns the verified shares of one recovery key. Invalid seals are listed in `faults`. */
+/** Returns the verified shares of one holder. Invalid seals are listed in `faults`. */
 export async function openSeals(
   sealed: Iterable<SnapshotKey>,
+  holder: PeerId,
   recoveryKey: RecoveryKey,
 ): Promise<SavedKeys & { readonly faults: readonly string[] }> {
   const keys = new Map<KeyId, SavedKey>();
@@ -43,7 +44,7 @@ export async function openSeals(
     const states: SavedState[] = [];
     for (const set of sets) {
       const { keyId, epoch, name } = set.entry.key;
-      const opened = await openOwnSeal(set, recoveryKey).catch(
+      const opened = await openOwnSeal(set, holder, recoveryKey).catch(
         (thrown: unknown) => void faults.push(`key ${name}: ${errorText(thrown)}`),
       );
       if (opened !== undefined)

@@ -177,7 +177,7 @@ async function addSeals(
         hint: 'give each participant only its own recovery key',
       });
     }
-    const saved = await openSeals(keys, key);
+    const saved = await openSeals(keys, host, key);
     set.add({ ...origin, host, saved, isSealed: true });
     for (const fault of saved.faults) {
       context.io.err.write(`warning: ${visible(`${origin.file} with ${keyFile}: ${fault}`)}\n`);

@@ -120,24 +120,26 @@ export function verifySealSet(set: SealSet, deps: SetDeps): VerifiedSet {
 }
 
 /**
- * Decrypts and verifies the share that is sealed to a recovery key. The caller wipes it.
- * @returns undefined if the set has no seal for that recovery key.
+ * Decrypts and verifies a holder's share. The caller wipes it. The seal is chosen by its holder,
+ * because a faulty holder can name another host's recipient in its own receipt.
+ * @returns undefined if the holder has sealed nothing to that recovery key.
  * @throws SHARE_CORRUPT, or the errors of `openSeal`, if the holder sealed something else.
  */
 export async function openOwnSeal(
   { entry, seals }: VerifiedSet,
+  holder: PeerId,
   recoveryKey: RecoveryKey,
   { suites, sealer = ageSealer }: Partial<SetDeps> = {},
-): Promise<{ entry: KeyEntry; holder: PeerId; share: KeyShare } | undefined> {
-  const own = seals.find(({ recipient }) => recipient === recoveryKey.recipient);
-  if (own === undefined) return undefined;
+): Promise<{ entry: KeyEntry; share: KeyShare } | undefined> {
+  const own = seals.find((seal) => seal.holder === holder);
+  if (own?.recipient !== recoveryKey.recipient) return undefined;
   const { key } = entry;
   const { share } = await openSeal(sealer, recoveryKey, own.seal);
   using _owned = share.signingShare;
-  if (matchesLink(share, key, suiteOf(key.suite, suites), own.holder))
-    return { entry, holder: own.holder, share: copyShare(share) };
+  if (matchesLink(share, key, suiteOf(key.suite, suites), holder))
+    return { entry, share: copyShare(share) };
   throw new BzzzError('SHARE_CORRUPT', `a seal of key ${key.name} contains an invalid share`, {
-    why: `${own.holder} sealed something other than its share`,
+    why: `${holder} sealed something other than its share`,
     hint: "use the other holders' recovery keys",
   });
 }

@@ -132,7 +132,7 @@ export async function restoreKeys(
     if (seal === undefined) return;
     const key = recoveryKeys.find(({ recipient }) => recipient === seal.recipient);
     if (key === undefined) return void unopened.set(name, `it is sealed to ${seal.recipient}`);
-    const opened = await openOwnSeal(set, key, deps).catch(
+    const opened = await openOwnSeal(set, self, key, deps).catch(
       (thrown: unknown) => void unopened.set(name, errorText(thrown)),
     );
     if (opened === undefined) return;

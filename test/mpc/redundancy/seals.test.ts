@@ -106,7 +106,7 @@ async function start(count = 3, { isProtected = true, threshold = 2 } = {}) {
       await unlock(node, keys);
       const shares = [];
       for (const verified of (await node.party.collectSeals(key)).map(verify)) {
-        const opened = await openOwnSeal(verified, keyOf(node));
+        const opened = await openOwnSeal(verified, node.peerId, keyOf(node));
         if (opened) shares.push({ ...verified.set, share: opened.share });
       }
       return node.party.installShare(shares);
@@ -135,8 +135,8 @@ describe('a seal set', () => {
     const { nodes, keyOf, fixture } = await start(4);
     const [a, b, , d] = nodes;
     expect(health(a)?.protection?.state).toBe('needs-refresh');
-    expect((await openOwnSeal(await stored(d), keyOf(b)))?.holder).toBe(b.peerId);
-    expect(await openOwnSeal(await stored(d), keyOf(d))).toBeUndefined();
+    expect(await openOwnSeal(await stored(d), b.peerId, keyOf(b))).toHaveProperty('share');
+    expect(await openOwnSeal(await stored(d), b.peerId, keyOf(d))).toBeUndefined();
     await a.party.changeKey({ key }, forever());
     expect(await stored(a)).toMatchObject({ entry: { key: { epoch: 1 } }, missing: [] });
     await fixture.restart(a);

@@ -37,7 +37,7 @@ async function setUp() {
 
   /** Signs a holder's receipt again, so that it names a host seal and that seal's recipient. */
   async function naming(old: VerifiedSet, node: TestNode, named: HostSeal): Promise<VerifiedSet> {
-    const { share, entry } = (await openOwnSeal(old, keyOf(node), node.deps))!;
+    const { share, entry } = (await openOwnSeal(old, node.peerId, keyOf(node), node.deps))!;
     const receipts = old.set.receipts.map((receipt) => {
       if (receipt.holder !== node.peerId) return receipt;
       const fields = claimCodec.decode(receipt.claim);
@@ -89,6 +89,19 @@ it('does not let a stolen share vouch for the host seal beside the current set',
   const own = { ...decoy, seals: decoy.seals.filter(({ holder }) => holder === a.peerId) };
   const others = { ...current, seals: current.seals.filter(({ holder }) => holder !== a.peerId) };
   expect(doubtAbout(read([own, others], [forged]), state)).toMatch(/no receipt vouches/);
+});
+
+it("opens a holder's own seal, although another holder's receipt names its recipient", async () => {
+  const { b, c, set, keyOf, hostSeal, naming } = await setUp();
+  const forged = await naming(set, c, hostSeal(b));
+  const first = {
+    ...forged,
+    seals: [c, b].map((node) => forged.seals.find(({ holder }) => holder === node.peerId)!),
+  };
+  expect(first.seals[0]).toMatchObject({ holder: c.peerId, recipient: keyOf(b).recipient });
+  const opened = await openOwnSeal(first, b.peerId, keyOf(b), b.deps);
+  const { index } = set.entry.key.parties.find(({ peerId }) => peerId === b.peerId)!;
+  expect(opened?.share.index).toBe(index);
 });
 
 it('is complete while a threshold of host seals are undisputed', async () => {

@@ -134,7 +134,7 @@ export class RecoveryKeys {
     await party.redundancy.check([keyId]);
     if (!party.keysToUnlock().some((one) => one.keyId === keyId)) return 'not needed';
     for (const set of await party.collectSeals(keyId, signal)) {
-      const opened = await openOwnSeal(verifySealSet(set, deps), key, deps);
+      const opened = await openOwnSeal(verifySealSet(set, deps), host.id, key, deps);
       if (opened)
         shares.push({ certificate: set.certificate, config: set.config, share: opened.share });
     }
