@@ -330,7 +330,7 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
   },
   {
     name: 'an identity key can replace a host seal',
-    edits: [edit('mpc/redundancy/host-seals.ts', 'named.includes(hashOf(seal)))', 'true')],
+    edits: [edit('mpc/redundancy/host-seals.ts', 'named.includes(hashOf(seal))', 'true')],
     expects: 'RECOVERABLE',
     seed: 454,
   },
