@@ -8,6 +8,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { contentPin, encode } from '../../base/codec.ts';
 import { isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { openStatement } from '../../dht/blocks/keep-statement.ts';
 import { asBlockList } from '../../dht/blocks/list.ts';
 import { nextTurn } from '../../system/system.ts';
 import { isShared } from '../../ucxl/agents.ts';
@@ -33,6 +34,18 @@ const OVERHEAD_BYTES = 512;
 /** The versions whose small contents are fetched together. */
 const BATCH_SIZE = 64;
 
+/** The fields of a version that decide whether its content is still needed. */
+type Reference = Pick<Version, 'at' | 'seq' | 'pin' | 'author' | 'timeMs'>;
+
+/** The versions that refer to a content, and what their authors have stated about it. */
+interface Usage {
+  readonly references: readonly Reference[];
+  /** The versions whose authors have not unpinned the content. */
+  readonly kept: readonly Reference[];
+  /** Whether there are versions, and each one's author unpinned the content after writing it. */
+  readonly isReleased: boolean;
+}
+
 /**
  * Exports the versions that exist at the time of this call, even if iteration begins later.
  * @throws DISK_FAILED, DRAINING or the reason of `signal`, during iteration.
@@ -52,6 +65,8 @@ class FileExport {
   readonly #blocks = new DigestSet();
   /** Peers that failed a request for small contents, and are not asked again. */
   readonly #failed = new Set<PeerId>();
+  /** The result of `#scanUnpinned`, which runs when it is first needed. */
+  #unpinned: ReadonlyMap<string, readonly Reference[]> | undefined;
 
   constructor(records: Records, signal: AbortSignal) {
     const { end, total } = records.files.store;
@@ -173,24 +188,41 @@ class FileExport {
     version?: Version,
   ): AsyncGenerator<FileItem> {
     const { blocks } = this.#records.content;
-    const { owner = author, statements, isUnpinned } = blocks.describe(pin);
-    if (isUnpinned) {
-      // With the list, a read reports that the content was deleted.
-      if (version !== undefined) yield { t: 'record', bytes: list };
-      return yield await this.#absent(pin, true, version);
+    const { owner, statements, isUnpinned } = blocks.describe(pin);
+    // A host without a replica sees only unpin statements, and any member can sign one. They save
+    // the search for blocks only for old versions, of which pruning can leave thousands.
+    const { references, kept, isReleased } = await this.#usage(pin, version);
+    const isObsolete = isReleased && (await this.#findRequired(references)) === undefined;
+    const failure = isObsolete ? { isCertain: true } : yield* this.#readBlocks(list);
+    if (failure === undefined) {
+      // A restored host deletes content whose owner has unpinned it.
+      return yield { t: 'large', bytes: list, by: owner ?? kept[0]?.author ?? author, statements };
     }
+    // With the list, a read reports that the content was deleted.
+    if (isUnpinned && version !== undefined) yield { t: 'record', bytes: list };
+    yield await this.#absent(pin, failure.isCertain, version);
+  }
+
+  /** @returns undefined if all blocks were read, or else whether every host that was asked lacks one. */
+  async *#readBlocks(
+    list: Uint8Array,
+  ): AsyncGenerator<FileItem, { isCertain: boolean } | undefined> {
+    const { blocks } = this.#records.content;
     try {
       for await (const bytes of blocks.read(list, this.#signal, (cid) => this.#blocks.has(cid))) {
         const cid = contentPin(bytes);
         if (!this.#blocks.has(cid)) yield { t: 'block', bytes };
         this.#blocks.add(cid);
       }
+      return undefined;
     } catch (thrown) {
-      const { code, details } = toBzzzError(thrown);
-      if (code !== 'NOT_FOUND') throw thrown;
-      return yield await this.#absent(pin, details.lacking === details.asked, version);
+      // `read` reports any failure on unpinned content as a deletion.
+      const error = toBzzzError(thrown);
+      const cause = error.details.isGivenUp === true ? error.cause : thrown;
+      const { code, details } = toBzzzError(cause);
+      if (code !== 'NOT_FOUND') throw cause;
+      return { isCertain: details.lacking === details.asked };
     }
-    yield { t: 'large', bytes: list, by: owner, statements };
   }
 
   /**
@@ -203,20 +235,73 @@ class FileExport {
     const { statements, isUnpinned, isRemovedHere } = content.blocks.describe(pin);
     if ((await files.contents.tombstone(pin)) !== undefined)
       return { t: 'pruned', pin, statements };
-    if (isUnpinned || isRemovedHere) return { t: 'deleted', pin, statements };
+    const { kept, isReleased } = await this.#usage(pin, version);
+    if (isReleased || isRemovedHere) return { t: 'deleted', pin, statements };
     const isOnline = !versions.isStale && backends.store.usesNetwork;
     const askedAll = isOnline && versions.unreachable.length + this.#failed.size === 0;
-    const isRequired = version !== undefined && (await this.#isRequired(version));
-    if (isCertain && askedAll && !isRequired) return { t: 'pruned', pin, statements: [] };
-    this.#addExample(version === undefined ? pin : labelOf(version));
+    const required = await this.#findRequired(kept);
+    if (isCertain && askedAll && required === undefined)
+      return isUnpinned ? { t: 'deleted', pin, statements } : { t: 'pruned', pin, statements: [] };
+    const example = required ?? kept[0] ?? version;
+    this.#addExample(example === undefined ? pin : labelOf(example));
     return { t: 'missing', pin, statements: [] };
+  }
+
+  /**
+   * Compares the unpin statements about a content with the versions that refer to it. Several hosts
+   * can store identical content, and a host can store it again, so one version is not enough.
+   * @param first the first version that refers to the content, if there is one.
+   */
+  async #usage(pin: string, first?: Version): Promise<Usage> {
+    const { files, content } = this.#records;
+    const { statements, isUnpinned } = content.blocks.describe(pin);
+    const known = first === undefined ? [] : [first];
+    if (!isUnpinned) return { references: known, kept: known, isReleased: false };
+    this.#unpinned ??= await this.#scanUnpinned();
+    // The scan lacks content that was unpinned later, which may have versions besides the first.
+    const scanned = this.#unpinned.get(pin);
+    const references = scanned ?? known;
+    const opened = statements.map((bytes) => openStatement(files.clusterId, bytes));
+    const unpinnedAt = new Map(opened.map(({ by, at }) => [by, at]));
+    // Both times come from the author's clock.
+    const isBeforeUnpin = ({ author, timeMs }: Reference): boolean =>
+      timeMs <= (unpinnedAt.get(author) ?? -1);
+    return {
+      references,
+      kept: references.filter(({ author }) => !unpinnedAt.has(author)),
+      isReleased: scanned?.every(isBeforeUnpin) ?? false,
+    };
+  }
+
+  /** Returns the exported versions of each unpinned content, by its pin. */
+  async #scanUnpinned(): Promise<ReadonlyMap<string, readonly Reference[]>> {
+    const { files, content } = this.#records;
+    const found = new Map<string, Reference[]>();
+    for (let n = 0; n < this.#end; ) {
+      this.#signal.throwIfAborted();
+      const batch = await readBatch(files.store, n, Math.min(BATCH_SIZE, this.#end - n));
+      for (const { at, seq, pin, author, timeMs } of batch) {
+        if (pin === null || !content.blocks.describe(pin).isUnpinned) continue;
+        const references = found.get(pin) ?? [];
+        references.push({ at, seq, pin, author, timeMs });
+        found.set(pin, references);
+      }
+      n += Math.max(1, batch.length);
+      await nextTurn();
+    }
+    return found;
+  }
+
+  async #findRequired(references: readonly Reference[]): Promise<Reference | undefined> {
+    for (const reference of references) if (await this.#isRequired(reference)) return reference;
+    return undefined;
   }
 
   /**
    * Whether a version has the latest content of its file. A removed host's own files are exempt:
    * nobody can delete them, so they would keep all snapshots incomplete.
    */
-  async #isRequired({ at, pin, author }: Version): Promise<boolean> {
+  async #isRequired({ at, pin, author }: Reference): Promise<boolean> {
     const { store, isMember } = this.#records.files;
     const address = parseSeries(at);
     return (isShared(address) || isMember(author)) && (await store.latest(address))?.pin === pin;
@@ -233,4 +318,4 @@ class FileExport {
   }
 }
 
-const labelOf = ({ at, seq }: Version): string => `version ${seq} of ${at}`;
+const labelOf = ({ at, seq }: Reference): string => `version ${seq} of ${at}`;

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { encode } from '../../../src/base/codec.ts';
+import { contentPin, encode } from '../../../src/base/codec.ts';
 import { createSigner } from '../../../src/base/envelope.ts';
 import {
   type FileEntry,
@@ -234,6 +234,50 @@ it('does not wait forever for a file that only a removed host could delete', asy
     .spyOn(a.node.records.files, 'isMember')
     .mockImplementation((peer) => peer !== c.peerId);
   expect((await save(a)).summary.missing).toBe(0);
+});
+
+/** Returns the item that a snapshot of `a` has for a large content. */
+async function itemOf(pin: string): Promise<FileItem | undefined> {
+  const items = (await save(a)).entries.flatMap(itemsOf);
+  return items.find((item) =>
+    item.t === 'large' ? contentPin(item.bytes) === pin : 'pin' in item && item.pin === pin,
+  );
+}
+
+it('exports content that one of its two authors has unpinned, or reports it as missing', async () => {
+  const bytes = randomContent('twice', 50_000);
+  const { pin } = await put(b, 'twice-b', bytes);
+  await blocksOf(b).unpin(pin);
+  await synced();
+  await put(c, 'twice-c', bytes);
+  await synced();
+  expect(blocksOf(a).describe(pin).isUnpinned).toBe(true);
+  // A restored host would delete content that it holds for b.
+  expect(await itemOf(pin)).toMatchObject({ t: 'large', by: c.peerId });
+
+  await blocksOf(c).drop(pin);
+  expect((await save(a)).summary.missingExamples).toContain(`version 1 of ${at('twice-c')}`);
+  await put(c, 'twice-c', bytes);
+  await blocksOf(c).unpin(pin);
+  await synced();
+  expect(await itemOf(pin)).toMatchObject({ t: 'deleted' });
+});
+
+it('exports content that its author has unpinned and stored again', async () => {
+  const bytes = randomContent('again', 50_000);
+  const { pin } = await put(c, 'again', bytes);
+  await blocksOf(c).unpin(pin);
+  await put(c, 'again', bytes);
+  await put(c, 'again', Uint8Array.of(1));
+  await synced();
+  expect(blocksOf(a).describe(pin).isUnpinned).toBe(true);
+  expect(await itemOf(pin)).toMatchObject({ t: 'large' });
+
+  await blocksOf(c).unpin(pin);
+  using reads = vi.spyOn(blocksOf(a), 'read');
+  expect(await itemOf(pin)).toMatchObject({ t: 'deleted' });
+  // Old content that its author has unpinned costs no search for blocks.
+  expect(reads.mock.calls.map(([list]) => contentPin(list))).not.toContain(pin);
 });
 
 // The snapshot has the keep statement of its saver, a, but not that of b.
