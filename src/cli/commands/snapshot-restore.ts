@@ -3,6 +3,8 @@
  * directory. With `--hosts`, the owner also consents to the recovery of the roster and the keys.
  * @module
  */
+import { createPrivateKey } from 'node:crypto';
+import { pinOf } from '../../auth/listener/certificate.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -123,10 +125,23 @@ async function prepare(
       },
     );
   }
-  // The identity proves itself, but a forger would know the TLS key and the tokens.
+  // The identity proves itself, but a forger would know the TLS key and the tokens. Doubt alone
+  // only causes a warning, because a genuine snapshot is in doubt while the recovery list changes.
   const isDisputed = snapshot.hostSeals.get(self)?.state === 'disputed';
   const trusted = isDisputed ? identityOnly(state) : state;
   return { snapshot, state: trusted, isInDoubt, list, recoveryKeys: [own, ...keys], hosts };
+}
+
+/** Unlike the tokens, which are suspended, the TLS key is in use as soon as the daemon starts. */
+function tlsKeyWarning(pem: Uint8Array): string {
+  let pin: string;
+  try {
+    pin = pinOf(createPrivateKey(Buffer.from(pem.buffer, pem.byteOffset, pem.length)));
+  } catch {
+    // The parser's message may quote the key.
+    return 'the TLS key is invalid and may be forged; delete http.key in the data directory before you start the daemon';
+  }
+  return `the TLS key with pin ${pin} may be forged; unless you recognize the digest or the pin, delete http.key in the data directory before you start the daemon, and give each API client a new token and certificate`;
 }
 
 function warningsOf({ snapshot, state, isInDoubt, hosts }: SnapshotRestore): readonly string[] {
@@ -141,6 +156,7 @@ function warningsOf({ snapshot, state, isInDoubt, hosts }: SnapshotRestore): rea
     proof === 'proven' &&
       isInDoubt &&
       'the API tokens may be forged; unless you recognize the digest, create new ones instead of resuming them',
+    isInDoubt && state.tlsKey !== null && tlsKeyWarning(state.tlsKey),
     abstains &&
       `this host will not vote until you run \`bzzz roster demote ${snapshot.nameOf(state.peerId)}\` on another voter and restart this daemon`,
   ].filter((text) => text !== false);
