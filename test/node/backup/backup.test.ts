@@ -164,6 +164,13 @@ describe('restoring a data directory', () => {
     expect(boots[1]).toBeGreaterThan(boots[0]! + 1_000);
   });
 
+  it('moves aside a TLS key that other users can read', async () => {
+    const { paths } = await restore();
+    await writeFile(paths.httpKey, 'TLS key', { mode: 0o644 });
+    await restoreBackup(paths, opened(), { random: systemRandom, nowMs: 0, force: true });
+    expect(await readFile(join(dir, 'replaced-1/http.key'), 'utf8')).toBe('TLS key');
+  });
+
   it.each([
     ['old', 'old', true],
     ['old', 'new', false],
