@@ -146,7 +146,7 @@ function tlsKeyWarning(pem: Uint8Array): string {
 
 function warningsOf({ snapshot, state, isInDoubt, hosts }: SnapshotRestore): readonly string[] {
   const { voters } = snapshot.chain.view;
-  const proof = snapshot.hostSeals.get(state.peerId)?.state;
+  const { state: proof, isOutdated = false } = snapshot.hostSeals.get(state.peerId) ?? {};
   const abstains = hosts === undefined && voters.length > 1 && voters.includes(state.peerId);
   return [
     ...snapshot.manifest.problems.map((problem) => `the snapshot is incomplete: ${problem}`),
@@ -156,6 +156,9 @@ function warningsOf({ snapshot, state, isInDoubt, hosts }: SnapshotRestore): rea
     proof === 'proven' &&
       isInDoubt &&
       'the API tokens may be forged; unless you recognize the digest, create new ones instead of resuming them',
+    proof === 'proven' &&
+      isOutdated &&
+      'the host seal is outdated, so check for tokens that were revoked before the snapshot, too',
     isInDoubt && state.tlsKey !== null && tlsKeyWarning(state.tlsKey),
     abstains &&
       `this host will not vote until you run \`bzzz roster demote ${snapshot.nameOf(state.peerId)}\` on another voter and restart this daemon`,
