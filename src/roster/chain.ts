@@ -75,7 +75,7 @@ export interface Rollback extends Exclusions {
   /**
    * Set by `snapshot restore --hosts`. A recovery's entry depends only on the head and the voters, so
    * a second restore would accept the first one's entry, and vote with no record of its votes since.
-   * A new voter is therefore `waiting` until another one asks it to sign, and only then `ready`.
+   * A new voter is therefore `waiting` until all the others have asked it to sign, and then `ready`.
    */
   readonly restore?: 'waiting' | 'ready';
 }

@@ -65,6 +65,8 @@ export class RecoveryService {
   /** Signatures by signer, for the recovery that `#signaturesKey` identifies. */
   #signatures = new Map<PeerId, Uint8Array>();
   #signaturesKey = '';
+  /** The hosts that have asked for signatures for that recovery, and so have not completed it. */
+  #askers = new Set<PeerId>();
   #round: Promise<void> | undefined;
   #again = false;
   #timer: Cancel | undefined;
@@ -244,6 +246,7 @@ export class RecoveryService {
     if (this.#signaturesKey !== key) {
       this.#signaturesKey = key;
       this.#signatures = new Map();
+      this.#askers = new Set();
     }
     const maySign = consent.voters.includes(roster.self) && !this.#isWaiting();
     if (maySign && !this.#signatures.has(roster.self)) {
@@ -303,11 +306,13 @@ export class RecoveryService {
         hint: `run \`${command}\` on that host`,
       });
     }
-    if (this.#isWaiting() && consent.voters.includes(from)) {
+    this.#addSignatures(consent, signatures);
+    this.#askers.add(from);
+    const hasAsked = (voter: PeerId): boolean => voter === roster.self || this.#askers.has(voter);
+    if (this.#isWaiting() && consent.voters.every(hasAsked)) {
       await roster.markRestoreReady();
       this.#resume();
     }
-    this.#addSignatures(consent, signatures);
     const known = [...this.#signaturesFor(consent).values()];
     if (await this.#finish())
       log.info({ from }, 'received the last signature required for the recovery');

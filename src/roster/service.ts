@@ -260,7 +260,7 @@ export class RosterService {
   }
 
   /**
-   * Records that another new voter has not completed the recovery either. See `Rollback.restore`.
+   * Records that no other new voter has completed the recovery. See `Rollback.restore`.
    * @throws DISK_FAILED.
    */
   markRestoreReady(): Promise<void> {

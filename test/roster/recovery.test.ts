@@ -494,9 +494,9 @@ describe('after a recovery', () => {
 });
 
 describe('the recovery after a snapshot restore', () => {
-  async function restored(hosts: Hosts, signer: Signer): Promise<Survivor> {
+  async function restored(hosts: Hosts, signer: Signer, voters = [ben, eve]): Promise<Survivor> {
     const { disk, store } = await openNode(signer, { entries: bytesOf(four) });
-    const pending = planRestore(four, signer.peerId, ids(ben, eve));
+    const pending = planRestore(four, signer.peerId, ids(...voters));
     await saveRoster(store.sub('roster'), { entries: [], pending });
     return hosts.up(signer, disk);
   }
@@ -522,5 +522,30 @@ describe('the recovery after a snapshot restore', () => {
     await exchanged(again, living);
     expect(again.roster.view.voters).toEqual([]);
     expect(again.roster.refusedRecovery?.message).toContain('already recovered');
+  });
+
+  test('completes with three voters', async () => {
+    const hosts = new Hosts();
+    const voters = [ben, cyd, eve];
+    const three: Survivor[] = [];
+    for (const signer of voters) three.push(await restored(hosts, signer, voters));
+    await settles(() => three.every(({ roster }) => roster.view.voters.length === 3));
+  });
+
+  test('E3: also refuses it if two of three voters are restored again', async () => {
+    const hosts = new Hosts();
+    const voters = [ben, cyd, eve];
+    const living = await hosts.up(eve);
+    await living.roster.consentTo(ids(...voters));
+    await living.roster.extend(
+      bytesOf(extendChain(four, [recoveryAfter(four, voters)], all).chain),
+    );
+    const both = [await restored(hosts, ben, voters), await restored(hosts, cyd, voters)];
+    await settles(() => both.every(({ recovery }) => !recovery.pending()?.waitingFor.length));
+    for (const again of both) await exchanged(again, living);
+    for (const { roster } of both) {
+      expect(roster.view.voters).toEqual([]);
+      expect(roster.refusedRecovery?.message).toContain('already recovered');
+    }
   });
 });
