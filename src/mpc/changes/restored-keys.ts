@@ -56,12 +56,14 @@ export class RestoredKeys {
       .flatMap((holder) => reports.get(holder) ?? [])
       .filter(({ config }) => config === configHash);
     if (agreeing.filter(({ isRestored }) => !isRestored).length >= threshold) {
+      if (!(await keyring.confirm(keyId, entry)))
+        return this.record(keyring.get(keyId), peer, state);
       this.dismiss(keyId);
-      await keyring.confirm(keyId);
       log.info({ keyId, name }, 'restored key was confirmed by the other holders');
     } else if (agreeing.length >= threshold && entry.isRestored) {
       this.#unreviewed.set(keyId, configHash);
-      await keyring.confirm(keyId);
+      if (!(await keyring.confirm(keyId, entry)))
+        return this.record(keyring.get(keyId), peer, state);
       log.warn(
         { keyId, name, hint: `check the rules with \`bzzz key show ${name}\`` },
         'restored key may have outdated rules, because other holders were restored too',

@@ -50,8 +50,9 @@ export type RequireOwner = (why: string) => void;
 export async function startKey(
   entry: KeyEntry,
   requireOwner: RequireOwner,
-  { deps, shares, changes, states }: Pick<KeyServices, 'deps' | 'shares' | 'changes' | 'states'>,
+  services: Pick<KeyServices, 'deps' | 'shares' | 'changes' | 'states'>,
 ): Promise<void> {
+  const { deps, shares, changes, states } = services;
   const { keyId, name } = entry.key;
   checkInUse({ ...entry, isRestored: false }, { isStopped: () => false });
   if (entry.isRestored && deps.protection.isProtected(entry.key)) throw needsReceipts(entry);
@@ -61,7 +62,8 @@ export async function startKey(
     .filter(({ change }) => change.after === null && change.answer === 'approved');
   if (retirements.length > 0)
     requireOwner("starting the key would withdraw this host's consent to retire it");
-  await deps.keyring.confirm(keyId);
+  if (!(await deps.keyring.confirm(keyId, entry)))
+    return startKey(deps.keyring.get(keyId), requireOwner, services);
   await shares.start(entry, (reason) => {
     if (reason === undefined || reason === 'stopped') return;
     requireOwner('the key was not stopped with `bzzz key stop`');

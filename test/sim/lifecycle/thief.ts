@@ -147,7 +147,7 @@ export class Thief {
     const impostor = this.impostorOf(victim.id) as Impostor;
     const { party, deps } = impostor.process ?? {};
     if (!party || !deps) throw new Error('an impostor did not start');
-    if (deps.keyring.byId(keyId)) await deps.keyring.confirm(keyId);
+    if (deps.keyring.byId(keyId)) await deps.keyring.confirm(keyId, deps.keyring.get(keyId));
     if (guise === 'no list' || guise === 'version 0.3') return;
     if (guise === 'the real list') return party.setRecoveryList(recovery.list);
     await party.setRecoveryList([
