@@ -85,8 +85,14 @@ function newestOf(states: readonly KeyHistory[], { clusterId, open }: HistoryDep
     .filter(({ hash }) => !states.some((other) => hasPassed(other, hash)))
     .map((tip) => ({ ...tip, timeMs: timeOf(tip.state) }))
     .sort((a, b) => b.timeMs - a.timeMs || compareText(a.hash, b.hash));
-  assert(newest !== undefined, 'a recovery must have a participant');
-  return newest.state;
+  if (newest !== undefined) return newest.state;
+  // Only a forged history can claim to have passed its own configuration.
+  const [first] = states;
+  assert(first !== undefined, 'a recovery must have a participant');
+  throw disagreement(
+    keyOf(first).name,
+    'a participant has a forged history, possibly from a seal set',
+  );
 }
 
 /** Orders the new holders: those of the source first, by index, and then the others by id. */
