@@ -25,7 +25,7 @@ export interface HostState extends Partial<HolderReport> {
   /** The host is not a holder, but held the key together with the first host. */
   readonly isFormer?: boolean;
   readonly role?: 'delegate' | 'temporary';
-  readonly conflict?: { readonly configHash: string; readonly epoch: number | undefined };
+  readonly conflict?: Omit<KeyFacts['conflicts'][number], 'peer'>;
 }
 export type Hosts = Readonly<Record<string, HostState>>;
 

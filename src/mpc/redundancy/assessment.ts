@@ -142,11 +142,12 @@ export interface KeyFacts {
   readonly removedAt: (peer: PeerId) => number | undefined;
   /** This host and the hosts that are connected to it. */
   readonly online: ReadonlySet<PeerId>;
-  /** The hosts with another configuration. `epoch` is set if their certificate proves it. */
+  /** The hosts with another configuration. `epoch` and `threshold` need their certificate. */
   readonly conflicts: readonly {
     readonly peer: PeerId;
     readonly configHash: string;
     readonly epoch: number | undefined;
+    readonly threshold?: number | undefined;
   }[];
 }
 
@@ -443,6 +444,17 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
   const fromPresent = (): Remedy | undefined => {
     const [remedy] = groupsOf(present).flatMap((one) => fromDisks(one) ?? fromBackups(one) ?? []);
     if (remedy === undefined || remedy.action === 'wait') return remedy;
+    // A recovery takes the newest configuration, and this host refuses one with a lower threshold.
+    const lowest = Math.min(key.threshold, remedy.on.length);
+    const rivals = facts.conflicts.filter(
+      ({ peer, epoch = -1, threshold = lowest }) =>
+        remedy.on.includes(peer) && epoch > key.epoch && threshold < lowest,
+    );
+    if (rivals.length > 0)
+      return step(
+        'resolve',
+        rivals.map(({ peer }) => ({ peerId: peer })),
+      );
     const returning = remedy.on.filter((peer) => !isHolder(key, peer));
     const recovery = { ...remedy, ...(returning.length > 0 && { returning }) };
     // A faulty holder may have removed the others, so that the recovered key would depend on it.

@@ -56,6 +56,7 @@ export function assess(entry: KeyEntry, services: KeyServices): Assessment {
     conflicts: states.conflicts.of(entry).map(({ history, ...report }) => ({
       ...report,
       epoch: history && epochOf(currentLink(history)),
+      threshold: history?.config.threshold,
     })),
   });
 }

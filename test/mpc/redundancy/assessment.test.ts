@@ -52,6 +52,15 @@ it('suggests a recovery, not only unlocking, if a sealed holder has moved to ano
   });
 });
 
+it('suggests no recovery that this host would refuse for lowering the threshold', () => {
+  const remedyWith = (threshold: number) => {
+    const cellar = { ...old, conflict: { configHash: 'other', epoch: 9, threshold } };
+    return assessKey(keyFacts({ attic: old, cellar, shed: {} }, 3, 'attic')).remedy;
+  };
+  expect(remedyWith(3)?.action).toBe('recover-key');
+  expect(remedyWith(2)).toMatchObject({ action: 'resolve', hosts: ['cellar'] });
+});
+
 it('raises no alarm for unchecked shares, and does not count them as verified', () => {
   expect(assess({ cellar: unknown, shed: { ...unknown, share: 'unverifiable' } })).toMatchObject({
     ...{ state: 'healthy', verified: 1, spare: 1, remedy: undefined },
