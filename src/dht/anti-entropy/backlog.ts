@@ -68,6 +68,10 @@ export class Backlog {
     return dropped;
   }
 
+  get(name: string): BacklogEntry | undefined {
+    return this.#entries.get(name);
+  }
+
   /** Returns up to `max` entries that are due, oldest first. */
   due(now: number, max: number): readonly BacklogEntry[] {
     const due: BacklogEntry[] = [];

@@ -54,8 +54,8 @@ export interface HoldersFound {
 /** Number of blocks to sample from a holder. */
 const SAMPLES = 2;
 /**
- * For the check `ends`: how many bytes to request from the end of a block. This node supplies the
- * rest from its own replica, and verifies the block's CID.
+ * For the check `ends`: how many bytes to request from the end of a block. This node compares them
+ * with its own replica.
  */
 const TAIL_BYTES = 1_024;
 /** The slowest acceptable fetch rate of a holder, and the time that it gets to start. */
@@ -64,6 +64,16 @@ const FETCH_START_MS = 15_000;
 
 /** Verifies a member's claim to hold the content. */
 type HolderCheck = (peer: PeerId, signal: AbortSignal) => Promise<boolean>;
+
+/** A block to request from holders. With a `tail`, only that part is requested. */
+interface Sample extends Pick<PartialBlock, 'cid' | 'tail'> {
+  readonly size: number;
+}
+
+const requestFor = ({ cid, size, tail }: Sample): PartialBlock => ({
+  ...partialBlock(cid, size),
+  ...(tail && { tail, filled: size - tail.length }),
+});
 
 export class Holders {
   readonly #options: HoldersOptions;
@@ -125,12 +135,14 @@ export class Holders {
         };
       }
     }
-    // Fetch random blocks, which are verified by their CIDs.
+    // All holders are asked for the same blocks, so that this node reads its own replica only once.
+    let picked: Promise<readonly Sample[]> | undefined;
     return async (peer, signal) => {
       let received = 0;
       const onBlock = async (): Promise<void> => void received++;
-      const samples = await this.#samples(list, check === 'ends' ? own : undefined);
-      await client.fetchBlocks(peer, samples, onBlock, signal);
+      picked ??= this.#samples(list, check === 'ends' ? own : undefined);
+      const samples = await picked;
+      await client.fetchBlocks(peer, samples.map(requestFor), onBlock, signal);
       return received === samples.length;
     };
   }
@@ -138,7 +150,7 @@ export class Holders {
   async #samples(
     list: Uint8Array,
     known: HolderSearch['own'] | undefined,
-  ): Promise<readonly PartialBlock[]> {
+  ): Promise<readonly Sample[]> {
     const blocks = decodeBlockList(list);
     const { chunks } = blocks;
     const picked = new Set<number>();
@@ -146,15 +158,12 @@ export class Holders {
       const [high = 0, low = 0] = this.#deps.random.bytes(2);
       picked.add((high * 256 + low) % chunks.length);
     }
-    const samples: PartialBlock[] = [];
+    const samples: Sample[] = [];
     for (const i of picked) {
-      const sample = partialBlock(chunks[i] ?? '', chunkSize(blocks, i));
-      const own = await known?.(sample.cid);
-      if (own !== undefined) {
-        sample.filled = Math.max(0, own.length - TAIL_BYTES);
-        sample.bytes.set(own.subarray(0, sample.filled));
-      }
-      samples.push(sample);
+      const cid = chunks[i] ?? '';
+      const size = chunkSize(blocks, i);
+      const own = await known?.(cid);
+      samples.push({ cid, size, ...(own?.length === size && { tail: own.subarray(-TAIL_BYTES) }) });
     }
     return samples;
   }
