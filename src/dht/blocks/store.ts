@@ -385,7 +385,7 @@ export class BlockStore {
   }
 }
 
-export function blockRows(cid: string, bytes: Uint8Array): KeyValueOp[] {
+export function blockRows(cid: string, bytes: Uint8Array): [data: KeyValueOp, size: KeyValueOp] {
   const size = new Uint8Array(4);
   new DataView(size.buffer).setUint32(0, bytes.length);
   return [

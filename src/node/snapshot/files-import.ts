@@ -8,7 +8,7 @@ import { Libp2pRecord } from '@libp2p/record';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { compareText, utf8Bytes } from '../../base/bytes.ts';
 import { contentPin } from '../../base/codec.ts';
-import type { KeyValue, Random } from '../../base/ports.ts';
+import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
 import { openStatement } from '../../dht/blocks/keep-statement.ts';
 import { restoredRow, statementRow } from '../../dht/blocks/statement-store.ts';
 import { blockRows, pinRow } from '../../dht/blocks/store.ts';
@@ -23,6 +23,8 @@ import { VersionStore } from '../../ucxl/versions/store.ts';
 import { openVersion } from '../../ucxl/versions/version.ts';
 import { WantList } from '../../ucxl/versions/want-list.ts';
 import { type FileEntry, type FileItem, invalidFiles, itemsOf } from './files.ts';
+
+const SIZES_PER_BATCH = 4_096;
 
 export interface ImportDeps {
   readonly view: { readonly clusterId: ClusterId };
@@ -91,8 +93,9 @@ export async function importFiles(
 }
 
 /**
- * Yields the packs, and then stores the blocks in key order. In any other order, LevelDB's
- * compactions would rewrite each block many times.
+ * Yields the packs, and then stores the rows of the blocks in key order: all data before all sizes.
+ * In any other order, LevelDB's new tables overlap. Its compactions then rewrite each block several
+ * times, and map up to twelve tables into memory at once.
  */
 async function* importBlocks(
   kv: KeyValue,
@@ -114,9 +117,13 @@ async function* importBlocks(
       blocks.push({ cid: contentPin(bytes), at: end, length: bytes.length });
       end += bytes.length;
     }
+    const sizes: KeyValueOp[] = [];
     for (const { cid, at, length } of blocks.sort((a, b) => compareText(a.cid, b.cid))) {
-      await kv.batch(blockRows(cid, await spool.read(at, length)));
+      const [data, size] = blockRows(cid, await spool.read(at, length));
+      await kv.batch([data]);
+      sizes.push(size);
     }
+    while (sizes.length > 0) await kv.batch(sizes.splice(0, SIZES_PER_BATCH));
   } finally {
     await spool.close();
   }
