@@ -17,6 +17,8 @@ export interface Report {
   readonly configHash: string;
   /** Undefined if the peer's certificate does not produce the hash that it reported. */
   readonly history: KeyHistory | undefined;
+  /** Set if the history moves a protected key to holders that have not proved their shares. */
+  readonly isUnproven?: boolean;
 }
 
 type ConflictDeps = Pick<PartyDeps, 'roster' | 'log' | 'emit'>;

@@ -45,6 +45,7 @@ import {
   verifyProofs,
 } from '../certificate/state-proof.ts';
 import { elements } from '../certificate/statement.ts';
+import { sameHolders } from '../key-config.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import type { KeyGuard } from '../keys/keyring.ts';
 import { unlessCorrupt } from '../keys/keystore.ts';
@@ -182,6 +183,19 @@ export class StateProofs implements KeyGuard {
     const offered = proofsUnder(link, proofsCodec.decode(packed), this.#deps.clock.wallMs());
     const fresh = offered.filter((one) => !known.some((other) => covers(other, one)));
     return verifyProofs(link, fresh, this.#deps);
+  }
+
+  /**
+   * Whether a peer's state gives a protected key to other holders, too few of which have proved their
+   * shares. Not even `key trust` accepts such a state.
+   * @throws BAD_MESSAGE.
+   */
+  lacksProofs({ key }: KeyEntry, state: KeyHistory, packed: Uint8Array | undefined): boolean {
+    const { config, retired } = state;
+    if (retired !== undefined || sameHolders(config, key) || !this.isRequired(key, config))
+      return false;
+    const link = currentLink(state);
+    return !isQuorum(link, this.verify(link, packed));
   }
 
   /** The message field with the stored proofs of a key, or only those for one change. */

@@ -148,6 +148,8 @@ export interface KeyFacts {
     readonly configHash: string;
     readonly epoch: number | undefined;
     readonly threshold?: number | undefined;
+    /** Set if this host cannot adopt that configuration, because its holders' proofs are missing. */
+    readonly isUnproven?: boolean;
   }[];
 }
 
@@ -337,6 +339,7 @@ function followOthers(facts: KeyFacts): Remedy | undefined {
   const newer = conflicts.filter(({ epoch = -1 }) => epoch > key.epoch);
   let disputed: Remedy | undefined;
   for (const [configHash, reports] of Map.groupBy(newer, (report) => report.configHash)) {
+    if (reports.every(({ isUnproven }) => isUnproven)) continue;
     const hosts = reports.map(({ peer }) => peer).sort(compareText);
     const vouching = hosts.filter((peer) => isHolder(key, peer));
     if (vouching.length >= key.threshold)

@@ -61,6 +61,17 @@ it('suggests no recovery that this host would refuse for lowering the threshold'
   expect(remedyWith(2)).toMatchObject({ action: 'resolve', hosts: ['cellar'] });
 });
 
+it('suggests a recovery instead of trusting holders that have not proved their shares', () => {
+  const moved = {
+    share: 'outdated',
+    retained: [link(2)],
+    conflict: { configHash: 'other', epoch: 3 },
+  } as const;
+  const unproven = { ...moved, conflict: { ...moved.conflict, isUnproven: true } };
+  expect(assess({ cellar: moved, shed: unproven }).remedy?.action).toBe('trust');
+  expect(assess({ cellar: unproven, shed: unproven }).remedy?.action).toBe('recover-key');
+});
+
 it('raises no alarm for unchecked shares, and does not count them as verified', () => {
   expect(assess({ cellar: unknown, shed: { ...unknown, share: 'unverifiable' } })).toMatchObject({
     ...{ state: 'healthy', verified: 1, spare: 1, remedy: undefined },
