@@ -91,7 +91,8 @@ export async function fillStores(
     const identity = await loadIdentity(paths);
     assert(identity !== undefined, 'the host has an identity');
     const signer = createSigner(identity);
-    const { root } = cleanup.adopt(await openStore(paths.db, 'existing'), (store) => store.close());
+    const store = await openStore(paths.db, 'existing', { isBulkLoad: true });
+    const { root } = cleanup.adopt(store, () => store.close());
     const source = keySource(paths, undefined, random);
     const deps = { kv: root.sub('shares'), clusterId, self: signer.peerId, random, source };
     hosts.push({ signer, root, spool: paths.spool, keystore: await Keystore.open(deps) });

@@ -61,6 +61,11 @@ const DATA_FILE = /\.(?:ldb|sst|log)$/;
  * memory would grow with the database up to 2 GiB. A cache miss costs about 25 µs.
  */
 const MAX_OPEN_FILES = 74;
+/**
+ * Rows that are written in key order are never compacted, so their tables keep the size of the write
+ * buffer. This buffer gives them the usual size, on which the bound on resident memory relies.
+ */
+const BULK_WRITE_BUFFER_BYTES = 2 * 2 ** 20;
 
 /**
  * Determines the state from the file names alone.
@@ -78,10 +83,15 @@ async function storeState(path: string): Promise<StoreState> {
 /**
  * Opens the store of a data directory.
  * @param mode `create` creates an empty store if there is none. Use it only for a new identity.
+ * @param isBulkLoad whether the store is opened to import a large amount of data in key order.
  * @throws SCHEMA_TOO_NEW or STORE_MISSING, before changing anything; STORE_CORRUPT; STORE_LOCKED if
  * another process has the store open; DISK_FAILED otherwise.
  */
-export async function openStore(path: string, mode: 'create' | 'existing'): Promise<Store> {
+export async function openStore(
+  path: string,
+  mode: 'create' | 'existing',
+  { isBulkLoad = false } = {},
+): Promise<Store> {
   await readFormat(formatFile(path));
   const state = await storeState(path);
   if (state === 'headless' || (state === 'absent' && mode === 'existing')) {
@@ -90,7 +100,7 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
   // libp2p's datastore class opens the database, because the DHT keeps its records in it too.
   const options = {
     createIfMissing: mode === 'create',
-    writeBufferSize: WRITE_BUFFER_BYTES,
+    writeBufferSize: isBulkLoad ? BULK_WRITE_BUFFER_BYTES : WRITE_BUFFER_BYTES,
     maxOpenFiles: MAX_OPEN_FILES,
   };
   const { db } = new LevelDatastore(path, options);

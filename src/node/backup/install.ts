@@ -70,7 +70,7 @@ export async function installDataDir(
     await checkReplaceable(paths, force, await exists(paths.socket));
     try {
       await mkdir(staged.dir, { mode: 0o700 });
-      const store = await openStore(staged.db, 'create');
+      const store = await openStore(staged.db, 'create', { isBulkLoad: true });
       const obsolete = await build(staged, store).finally(() => store.close());
       await checkReplaceable(paths, force, true);
       return await swap(paths, staged, built, obsolete);
