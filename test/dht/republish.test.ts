@@ -8,22 +8,29 @@ const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolv
 
 describe('the republisher', () => {
   /** @param byte the value of every random byte: 0 for the shortest delays, 255 for the longest. */
-  function setup(runBatch: (from: string) => Promise<string | undefined>, byte = 0) {
+  function setup(
+    runBatch: (from: string) => Promise<string | undefined>,
+    byte = 0,
+    pauseRatio = 0,
+  ) {
     const clock = testClock();
     const random = {
       ...testRandom('republish'),
       bytes: (n: number) => new Uint8Array(n).fill(byte),
     };
     const batches: string[] = [];
-    const republisher = new Republisher(TIMING, {
-      clock,
-      random,
-      log: quietLogger,
-      runBatch(from) {
-        batches.push(from);
-        return runBatch(from);
+    const republisher = new Republisher(
+      { ...TIMING, pauseRatio },
+      {
+        clock,
+        random,
+        log: quietLogger,
+        runBatch(from) {
+          batches.push(from);
+          return runBatch(from);
+        },
       },
-    });
+    );
     const advance = async (ms: number): Promise<void> => {
       await settle();
       clock.advance(ms);
@@ -34,6 +41,26 @@ describe('the republisher', () => {
   }
   const oneBatch = async () => undefined;
   const twoBatches = async (from: string) => (from === '' ? 'a' : undefined);
+
+  it.each([
+    [10, 100],
+    [200, 800],
+    [30_000, 3_000],
+  ])('follows a batch of %i ms with a pause of %i ms', async (batchMs, pauseMs) => {
+    const first = Promise.withResolvers<string>();
+    const { batches, advance } = setup(
+      async (from) => (from === '' ? first.promise : undefined),
+      0,
+      4,
+    );
+    await advance(TIMING.soonMs);
+    await advance(batchMs);
+    first.resolve('a');
+    await advance(pauseMs - 1);
+    expect(batches).toEqual(['']);
+    await advance(1);
+    expect(batches).toEqual(['', 'a']);
+  });
 
   it.each([
     [0, 1_000, 900_000],

@@ -14,6 +14,11 @@ export interface RepublishTiming {
   readonly intervalMs: number;
   /** Minimum delay of a pass after `start` or `passSoon`. The maximum is twice as long. */
   readonly soonMs: number;
+  /**
+   * Limits the duty cycle of a pass: the pause after a batch is this many times the batch's duration,
+   * between {@link BATCH_PAUSE_MS} and 3 s. @default 0
+   */
+  readonly pauseRatio?: number;
 }
 
 export interface RepublisherDeps extends Env {
@@ -25,8 +30,10 @@ export interface RepublisherDeps extends Env {
   runBatch(from: string, signal: AbortSignal): Promise<string | undefined>;
 }
 
-/** Pause between two batches of a pass. */
+/** The shortest pause between two batches of a pass. */
 export const BATCH_PAUSE_MS = 100;
+/** A longer batch has waited for a timeout or a transfer, which a pause should not multiply. */
+const MAX_PAUSE_MS = 3_000;
 
 export class Republisher {
   readonly #timing: RepublishTiming;
@@ -71,11 +78,15 @@ export class Republisher {
   }
 
   async #pass({ signal, sleep }: TaskContext): Promise<void> {
-    const { runBatch, log } = this.#deps;
+    const { runBatch, clock, log } = this.#deps;
+    const { pauseRatio = 0 } = this.#timing;
     try {
-      let next = await runBatch('', signal);
-      while (next !== undefined && (await sleep(BATCH_PAUSE_MS))) {
-        next = await runBatch(next, signal);
+      for (let from = ''; ; ) {
+        const startedAt = clock.now();
+        const next = await runBatch(from, signal);
+        const pauseMs = Math.min(Math.round(pauseRatio * (clock.now() - startedAt)), MAX_PAUSE_MS);
+        if (next === undefined || !(await sleep(Math.max(BATCH_PAUSE_MS, pauseMs)))) return;
+        from = next;
       }
     } catch (err) {
       log.warn({ err }, 'failed to republish some records; retrying in the next pass');
