@@ -43,24 +43,31 @@ describe('the republisher', () => {
   const twoBatches = async (from: string) => (from === '' ? 'a' : undefined);
 
   it.each([
-    [10, 100],
-    [200, 800],
-    [30_000, 3_000],
-  ])('follows a batch of %i ms with a pause of %i ms', async (batchMs, pauseMs) => {
-    const first = Promise.withResolvers<string>();
-    const { batches, advance } = setup(
-      async (from) => (from === '' ? first.promise : undefined),
-      0,
-      4,
-    );
-    await advance(TIMING.soonMs);
-    await advance(batchMs);
-    first.resolve('a');
-    await advance(pauseMs - 1);
-    expect(batches).toEqual(['']);
-    await advance(1);
-    expect(batches).toEqual(['', 'a']);
-  });
+    [10, 100, 'never'],
+    [200, 800, 'never'],
+    [30_000, 3_000, 'never'],
+    [200, 100, 'before'],
+    [200, 100, 'during'],
+  ])(
+    'follows a batch of %i ms with a pause of %i ms (passSoon: %s)',
+    async (batchMs, pauseMs, when) => {
+      const first = Promise.withResolvers<string>();
+      const { republisher, batches, advance } = setup(
+        async (from) => (from === '' ? first.promise : undefined),
+        0,
+        4,
+      );
+      if (when === 'before') republisher.passSoon();
+      await advance(TIMING.soonMs);
+      if (when === 'during') republisher.passSoon();
+      await advance(batchMs);
+      first.resolve('a');
+      await advance(pauseMs - 1);
+      expect(batches).toEqual(['']);
+      await advance(1);
+      expect(batches).toEqual(['', 'a']);
+    },
+  );
 
   it.each([
     [0, 1_000, 900_000],

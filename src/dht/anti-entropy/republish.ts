@@ -15,8 +15,9 @@ export interface RepublishTiming {
   /** Minimum delay of a pass after `start` or `passSoon`. The maximum is twice as long. */
   readonly soonMs: number;
   /**
-   * Limits the duty cycle of a pass: the pause after a batch is this many times the batch's duration,
-   * between {@link BATCH_PAUSE_MS} and 3 s. @default 0
+   * Limits the duty cycle of a routine pass: the pause after a batch is this many times the batch's
+   * duration, between {@link BATCH_PAUSE_MS} and 3 s. It does not apply after `passSoon`, because
+   * replicas may then be missing. @default 0
    */
   readonly pauseRatio?: number;
 }
@@ -65,26 +66,29 @@ export class Republisher {
     const { intervalMs, soonMs } = this.#timing;
     const jitter = (): number => randomFraction(this.#deps.random);
     this.#isRequested = false;
+    let isUrgent = false;
     let delayMs = soonMs * (1 + jitter());
     while (await context.wait(delayMs)) {
       if (this.#isRequested) {
         this.#isRequested = false;
+        isUrgent = true;
         delayMs = soonMs * (1 + jitter());
       } else {
-        await this.#pass(context);
+        await this.#pass(context, isUrgent);
+        isUrgent = false;
         delayMs = intervalMs * (0.9 + jitter() / 5);
       }
     }
   }
 
-  async #pass({ signal, sleep }: TaskContext): Promise<void> {
+  async #pass({ signal, sleep }: TaskContext, isUrgent: boolean): Promise<void> {
     const { runBatch, clock, log } = this.#deps;
-    const { pauseRatio = 0 } = this.#timing;
     try {
       for (let from = ''; ; ) {
         const startedAt = clock.now();
         const next = await runBatch(from, signal);
-        const pauseMs = Math.min(Math.round(pauseRatio * (clock.now() - startedAt)), MAX_PAUSE_MS);
+        const ratio = isUrgent || this.#isRequested ? 0 : (this.#timing.pauseRatio ?? 0);
+        const pauseMs = Math.min(Math.round(ratio * (clock.now() - startedAt)), MAX_PAUSE_MS);
         if (next === undefined || !(await sleep(Math.max(BATCH_PAUSE_MS, pauseMs)))) return;
         from = next;
       }
