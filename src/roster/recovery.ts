@@ -160,7 +160,10 @@ export class RecoveryService {
     const { consent } = roster;
     if (consent === undefined) return undefined;
     const known = this.#signaturesFor(consent);
-    const waitingFor = consent.voters.filter((voter) => !known.has(voter));
+    // After a restore, no voter signs until all have asked it, so only the silent ones are missing.
+    const isPresent = (voter: PeerId): boolean =>
+      this.#isWaiting() && (voter === roster.self || this.#askers.has(voter));
+    const waitingFor = consent.voters.filter((voter) => !known.has(voter) && !isPresent(voter));
     return { voters: consent.voters, epoch: (roster.view.epoch + 1) as Epoch, waitingFor };
   }
 

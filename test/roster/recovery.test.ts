@@ -524,11 +524,13 @@ describe('the recovery after a snapshot restore', () => {
     expect(again.roster.refusedRecovery?.message).toContain('already recovered');
   });
 
-  test('completes with three voters', async () => {
+  test('waits only for the absent one of three voters, and then completes', async () => {
     const hosts = new Hosts();
     const voters = [ben, cyd, eve];
-    const three: Survivor[] = [];
-    for (const signer of voters) three.push(await restored(hosts, signer, voters));
+    const three = [await restored(hosts, ben, voters), await restored(hosts, cyd, voters)];
+    await settles(() => three.every(({ recovery }) => recovery.pending()?.waitingFor.length === 1));
+    for (const { recovery } of three) expect(recovery.pending()?.waitingFor).toEqual(ids(eve));
+    three.push(await restored(hosts, eve, voters));
     await settles(() => three.every(({ roster }) => roster.view.voters.length === 3));
   });
 
