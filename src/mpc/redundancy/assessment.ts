@@ -444,20 +444,28 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
       !onDisk(host).some(({ sid }) => sid === quorum?.link.sid);
     return quorum && step('restore', quorum.hosts.filter(needsFile), participants(group, quorum));
   };
-  const fromPresent = (): Remedy | undefined => {
-    const [remedy] = groupsOf(present).flatMap((one) => fromDisks(one) ?? fromBackups(one) ?? []);
-    if (remedy === undefined || remedy.action === 'wait') return remedy;
-    // A recovery takes the newest configuration, and this host refuses one with a lower threshold.
-    const lowest = Math.min(key.threshold, remedy.on.length);
+  // A recovery takes the newest configuration, and this host refuses a plan that lowers its threshold.
+  // A participant that would cause that is left out, or else its conflict must be resolved first.
+  const fromGroup = (group: readonly HolderReport[]): Remedy | undefined => {
+    const remedy = fromDisks(group) ?? fromBackups(group);
+    const lowest = Math.min(key.threshold, remedy?.on.length ?? 0);
     const rivals = facts.conflicts.filter(
       ({ peer, epoch = -1, threshold = lowest }) =>
-        remedy.on.includes(peer) && epoch > key.epoch && threshold < lowest,
+        remedy?.on.includes(peer) && epoch > key.epoch && threshold < lowest,
     );
-    if (rivals.length > 0)
-      return step(
-        'resolve',
-        rivals.map(({ peer }) => ({ peerId: peer })),
-      );
+    if (rivals.length === 0) return remedy;
+    const isRival = ({ peerId }: HolderReport): boolean =>
+      rivals.some(({ peer }) => peer === peerId);
+    const isResolvable = rivals.some(({ isUnproven }) => !isUnproven);
+    return (
+      fromGroup(group.filter((host) => !isRival(host))) ??
+      (isResolvable ? step('resolve', group.filter(isRival)) : remedy)
+    );
+  };
+  const fromPresent = (): Remedy | undefined => {
+    const [remedy] = groupsOf(present).flatMap((one) => fromGroup(one) ?? []);
+    if (remedy === undefined || remedy.action === 'wait' || remedy.action === 'resolve')
+      return remedy;
     const returning = remedy.on.filter((peer) => !isHolder(key, peer));
     const recovery = { ...remedy, ...(returning.length > 0 && { returning }) };
     // A faulty holder may have removed the others, so that the recovered key would depend on it.

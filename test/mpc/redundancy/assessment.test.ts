@@ -61,6 +61,16 @@ it('suggests no recovery that this host would refuse for lowering the threshold'
   expect(remedyWith(2)).toMatchObject({ action: 'resolve', hosts: ['cellar'] });
 });
 
+it('leaves out a participant with a lower threshold if the others have enough shares', () => {
+  const barn = { ...old, conflict: { configHash: 'other', epoch: 9, threshold: 2 } };
+  const kept = { ...old, retained: [link(1, 3)], backup: null };
+  const facts = keyFacts({ attic: kept, cellar: kept, shed: kept, barn }, 3, 'attic');
+  expect(assessKey(facts).remedy).toMatchObject({
+    action: 'recover-key',
+    on: ['attic', 'cellar', 'shed'],
+  });
+});
+
 it('suggests a recovery instead of trusting holders that have not proved their shares', () => {
   const moved = {
     share: 'outdated',
