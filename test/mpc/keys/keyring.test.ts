@@ -167,6 +167,7 @@ describe('stored rows', () => {
       await open(kv, { self });
       const ring = await open(kv, { self });
       expect(ring.get(keyId).isRestored).toBe(isMarked);
+      expect(await ring.confirm(keyId, { ...ring.get(keyId), isRestored: false })).toBe(!isMarked);
       await ring.confirm(keyId, ring.get(keyId));
       expect((await open(kv, { self })).get(keyId).isRestored).toBe(false);
     }
