@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 import { KEY_MUTANTS } from '../sim/keys/mutants.ts';
+import { LIFECYCLE_MUTANTS } from '../sim/lifecycle/mutants.ts';
 import { MUTANTS } from '../sim/mutants.ts';
 import { ROSTER_MUTANTS } from '../sim/roster/mutants.ts';
 import { SESSION_MUTANTS } from '../sim/sessions/mutants.ts';
@@ -15,7 +16,7 @@ const singleEdits = [...KEY_MUTANTS, ...ROSTER_MUTANTS].map(({ name, ...edit }) 
   edits: [edit],
 }));
 
-it.each([...MUTANTS, ...SESSION_MUTANTS, ...VERSION_MUTANTS, ...singleEdits])(
+it.each([...MUTANTS, ...SESSION_MUTANTS, ...VERSION_MUTANTS, ...LIFECYCLE_MUTANTS, ...singleEdits])(
   'the mutant applies: $name',
   ({ edits }) => {
     for (const { file, snippet } of edits) {

@@ -158,7 +158,7 @@ function warningsOf({ snapshot, state, isInDoubt, hosts }: SnapshotRestore): rea
       'the API tokens may be forged; unless you recognize the digest, create new ones instead of resuming them',
     proof === 'proven' &&
       isOutdated &&
-      'the host seal is outdated, so check for tokens that were revoked before the snapshot, too',
+      'the host seal is outdated, so it may contain tokens that were revoked before the snapshot',
     isInDoubt && state.tlsKey !== null && tlsKeyWarning(state.tlsKey),
     abstains &&
       `this host will not vote until you run \`bzzz roster demote ${snapshot.nameOf(state.peerId)}\` on another voter and restart this daemon`,

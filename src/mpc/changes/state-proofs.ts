@@ -186,8 +186,8 @@ export class StateProofs implements KeyGuard {
   }
 
   /**
-   * Whether a peer's state gives a protected key to other holders, too few of which have proved their
-   * shares. Not even `key trust` accepts such a state.
+   * Whether a peer's state gives a protected key to other holders, and comes with too few
+   * proofs of their shares. `key trust` refuses it too, unless other peers supply the rest.
    * @throws BAD_MESSAGE.
    */
   lacksProofs({ key }: KeyEntry, state: KeyHistory, packed: Uint8Array | undefined): boolean {

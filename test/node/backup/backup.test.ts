@@ -1,5 +1,5 @@
 /** Tests backup encryption, restoring a data directory, and the abstention of a restored voter. */
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -166,7 +166,8 @@ describe('restoring a data directory', () => {
 
   it('moves aside a TLS key that other users can read', async () => {
     const { paths } = await restore();
-    await writeFile(paths.httpKey, 'TLS key', { mode: 0o644 });
+    await writeFile(paths.httpKey, 'TLS key');
+    await chmod(paths.httpKey, 0o644);
     await restoreBackup(paths, opened(), { random: systemRandom, nowMs: 0, force: true });
     expect(await readFile(join(dir, 'replaced-1/http.key'), 'utf8')).toBe('TLS key');
   });
