@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { loadTlsIdentity } from '../../src/auth/listener/tls-identity.ts';
 import { bzzzPath, Cluster, run } from '../support/cluster.ts';
+import { steps } from '../support/pages.ts';
 import { protect } from '../support/recovery.ts';
 
 let cluster: Cluster;
@@ -13,7 +14,7 @@ it('keeps the TLS key of a proven seal that is in doubt, and warns with its pin'
   cluster = await Cluster.start(2);
   const a = cluster.founder;
   const file = (name: string): string => join(cluster.home, name);
-  const { pin } = await loadTlsIdentity({ dataDir: a.dataDir });
+  const { pin, authority } = await loadTlsIdentity({ dataDir: a.dataDir });
   await protect(cluster);
   await a.post('/v1/keys', { name: 'release', suite: 'ed25519', threshold: 2, parties: 2 });
   const keygen = ['recovery', 'keygen', 'n2', '--out', file('new.key')];
@@ -35,4 +36,8 @@ it('keeps the TLS key of a proven seal that is in doubt, and warns with its pin'
   expect(stderr).toContain(`the TLS key with pin ${pin} may be forged`);
   expect(stderr).toContain('delete http.key');
   expect((await loadTlsIdentity({ dataDir })).pin).toBe(pin);
+
+  writeFileSync(file('attic.pem'), authority);
+  const printed = await run('bash', ['-c', steps('snapshot:pin')], { cwd: cluster.home });
+  expect(printed.stdout.trim()).toBe(pin);
 });
