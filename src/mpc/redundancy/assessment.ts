@@ -436,7 +436,14 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
     // This host is about to fetch a link that the others already have.
     const isBehind = quorum.link.epoch > key.epoch && !ids(quorum.hosts).includes(facts.self);
     if (isBehind && facts.conflicts.length === 0) return step('wait', quorum.hosts);
-    return step('recover-key', participants(group, quorum), participants(group, quorum));
+    const on = participants(group, quorum);
+    // They already use that link, so a recovery without this host would change nothing.
+    const usesLink = ({ peerId }: HolderReport): boolean =>
+      facts.conflicts.some(
+        ({ peer, epoch, isUnproven }) =>
+          peer === peerId && epoch === quorum.link.epoch && !isUnproven,
+      );
+    return isBehind && on.every(usesLink) ? step('resolve', on) : step('recover-key', on, on);
   };
   const fromBackups = (group: readonly HolderReport[]): Remedy | undefined => {
     const quorum = newestQuorum(group, anywhere);
@@ -497,9 +504,14 @@ function makeUsable(holders: readonly AssessedHolder[], facts: KeyFacts): Remedy
     const restorable = hosts.filter(
       (one) => one.backup === undefined || inBackup(one).length > 0 || sealed(one).length > 0,
     );
-    const restore = restorable.length > 0 ? step('restore', restorable) : undefined;
+    // Those hosts may have no backup after all, so a removed holder remains the last resort.
+    const readmit = fromUnreported();
+    const restore =
+      restorable.length > 0
+        ? { ...step('restore', restorable), ...(readmit && { otherwise: readmit }) }
+        : readmit;
     const survivors = known.filter((host) => !offline.includes(host));
-    const otherwise = fromPresent() ?? fromRemoved(survivors) ?? restore ?? fromUnreported();
+    const otherwise = fromPresent() ?? fromRemoved(survivors) ?? restore;
     return { ...step('start-host', hosts), ...(otherwise && { otherwise }) };
   };
   const fromUnheard = (): Remedy | undefined => {

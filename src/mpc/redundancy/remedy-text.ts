@@ -43,9 +43,10 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
     : '';
   const trusting = returning ? `if you trust ${names(returning)} to hold the key again, ` : '';
   const caution = trusting + unlocking;
+  const fallback = fallbackText(otherwise, key, naming);
   switch (action) {
     case 'start-host':
-      return { text: `bring ${names(hosts)} back online${fallbackText(otherwise, key, naming)}` };
+      return { text: `bring ${names(hosts)} back online${fallback}` };
     case 'start-key':
       return run(`bzzz key start ${key}`, '', ' after checking the rules of the key');
     case 'unlock':
@@ -76,13 +77,13 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
         return run(
           'bzzz snapshot restore FILE -i KEY',
           '',
-          ` to rebuild ${names(hosts)} from a snapshot, which any remaining host can still save`,
+          ` to rebuild ${names(hosts)} from a snapshot, which any remaining host can still save${fallback}`,
         );
       return on.length === 0
         ? run(
             'bzzz restore FILE --passphrase-file FILE',
             '',
-            ` to rebuild ${names(hosts)}, or run \`bzzz key recover ${key} --participants HOST,... --from FILE\` on the other holders with their older backups`,
+            ` to rebuild ${names(hosts)}, or run \`bzzz key recover ${key} --participants HOST,... --from FILE\` on the other holders with their older backups${fallback}`,
           )
         : run(
             recover,
@@ -99,7 +100,7 @@ export function remedyText(remedy: Remedy, key: string, naming: Naming): RemedyT
           without: ['HOST,...'],
         }),
         'invite the removed holders that you trust again and rejoin them with their data directories; if no trusted voter can, check `bzzz roster history` and ',
-        ` on every trusted host${fallbackText(otherwise, key, naming)}`,
+        ` on every trusted host${fallback}`,
       );
     case 'wait':
       return run(

@@ -71,6 +71,20 @@ it('leaves out a participant with a lower threshold if the others have enough sh
   });
 });
 
+it('does not suggest repeating a recovery that other hosts have completed', () => {
+  const recovered = { ...ahead, conflict: { configHash: 'other', epoch: 3, threshold: 2 } };
+  const hosts = {
+    attic: recovered,
+    cellar: {},
+    shed: empty,
+    barn: { ...recovered, isFormer: true },
+  };
+  expect(assessKey(keyFacts(hosts, 3, 'cellar')).remedy).toMatchObject({
+    action: 'resolve',
+    hosts: ['attic', 'barn'],
+  });
+});
+
 it('suggests a recovery instead of trusting holders that have not proved their shares', () => {
   const moved = {
     share: 'outdated',
@@ -281,12 +295,15 @@ it('a dispute with hosts that have gone offline does not hide the remedy', () =>
 });
 
 it('suggests a removed former holder that never reported, if its old share is the last resort', () => {
-  const fallback = (attic: HostState) => {
-    const shed = { isOffline: true, backup: null };
+  const fallback = (attic: HostState, shed: HostState = { isOffline: true, backup: null }) => {
     const facts = keyFacts({ attic, cellar: {}, shed, barn: { isFormer: true, removedAt: 7 } });
     const measurement = { ...facts.measurement, formerHolders: [] };
     return assessKey({ ...facts, measurement }).remedy?.otherwise;
   };
   expect(fallback(old)).toMatchObject({ action: 'recover-roster', hosts: ['barn'], fromEpoch: 6 });
   expect(fallback(empty)).toBeUndefined();
+  expect(fallback(old, gone)).toMatchObject({
+    action: 'restore',
+    otherwise: { action: 'recover-roster', hosts: ['barn'] },
+  });
 });
