@@ -33,6 +33,8 @@ export class RecoveryKeys {
   readonly #lost = new Set<string>();
   /** Each host's keys, newest first. */
   readonly #keys = new Map<Host, readonly [RecoveryKey, ...RecoveryKey[]]>();
+  /** The hosts whose latest unlock found an invalid seal, which a thief of their share can plant. */
+  readonly withBadSeal = new Set<Host>();
   readonly #world: World;
 
   constructor(world: World) {
@@ -131,10 +133,16 @@ export class RecoveryKeys {
     const { clusterId, suites, seals, keyId, stats } = this.#world;
     const deps = { clusterId, suites, sealer: seals.sealerOf(host) };
     const shares: SuppliedShare[] = [];
+    this.withBadSeal.delete(host);
     await party.redundancy.check([keyId]);
     if (!party.keysToUnlock().some((one) => one.keyId === keyId)) return 'not needed';
     for (const set of await party.collectSeals(keyId, signal)) {
-      const opened = await openOwnSeal(verifySealSet(set, deps), host.id, key, deps);
+      const opened = await openOwnSeal(verifySealSet(set, deps), host.id, key, deps).catch(
+        (thrown: unknown) => {
+          this.withBadSeal.add(host);
+          throw thrown;
+        },
+      );
       if (opened)
         shares.push({ certificate: set.certificate, config: set.config, share: opened.share });
     }

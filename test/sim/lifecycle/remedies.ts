@@ -68,7 +68,12 @@ async function follow(world: World, by: Host, remedy: Remedy): Promise<boolean> 
         },
       );
     case 'recover-key':
-      return recoverKey(world, on);
+      // Without that share, `key recover` fails and tells the operator to add `--from` a backup.
+      return recoverKey(
+        world,
+        on,
+        on.filter((host) => world.recovery.withBadSeal.has(host)),
+      );
     case 'recover-roster':
       return readmit(world, by, remedy.fromEpoch);
     case 'wait':
