@@ -34,10 +34,11 @@ beforeAll(async () => {
     node.program = bzzzPath;
     await node.start();
     node.peerId = (await node.get<{ peerId: string }>('/v1/status')).peerId;
+    // A host can be ready before the founder is connected to it, which a promotion requires.
+    await cluster.meshed();
     await cluster.founder.post('/v1/roster/promote', { peer: node.peerId });
+    await haveVoters(cluster.nodes, cluster.nodes.length);
   }
-  await cluster.meshed();
-  await haveVoters(cluster.nodes, 3);
 });
 
 afterAll(async () => {
