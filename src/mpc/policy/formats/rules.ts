@@ -7,7 +7,8 @@
 
 import type { MessageFormat, ParsedMessage } from '../../formats/types.ts';
 import type { FormatRule } from '../../types.ts';
-import { FORMAT_LIMITS, opaqueFormats, textsOf } from './limits.ts';
+import { textsOf } from './limit.ts';
+import { FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 
 /** `ssh` in a rule is shorthand for all three `ssh-*` formats. */
 const covers = (rule: FormatRule, format: MessageFormat): boolean =>

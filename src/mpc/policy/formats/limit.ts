@@ -1,0 +1,134 @@
+/**
+ * The `Limit` type, and the kinds of limit that several message formats share. A limit defines its
+ * valid values and how to check a parsed message against them.
+ * @module
+ */
+import { formatList } from '../../formats/display-text.ts';
+import type { ParsedMessage } from '../../formats/types.ts';
+
+/**
+ * The input for checking one limit. `values` are the values that the rule gives for this limit, any
+ * of which may match.
+ */
+export interface LimitInput {
+  readonly fields: ParsedMessage['fields'];
+  readonly values: readonly string[];
+  /** Unix time in ms, by this host's clock. */
+  readonly now: number;
+}
+
+export interface Limit {
+  /** Validates a value that an operator entered. */
+  readonly isValid: (value: string) => boolean;
+  /** Describes the valid values, for error messages. */
+  readonly expects: string;
+  /** If set, `violation` is also called, with no values, for rules that omit this limit. */
+  readonly hasDefault?: true;
+  /**
+   * Returns why the message violates the limit, such as `the rule does not allow user root`, or
+   * undefined if it does not.
+   */
+  readonly violation: (one: LimitInput) => string | undefined;
+}
+
+const MAX_VALUE = 200;
+export const isName = (value: string): boolean =>
+  value !== '' && value.length <= MAX_VALUE && !/[\p{C}\p{Zl}\p{Zp}\ufffd,]/u.test(value);
+
+/**
+ * Returns a field as a list of strings, which is empty if the field is absent or of another type.
+ */
+export const textsOf = (field: ParsedMessage['fields'][string] | undefined): readonly string[] =>
+  Array.isArray(field) ? field : typeof field === 'string' ? [field] : [];
+
+export type Matches = (found: string, value: string) => boolean;
+const isEqual: Matches = (found, value) => found === value;
+
+interface AllowListOptions {
+  /** The field that holds the names, or a function that extracts them. */
+  readonly field: string | ((fields: ParsedMessage['fields']) => readonly string[]);
+  /** The noun that precedes a name in the refusal, such as `user` in `user root`. */
+  readonly label: string;
+  /** What a message without any name lacks, such as `a user name`. */
+  readonly required: string;
+  readonly matches?: Matches;
+}
+
+/**
+ * An allow-list limit. The message must have at least one name, and all its names must be listed.
+ */
+export const allowList = ({
+  field,
+  label,
+  required,
+  matches = isEqual,
+}: AllowListOptions): Limit => ({
+  isValid: isName,
+  expects: 'a name without commas',
+  violation({ fields, values }) {
+    const found = typeof field === 'string' ? textsOf(fields[field]) : field(fields);
+    const others = found.filter((one) => !values.some((value) => matches(one, value)));
+    if (found.length > 0 && others.length === 0) return undefined;
+    const problem =
+      found.length === 0 ? `requires ${required}` : `does not allow ${label} ${formatList(others)}`;
+    return `the rule ${problem} (allowed: ${formatList(values)})`;
+  },
+});
+
+const DURATION = /^(?=\d)(?:(\d{1,5})d)?(?:(\d{1,5})h)?(?:(\d{1,5})m)?$/;
+
+/** Parses a duration such as `30d`, `8h` or `1h30m` to ms. Returns undefined if invalid or zero. */
+function durationOf(text: string): number | undefined {
+  const [matched, ...parts] = DURATION.exec(text) ?? [];
+  if (matched === undefined) return undefined;
+  const [days = 0, hours = 0, minutes = 0] = parts.map((part) => Number(part ?? 0));
+  return ((days * 24 + hours) * 60 + minutes) * 60_000 || undefined;
+}
+
+/**
+ * Extra validity that is accepted beyond `max`. It allows for clock skew, and for a request that
+ * waits for an operator.
+ */
+const TOLERANCE_MS = 10 * 60_000;
+
+/** Revocation lists may be valid this long, even if the key's `max` is shorter. */
+const REVOCATION_LIST_MS = 7 * 86_400_000;
+
+/**
+ * Maximum validity. It is measured from now, not from the message's own start time. Otherwise a
+ * requester could obtain 8-hour certificates that start at any time in the future.
+ */
+export const max: Limit = {
+  isValid: (value) => durationOf(value) !== undefined,
+  expects: 'a duration such as 8h or 30d',
+  violation({ fields, values, now }) {
+    const until = typeof fields.until === 'string' ? Date.parse(fields.until) : Infinity;
+    const floor = fields.kind === 'revocation-list' ? [REVOCATION_LIST_MS] : [];
+    const longest = Math.max(...values.flatMap((value) => durationOf(value) ?? []), ...floor);
+    if (until <= now + longest + TOLERANCE_MS) return undefined;
+    const end = until === Infinity ? 'is unlimited' : `ends at ${fields.until}`;
+    return `the requested validity ${end}, but the rule limits it to ${formatList(values)} from now`;
+  },
+};
+
+/** Returns the name of each `name=value` in a field. */
+const namesIn = (field: ParsedMessage['fields'][string] | undefined): readonly string[] =>
+  textsOf(field).map((text) => text.replace(/=.*/s, ''));
+
+/**
+ * Every extension in the message must be listed in the rule or in `always`. A message without
+ * extensions passes.
+ */
+export const extensions = (always: readonly string[]): Limit => ({
+  isValid: isName,
+  expects: 'the name of an extension, such as permit-pty',
+  violation({ fields, values }) {
+    const allowed = [...always, ...values];
+    const others = namesIn(fields.extensions).filter((name) => !allowed.includes(name));
+    if (others.length === 0) return undefined;
+    return `the rule does not allow extension ${formatList(others)} (add extension=${others[0]} to the rule)`;
+  },
+});
+
+export const limits = (all: Readonly<Record<string, Limit>>): ReadonlyMap<string, Limit> =>
+  new Map(Object.entries(all));
