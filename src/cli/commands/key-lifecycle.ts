@@ -1,13 +1,10 @@
 /**
- * The commands that manage an existing key: `key refresh`, `reshare`, `rules`, `repair`, `stop`,
- * `start` and `retire`.
+ * The commands that manage an existing key: `key refresh`, `reshare`, `rules`, `repair`, `stop`
+ * and `start`.
  * @module
  */
 
 import { BzzzError } from '../../base/errors.ts';
-import type { KeyView } from '../../mpc/api/responses.ts';
-import { isDecryptionSuite } from '../../mpc/types.ts';
-import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
@@ -15,44 +12,11 @@ import type { Command } from '../terminal/examples.ts';
 import { fetchNames } from '../terminal/host-names.ts';
 import { commaList, parseInteger } from '../terminal/input.ts';
 import { ALLOW, ruleList, warnAboutRules } from './key-options.ts';
-import { resharePrompt, retirePrompt } from './prompts.ts';
+import { printKey, reportConfirmation } from './key-result.ts';
+import { addKeyRetire } from './key-retire.ts';
+import { resharePrompt } from './prompts.ts';
 import { whileRunning } from './signing/session-progress.ts';
-import { unconfirmedText, waitingText, whileAwaitingConsent } from './texts/key-changes.ts';
-import { lastChangeText } from './texts/key-notices.ts';
-import { keyText, memberNames } from './texts/keys-text.ts';
-
-async function show(context: Context, client: ControlClient, key: KeyView): Promise<void> {
-  const names = await memberNames(context, client);
-  context.result(key, (k) => keyText(context, k, names));
-}
-
-/**
- * Reports whether the holders have confirmed a rule change or retirement.
- * @throws SESSION_EXPIRED if the key is protected and too few have.
- */
-async function reportConfirmation(
-  context: Context,
-  client: ControlClient,
-  key: KeyView,
-): Promise<void> {
-  if (key.lastChange === undefined) return;
-  const { confirmed, waitingFor, needsProofs } = key.lastChange;
-  if (needsProofs && !confirmed) {
-    const hosts = waitingFor.map(await fetchNames(context, client)).join(', ');
-    throw new BzzzError('SESSION_EXPIRED', `the change to key ${key.name} is not confirmed`, {
-      why: `it is in effect on this host, but fewer than ${key.threshold} holders have confirmed it with their shares`,
-      hint: `start ${hosts || 'the other holders'}, then check \`bzzz key show ${key.name}\``,
-      details: { waitingFor },
-    });
-  }
-  if (context.json) return;
-  if (confirmed)
-    context.inform(
-      `the change is confirmed by ${waitingFor.length === 0 ? 'every holder' : 'a threshold of holders'}`,
-    );
-  const text = lastChangeText(key, await fetchNames(context, client));
-  if (text !== undefined) context.io.err.write(`warning: ${text}\n`);
-}
+import { unconfirmedText, whileAwaitingConsent } from './texts/key-changes.ts';
 
 async function change(
   context: Context,
@@ -77,46 +41,16 @@ async function change(
   if (key.unconfirmedBy !== undefined && !context.json)
     context.io.err.write(unconfirmedText(key.unconfirmedBy, await fetchNames(context, client)));
   if (verb === 'rules') await reportConfirmation(context, client, key);
-  await show(context, client, key);
+  await printKey(context, client, key);
 }
 
 async function stopOrStart(context: Context, name: string, verb: 'stop' | 'start'): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  await show(
+  await printKey(
     context,
     client,
     await client.invoke(`POST /v1/keys/:name/${verb}`, { params: { name } }),
   );
-}
-
-interface RetireOptions {
-  readonly wipe?: boolean;
-  readonly yes?: string;
-}
-
-async function retire(
-  context: Context,
-  name: string,
-  { wipe = false, yes }: RetireOptions,
-): Promise<void> {
-  const client = await context.client({ waitForStart: true });
-  await confirm(context, yes, () => retirePrompt(client, name, wipe));
-  const json = { wipe };
-  const key = await client.invoke('POST /v1/keys/:name/retire', { params: { name }, json });
-  const open = key.changes?.filter(({ retires }) => retires) ?? [];
-  // A script or `--yes` skips the prompt, which has the same warning.
-  if (!context.json && isDecryptionSuite(key.suite))
-    context.io.err.write(`warning: all data encrypted to key ${name} is lost once it is retired\n`);
-  if (!context.json && open.length > 0) {
-    const nameOf = await fetchNames(context, client);
-    const text = open.map((one) => `${waitingText(context, one, nameOf)}\n`).join('');
-    context.io.err.write(
-      `key ${name} is stopped on this host; retiring it requires approval from other holders\n${text}` +
-        `to cancel before they approve, run: bzzz key start ${name}\n`,
-    );
-  }
-  if (key.waitingFor === undefined) await reportConfirmation(context, client, key);
-  await show(context, client, key);
 }
 
 interface RulesOptions {
@@ -237,12 +171,5 @@ export function addKeyLifecycle(key: Command, act: Act): void {
     .examples('bzzz key start release')
     .argument('<name>', 'Key name or ID')
     .action(act((context, _o, [name = '']) => stopOrStart(context, name, 'start')));
-  key
-    .command('retire')
-    .description('Stop a key on this host and ask its holders to retire it permanently')
-    .examples('bzzz key retire release', 'bzzz key retire release --wipe --yes release')
-    .argument('<name>', 'Key name or ID')
-    .option('--wipe', "Also delete this host's share immediately")
-    .option(...YES)
-    .action(act<RetireOptions>((context, options, [name = '']) => retire(context, name, options)));
+  addKeyRetire(key, act);
 }
