@@ -12,6 +12,7 @@ import {
   sanitizeText,
   timeField,
 } from './display-text.ts';
+import { fullName } from './full-name.ts';
 import { CERTIFICATE_TYPES, isSshKeyOf, sshFingerprint } from './ssh-key.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
@@ -118,7 +119,7 @@ export function parseSshCertificate({
   const certificate = decode(message);
   const kind = KINDS[(certificate?.kind ?? 0) - 1];
   if (certificate === undefined || kind === undefined) return undefined;
-  const principals = certificate.principals.map(sanitizeName);
+  const principals = certificate.principals.map(fullName);
   const [from, until] = [toMs(certificate.validAfter), toMs(certificate.validBefore)];
   const subjects = principals.length === 0 ? `any ${kind}` : listOrCount(principals, 'principals');
   const keyNote = isSshKeyOf(certificate.authority, groupKey) ? '' : ', issued by a different CA';

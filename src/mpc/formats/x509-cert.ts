@@ -13,7 +13,8 @@ import {
   readSequence,
   TAG,
 } from './der.ts';
-import { formatValidity, listOrCount, quote, sanitizeName, timeField } from './display-text.ts';
+import { formatValidity, listOrCount, quote, timeField } from './display-text.ts';
+import { fullName } from './full-name.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 import { EXTENSION } from './x509-ids.ts';
 import { ed25519PublicKey, publicKeyInfo, signatureAlgorithm } from './x509-key.ts';
@@ -100,13 +101,13 @@ export const MAX_NAMES = 256;
 /** Formats one subject alternative name (RFC 5280 §4.2.1.6). */
 export function altNameText(tag: number, content: Uint8Array): string {
   const bytes = Buffer.from(content);
-  const text = sanitizeName(bytes.toString('latin1'));
+  const text = fullName(bytes.toString('latin1'));
   if (tag === context(2)) return text.toLowerCase();
   if (tag === context(1)) return `email:${text}`;
   if (tag === context(6)) return `uri:${text}`;
   if (tag === context(7) && bytes.length === 4) return bytes.join('.');
   if (tag === context(7) && bytes.length === 16) return ip6Text(bytes);
-  return `other:${toHex(bytes.subarray(0, 90))}`;
+  return `other:${toHex(bytes)}`;
 }
 
 /** Formats an IPv6 address in canonical form (RFC 5952). */
@@ -127,7 +128,7 @@ const NO_GROUPS: ReadonlySet<string> = new Set(['CN', 'C', 'L', 'ST']);
  * Kubernetes does, and other attributes as a user name.
  */
 const groupsOf = (subject: readonly Attribute[]): readonly string[] =>
-  subject.flatMap(([type, value]) => (NO_GROUPS.has(type) ? [] : sanitizeName(`${type}=${value}`)));
+  subject.flatMap(([type, value]) => (NO_GROUPS.has(type) ? [] : `${type}=${value}`));
 
 const KINDS = {
   none: 'certificate',
@@ -140,7 +141,7 @@ export function parseX509Certificate(input: MessageInput): ParsedMessage | undef
   if (certificate === undefined) return undefined;
   const { from, until, extensions, publicKey } = certificate;
   const find = (id: string) => extensions.find((one) => one.id === id)?.value;
-  const subject = readName(certificate.subject);
+  const subject = readName(certificate.subject, fullName);
   const issuer = readName(certificate.issuer);
   const alternativeNames = altNames(find(EXTENSION.subjectAltName));
   const purposes = readPurposes(find(EXTENSION.extendedKeyUsage));

@@ -3,11 +3,12 @@
  * RFC 5280 §5).
  * @module
  */
-import { equalBytes } from '../../base/bytes.ts';
+import { equalBytes, toHex } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { contextConstructed, DerReader, der, derInteger, TAG } from './der.ts';
 import { formatName, formatValidity, timeField } from './display-text.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
+import { EXTENSION } from './x509-ids.ts';
 import { signatureAlgorithm } from './x509-key.ts';
 import {
   displayName,
@@ -97,6 +98,18 @@ export function decode(input: MessageInput): RevocationList | undefined {
   return equalBytes(encoded, message) ? list : undefined;
 }
 
+/** A CRL number has at most 20 bytes (RFC 5280 §5.2.3), plus a leading zero. */
+const MAX_NUMBER_BYTES = 21;
+
+/** Returns the CRL number in decimal, as openssl prints it, or null if it is absent or invalid. */
+function numberOf({ extensions }: RevocationList): string | null {
+  const value = extensions.find(({ id }) => id === EXTENSION.crlNumber)?.value;
+  if (value === undefined) return null;
+  const bytes = new DerReader(value).content(TAG.integer);
+  const isValid = bytes.length <= MAX_NUMBER_BYTES && equalBytes(derInteger(bytes), value);
+  return isValid ? String(BigInt(`0x${toHex(bytes)}`)) : null;
+}
+
 export function parseRevocationList(input: MessageInput): ParsedMessage | undefined {
   const list = decode(input);
   const issuer = list === undefined ? undefined : readName(list.issuer);
@@ -112,6 +125,7 @@ export function parseRevocationList(input: MessageInput): ParsedMessage | undefi
       kind: 'revocation-list',
       issuer: nameText(issuer),
       revoked,
+      number: numberOf(list),
       from: timeField(from),
       until: timeField(until),
     },

@@ -10,7 +10,13 @@ import { describeRaw } from '../../../src/mpc/formats/raw.ts';
 import { HEAD_BYTES, sniffFormats } from '../../../src/mpc/formats/sniffing.ts';
 import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
 import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
+import {
+  EXTENSION,
+  ed25519PublicKey,
+  encodeCertificate,
+} from '../../../src/mpc/formats/x509-cert.ts';
 import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';
+import { encodeName, encodeRevocationList } from '../../support/x509-bytes.ts';
 import { SIGNED, signed } from './vectors/vectors.ts';
 
 const groupKey = signed('ssh login').groupKey;
@@ -54,6 +60,20 @@ describe('a message signed by a common tool', () => {
     expect(fields).toMatchObject({ critical, extensions: [], until: null });
     const usual = parseMessage(signed('certificate for 8 h'));
     expect(usual.fields.extensions).toContain('permit-pty');
+  });
+
+  it('has the fields that identify a certificate or a revocation list', () => {
+    expect(parseMessage(signed('server certificate')).fields).toMatchObject({
+      serial: expect.stringMatching(/^(?:[\da-f]{2})+$/),
+      key: expect.stringMatching(/^SHA-256 [\da-f]{64}$/),
+    });
+    expect(parseMessage(signed('certificate for 8 h')).fields).toMatchObject({
+      id: 'alice',
+      serial: expect.stringMatching(/^\d+$/),
+      key: expect.stringMatching(/^SHA256:/),
+    });
+    const list = encodeRevocationList(encodeName([['CN', 'Lab CA']]), 0, 1_000, []);
+    expect(read(list).fields.number).toBe('1');
   });
 
   it('is flagged if it names a key other than the signing key', () => {
@@ -261,6 +281,27 @@ describe('untrusted text', () => {
     expect(text).toMatch(/^SSH user certificate "a \[31mbc+…" for "ro�ot", valid forever/);
     expect(fields.principals).toEqual(['ro�ot']);
     expect(text.length).toBeLessThanOrEqual(200);
+  });
+
+  it('is complete in the fields if it is a name in a certificate', () => {
+    const name = 'a'.repeat(250);
+    const x509 = encodeCertificate({
+      serial: Uint8Array.of(1),
+      issuer: encodeName([['CN', 'Lab CA']]),
+      subject: encodeName([['O', name]]),
+      from: 0,
+      until: 1_000,
+      publicKey: ed25519PublicKey(groupKey),
+      extensions: [
+        {
+          id: EXTENSION.subjectAltName,
+          critical: false,
+          value: der(TAG.sequence, der(0x86, Buffer.from(`urn:${name}`))),
+        },
+      ],
+    });
+    expect(read(x509).fields.names).toEqual([`uri:urn:${name}`, `O=${name}`]);
+    expect(read(certificate('x', [name])).fields.principals).toEqual([name]);
   });
 
   it('cannot push the validity out of the summary with many names', () => {
