@@ -4,7 +4,8 @@
  * @module
  */
 
-import { mixedRawWarning } from '../../mpc/policy/formats/rules.ts';
+import { parseRules } from '../../mpc/policy/formats/rule-text.ts';
+import { ruleWarnings } from '../../mpc/policy/formats/warnings.ts';
 import { POLICIES } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
@@ -19,13 +20,11 @@ export const ruleList = (rule: string, before: readonly string[] = []): readonly
   rule,
 ];
 
-/**
- * Warns on stderr if the values of `--allow` combine `raw` (arbitrary bytes) with a structured
- * message format such as `openpgp`.
- */
+/** Warns on stderr about risky values of `--allow`. */
 export function warnAboutRules(context: Context, rules: readonly string[] = []): void {
-  const warning = mixedRawWarning(rules.map((rule) => rule.replace(/:.*/s, '').trim()));
-  if (warning !== undefined && !context.json) context.io.err.write(`warning: ${warning}\n`);
+  if (context.json) return;
+  for (const warning of ruleWarnings(parseRules(rules)))
+    context.io.err.write(`warning: ${warning}\n`);
 }
 
 /** The configuration options for a new or imported key. */

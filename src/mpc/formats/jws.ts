@@ -146,6 +146,13 @@ export function parseJws(input: MessageInput): ParsedMessage | undefined {
   return {
     form: 'jws',
     text: `${description}, ${formatValidity(from, until)}`,
-    fields: { iss, sub, aud: audiences, from: timeField(from), until: timeField(until) },
+    fields: {
+      iss,
+      sub,
+      aud: audiences,
+      from: timeField(from),
+      until: timeField(until),
+      claims: jws.claims === undefined ? null : Object.keys(claims).map(sanitizeName),
+    },
   };
 }

@@ -25,11 +25,40 @@ export interface Limit {
   /** If set, `violation` is also called, with no values, for rules that omit this limit. */
   readonly hasDefault?: true;
   /**
+   * Marks a limit that version 0.3 does not know, or the values that it would reject or read
+   * differently. Such a rule requires the tag `policy/1` of every holder.
+   */
+  readonly isNew?: true | ((value: string) => boolean);
+  /** Marks an upper bound. If a rule repeats it, only the largest value has an effect. */
+  readonly isMaximum?: true;
+  /**
    * Returns why the message violates the limit, such as `the rule does not allow user root`, or
    * undefined if it does not.
    */
   readonly violation: (one: LimitInput) => string | undefined;
 }
+
+/**
+ * Returns warnings about a valid rule that probably allows more than its author meant. Each
+ * completes the sentence "rule TEXT …", such as `allows any fee; add fee=AMOUNT, or fee=any`.
+ * @param valuesOf returns the rule's values for a limit, or none if the rule omits it.
+ */
+export type RuleWarnings = (valuesOf: (limit: string) => readonly string[]) => readonly string[];
+
+/** The value with which a rule states that it leaves something unlimited on purpose. */
+export const ANY = 'any';
+
+/** Makes a limit accept the value {@link ANY}, which allows everything. */
+export const orAny = (limit: Limit): Limit => ({
+  ...limit,
+  isValid: (value) => value === ANY || limit.isValid(value),
+  expects: `${limit.expects}, or ${ANY}`,
+  isNew: (value) => value === ANY || isNewValue(limit, value),
+  violation: (one) => (one.values.includes(ANY) ? undefined : limit.violation(one)),
+});
+
+export const isNewValue = ({ isNew }: Limit, value: string): boolean =>
+  isNew === true || (isNew?.(value) ?? false);
 
 const MAX_VALUE = 200;
 export const isName = (value: string): boolean =>
@@ -101,6 +130,7 @@ const REVOCATION_LIST_MS = 7 * 86_400_000;
 export const max: Limit = {
   isValid: (value) => durationOf(value) !== undefined,
   expects: 'a duration such as 8h or 30d',
+  isMaximum: true,
   violation({ fields, values, now }) {
     const until = typeof fields.until === 'string' ? Date.parse(fields.until) : Infinity;
     const floor = fields.kind === 'revocation-list' ? [REVOCATION_LIST_MS] : [];

@@ -8,7 +8,7 @@ import { quoted } from '../../../base/escape.ts';
 import { quote, sanitizeText } from '../../formats/display-text.ts';
 import { MESSAGE_FORMATS, type MessageFormat } from '../../formats/types.ts';
 import type { FormatRule } from '../../types.ts';
-import { FORMAT_LIMITS, opaqueFormats } from './limits.ts';
+import { FORMAT_LIMITS, limitOf, opaqueFormats } from './limits.ts';
 
 const EXAMPLE = 'write a rule such as ssh-cert:principal=deploy,max=8h';
 
@@ -93,7 +93,7 @@ function parseLimit(format: MessageFormat | 'ssh', text: string): readonly [stri
 }
 
 function validateLimit(format: string, name: string, value: string): void {
-  const limit = isFormat(format) ? FORMAT_LIMITS[format].get(name) : undefined;
+  const limit = limitOf(format, name);
   if (NAME.test(name) && isValue(value) && limit?.isValid(value) !== false) return;
   const why =
     limit === undefined

@@ -111,20 +111,3 @@ export function whyNotAllowed(
     ? undefined
     : [...new Set(reasons)].join('; under another rule, ');
 }
-
-/** The formats that a key may combine with `raw`. */
-const STRUCTURED = ['ssh', 'ssh-login', 'ssh-cert', 'ssh-sig', 'x509', 'jws'];
-
-/**
- * Returns a warning if rules allow both `raw` and a structured format.
- * @param formats the formats that the rules name.
- */
-export function mixedRawWarning(formats: readonly string[]): string | undefined {
-  const others = STRUCTURED.filter((format) => formats.includes(format));
-  if (!formats.includes('raw') || others.length === 0) return undefined;
-  return (
-    `these rules combine raw with ${others.join(', ')}. Raw messages that could pass for another ` +
-    'format are refused, but that check makes assumptions about verifiers and can refuse ' +
-    'harmless data. A separate key for raw is safer.'
-  );
-}

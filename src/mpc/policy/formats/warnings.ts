@@ -1,0 +1,59 @@
+/**
+ * Warnings about valid signing rules that probably allow more than their author meant. A warning
+ * never changes what a rule means.
+ * @module
+ */
+import type { FormatRule } from '../../types.ts';
+import { FORMAT_WARNINGS, limitOf } from './limits.ts';
+import { ruleText } from './rule-text.ts';
+
+const valuesOf = ({ limits }: FormatRule, name: string): readonly string[] =>
+  limits.filter(([other]) => other === name).map(([, value]) => value);
+
+/** Returns the limits for which a rule has several different values. */
+const repeatedLimits = (rule: FormatRule): readonly string[] =>
+  [...new Set(rule.limits.map(([name]) => name))].filter(
+    (name) => new Set(valuesOf(rule, name)).size > 1,
+  );
+
+const repeatedMaximums = (rule: FormatRule): readonly string[] =>
+  repeatedLimits(rule)
+    .filter((name) => limitOf(rule.form, name)?.isMaximum)
+    .map((name) => `repeats ${name}, so only the largest value applies; keep one value`);
+
+/** Detects alternating limits, as in `user=a,host=A,user=b,host=B`, which read like pairs. */
+function apparentPairs(rule: FormatRule): readonly string[] {
+  const repeated = repeatedLimits(rule);
+  const names = rule.limits.map(([name]) => name).filter((name) => repeated.includes(name));
+  const runs = names.filter((name, i) => name !== names[i - 1]);
+  if (runs.length === repeated.length) return [];
+  return [
+    `allows every combination of its ${repeated.join(' and ')} values, not only the pairs as ` +
+      'written; use a separate rule for each pair',
+  ];
+}
+
+/** The formats that a key may combine with `raw`. */
+const STRUCTURED = ['ssh', 'ssh-login', 'ssh-cert', 'ssh-sig', 'x509', 'jws'];
+
+function mixedRaw(rules: readonly FormatRule[]): readonly string[] {
+  const formats = rules.map(({ form }) => form);
+  const others = STRUCTURED.filter((format) => formats.includes(format));
+  if (!formats.includes('raw') || others.length === 0) return [];
+  return [
+    `these rules combine raw with ${others.join(', ')}. Raw messages that could pass for another ` +
+      'format are refused, but that check makes assumptions about verifiers and can refuse ' +
+      'harmless data. A separate key for raw is safer.',
+  ];
+}
+
+/** Returns all warnings about a key's rules. Each names its rule and says what to do. */
+export function ruleWarnings(rules: readonly FormatRule[] = []): readonly string[] {
+  const ofRule = (rule: FormatRule): readonly string[] =>
+    [
+      ...(FORMAT_WARNINGS.get(rule.form)?.((name) => valuesOf(rule, name)) ?? []),
+      ...repeatedMaximums(rule),
+      ...apparentPairs(rule),
+    ].map((warning) => `rule ${ruleText(rule)} ${warning}`);
+  return [...new Set([...rules.flatMap(ofRule), ...mixedRaw(rules)])];
+}

@@ -1,0 +1,58 @@
+/**
+ * Checks that a key's holders can enforce its configuration. A holder that runs version 0.3 refuses
+ * every request under a limit that it does not know, so such a configuration is not proposed unless
+ * all holders have announced the tag `policy/1`.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { TagSupport } from '../../base/tags.ts';
+import type { KeyConfig } from '../types.ts';
+import { newLimits } from './formats/limits.ts';
+
+/** Names the parts of a configuration that require `policy/1`, as the user would type them. */
+const newFeatures = (config: KeyConfig): readonly string[] => [
+  ...newLimits(config.allow ?? []).map((limit) => `the limit ${limit}`),
+];
+
+interface SupportDeps {
+  readonly tags: TagSupport;
+  readonly nameOf?: (peer: PeerId) => string;
+}
+
+/**
+ * An offline holder is judged by its last announcement, so that rules can be tightened during an
+ * outage. If it was downgraded meanwhile, it refuses to sign.
+ * @param before the key's current configuration, or undefined for a new key.
+ * @throws NOT_SUPPORTED if a holder's version is too old; BUSY if it is unknown.
+ */
+export function checkHolderSupport(
+  config: KeyConfig,
+  before: KeyConfig | undefined,
+  { tags, nameOf = (peer) => peer }: SupportDeps,
+): void {
+  const [feature] = newFeatures(config);
+  if (feature === undefined) return;
+  const checked = before !== undefined && newFeatures(before).length > 0 ? before.parties : [];
+  const lacking = config.parties
+    .map(({ peerId }) => peerId)
+    .filter((peer) => !checked.some(({ peerId }) => peerId === peer))
+    .filter((peer) => !tags.supports(peer, 'policy/1'));
+  if (lacking.length === 0) return;
+  const why = `${feature} requires bzzz 0.4 or later on every holder`;
+  const outdated = lacking.filter((peer) => tags.support(peer, 'policy/1') === 'no');
+  if (outdated.length > 0) {
+    const hosts = outdated.map(nameOf).join(', ');
+    throw new BzzzError('NOT_SUPPORTED', `${feature} is not supported by ${hosts}`, {
+      why,
+      hint: `upgrade bzzz on ${hosts}, or choose other holders`,
+      details: { outdated },
+    });
+  }
+  const hosts = lacking.map(nameOf).join(', ');
+  throw new BzzzError('BUSY', `the bzzz version of ${hosts} is not known yet`, {
+    why,
+    hint: `check that ${hosts} is online, and retry in a few seconds`,
+    details: { unannounced: lacking },
+  });
+}

@@ -1,0 +1,46 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { jsonSyntaxError, parseJsonText } from '../../src/base/json-text.ts';
+
+test.each([
+  ['', 'line 1, column 1: unexpected end of input'],
+  ['{"a":x}', 'line 1, column 6: expected a value'],
+  ['{\r\n  "a": 1,\r\n}', 'line 3, column 1: expected a name in double quotes'],
+  ["{'a':1}", 'line 1, column 2: expected a name in double quotes'],
+  ['{"a" 1}', 'line 1, column 6: expected ":"'],
+  ['{"a":1\n"b":2}', 'line 2, column 1: expected "," or "}"'],
+  ['[[1],', 'line 1, column 6: unexpected end of input'],
+  ['["😀\n"]', 'line 1, column 4: unterminated string'],
+  ['"C:\\Users"', 'line 1, column 4: invalid escape sequence'],
+  ['"a\tb"', 'line 1, column 3: unescaped control character'],
+  ['{} {}', 'line 1, column 4: unexpected text after the value'],
+  ['['.repeat(100_000), 'line 1, column 100001: unexpected end of input'],
+])('names the position of syntax error %#', (text, problem) => {
+  expect(jsonSyntaxError(text)).toBe(problem);
+});
+
+test('the error names the input and does not quote it', () => {
+  expect(() => parseJsonText('{"share":secret}', 'key.json')).toThrow(
+    /^key.json is not valid JSON: line 1, column 10: expected a value$/,
+  );
+});
+
+test('finds an error exactly if JSON.parse does', () => {
+  const isJson = (text: string): boolean => {
+    try {
+      JSON.parse(text);
+      return true;
+    } catch {
+      return false;
+    }
+  };
+  const edits = fc.constantFrom('', ...'{}[]",:\\ 0-.eu\n');
+  fc.assert(
+    fc.property(fc.json(), fc.nat(), fc.nat(1), edits, (json, place, removed, added) => {
+      const at = place % (json.length + 1);
+      const text = json.slice(0, at) + added + json.slice(at + removed);
+      expect(jsonSyntaxError(text) === undefined).toBe(isJson(text));
+    }),
+    { numRuns: 2_000 },
+  );
+});
