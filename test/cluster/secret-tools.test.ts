@@ -429,7 +429,7 @@ describe('the transit API', () => {
     ['read', 'encrypt/one', { plaintext, key_version: 2 }, 400, 'key_version'],
     ['read', 'encrypt/one', { plaintext: 'not base64' }, 400, 'plaintext is not valid base64'],
     ['read', 'datakey/plaintext/one', { bits: 2 ** 40 }, 400, 'bits'],
-    ['decrypt:one', 'decrypt/one', { ciphertext: 'vault:v2:' }, 400, 'must start with vault:v1:'],
+    ['decrypt:one', 'decrypt/one', { ciphertext: 'vault:AA' }, 400, 'must start with vault:vN:'],
     ['', 'encrypt/one', { plaintext }, 401, 'requires an API token'],
     ['hvs.other', 'encrypt/one', { plaintext }, 401, 'X-Vault-Token header is malformed'],
   ])('refuses the token "%s" on %s with %j', async (may, path, body, status, text) => {

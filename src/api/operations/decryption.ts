@@ -95,7 +95,14 @@ export const encrypt = operation({
   // Encryption is cheap and uses no secret. Auditing its successes would let a reader flood the log.
   audit: { action: 'key.encrypt', describe: (_call, result) => (result ? undefined : {}) },
   body: z.strictObject({ plaintext: data, ...context }),
-  response: z.strictObject({ ciphertext: base64, key: z.string(), keyId: hex }),
+  response: z.strictObject({
+    ciphertext: base64,
+    key: z.string(),
+    keyId: hex,
+    transitVersion: z.int().optional().meta({
+      description: "The key's version in the transit API. Absent if it is 1.",
+    }),
+  }),
   isSecret: true,
   run: ({ node }, { params, body, target }) => {
     // Use the key id that was authorized. The name may refer to another key by now.
@@ -105,7 +112,9 @@ export const encrypt = operation({
       plaintext: fromBase64('plaintext', body.plaintext),
       associatedData: fromBase64('associatedData', body.associatedData),
     });
-    return { ciphertext: toBase64(ciphertext), key: key.name, keyId: key.keyId };
+    const { keyId, transitVersion } = key;
+    const version = transitVersion === undefined ? {} : { transitVersion };
+    return { ciphertext: toBase64(ciphertext), key: key.name, keyId, ...version };
   },
 });
 

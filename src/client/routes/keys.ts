@@ -181,6 +181,6 @@ export interface KeysRoutes {
   'POST /v1/keys/{name}/encrypt': {
     path: { name: string };
     body: { plaintext: string; label?: string; associatedData?: string };
-    result: { ciphertext: string; key: string; keyId: string };
+    result: { ciphertext: string; key: string; keyId: string; transitVersion?: number };
   };
 }

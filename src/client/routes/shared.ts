@@ -195,6 +195,7 @@ export type Key = {
   restored?: true;
   shadowed?: true;
   commitmentRound?: boolean;
+  transitVersion?: number;
   purpose: string;
   requesters: string[];
   policy: 'auto' | 'approve';

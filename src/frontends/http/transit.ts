@@ -28,8 +28,13 @@ import { apiRequest, type HttpContext, parseJson } from './request.ts';
 
 export const TRANSIT_PATH = '/v1/transit/';
 
-/** Precedes ciphertexts and signatures. `v1` is the key version, and keys have no other. */
-const PREFIX = 'vault:v1:';
+/** Precedes ciphertexts and signatures, and has the key's version. */
+const PREFIX = /^vault:v\d+:/;
+
+const versioned = (ciphertext: string, version = 1) => ({
+  ciphertext: `vault:v${version}:${ciphertext}`,
+  key_version: version,
+});
 
 /** A transit request, expressed as a call of the native API. */
 export interface TransitCall<Result = unknown> {
@@ -54,8 +59,8 @@ const checkedBase64 = (name: string, text = ''): string => toBase64(fromBase64(n
 
 /** Decodes a ciphertext or signature. @throws BAD_REQUEST. */
 function fromPrefixed(name: string, text: string): Uint8Array {
-  if (text.startsWith(PREFIX)) return fromBase64(name, text.slice(PREFIX.length));
-  throw new BzzzError('BAD_REQUEST', `invalid ${name}: it must start with ${PREFIX}`, {
+  if (PREFIX.test(text)) return fromBase64(name, text.replace(PREFIX, ''));
+  throw new BzzzError('BAD_REQUEST', `invalid ${name}: it must start with vault:vN:`, {
     hint: `pass the ${name} exactly as this API returned it`,
   });
 }
@@ -68,7 +73,7 @@ const oneOf = (...values: readonly (number | boolean)[]) =>
   );
 
 /** Version 0 means the latest. */
-const common = { key_version: oneOf(0, 1).optional() };
+const common = { key_version: z.coerce.number().int().min(0).optional() };
 const encryption = { ...common, associated_data: z.string().optional() };
 const signing = {
   ...common,
@@ -109,7 +114,7 @@ const encryptCall = (name: string, label: string): TransitCall =>
       const body = validate('body', BODIES.encrypt, fields);
       return { plaintext: checkedBase64('plaintext', body.plaintext), ...contextOf(label, body) };
     },
-    toData: ({ ciphertext }) => ({ ciphertext: PREFIX + ciphertext, key_version: 1 }),
+    toData: ({ ciphertext, transitVersion }) => versioned(ciphertext, transitVersion),
   });
 
 /** Generates a random key for the client, and encrypts it. */
@@ -124,7 +129,10 @@ function dataKeyCall(name: string, label: string): TransitCall {
       plaintext = toBase64(randomBytes(Number(body.bits ?? 256) / 8));
       return { plaintext, ...contextOf(label, body) };
     },
-    toData: ({ ciphertext }) => ({ plaintext, ciphertext: PREFIX + ciphertext, key_version: 1 }),
+    toData: ({ ciphertext, transitVersion }) => ({
+      plaintext,
+      ...versioned(ciphertext, transitVersion),
+    }),
   });
 }
 
@@ -154,7 +162,7 @@ const signCall = (name: string): TransitCall =>
     toData({ suite, signature }) {
       const raw = Buffer.from(signature, 'hex');
       const encoded = isEcdsaSuite(suite) ? signatureToDer(raw) : raw;
-      return { signature: PREFIX + toBase64(encoded), key_version: 1 };
+      return { signature: `vault:v1:${toBase64(encoded)}`, key_version: 1 };
     },
   });
 

@@ -234,6 +234,9 @@ export const key = z.strictObject({
   shadowed: z.literal(true).optional(),
   /** Whether a decryption key was generated with a commitment round. Absent for signing keys. */
   commitmentRound: z.boolean().optional(),
+  transitVersion: count.optional().meta({
+    description: "The key's version in the transit API. Absent if it is 1.",
+  }),
   purpose: z.string(),
   requesters: z.array(peerId),
   policy: z.enum(POLICIES),

@@ -142,6 +142,10 @@ export const matchesImport = (
   verifyingShares.length === outcome.verifyingShares.length &&
   verifyingShares.every((share, i) => equalBytes(share, outcome.verifyingShares[i] ?? groupKey));
 
+/** A six-digit number. Unlike a counter, it needs no agreement between hosts that create keys. */
+const transitVersionOf = (keyId: KeyId): number =>
+  100_000 + (Number.parseInt(keyId.slice(0, 8), 16) % 900_000);
+
 /**
  * Checks that a link may follow the previous one, and returns the key that it certifies.
  * @param before the key and link hash of the previous epoch, or undefined for a key's first link.
@@ -165,6 +169,7 @@ export function keyOfLink(
       name,
       purpose,
       ...importedFlag,
+      ...(hasFlag(proposal, 'ownVersion') && { transitVersion: transitVersionOf(keyId) }),
       ...keyConfigOf(proposal),
       epoch: 0,
       ...linkKey,
