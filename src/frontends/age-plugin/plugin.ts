@@ -3,11 +3,14 @@
  * sends its commands up to `done`, and the plugin then sends its results. A file key is the
  * symmetric key of one file, and a stanza is that key encrypted to one recipient.
  *
+ * age gives up on a file at the first `error` command, so only malformed input is an error. An
+ * identity that cannot be used is reported with `msg`, and age continues with its other identities.
+ *
  * age starts the plugin for every file, so it must not import the daemon's code or a curve library.
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
 import { parseAgeIdentity } from '../../mpc/formats/age-key.ts';
 import { type Channel, type Command, unpaddedBase64 } from './channel.ts';
 
@@ -17,9 +20,12 @@ interface Stanza {
   readonly body: string;
 }
 
+/** Asks one host for the file key. Returns undefined if no stanza is for the identity. */
+export type Unwrap = (identity: string, stanzas: Stanza[]) => Promise<Uint8Array | undefined>;
+
 export interface PluginDeps {
-  /** Asks the holders for the file key. Returns undefined if no stanza is for the identity. */
-  unwrap(identity: string, stanzas: Stanza[]): Promise<Uint8Array | undefined>;
+  /** Returns the local daemon, or each host in the token file. */
+  hosts(): Promise<readonly Unwrap[]>;
   /** Formats an error for the user's terminal. */
   describe(error: BzzzError): string;
 }
@@ -39,6 +45,11 @@ type StateMachine = (
 const SLOW_MS = 2_000;
 const WAITING = "waiting for the key's holders; `bzzz session ls` on a holder shows the request";
 const ENCODED_32_BYTES = /^[A-Za-z0-9+/]{43}$/;
+/** Errors that depend on the host or its token. */
+const HOST_ERRORS: readonly ErrorCode[] = [
+  ...(['DAEMON_UNREACHABLE', 'DRAINING', 'BUSY', 'NOT_INITIALISED', 'NOT_A_MEMBER'] as const),
+  ...(['NO_TOKEN', 'UNAUTHORISED', 'NOT_FOUND', 'REFUSED_BY_POLICY'] as const),
+];
 
 /** Unknown commands are ignored, as the protocol requires. */
 const ofType = (commands: readonly Command[], wanted: string): readonly Command[] =>
@@ -79,15 +90,49 @@ async function withNotice<T>(channel: Channel, request: Promise<T>): Promise<T> 
   return request;
 }
 
+/**
+ * Whether a host failed before it asked the holders. Their verdict is final: the next host would wait
+ * for them again, and its own request would count as its operator's approval.
+ */
+const mayFailOver = ({ code, details }: BzzzError): boolean =>
+  HOST_ERRORS.includes(code) && details.waitingFor === undefined && details.rule !== 'retired';
+
+/** Tries the hosts in order. Reports each failure to the user, and throws only if age has exited. */
+async function unwrapWith(
+  channel: Channel,
+  identity: string,
+  stanzas: Stanza[],
+  { hosts, describe }: PluginDeps,
+): Promise<Uint8Array | undefined> {
+  const report = (error: BzzzError): Promise<void> =>
+    channel.tell(['msg'], `cannot use this identity: ${describe(error)}`);
+  let unwraps: readonly Unwrap[] = [];
+  try {
+    unwraps = await hosts();
+  } catch (thrown) {
+    await report(toBzzzError(thrown));
+  }
+  for (const unwrap of unwraps) {
+    try {
+      return await withNotice(channel, unwrap(identity, stanzas));
+    } catch (thrown) {
+      const error = toBzzzError(thrown);
+      await report(error);
+      if (!mayFailOver(error)) break;
+    }
+  }
+  return undefined;
+}
+
 /** `identity-v1`. Stanzas do not name their recipient, so the holders get all of a file's. */
-const unwrapFileKeys: StateMachine = async (channel, commands, { unwrap }) => {
+const unwrapFileKeys: StateMachine = async (channel, commands, deps) => {
   const identities = identitiesOf(commands);
   const files = Map.groupBy(ofType(commands, 'recipient-stanza'), ({ args }) => args[0] ?? '');
   for (const [file, header] of files) {
     const stanzas = x25519Stanzas(header);
     if (stanzas.length === 0) continue;
     for (const { text } of identities) {
-      const fileKey = await withNotice(channel, unwrap(text, stanzas));
+      const fileKey = await unwrapWith(channel, text, stanzas, deps);
       if (fileKey === undefined) continue;
       await channel.tell(['file-key', file], fileKey);
       break;

@@ -3,12 +3,13 @@ import { readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { expect, it, vi } from 'vitest';
-import { BzzzError } from '../../../src/base/errors.ts';
+import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { Channel, unpaddedBase64 } from '../../../src/frontends/age-plugin/channel.ts';
 import {
   type PluginDeps,
   runPlugin,
   STATE_MACHINES,
+  type Unwrap,
 } from '../../../src/frontends/age-plugin/plugin.ts';
 import { ageIdentity } from '../../../src/mpc/formats/age-key.ts';
 import { projectRoot } from '../../support/cluster.ts';
@@ -21,7 +22,11 @@ const stanza = (file: number, rest = `X25519 ${FIELD}`): string =>
 const DONE = '-> done\n\n';
 
 /** Plays age, which acknowledges every command. `output` resolves to what the plugin sent. */
-function start(machine: string, commands: string, unwrap: PluginDeps['unwrap'] = vi.fn()) {
+function start(machine: string, commands: string, ...unwraps: readonly Unwrap[]) {
+  return startWith(machine, commands, async () => unwraps);
+}
+
+function startWith(machine: string, commands: string, hosts: PluginDeps['hosts']) {
   const input = new PassThrough();
   let sent = '';
   const channel = new Channel(input, (text) => {
@@ -29,7 +34,7 @@ function start(machine: string, commands: string, unwrap: PluginDeps['unwrap'] =
     if (!input.writableEnded) input.write('-> ok\n\n');
   });
   input.write(commands);
-  const deps = { unwrap, describe: ({ message }: BzzzError) => message };
+  const deps = { hosts, describe: ({ message }: BzzzError) => message };
   const ran = runPlugin(STATE_MACHINES.get(`--age-plugin=${machine}`)!, channel, deps);
   return { input, channel, output: ran.then(() => sent) };
 }
@@ -62,11 +67,42 @@ it.each([
   expect(unwrap).not.toHaveBeenCalled();
 });
 
+const FILE_KEY = `-> file-key 0\na2V5\n${DONE}`;
+const failing = (code: ErrorCode, details = {}) =>
+  vi.fn(() => Promise.reject(new BzzzError(code, 'no', { details })));
+const SKIPPED = `-> msg\n${unpaddedBase64('cannot use this identity: no')}\n`;
+
+it.each([
+  ['REFUSED_BY_POLICY', { rule: 'retired' }, false],
+  ['REFUSED_BY_POLICY', { rule: 'approval', waitingFor: [] }, false],
+  ['INSUFFICIENT_PARTIES', {}, false],
+  ['TIMEOUT', {}, false],
+  ['BAD_REQUEST', {}, false],
+  ['REFUSED_BY_POLICY', { rule: 'stopped' }, true],
+  ['REFUSED_BY_POLICY', { rule: 'requester' }, true],
+  ['NOT_FOUND', {}, true],
+  ['UNAUTHORISED', {}, true],
+  ['DAEMON_UNREACHABLE', {}, true],
+] as const)('goes on after %s %j (to the next host: %s)', async (code, details, failsOver) => {
+  const [fail, succeed] = [failing(code, details), async () => Buffer.from('key')];
+  const one = identity() + stanza(0) + DONE;
+  const twoHosts = await start('identity-v1', one, fail, succeed).output;
+  expect(twoHosts).toBe(SKIPPED + (failsOver ? FILE_KEY : DONE));
+  const secondFits: Unwrap = (text) => (text === FIRST ? succeed() : fail());
+  const twoIdentities = await start('identity-v1', identity(SECOND) + one, secondFits).output;
+  expect(twoIdentities).toBe(SKIPPED + FILE_KEY);
+});
+
+it('needs a valid configuration only for X25519 stanzas, and lets age go on without it', async () => {
+  const run = (rest?: string) =>
+    startWith('identity-v1', identity() + stanza(0, rest) + DONE, failing('BAD_CONFIG')).output;
+  expect([await run(), await run('ssh-ed25519 tag share')]).toEqual([SKIPPED + DONE, DONE]);
+});
+
 it('ends a body of exactly 64 columns with an empty line', async () => {
-  const message = 'x'.repeat(48);
-  const unwrap = () => Promise.reject(new BzzzError('TIMEOUT', message));
-  expect(await start('identity-v1', identity() + stanza(0) + DONE, unwrap).output).toBe(
-    `-> error internal\n${unpaddedBase64(message)}\n\n${DONE}`,
+  const body = Buffer.alloc(48);
+  expect(await start('identity-v1', identity() + stanza(0) + DONE, async () => body).output).toBe(
+    `-> file-key 0\n${unpaddedBase64(body)}\n\n${DONE}`,
   );
 });
 
