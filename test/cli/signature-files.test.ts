@@ -272,3 +272,28 @@ it('verify --key needs no daemon, and refuses an additional key name', async () 
   rmSync(path('app.minisig'));
   expect((await run([...args, '--file', path('app')])).code).toBe(4);
 });
+
+it('verify --key tries every PEM key in the file, whatever its type', async () => {
+  const pair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const [old, next, stranger] = [pair(), pair(), pair()];
+  const check = async (signature: Uint8Array): Promise<number> => {
+    writeFileSync(path('app.sig'), signature);
+    return (await verifyApp(path('app.sig'))).code;
+  };
+  const app = Buffer.from('hello');
+  const ecdsaKeys = [old.publicKey, next.publicKey];
+  for (const keys of [ecdsaKeys, [publicKey, ...ecdsaKeys]]) {
+    const pem = keys.map((key) => key.export({ format: 'pem', type: 'spki' })).join('');
+    writeFileSync(path('key.pub'), pem);
+    for (const dsaEncoding of ['der', 'ieee-p1363'] as const) {
+      const codes: number[] = [];
+      for (const { privateKey: key } of [old, next, stranger]) {
+        codes.push(await check(sign('sha256', app, { key, dsaEncoding })));
+      }
+      expect(codes).toEqual([0, 0, 1]);
+    }
+  }
+  expect(await check(sign(null, app, privateKey))).toBe(0);
+  await signApp('--format', 'minisign');
+  expect((await verifyApp(path('app.minisig'))).code).toBe(0);
+});

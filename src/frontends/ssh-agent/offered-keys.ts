@@ -30,6 +30,9 @@ export interface OfferedKey {
 
 const UNUSABLE: ReadonlySet<KeyView['status']> = new Set(['pending', 'stopped', 'retired']);
 
+/** Whether a key's status on a host lets that host request signatures. */
+export const isUsable = ({ status }: KeyView): boolean => !UNUSABLE.has(status);
+
 /** The SSH formats that a key may sign. For most keys there are none. */
 function formatsOf({ allow, purpose }: KeyView): readonly SshFormat[] {
   if (allow === undefined) return purpose === PURPOSE ? SSH_FORMATS : [];
@@ -131,7 +134,7 @@ export const offeredKeys = (
  */
 export function orderKeys(keys: readonly KeyView[], server?: string): readonly OfferedKey[] {
   return withoutFakes(keys)
-    .filter(({ suite, status }) => isSshSuite(suite) && !UNUSABLE.has(status))
+    .filter((key) => isSshSuite(key.suite) && isUsable(key))
     .map((key) => ({ key, formats: formatsOf(key), rank: ORDER.indexOf(classOf(key, server)) }))
     .filter(({ formats }) => formats.length > 0)
     .sort((a, b) => a.rank - b.rank || (ageOrder(a.key) < ageOrder(b.key) ? -1 : 1))

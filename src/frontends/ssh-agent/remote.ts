@@ -13,7 +13,7 @@ import { isTransient } from '../../client/retry-policy.ts';
 import type { Connector } from '../../client/types.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import type { FrameHandler } from './connection.ts';
-import { type OfferedKey, orderKeys } from './offered-keys.ts';
+import { isUsable, type OfferedKey, orderKeys } from './offered-keys.ts';
 import { type ClientState, decide } from './policy.ts';
 import { decodeRequest, FAILURE } from './protocol.ts';
 import { type Backend, respond, type SignDecision } from './respond.ts';
@@ -119,7 +119,8 @@ export class RemoteAgent {
     const { report } = this.#deps;
     const list = async (): Promise<void> => {
       try {
-        host.keys = await signableKeys(host);
+        // A key that is stopped on one host still works on the others.
+        host.keys = (await signableKeys(host)).filter(isUsable);
         if (host.error !== undefined) report(`${host.name} is available again`);
         host.error = undefined;
       } catch (thrown) {

@@ -57,6 +57,13 @@ it('offers each key of any host once, and signs through a host that listed the k
   expect(hosts.map((host) => host.signRequests)).toEqual([0, 1]);
 });
 
+it.each([0, 1])('signs through the other host if host %i has stopped the key', async (stopped) => {
+  const statusOn = (index: number) => (index === stopped ? 'stopped' : 'active');
+  const hosts = [0, 1].map((index) => new FakeHost({ ...ADA, status: statusOn(index) }));
+  expect(await setup(...hosts).request(signing(login()))).toEqual(SIGNED);
+  expect(hosts[stopped]?.signRequests).toBe(0);
+});
+
 it.each([
   ['DAEMON_UNREACHABLE', SIGNED, 1],
   ['INSUFFICIENT_PARTIES', SIGNED, 1],

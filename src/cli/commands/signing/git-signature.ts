@@ -13,7 +13,7 @@ import { toBase64 } from '../../../base/base64.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { withoutFakes } from '../../../frontends/ssh-agent/offered-keys.ts';
+import { isUsable, withoutFakes } from '../../../frontends/ssh-agent/offered-keys.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { readSshKey, sshSignatureText } from '../../../mpc/formats/files/ssh.ts';
 import { encodeSshSig } from '../../../mpc/formats/ssh-sig.ts';
@@ -81,7 +81,9 @@ async function findClusterKey(
     if (typeof key !== 'object') return undefined;
     const wanted = toHex(key.publicKey);
     const keys = withoutFakes(await client.invoke('GET /v1/keys'));
-    return keys.find(({ suite, publicKey }) => isSshSuite(suite) && publicKey === wanted);
+    const found = keys.filter(({ suite, publicKey }) => isSshSuite(suite) && publicKey === wanted);
+    // A retired key can have been imported again.
+    return found.find(isUsable) ?? found[0];
   } catch (thrown) {
     // Leave file errors for ssh-keygen to report.
     const { code, message } = toBzzzError(thrown);

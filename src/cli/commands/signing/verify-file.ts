@@ -7,7 +7,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { checkFile } from '../../../mpc/formats/files/check.ts';
-import { readEcdsaKey } from '../../../mpc/formats/files/ecdsa-key.ts';
+import { readEcdsaKeys } from '../../../mpc/formats/files/ecdsa-key.ts';
 import { minisignKey } from '../../../mpc/formats/files/minisign.ts';
 import { exportedKey } from '../../../mpc/formats/files/openpgp-key.ts';
 import { readKeyFile } from '../../../mpc/formats/files/read-key.ts';
@@ -33,6 +33,9 @@ export interface CheckOptions extends MessageOptions, EcdsaFields {
   readonly namespace?: string;
 }
 
+/** The longest DER encoding. Signature files of other tools are longer. */
+const ECDSA_SIGNATURE_BYTES = 72;
+
 const read = (path: string, what: string): Promise<Uint8Array> =>
   readInput(path, VERIFY_FILE_BYTES, () => {
     return new BzzzError('TOO_LARGE', `${path} is not a ${what}`, {
@@ -54,7 +57,7 @@ async function signatureOf(options: CheckOptions) {
 }
 
 /**
- * Verifies against the public key in `keyFile`, and returns the exit code. There is no key name, so
+ * Verifies against the public keys in `keyFile`, and returns the exit code. There is no key name, so
  * the only positional argument allowed is `-`.
  * @param readBare reads a signature that has no container format.
  */
@@ -81,28 +84,33 @@ export async function verifyFile(
   }
   const file = await read(keyFile, 'public key');
   const keyLabel = `the key in ${visible(keyFile)}`;
-  const ecdsaKey = readEcdsaKey(file);
-  if (ecdsaKey !== undefined) {
-    // Import lazily, because no other kind of key needs the curve libraries.
-    const { verifyAnyEncoding } = await import('../../../mpc/policy/ecdsa-request.ts');
-    const signature = await readBare();
-    const message = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
-    const hash = options.hash ?? 'sha256';
-    const valid = verifyAnyEncoding({ ...ecdsaKey, hash }, message, signature);
-    context.result({ valid, form: 'raw' }, () =>
-      valid
-        ? `valid: ${keyLabel} signed this message\n`
-        : `NOT valid: expected a raw or DER signature of this message with the hash ${hash}\n`,
-    );
-    return valid ? 0 : 1;
+  const verifyOther = (key: KeyFile, signature: SignatureFile): Promise<number> =>
+    verifyWith(context, { key, keyLabel, signature }, dash, options);
+  const { keys, hasOthers } = readEcdsaKeys(file);
+  if (keys.length === 0) return verifyOther(readKeyFile(file, keyFile), await signatureOf(options));
+  const signature = await readBare();
+  if (hasOthers && signature.length > ECDSA_SIGNATURE_BYTES) {
+    const path = options.signatureFile ?? '--signature';
+    return verifyOther(readKeyFile(file, keyFile), readSignatureFile(signature, path));
   }
-  const key = readKeyFile(file, keyFile);
-  return verifyWith(
-    context,
-    { key, keyLabel, signature: await signatureOf(options) },
-    dash,
-    options,
+  // Import lazily, because no other kind of key needs the curve libraries.
+  const { verifyAnyEncoding } = await import('../../../mpc/policy/ecdsa-request.ts');
+  const message = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
+  const hash = options.hash ?? 'sha256';
+  let valid = keys.some((key) => verifyAnyEncoding({ ...key, hash }, message, signature));
+  if (!valid && hasOthers && signature.length === 64 && options.hash === undefined) {
+    // A raw Ed25519 signature has the same length.
+    const expected = { namespace: NAMESPACE, now: Date.now() };
+    const check = checkFile(readKeyFile(file, keyFile), { form: 'raw', signature }, expected);
+    check.update(message);
+    valid = check.finish().valid;
+  }
+  context.result({ valid, form: 'raw' }, () =>
+    valid
+      ? `valid: ${keyLabel} signed this message\n`
+      : `NOT valid: expected a raw or DER signature of this message with the hash ${hash}\n`,
   );
+  return valid ? 0 : 1;
 }
 
 /** Verifies a signature file against a key of this cluster, and returns the exit code. */

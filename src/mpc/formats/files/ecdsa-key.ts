@@ -1,5 +1,5 @@
 /**
- * Parses an ECDSA public key in PEM format, for verifying raw and DER signatures.
+ * Parses ECDSA public keys in PEM format, for verifying raw and DER signatures.
  * @module
  */
 import { createPublicKey, type JsonWebKey } from 'node:crypto';
@@ -19,14 +19,22 @@ interface EcdsaKey {
   readonly publicKey: Uint8Array;
 }
 
-/** Returns the key in a file whose only PEM block is an ECDSA public key, or else undefined. */
-export function readEcdsaKey(file: Uint8Array): EcdsaKey | undefined {
-  const [block, ...others] = readArmour(pastedText(file)).blocks;
-  if (block?.label !== 'PUBLIC KEY' || block.bytes === undefined || others.length > 0)
-    return undefined;
+/** Returns the ECDSA keys among the PEM blocks of a file, and whether it has other blocks too. */
+export function readEcdsaKeys(file: Uint8Array): {
+  readonly keys: readonly EcdsaKey[];
+  readonly hasOthers: boolean;
+} {
+  const { blocks } = readArmour(pastedText(file));
+  const keys = blocks.flatMap(({ label, bytes }) =>
+    label === 'PUBLIC KEY' && bytes !== undefined ? (readKey(bytes) ?? []) : [],
+  );
+  return { keys, hasOthers: keys.length < blocks.length };
+}
+
+function readKey(der: Uint8Array): EcdsaKey | undefined {
   let jwk: JsonWebKey;
   try {
-    const key = createPublicKey({ key: Buffer.from(block.bytes), format: 'der', type: 'spki' });
+    const key = createPublicKey({ key: Buffer.from(der), format: 'der', type: 'spki' });
     jwk = key.export({ format: 'jwk' });
   } catch {
     // The general reader of key files reports the problem.

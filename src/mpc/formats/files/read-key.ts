@@ -59,7 +59,7 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
   const type = openPgp?.otherType ?? found.find((key) => typeof key === 'string');
   if (type !== undefined) {
     throw new BzzzError('NOT_SUPPORTED', `${path} has an unsupported key type: ${type}`, {
-      why: 'supported keys are Ed25519, P-256 in SSH format, and a single P-256 or secp256k1 key in PEM format',
+      why: 'supported keys are Ed25519, P-256 in SSH format, and P-256 or secp256k1 in PEM format',
       hint: 'verify the signature with the tool that created the key',
     });
   }
