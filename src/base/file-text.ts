@@ -24,3 +24,31 @@ export function fileText(bytes: Uint8Array): string {
     return new TextDecoder('windows-1252').decode(bytes);
   }
 }
+
+/**
+ * Encodes the edited text of a file the way the file was saved: with the same encoding, byte order
+ * mark and line endings. Text that Windows-1252 cannot represent becomes UTF-8.
+ */
+export function fileBytes(text: string, saved: Uint8Array = new Uint8Array()): Uint8Array {
+  const before = fileText(saved);
+  const isCrlf = before.includes('\r\n') && !/(?<!\r)\n/.test(before);
+  const lines = isCrlf ? text.replaceAll(/\r?\n/g, '\r\n') : text;
+  const utf16 = utf16Of(saved);
+  if (utf16 !== undefined) {
+    const units = saved[0] === 0 || saved[1] === 0 ? lines : `\ufeff${lines}`;
+    const view = new DataView(new ArrayBuffer(units.length * 2));
+    for (let i = 0; i < units.length; i++) {
+      view.setUint16(i * 2, units.charCodeAt(i), utf16 === 'utf-16le');
+    }
+    return new Uint8Array(view.buffer);
+  }
+  const asUtf8 = new TextDecoder('utf-8', { ignoreBOM: true }).decode(saved);
+  if (asUtf8 === `\ufeff${before}`) return new TextEncoder().encode(`\ufeff${lines}`);
+  if (asUtf8 !== before) {
+    const all = Uint8Array.from({ length: 256 }, (_, byte) => byte);
+    const characters = new TextDecoder('windows-1252').decode(all);
+    const bytes = Array.from(lines, (character) => characters.indexOf(character));
+    if (!bytes.includes(-1)) return Uint8Array.from(bytes);
+  }
+  return new TextEncoder().encode(lines);
+}

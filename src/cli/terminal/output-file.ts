@@ -3,13 +3,21 @@
  * as the file that is being signed.
  * @module
  */
-import { access, constants, open, realpath, stat, writeFile } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { PUBLIC_MODE, writeAtomically } from '../../system/atomic-write.ts';
+import { PUBLIC_MODE } from '../../system/atomic-write.ts';
+import {
+  type Content,
+  type FileOptions,
+  isWrittenDirectly,
+  replaceFile,
+  UserFile,
+} from '../../system/user-file.ts';
 import { confirm, type Prompt, requireName } from './confirm.ts';
 import type { Context } from './context.ts';
-import { visible } from './text.ts';
+import { beforeFatalSignal } from './fatal-signals.ts';
+import { visible, warningLines } from './text.ts';
 
 /** This many bytes are enough to recognise a file that the same command wrote earlier. */
 const HEAD_BYTES = 256;
@@ -25,9 +33,11 @@ export interface ExistingFile {
  */
 async function inspect(path: string): Promise<ExistingFile | undefined> {
   try {
+    // Opening a named pipe would wait for a writer.
+    if (await isWrittenDirectly(path)) return undefined;
     await using file = await open(path, 'r');
     const info = await file.stat();
-    if (!info.isFile() || info.size === 0) return undefined;
+    if (info.size === 0) return undefined;
     const { buffer, bytesRead } = await file.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
     return { size: info.size, head: buffer.subarray(0, bytesRead) };
   } catch {
@@ -89,35 +99,87 @@ export async function requireSafeOverwrite(
   await requireName(context, undefined, overwritePrompt(path, found));
 }
 
+export interface OutputOptions extends Pick<FileOptions, 'secret'> {
+  /** The hint for an error. */
+  readonly hint?: string;
+  /**
+   * The mode of a new file. The default is world-readable regardless of the umask, because other
+   * users, such as a web server or apt, must read it.
+   */
+  readonly mode?: number | 'umask';
+}
+
 /**
- * Writes a file atomically. An existing file keeps its mode, and for a symbolic link the target is
- * replaced.
- * @param hint the hint for the error.
- * @param mode the mode of a new file, regardless of the umask. The default is world-readable,
- * because other users, such as a web server or apt, must read it.
- * @throws DISK_FAILED.
+ * Creates or replaces a file. See `src/system/user-file.ts` for the guarantees.
+ * @throws DISK_FAILED; any error of `content`.
  */
-export async function writeOutputFile(
+export const writeOutput = (
+  context: Context,
+  path: string,
+  content: Content,
+  options: OutputOptions = {},
+): Promise<void> =>
+  replaceFile(path, content, fileOptions(context, path, options)).catch(failure(path, options));
+
+/**
+ * Read-modify-write. Waits for the file's lock, and holds it until `edit` returns. `edit` gets the
+ * content, or undefined if there is no file, and calls `write` at most once. `fileBytes` encodes
+ * text the way it was saved.
+ * @throws DISK_FAILED; CONFLICT from `write` if a program that ignores the lock has changed the
+ * file; any error of `edit`.
+ */
+export async function updateOutput<T>(
+  context: Context,
+  path: string,
+  options: OutputOptions,
+  edit: (before: Uint8Array | undefined, write: (bytes: Uint8Array) => Promise<void>) => Promise<T>,
+): Promise<T> {
+  const fail = failure(path, options);
+  await using file = await UserFile.lock(path, {
+    ...fileOptions(context, path, options),
+    onUnlocked: () =>
+      context.io.err.write(
+        warningLines([`cannot lock ${path}, so do not run several commands on it at once`]),
+      ),
+  }).catch(fail);
+  return await edit(await file.read().catch(fail), (bytes) => file.write(bytes).catch(fail));
+}
+
+export const writeOutputFile = (
   path: string,
   bytes: Uint8Array,
   hint: string,
   mode: number = PUBLIC_MODE,
-): Promise<void> {
-  try {
-    const found = await stat(path).catch((thrown: unknown) => {
-      if (systemCode(thrown) !== 'ENOENT') throw thrown;
-    });
-    if (found === undefined) await writeAtomically(path, bytes, mode);
-    else if (found.isFile()) {
-      await access(path, constants.W_OK);
-      await writeAtomically(await realpath(path), bytes, found.mode & 0o777);
-    } else await writeFile(path, bytes);
-  } catch (cause) {
+): Promise<void> => replaceFile(path, bytes, { mode }).catch(failure(path, { hint }));
+
+export const fileOptions = (
+  context: Context,
+  path: string,
+  { mode = PUBLIC_MODE, secret }: OutputOptions,
+): FileOptions => ({
+  mode: mode === 'umask' ? undefined : mode,
+  secret,
+  signal: context.signal,
+  onWait: () => context.inform(`waiting for another process to release ${visible(path)}...`),
+  onExit(cleanUp) {
+    // The first Ctrl-C aborts the command, which may have a request to cancel before it exits.
+    let interrupts = 0;
+    const cancel = beforeFatalSignal(cleanUp, (name) => name === 'SIGINT' && ++interrupts === 1);
+    process.once('exit', cleanUp);
+    return () => {
+      cancel();
+      process.off('exit', cleanUp);
+    };
+  },
+});
+
+/** Returns a handler that rethrows a file system error as DISK_FAILED. */
+export const failure =
+  (path: string, { hint = 'check the path, or specify another file with --out' }: OutputOptions) =>
+  (cause: unknown): never => {
+    if (cause instanceof BzzzError || !/^E[A-Z]+$/.test(systemCode(cause))) throw cause;
     // The system's message would name the temporary file.
-    const why =
-      systemCode(cause) === 'ENOENT'
-        ? { why: `the directory ${dirname(path)} does not exist` }
-        : {};
+    const isMissing = systemCode(cause) === 'ENOENT';
+    const why = isMissing ? { why: `the directory ${dirname(path)} does not exist` } : {};
     throw new BzzzError('DISK_FAILED', `cannot write ${path}`, { cause, hint, ...why });
-  }
-}
+  };

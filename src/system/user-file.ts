@@ -1,0 +1,381 @@
+/**
+ * The writer of users' files. Under the file's lock, it writes a temporary file, gives it the old
+ * file's owner, mode, ACL and extended attributes, syncs it, and renames it over the target of any
+ * symbolic links.
+ *
+ * Where a rename would lose something or is impossible, the file is overwritten in place: it has
+ * hard links, is a mount point, is in a read-only directory, or has attributes that this user cannot
+ * set. A full disk then still leaves the old content, but a crash can leave a mixture. Devices, pipes
+ * and descriptors such as `/dev/stdout` are written directly.
+ * @module
+ */
+import { createHash, randomBytes } from 'node:crypto';
+import { rmSync, type Stats, write } from 'node:fs';
+import {
+  type FileHandle,
+  open,
+  readFile,
+  readlink,
+  realpath,
+  rename,
+  stat,
+  writeFile,
+} from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { basename, dirname, isAbsolute, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { equalBytes } from '../base/bytes.ts';
+import { BzzzError, systemCode } from '../base/errors.ts';
+import type { Cancel } from '../base/ports.ts';
+import { syncDir } from './atomic-write.ts';
+import {
+  ignoreMissing,
+  type LockedFile,
+  type LockOptions,
+  lockFile,
+  TOOL_ENV,
+} from './file-lock.ts';
+import { Program } from './program.ts';
+
+export type Content = Uint8Array | AsyncIterable<Uint8Array> | readonly Uint8Array[];
+
+export interface FileOptions extends LockOptions {
+  /** The exact mode of a new file. By default, the umask decides. */
+  readonly mode?: number | undefined;
+  /**
+   * A new file gets mode 0600. So does an existing one that is open to all users, or that another
+   * user has put into a shared directory. Access that was granted to a group or by an ACL stays.
+   */
+  readonly secret?: boolean | undefined;
+  /** Also replace a file that this user cannot write, if its directory allows it. */
+  readonly force?: boolean | undefined;
+  /** Registers the removal of temporary files, for a process that may end without unwinding. */
+  readonly onExit?: ((cleanUp: () => void) => Cancel) | undefined;
+  /** Called if the system or the file system has no locks. */
+  readonly onUnlocked?: (() => void) | undefined;
+}
+
+/** Errors of a directory or mount point that does not allow a new file or a rename. */
+const NO_RENAME: readonly string[] = ['EACCES', 'EPERM', 'EROFS', 'EBUSY', 'EXDEV'];
+const CHUNK_BYTES = 1 << 20;
+/** An overwrite keeps this much of the old content in memory, to restore it after a failure. */
+const UNDO_BYTES = 64 << 20;
+/** A longer name leaves no room for a suffix on some file systems. */
+const LONG_NAME_BYTES = 120;
+const STICKY = 0o1000;
+
+/**
+ * Replaces a file's content, or creates the file.
+ * @throws file system errors; any error of `content`.
+ */
+export async function replaceFile(
+  path: string,
+  content: Content,
+  options: FileOptions = {},
+): Promise<void> {
+  await using file = await UserFile.lock(path, options);
+  await file.write(content);
+}
+
+/** A locked file, which need not exist yet. Disposing of it releases the lock. */
+export class UserFile implements AsyncDisposable {
+  readonly #path: string;
+  readonly #options: FileOptions;
+  readonly #temporaries = new Set<string>();
+  readonly #cancelOnExit: Cancel | undefined;
+  #target: Target | undefined;
+  #lock: LockedFile | undefined;
+  /** The same as `#lock`, if the file exists. */
+  #old: LockedFile | undefined;
+  #seen: { readonly bytes: Uint8Array | undefined } | undefined;
+
+  private constructor(path: string, options: FileOptions) {
+    this.#path = path;
+    this.#options = options;
+    this.#cancelOnExit = options.onExit?.(() => this.#removeTemporaries());
+  }
+
+  /**
+   * Waits for the lock. Locking a file again before releasing it is a deadlock.
+   * @throws file system errors, also if the file is not writable; the signal's reason.
+   */
+  static async lock(path: string, options: FileOptions = {}): Promise<UserFile> {
+    const file = new UserFile(path, options);
+    try {
+      while (!(await file.#acquire())) await file.#release();
+      if (file.#lock?.isLocked === false) options.onUnlocked?.();
+      if (file.#old?.readOnly !== undefined && !options.force) throw file.#old.readOnly;
+      return file;
+    } catch (thrown) {
+      await file[Symbol.asyncDispose]();
+      throw thrown;
+    }
+  }
+
+  /** Returns undefined if there is no file, or if it is a device or pipe. */
+  async read(): Promise<Uint8Array | undefined> {
+    const target = this.#target;
+    const bytes =
+      target?.kind === 'file' ? await readFile(target.path).catch(ignoreMissing) : undefined;
+    this.#seen = { bytes };
+    return bytes;
+  }
+
+  /**
+   * Replaces the content. Call it at most once.
+   * @param approve runs when all of `content` is in the temporary file. If it returns false, the
+   * file stays as it was.
+   * @throws CONFLICT if a program that ignores the lock has changed the file since `read`; file
+   * system errors; any error of `content` or `approve`.
+   */
+  async write(content: Content, approve?: (temporary: string) => Promise<boolean>): Promise<void> {
+    const target = this.#target;
+    if (target?.kind === 'descriptor') return writeDescriptor(target.fd, content);
+    if (target?.kind !== 'file') return writeFile(this.#path, content);
+    const { path } = target;
+    const old = this.#old;
+    const before = await old?.file.stat();
+    const isExposed = this.#options.secret === true && (await isOpenToOthers(path, before));
+    const overwrite = async (source: Source, refused?: unknown): Promise<void> => {
+      if (old === undefined || old.readOnly !== undefined) throw refused;
+      if (isExposed) await old.file.chmod(0o600);
+      await overwriteInPlace(old.file, source);
+    };
+
+    let refused: unknown;
+    let staged = await this.#createTemporary(path).catch((thrown: unknown) => {
+      if (old === undefined || !NO_RENAME.includes(systemCode(thrown))) throw thrown;
+      refused = thrown;
+    });
+    if (staged === undefined && content instanceof Uint8Array && approve === undefined) {
+      await this.#checkUnchanged();
+      return overwrite(memorySource(content), refused);
+    }
+    staged ??= await this.#createTemporary(join(tmpdir(), 'bzzz'));
+    await using file = staged.file;
+    await writeFile(file, content);
+    await file.sync();
+    if (approve !== undefined && !(await approve(staged.path))) return;
+    if (refused === undefined) {
+      const isFaithful =
+        old === undefined ||
+        isExposed ||
+        (before?.nlink === 1 && (await copyAttributes(old.file, file)));
+      if (isFaithful || old.readOnly !== undefined) {
+        if (!isFaithful) await file.chmod((before?.mode ?? 0o600) & 0o777);
+        await this.#checkUnchanged();
+        refused = await renameDurably(staged.path, path);
+        if (refused === undefined) return;
+      }
+    }
+    await this.#checkUnchanged();
+    await overwrite(await fileSource(file), refused);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#cancelOnExit?.();
+    await this.#release();
+  }
+
+  /** @returns false if the file appeared or disappeared meanwhile. */
+  async #acquire(): Promise<boolean> {
+    const target = await resolveTarget(this.#path);
+    this.#target = target;
+    if (target.kind !== 'file') return true;
+    this.#old = await lockFile(target.path, false, this.#options);
+    this.#lock = this.#old;
+    if (this.#old !== undefined) return true;
+    // A lock file stands in for a file that does not exist yet. One that a killed process has left
+    // is unlocked, and is reused.
+    const name = createHash('sha256').update(basename(target.path)).digest('hex').slice(0, 12);
+    const standIn = join(dirname(target.path), `.bzzz-${name}.lock`);
+    this.#lock = await lockFile(standIn, true, this.#options);
+    this.#temporaries.add(standIn);
+    return (await stat(target.path).catch(ignoreMissing)) === undefined;
+  }
+
+  async #release(): Promise<void> {
+    // The lock file must be deleted while it is still locked.
+    this.#removeTemporaries();
+    await this.#lock?.file.close();
+    this.#lock = undefined;
+    this.#old = undefined;
+  }
+
+  #removeTemporaries(): void {
+    for (const path of this.#temporaries) {
+      try {
+        rmSync(path, { force: true });
+      } catch {
+        // Another user's lock file in a sticky directory must stay. It does no harm.
+      }
+    }
+    this.#temporaries.clear();
+  }
+
+  async #createTemporary(beside: string): Promise<{ file: FileHandle; path: string }> {
+    const { secret, mode } = this.#options;
+    const exact = secret || this.#old !== undefined ? 0o600 : mode;
+    const isLong = Buffer.byteLength(basename(beside)) > LONG_NAME_BYTES;
+    const stem = isLong ? join(dirname(beside), 'bzzz') : beside;
+    const path = `${stem}.${randomBytes(6).toString('hex')}.part`;
+    const file = await open(path, 'wx+', exact ?? 0o666);
+    this.#temporaries.add(path);
+    // This undoes the umask, so a failure, as on FAT, never leaves the file more readable.
+    if (exact !== undefined) await file.chmod(exact).catch(() => {});
+    return { file, path };
+  }
+
+  async #checkUnchanged(): Promise<void> {
+    if (this.#seen === undefined) return;
+    const { bytes: earlier = new Uint8Array() } = this.#seen;
+    if (equalBytes(earlier, (await this.read()) ?? new Uint8Array())) return;
+    throw new BzzzError('CONFLICT', `${this.#path} was changed by another program`, {
+      why: 'writing the file now would undo that change',
+      hint: 'run the command again',
+    });
+  }
+}
+
+type Target =
+  | { readonly kind: 'file'; readonly path: string }
+  | { readonly kind: 'descriptor'; readonly fd: number }
+  | { readonly kind: 'special' };
+
+/** Follows symbolic links, including one whose target does not exist yet. */
+async function resolveTarget(path: string): Promise<Target> {
+  // This also fails on a loop of links, and on links that the kernel refuses to follow.
+  const found = await stat(path).catch(ignoreMissing);
+  if (path === '' || path.endsWith('/')) return { kind: 'special' };
+  const dir = await realpath(dirname(path));
+  if (/^\/proc\/\d+\/fd$/.test(dir)) {
+    const isOwn = found !== undefined && dir === (await realpath('/proc/self/fd'));
+    return isOwn ? { kind: 'descriptor', fd: Number(basename(path)) } : { kind: 'special' };
+  }
+  const real = join(dir, basename(path));
+  const link = await readlink(real).catch((thrown: unknown) =>
+    systemCode(thrown) === 'EINVAL' ? undefined : ignoreMissing(thrown),
+  );
+  // `join` would drop a `..` that follows a link to a directory.
+  if (link !== undefined) return resolveTarget(isAbsolute(link) ? link : `${dir}/${link}`);
+  return found === undefined || found.isFile() ? { kind: 'file', path: real } : { kind: 'special' };
+}
+
+/** Whether a path names a device, a pipe or an open descriptor, where a write cannot be undone. */
+export const isWrittenDirectly = async (path: string): Promise<boolean> =>
+  (await resolveTarget(path)).kind !== 'file';
+
+async function isOpenToOthers(path: string, file: Stats | undefined): Promise<boolean> {
+  if (file === undefined) return false;
+  if ((file.mode & 0o007) !== 0) return true;
+  const dir = await stat(dirname(path));
+  return (dir.mode & STICKY) !== 0 && file.uid !== dir.uid && file.uid !== process.geteuid?.();
+}
+
+/**
+ * Node has no calls for ACLs and extended attributes, which include SELinux labels, so cp(1) copies
+ * them. Returns false if anything could not be copied.
+ */
+async function copyAttributes(from: FileHandle, to: FileHandle): Promise<boolean> {
+  const [{ uid, gid, mode }, own] = await Promise.all([from.stat(), to.stat()]);
+  try {
+    if (uid !== own.uid || gid !== own.gid) await to.chown(uid, gid);
+    const descriptors = await realpath('/proc/self/fd');
+    const files = [from, to].map(({ fd }) => `${descriptors}/${fd}`);
+    const { code } = await Program.run(
+      'cp',
+      ['--attributes-only', '--preserve=mode,xattr', ...files],
+      {
+        input: '',
+        stdout: 'ignore',
+        stderr: 'ignore',
+        env: TOOL_ENV,
+        isolated: true,
+        leftovers: 'keep',
+      },
+    );
+    if (code !== 0) return false;
+    // New content does not inherit the setuid and setgid bits.
+    if ((mode & 0o7000) !== 0) await to.chmod(mode & 0o777);
+    await to.sync();
+    return true;
+  } catch {
+    // The caller overwrites the file instead, which keeps its attributes.
+    return false;
+  }
+}
+
+/** Returns the error if the directory or a mount does not allow the rename. */
+async function renameDurably(temporary: string, path: string): Promise<unknown> {
+  try {
+    await rename(temporary, path);
+  } catch (thrown) {
+    if (NO_RENAME.includes(systemCode(thrown))) return thrown;
+    throw thrown;
+  }
+  await syncDir(dirname(path)).catch((thrown: unknown) => {
+    // Some file systems cannot sync a directory, and nobody can sync an unreadable one.
+    if (!['EINVAL', 'ENOTSUP', 'EACCES', 'EPERM'].includes(systemCode(thrown))) throw thrown;
+  });
+  return undefined;
+}
+
+interface Source {
+  readonly size: number;
+  read(position: number, length: number): Promise<Uint8Array>;
+}
+
+const memorySource = (bytes: Uint8Array): Source => ({
+  size: bytes.length,
+  read: async (position, length) => bytes.subarray(position, position + length),
+});
+
+const fileSource = async (file: FileHandle): Promise<Source> => ({
+  size: (await file.stat()).size,
+  async read(position, length) {
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, position);
+    return buffer.subarray(0, bytesRead);
+  },
+});
+
+/** Writes the part past the old end first, so that a full disk shows before any old byte is lost. */
+async function overwriteInPlace(file: FileHandle, source: Source): Promise<void> {
+  const copy = async (from: Source, start: number, end: number): Promise<void> => {
+    for (let at = start; at < end; ) {
+      const bytes = await from.read(at, Math.min(CHUNK_BYTES, end - at));
+      if (bytes.length === 0) throw new BzzzError('DISK_FAILED', 'a temporary file was truncated');
+      at += (await file.write(bytes, 0, bytes.length, at)).bytesWritten;
+    }
+  };
+  const old = await fileSource(file);
+  const shared = Math.min(old.size, source.size);
+  // A write-only file cannot be restored.
+  const undo = await old.read(0, Math.min(shared, UNDO_BYTES)).catch(() => new Uint8Array());
+  try {
+    await copy(source, shared, source.size);
+    await file.sync();
+    await copy(source, 0, shared);
+    await file.sync();
+  } catch (thrown) {
+    await file.truncate(old.size);
+    await copy(memorySource(undo), 0, undo.length);
+    throw thrown;
+  }
+  await file.truncate(source.size);
+  await file.sync();
+}
+
+/** Opening the descriptor again would lose its position and append mode, and fails for a socket. */
+async function writeDescriptor(fd: number, content: Content): Promise<void> {
+  for await (const part of content instanceof Uint8Array ? [content] : content) {
+    for (let at = 0; at < part.length; ) {
+      try {
+        at += (await promisify(write)(fd, part, at)).bytesWritten;
+      } catch (thrown) {
+        if (systemCode(thrown) !== 'EAGAIN') throw thrown;
+        await sleep(5);
+      }
+    }
+  }
+}
