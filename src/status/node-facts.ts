@@ -12,6 +12,7 @@ import { shortNameOf } from '../net/members/reference.ts';
 import type { PeerStatus } from '../net/peer-status.ts';
 import { addressesToDial } from '../net/peering/dial-order.ts';
 import type { Node } from '../node/node.ts';
+import { policyProgramWarnings } from '../system/policy-program-check.ts';
 import { restBlockers } from './rest-blockers.ts';
 import { riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
@@ -54,7 +55,10 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     restBlockers: restBlockers(node),
     members,
     risks: roster.status === 'member' ? risksOf(riskFacts(node)) : [],
-    warnings: otherWarnings(node, node.liveSettings.current),
+    warnings: [
+      ...otherWarnings(node, node.liveSettings.current),
+      ...(await policyProgramWarnings(node.liveSettings.current.policyProgram)),
+    ],
   };
 }
 

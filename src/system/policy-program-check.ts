@@ -1,21 +1,26 @@
 /**
- * Startup checks for the policy program, the operator's executable that approves signing requests.
- * The program must be runnable, because otherwise every request is refused. As with OpenSSH's
- * StrictModes, nobody except this user and root may have write access to the file, or to any
- * directory or symbolic link on its path.
+ * Checks the file of the policy program, the operator's executable that approves signing requests.
+ * They run at startup and before each request.
+ *
+ * - The program must be runnable, because otherwise every request is refused.
+ * - It must be able to refuse. An empty or damaged script would exit with 0.
+ * - As with OpenSSH's StrictModes, nobody except this user and root may have write access to the
+ *   file, or to any directory or symbolic link on its path.
  * @module
  */
 import { constants, type Stats } from 'node:fs';
 import { access, lstat, open, readlink, stat } from 'node:fs/promises';
 import { basename, isAbsolute, join, resolve } from 'node:path';
-import { BzzzError, systemCode } from '../base/errors.ts';
+import { BzzzError, errorText, systemCode } from '../base/errors.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 
 /**
+ * @returns the defect for which the program must not be run, if any. It does not prevent the daemon
+ * from starting, because earlier releases started with such a file.
  * @throws BAD_CONFIG if it is not an executable file, or its interpreter is missing;
  * LOOSE_PERMISSIONS if other users could modify or replace it.
  */
-export async function checkPolicyProgram(path: string): Promise<void> {
+export async function checkPolicyProgram(path: string): Promise<string | undefined> {
   const info = await stat(path).catch((cause: unknown) => {
     throw new BzzzError('BAD_CONFIG', `cannot read policy program ${path}`, { cause });
   });
@@ -31,7 +36,40 @@ export async function checkPolicyProgram(path: string): Promise<void> {
       refuse(path, component, found);
     }
   }
-  await checkInterpreter(path);
+  const head = await headOf(path);
+  // A binary need not be readable. A script that is not readable fails in its interpreter.
+  if (head === undefined || head.startsWith(ELF_MAGIC)) return undefined;
+  await checkInterpreter(path, head.slice(0, FIRST_LINE_BYTES).split('\n', 1)[0] ?? '');
+  const defect = scriptDefect(head);
+  return defect && `policy program ${path} ${defect}`;
+}
+
+/** Returns a warning if a policy program is configured and fails {@link checkPolicyProgram}. */
+export async function policyProgramWarnings(path: string | undefined): Promise<readonly string[]> {
+  const defect = path && (await checkPolicyProgram(path).catch(errorText));
+  if (!defect) return [];
+  return [`${defect}; this host refuses to sign or decrypt until the file is fixed`];
+}
+
+const ELF_MAGIC = '\x7fELF';
+/** A script that is longer than this is assumed to contain commands. */
+const HEAD_BYTES = 65_536;
+/** A blank line or a comment. A crash can leave a file filled with zero bytes. */
+const NO_COMMAND = /^[\s\0]*(?:$|#|\/\/)/;
+
+/**
+ * If the kernel cannot execute a file, it is passed to /bin/sh, which skips the commands that it
+ * does not understand.
+ */
+function scriptDefect(head: string): string | undefined {
+  if (/^[\s\0]*$/.test(head)) return 'is empty';
+  if (/^(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)/.test(head)) {
+    return 'starts with a byte order mark; save it as UTF-8 without one';
+  }
+  if (/^\s+#!/.test(head)) return 'has a blank line or a space before its #! line';
+  if (!/^#![ \t]*[^\s\0]/.test(head)) return 'has no #! line; add one, such as #!/bin/sh';
+  const isBlank = head.length < HEAD_BYTES && head.split('\n').every((one) => NO_COMMAND.test(one));
+  return isBlank ? 'has no commands after its #! line' : undefined;
 }
 
 /** Whether this user can execute the file. False for directories and on a `noexec` mount. */
@@ -54,8 +92,7 @@ const PATH_OF_ENV = ['/bin', '/usr/bin'];
  * the script itself is missing.
  * @throws BAD_CONFIG.
  */
-async function checkInterpreter(path: string): Promise<void> {
-  const line = await firstLineOf(path);
+async function checkInterpreter(path: string, line: string): Promise<void> {
   const [, interpreter, argument = ''] = /^#![ \t]*([^ \t\r]+)[ \t]*([^ \t\r]*)/.exec(line) ?? [];
   if (interpreter === undefined) return;
   if (line.endsWith('\r')) {
@@ -80,16 +117,14 @@ async function checkInterpreter(path: string): Promise<void> {
   }
 }
 
-/**
- * Returns the first line without its line feed, or `''` if the file is executable but unreadable.
- */
-async function firstLineOf(path: string): Promise<string> {
+/** Returns the start of the file, one character per byte, or undefined if it is unreadable. */
+async function headOf(path: string): Promise<string | undefined> {
   try {
     await using file = await open(path, 'r');
-    const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(FIRST_LINE_BYTES) });
-    return buffer.toString('latin1', 0, bytesRead).split('\n', 1)[0] ?? '';
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(HEAD_BYTES) });
+    return buffer.toString('latin1', 0, bytesRead);
   } catch (thrown) {
-    if (systemCode(thrown) === 'EACCES') return '';
+    if (systemCode(thrown) === 'EACCES') return undefined;
     throw new BzzzError('BAD_CONFIG', `cannot read policy program ${path}`, { cause: thrown });
   }
 }

@@ -3,16 +3,18 @@
  * (docs/reference/signing-policy.md).
  *
  * Each request starts one process, which reads the request from standard input and responds with
- * its exit code. It runs in the root directory, without a shell and with an empty environment.
- * After 2 s it is killed along with its children. The check fails closed: any error counts as a
- * refusal.
+ * its exit code. It runs in the root directory with an empty environment. After 2 s it is killed
+ * along with its children. The check fails closed: any error counts as a refusal, and so does a file
+ * that is damaged or that changes during the run.
  * @module
  */
 
+import { stat } from 'node:fs/promises';
 import { toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import type { PolicyDecision, PolicyHook } from '../mpc/policy/policy-program.ts';
+import { checkPolicyProgram, policyProgramWarnings } from './policy-program-check.ts';
 import { failureOf, Program } from './program.ts';
 
 const TIMEOUT_MS = 2_000;
@@ -24,13 +26,22 @@ interface ProgramDeps {
   readonly log: Logger;
 }
 
-/** @returns a policy check that runs the program at `path`. Its promise never rejects. */
+/**
+ * Logs a warning if the program is already unusable.
+ * @returns a policy check that runs the program at `path`. Its promise never rejects.
+ */
 export function policyProgram(path: string, { clock, log }: ProgramDeps): PolicyHook {
+  void policyProgramWarnings(path).then(([hint]) => {
+    if (hint !== undefined) log.warn({ path, hint }, 'policy program is unusable');
+  });
   let isLogged = false;
   return async (request) => {
     let stderr = Buffer.alloc(0);
     let program: Program;
+    const checked = await versionOf(path);
     try {
+      const defect = await checkPolicyProgram(path);
+      if (defect !== undefined) return refuse(defect);
       program = await Program.start(path, [], {
         input: `${JSON.stringify(request)}\n`,
         stdout: 'ignore',
@@ -63,9 +74,19 @@ export function policyProgram(path: string, { clock, log }: ProgramDeps): Policy
       );
     }
     if (exit === undefined) return refuse(`timed out after ${TIMEOUT_MS} ms`);
-    return failure === undefined ? { ok: true } : refuse(firstLine(stderr) ?? failure);
+    if (failure !== undefined) return refuse(firstLine(stderr) ?? failure);
+    // An interpreter exits with 0 if its script is truncated under it, as `cp` does for a moment.
+    const isUnchanged = checked !== undefined && checked === (await versionOf(path));
+    return isUnchanged ? { ok: true } : refuse('its file changed while it was running; try again');
   };
 }
+
+/** Identifies the file's content. Undefined if the file is inaccessible. */
+const versionOf = (path: string): Promise<string | undefined> =>
+  stat(path, { bigint: true }).then(
+    ({ ino, size, mtimeNs }) => `${ino} ${size} ${mtimeNs}`,
+    () => undefined,
+  );
 
 const refuse = (reason: string): PolicyDecision => ({ ok: false, reason });
 

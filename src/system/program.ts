@@ -1,12 +1,12 @@
 /**
- * Spawns child processes. All other modules must use this one, because it gives two guarantees:
+ * Spawns child processes. All other modules must use this one, because it gives three guarantees:
  *
  * - The child can reopen its standard streams as `/dev/stdin`, `/dev/stdout` and `/dev/stderr`.
  * - The child and its descendants are terminated when this process ends, for any reason. They get
  *   SIGTERM, followed by SIGKILL after two seconds.
+ * - A child that was killed by a signal never appears to have succeeded (exit-status.ts).
  *
- * A separate watchdog process provides both. The program itself is a direct child with no shell in
- * between, so its arguments and exit status are exact.
+ * A separate watchdog process provides the first two.
  * @module
  */
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -16,6 +16,7 @@ import { closeSync, fstatSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, systemCode } from '../base/errors.ts';
+import { checkRunnable, type Exit, reportedExit, reportingCommand } from './exit-status.ts';
 import { Watchdog } from './watchdog.ts';
 
 /** Where output goes: this process's own stream, `/dev/null`, a file descriptor or a callback. */
@@ -35,12 +36,11 @@ interface ProgramOptions {
   readonly isolated?: boolean;
   /** What to do with descendants that are still running when the program exits. */
   readonly leftovers: 'kill' | 'keep';
-}
-
-interface Exit {
-  /** Null if a signal terminated the program. */
-  readonly code: number | null;
-  readonly signal: NodeJS.Signals | null;
+  /**
+   * Run the program as a direct child, which `signal` and `release` require. Do not rely on its
+   * exit code then: it is 0 after a real-time signal.
+   */
+  readonly direct?: boolean;
 }
 
 /** The environment variable by which the watchdog recognizes orphaned descendants. */
@@ -72,12 +72,10 @@ export class Program {
     this.#pipes = pipes;
     this.#options = options;
     this.drained = pipes.drained();
-    this.exited = new Promise((resolve) => {
-      child.once('exit', (code, signal) => {
-        this.#afterExit();
-        resolve({ code, signal });
-      });
-    });
+    child.once('exit', () => this.#afterExit());
+    this.exited = options.direct
+      ? new Promise((resolve) => child.once('exit', (code, signal) => resolve({ code, signal })))
+      : reportedExit(child);
   }
 
   /** @throws the error of `spawn` if the program cannot be run; the errors of `Watchdog.start`. */
@@ -86,19 +84,23 @@ export class Program {
     args: readonly string[],
     options: ProgramOptions,
   ): Promise<Program> {
-    const { env = process.env, cwd, isolated = false } = options;
+    const { env = process.env, cwd, isolated = false, direct = false } = options;
     const marker = randomUUID();
+    const variables = env === 'empty' ? {} : { ...env, [MARKER]: marker };
+    await checkRunnable(file, variables, cwd);
+    const [command, words] = direct ? [file, args] : reportingCommand(file, args, variables);
     const watchdog = await Watchdog.start(env === 'empty' ? '' : `${MARKER}=${marker}`);
     const pipes = new Pipes(watchdog);
     try {
-      const child = spawn(file, args, {
-        env: env === 'empty' ? {} : { ...env, [MARKER]: marker },
+      const child = spawn(command, words, {
+        env: variables,
         cwd,
         detached: isolated,
         stdio: [
           pipes.input(options.input),
           pipes.output(1, options.stdout),
           pipes.output(2, options.stderr),
+          direct ? 'ignore' : 'pipe',
         ],
       });
       watchdog.watch(child.pid);
@@ -130,7 +132,7 @@ export class Program {
     return this.#child.exitCode === null && this.#child.signalCode === null;
   }
 
-  /** Sends a signal to the program, but not to its descendants. */
+  /** Sends a signal to a `direct` program, but not to its descendants. */
   signal(signal: NodeJS.Signals): void {
     this.#child.kill(signal);
   }
@@ -162,7 +164,7 @@ export class Program {
     this.#pipes.close();
   }
 
-  /** Lets the program outlive this process. */
+  /** Lets a `direct` program outlive this process. */
   release(): void {
     this.#watchdog.end('release');
     this.#child.unref();

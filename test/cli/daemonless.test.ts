@@ -214,7 +214,8 @@ describe('config check refuses what the daemon would refuse', () => {
     await writeFile(path, '#!/bin/sh\n', { mode: 0o600 });
     expectFailure(await checked(env), 2, /not an executable file/, 'BAD_CONFIG');
     await chmod(path, 0o700);
-    expect((await checked(env)).code).toBe(0);
+    const { code, stdout } = await checked(env);
+    expect([code, stdout]).toEqual([0, expect.stringMatching(/warning: .* has no commands/)]);
   });
 
   it('an empty passphrase file, an impossible socket path, and loose directory permissions', async () => {

@@ -163,5 +163,12 @@ describe('policy on real daemons', () => {
       ...['sign', 'judged', '--message', 'x'.repeat(17)],
     ]);
     expect([code, stderr]).toEqual([7, expect.stringContaining('exceeds the 16-byte limit')]);
+    // A failed copy leaves an empty file, which a shell would run with exit code 0.
+    writeFileSync(program, '');
+    const refused = await policyHost.cli(['sign', 'judged', '--message', 'ok, but empty']);
+    expect([refused.code, refused.stderr]).toEqual([7, expect.stringContaining('is empty')]);
+    expect(await policyHost.get('/v1/status')).toMatchObject({
+      warnings: expect.arrayContaining([expect.stringContaining(`${program} is empty`)]),
+    });
   });
 });

@@ -9,7 +9,10 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vites
 import type { SessionId } from '../../src/base/brands.ts';
 import type { PolicyInput } from '../../src/mpc/policy/policy-program.ts';
 import { policyProgram } from '../../src/system/policy-program.ts';
-import { checkPolicyProgram } from '../../src/system/policy-program-check.ts';
+import {
+  checkPolicyProgram,
+  policyProgramWarnings,
+} from '../../src/system/policy-program-check.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
 
@@ -62,6 +65,7 @@ describe('an external policy program', () => {
     });
     expect(await ask('exit 3')).toEqual({ ok: false, reason: 'exit code 3' });
     expect(await ask('kill -9 $$')).toEqual({ ok: false, reason: 'terminated by SIGKILL' });
+    expect(await ask('kill -34 $$')).toEqual({ ok: false, reason: 'terminated by signal 34' });
   });
 
   it('has its reason truncated to 200 bytes and stripped of control characters', async () => {
@@ -180,12 +184,46 @@ describe('an external policy program', () => {
     ['#!/usr/bin/env sh\n'],
     ['#!/usr/bin/env -S sh -e\n'],
     ['#!/usr/bin/env A=1 sh\n'],
-    ['exit 0\r\n'],
-    [''],
   ])('that begins with %j is accepted', async (text) => {
     const path = await program('');
-    await writeFile(path, text);
+    await writeFile(path, `${text}exit 0`);
     await expect(checkPolicyProgram(path)).resolves.toBeUndefined();
+    expect(await policyProgramWarnings(path)).toEqual([]);
+  });
+
+  it.each([
+    ['', 'is empty'],
+    ['\0\0\0\0', 'is empty'],
+    ['#', 'has no #! line'],
+    ['#!\nexit 0\n', 'has no #! line'],
+    ['exit 0\n', 'has no #! line'],
+    ['\n#!/bin/bash\nif [[ a ]]; then exit 1; fi\n', 'has a blank line or a space before'],
+    ['\ufeff#!/bin/sh\nexit 0\n', 'starts with a byte order mark'],
+    ['#!/bin/sh', 'has no commands'],
+    ['#!/bin/sh\n\n  # Allows only relea', 'has no commands'],
+    ['#!/bin/sh\n\0\0\0', 'has no commands'],
+  ])('that has become %j is refused, and causes a warning at startup', async (text, cause) => {
+    const path = await program('exit 0');
+    const hook = policyProgram(path, deps);
+    expect(await hook(question)).toEqual({ ok: true });
+    await writeFile(path, text);
+    const naming = expect.stringContaining(`policy program ${path} ${cause}`);
+    expect(await hook(question)).toEqual({ ok: false, reason: naming });
+    await expect(checkPolicyProgram(path)).resolves.toEqual(naming);
+    expect(await policyProgramWarnings(path)).toEqual([naming]);
+    const warn = vi.fn();
+    policyProgram(path, { ...deps, log: { ...quietLogger, warn } });
+    await expect
+      .poll(() => warn.mock.calls[0]?.[0], { timeout: 10_000 })
+      .toEqual({ path, hint: naming });
+  });
+
+  it('is refused if it is truncated while it runs, or has become writable by others', async () => {
+    expect(await ask(': > "$0"')).toMatchObject({ reason: expect.stringContaining('changed') });
+    const path = await program('exit 0');
+    const hook = policyProgram(path, deps);
+    await chmod(path, 0o722);
+    expect(await hook(question)).toMatchObject({ reason: expect.stringContaining('other users') });
   });
 
   describe('in a directory', () => {
@@ -195,7 +233,7 @@ describe('an external policy program', () => {
       folder = await mkdtemp(join(dir, 'folder-'));
       await mkdir(join(folder, 'bin'));
       path = join(folder, 'bin/policy');
-      await writeFile(path, '#!/bin/sh\n', { mode: 0o755 });
+      await writeFile(path, '#!/bin/sh\nexit 0\n', { mode: 0o755 });
     });
     const refused = {
       code: 'LOOSE_PERMISSIONS',

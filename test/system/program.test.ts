@@ -3,7 +3,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -75,7 +75,7 @@ describe('the standard streams of a program', () => {
   });
 
   it('do not signal end-of-file if the parent dies before all input is written', async () => {
-    const script = `trap '' TERM; echo $$ >> pids; while kill -0 $PPID; do sleep 0.05; done
+    const script = `trap '' TERM; echo $$ >> pids; until [ -e killed ]; do sleep 0.05; done
       cat > part && touch complete`;
     const { child, dir, pids, closed } = await parent({
       scripts: [script],
@@ -84,6 +84,8 @@ describe('the standard streams of a program', () => {
     });
     await expect.poll(pids, WAIT).toHaveLength(1);
     child.kill('SIGKILL');
+    await once(child, 'exit');
+    writeFileSync(join(dir, 'killed'), '');
     await closed;
     await expect.poll(() => pids().filter(isAlive), WAIT).toEqual([]);
     expect(existsSync(join(dir, 'complete'))).toBe(false);
@@ -139,6 +141,23 @@ it('a program gets its exact arguments, and reports its exact status', async () 
     Program.run('sh', ['-c', script], { input: '', leftovers: 'kill' });
   expect(await run('exit 137')).toEqual({ code: 137, signal: null });
   expect(await run('kill -INT $$')).toEqual({ code: null, signal: 'SIGINT' });
+  expect(await run('kill -KILL $$')).toEqual({ code: null, signal: 'SIGKILL' });
+  expect(await run('exit 255')).toEqual({ code: 255, signal: null });
+});
+
+it('a program that is killed by a real-time signal has failed', async () => {
+  const run = (script: string) =>
+    Program.run('sh', ['-c', script], { input: '', leftovers: 'kill', isolated: true });
+  expect(await run('kill -34 $$')).toEqual({ code: null, signal: 'signal 34' });
+  expect(await run('kill -64 $$')).toEqual({ code: null, signal: 'signal 64' });
+  // This also kills the shell that reports the status.
+  expect(await run('kill -34 0')).toEqual({ code: null, signal: 'an unknown signal' });
+});
+
+it('a program that handles a signal to its process group is awaited', async () => {
+  const script = "trap '' INT TERM; kill -INT 0; kill -TERM 0; exit 3";
+  const options = { input: '', leftovers: 'kill', isolated: true } as const;
+  expect(await Program.run('sh', ['-c', script], options)).toEqual({ code: 3, signal: null });
 });
 
 it('captured output is limited in size and time', async () => {

@@ -26,6 +26,7 @@ import { restBlockers } from '../../status/rest-blockers.ts';
 import { clusterSettings } from '../../status/settings-drift.ts';
 import { logWarnings, warningsOf } from '../../status/warnings.ts';
 import type { NodeEvent } from '../../system/log/events.ts';
+import { policyProgramWarnings } from '../../system/policy-program-check.ts';
 import { streamOf } from '../../ucxl/content.ts';
 import {
   NO_CLUSTER,
@@ -63,9 +64,10 @@ function setupStatus({ version, clock, startedAt }: SetupContext): s.SetupStatus
   };
 }
 
-function nodeStatus(context: NodeContext): s.StatusResponse {
+async function nodeStatus(context: NodeContext): Promise<s.StatusResponse> {
   const { node } = context;
   const { config } = context.settings.effective;
+  const programWarnings = await policyProgramWarnings(config.policyProgram);
   const logLosses = context.logLosses();
   const { roster, network, party, leadership, deps } = node;
   const { view, self } = roster;
@@ -91,7 +93,7 @@ function nodeStatus(context: NodeContext): s.StatusResponse {
     backup: backupStatus(node),
     restBlockedBy: restBlockers(node).map(({ peerId }) => peerId),
     components: healthOf(node),
-    warnings: [...warningsOf(node, config), ...logWarnings(logLosses)],
+    warnings: [...warningsOf(node, config), ...programWarnings, ...logWarnings(logLosses)],
   };
 }
 

@@ -14,6 +14,7 @@ import {
 import { settingRows } from '../../config/format.ts';
 import { productionWarnings } from '../../config/mock-backends.ts';
 import { exists } from '../../storage/datadir.ts';
+import { policyProgramWarnings } from '../../system/policy-program-check.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
@@ -52,7 +53,10 @@ async function checkConfig(context: Context): Promise<void> {
   }
   const ignored = await ignoredPeers(effective.config);
   const isProduction = context.io.env.NODE_ENV === 'production';
-  const warnings = isProduction ? productionWarnings(effective) : [];
+  const warnings = [
+    ...(isProduction ? productionWarnings(effective) : []),
+    ...(isUnreadable ? [] : await policyProgramWarnings(effective.config.policyProgram)),
+  ];
   const document = {
     ok: true,
     // Always empty. The field remains because scripts may read it.

@@ -119,6 +119,7 @@ export class DemoNode {
       stdout: output,
       stderr: output,
       leftovers: 'keep',
+      direct: true,
       // A separate process session (setsid) lets a detached daemon outlive the terminal.
       isolated: output !== 'ignore',
       env: {
