@@ -3,7 +3,7 @@
  * @module
  */
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
 import type { Connector } from '../client/types.ts';
 import { PendingApprovals } from './approvals.tsx';
@@ -43,7 +43,7 @@ const focusTitle = (): void => document.querySelector('h1')?.focus({ preventScro
  */
 function useRoute(): Route {
   const [route, setRoute] = useState(() => parseRoute(location.hash));
-  useEffect(() => {
+  useLayoutEffect(() => {
     const update = (): void => setRoute(parseRoute(location.hash));
     addEventListener('hashchange', update);
     return () => removeEventListener('hashchange', update);
@@ -51,7 +51,8 @@ function useRoute(): Route {
   // Other parameters select a tab or a filter, whose control keeps the focus.
   const page = href(route.view, route.id, { before: route.query.before ?? '' });
   const previous = useRef(page);
-  useEffect(() => {
+  // A passive effect runs a frame later, and would take the focus from a field that has it by then.
+  useLayoutEffect(() => {
     if (previous.current === page) return;
     previous.current = page;
     scrollTo(0, 0);

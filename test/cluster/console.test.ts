@@ -213,6 +213,24 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await inspect('file');
   });
 
+  it('leaves the focus in a field that gets it as soon as the view appears', async () => {
+    await go(href('hosts'));
+    await card('3 hosts').waitFor();
+    const name = await page.evaluate(`new Promise((resolve) => {
+      new MutationObserver((_, observer) => {
+        const field = document.querySelector('[name=action]');
+        if (field === null) return;
+        observer.disconnect();
+        field.focus();
+        setTimeout(() => resolve(document.activeElement.name), 300);
+      }).observe(document.body, { childList: true, subtree: true });
+      location.hash = ${JSON.stringify(href('audit'))};
+    })`);
+    await go(href(''));
+    await page.getByLabel('Action').waitFor({ state: 'detached' });
+    expect(name).toBe('action');
+  });
+
   it('filters the audit log, and pages through it without gaps', async () => {
     const names = Array.from({ length: 55 }, (_, i) => `paged-${i}`);
     for (const name of names) await cluster.founder.post('/v1/tokens', { name, may: ['read'] });
