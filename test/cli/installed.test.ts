@@ -133,6 +133,28 @@ describe('without the pinned runtime', () => {
   });
 });
 
+describe('with a pinned runtime that cannot run, as on musl', () => {
+  const project = join(home, 'musl/node_modules');
+  const command = join(project, 'bzzz/bin/bzzz');
+
+  beforeAll(() => {
+    dependencies(project, false);
+    cpSync(packed, join(project, 'bzzz'), { recursive: true });
+    mkdirSync(join(project, RUNTIME, 'bin'), { recursive: true });
+    writeFileSync(join(project, RUNTIME, 'bin/node'), '#!/missing/loader\n', { mode: 0o755 });
+  });
+
+  it("runs on the host's own node", async () => {
+    expect(await version(command, hostNode('musl-new'))).toMatchObject(RUNS);
+  });
+
+  it('names glibc if that node is too old', async () => {
+    const { code, stderr } = await version(command, hostNode('musl-old', 'v20.20.2'));
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/^error: bzzz requires Node 24\.7 or later.*glibc.*\n$/);
+  });
+});
+
 describe('the bundle', () => {
   /** Preloaded into a process. It prints the files and built-in modules that were loaded. */
   const PROBE = `
