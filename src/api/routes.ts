@@ -12,6 +12,7 @@ import { keyChangeRoutes } from './operations/key-changes.ts';
 import { keyRoutes } from './operations/keys.ts';
 import { leaderRoutes } from './operations/leader.ts';
 import { nodeRoutes } from './operations/node.ts';
+import { notificationRoutes } from './operations/notifications.ts';
 import { recordLinkRoutes } from './operations/record-links.ts';
 import { recordRoutes } from './operations/records.ts';
 import { recoveryRoutes } from './operations/recovery.ts';
@@ -41,6 +42,7 @@ const TABLE = {
   ...auditRoutes,
   ...tokenRoutes,
   ...resumeRoutes,
+  ...notificationRoutes,
 };
 
 /** The operation behind each route, with its input and result types. */

@@ -88,6 +88,10 @@ export const ERRORS = {
     'a new leader was elected during the request',
     'no action is needed; the new leader takes over',
   ]),
+  NOT_DELIVERED: kind(1, 502, [
+    'the webhook did not accept the notification',
+    'check the settings notify.url, notify.format and notify.proxy',
+  ]),
   UNSUPPORTED_RUNTIME: kind(1, 500, [
     'bzzz is not running on its bundled version of Node.js',
     'run `npm ci` in the source directory, or install the bzzz package',

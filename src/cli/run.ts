@@ -53,6 +53,7 @@ const GROUPS: HelpGroups = {
     'events',
     'audit',
     'metrics',
+    'notify',
     'bundle',
   ],
   'Store files': [

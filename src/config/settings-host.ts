@@ -9,6 +9,9 @@ import { defineSetting, H, optional, S } from '../base/setting.ts';
 import type { LogOptions } from '../system/log/log.ts';
 import * as is from './values.ts';
 
+const NOTIFY_FORMATS = ['auto', 'json', 'discord', 'teams', 'google-chat', 'text'] as const;
+export type NotifyFormat = (typeof NOTIFY_FORMATS)[number];
+
 /** The `bzzz doctor` findings that an operator may choose to ignore. */
 const IGNORABLE_WARNINGS = [
   'key-needs-all',
@@ -187,6 +190,22 @@ export const HOST = {
     optional(is.webhookUrl),
     undefined,
     'Webhook that receives notifications about pending approvals, outages and keys at risk',
+    { live: true },
+  ),
+  notifyFormat: defineSetting<NotifyFormat>(
+    'notify.format',
+    'BZZZ_NOTIFY_FORMAT',
+    is.oneOf(NOTIFY_FORMATS, { slack: 'json', ntfy: 'text' }),
+    'auto',
+    'Body of a notification: json, discord, teams, google-chat, text, or auto to choose by the URL',
+    { live: true },
+  ),
+  notifyProxy: defineSetting(
+    'notify.proxy',
+    'BZZZ_NOTIFY_PROXY',
+    optional(is.webhookUrl),
+    undefined,
+    'HTTP proxy through which notifications are sent',
     { live: true },
   ),
   notifyDelay: defineSetting(

@@ -133,6 +133,7 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'GET /v1/leader': () => fake.leader(),
     'GET /v1/leader/history': () => fake.terms(),
     'POST /v1/jobs': ({ body }: Call<unknown, JobRequest>) => fake.submitJob(body),
+    'POST /v1/notifications/test': () => ({ id: 'ab', format: 'json', status: 200 }),
     'GET /v1/metrics': () => fake.metrics(),
     'GET /v1/audit/score': () => fake.audit.score(),
     'POST /v1/tokens': ({ body }: Call<unknown, TokenRequest>) => fake.tokens.create(body),

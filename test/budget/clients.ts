@@ -186,6 +186,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'GET /v1/snapshot': plain,
   'POST /v1/snapshot/kept': body((n) => ({ digest: hex(n) })),
   'GET /v1/status': plain,
+  'POST /v1/notifications/test': plain,
   'GET /v1/resume': plain,
   'POST /v1/resume': body((n) => ({ items: [{ kind: 'token', id: `${n}` }] })),
   'GET /v1/tokens': plain,

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
@@ -12,6 +12,7 @@ let cluster: Cluster;
 let receiver: Receiver;
 let status = 200;
 let printed = '';
+let tests: unknown;
 
 const received = (event: string) => receiver.bodies.filter((body) => body.event === event);
 const awaitEvent = (event: string, index = 0) => until(event, () => received(event)[index]);
@@ -36,12 +37,18 @@ beforeAll(async () => {
   });
   // The founder gets the URL first, which makes it the sender.
   for (const node of cluster.nodes) printed += await type(node, command);
+  tests = receiver.bodies.splice(0);
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3, policy: 'approve' };
   await cluster.founder.post('/v1/keys', key);
 });
 afterAll(async () => {
   await cluster.stop();
   receiver.close();
+});
+
+it('notify test sends from the host on which it runs', () => {
+  expect(tests).toMatchObject(['n1', 'n2', 'n3'].map((sender) => ({ event: 'test', sender })));
+  expect(printed).toContain('accepted a test notification (format json, HTTP status 200)');
 });
 
 it('a signing request is reported without its message', async () => {
@@ -89,6 +96,22 @@ it('signing goes on while the receiver fails, and the notification arrives later
     /^bzzz_notifications_delivered_total 1$/m.test(await metrics()),
   );
   expect(receiver.bodies.at(-1)?.id).toBe(id);
+});
+
+it('notify test fails if the receiver refuses, and uses a changed format and proxy', async () => {
+  const node = cluster.node(1);
+  status = 404;
+  const refused = await node.cli(['notify', 'test']);
+  status = 200;
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('HTTP status 404') });
+  printed += refused.stderr;
+
+  const proxy = await startReceiver();
+  onTestFinished(proxy.close);
+  await node.json(['config', 'set', 'notify.format', 'discord']);
+  await node.json(['config', 'set', 'notify.proxy', new URL(proxy.url).origin]);
+  expect(await node.json(['notify', 'test'])).toMatchObject({ format: 'discord', status: 200 });
+  expect(proxy.bodies).toMatchObject([{ content: expect.stringContaining('from n2') }]);
 });
 
 it('the URL appears in no output, log or support bundle', async () => {

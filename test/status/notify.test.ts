@@ -1,10 +1,14 @@
 /** Tests when notifications are due, what their text can contain, and how they are delivered. */
 
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
+import { type BodyFormat, encodeBody, formatFor } from '../../src/status/notify/formats.ts';
 import { approvalNotification, inert } from '../../src/status/notify/messages.ts';
 import { OutageTracker } from '../../src/status/notify/notifier.ts';
-import { WEBHOOK_LIMITS, Webhook } from '../../src/status/notify/webhook.ts';
+import { post, WEBHOOK_LIMITS, Webhook } from '../../src/status/notify/webhook.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
 import { until } from '../support/cluster.ts';
 import { assessedKey, backupOf, type Hosts, link, QUIET_FACTS } from '../support/key-facts.ts';
@@ -114,7 +118,50 @@ describe('text', () => {
   });
 });
 
+describe('formats', () => {
+  const fields = { event: 'test', text: `${inert('<@1> @everyone a&b [x](y)')}\nsecond line` };
+  const PLAIN = '<@\u200b1> @\u200beveryone a&b [x]\u200b(y)';
+  const parsed = (format: BodyFormat) => JSON.parse(encodeBody(format, fields).content);
+
+  it.each([
+    ['https://hooks.slack.com/services/A/B', 'json'],
+    ['https://discord.com/api/webhooks/1/A', 'discord'],
+    ['https://discord.com/api/webhooks/1/A/slack?wait=true', 'json'],
+    ['https://notdiscord.com/api/webhooks/1/A', 'json'],
+    ['https://prod-1.westus.logic.azure.com:443/workflows/1', 'teams'],
+    ['https://a.b.environment.api.powerplatform.com/powerautomate/1', 'teams'],
+    ['https://chat.googleapis.com/v1/spaces/A/messages?key=B', 'google-chat'],
+  ])('auto chooses for %s the format %s, unless one is set', (url, format) => {
+    expect(formatFor(url, 'auto')).toBe(format);
+    expect(formatFor(url, 'text')).toBe('text');
+  });
+
+  it('each service gets the body that it displays, without live mentions or links', () => {
+    expect(parsed('json')).toEqual(fields);
+    expect(parsed('google-chat')).toEqual({ text: fields.text });
+    const content = `${PLAIN}\nsecond line`;
+    expect(parsed('discord')).toEqual({ content, allowed_mentions: { parse: [] } });
+    expect(encodeBody('text', fields)).toEqual({
+      contentType: 'text/plain; charset=utf-8',
+      content,
+    });
+    const body = [PLAIN, 'second line'].map((text) => ({ inlines: [{ type: 'TextRun', text }] }));
+    expect(parsed('teams')).toMatchObject({
+      ...fields,
+      type: 'message',
+      attachments: [{ content: { type: 'AdaptiveCard', body } }],
+    });
+  });
+
+  it('truncates a text that the service would reject or turn into a file', () => {
+    const long = { text: '語'.repeat(5_000) };
+    expect(JSON.parse(encodeBody('discord', long).content).content).toHaveLength(2_000);
+    expect(Buffer.byteLength(encodeBody('text', long).content)).toBeLessThan(4_096);
+  });
+});
+
 describe('delivery', () => {
+  const jsonBody = (fields: object) => encodeBody('json', { text: '', ...fields });
   const cleanups: (() => unknown)[] = [];
   afterEach(() => Promise.all(cleanups.splice(0).map((cleanup) => cleanup())));
 
@@ -125,18 +172,33 @@ describe('delivery', () => {
     const log = { ...quietLogger, warn: (...line: unknown[]) => void logged.push(line) };
     const env = { clock: systemClock, random: systemRandom, log };
     const fast = { ...WEBHOOK_LIMITS, firstRetryMs: 5, maxRetryMs: 20, ...limits };
-    const webhook = new Webhook(receiver.url, stats, env, fast);
+    const webhook = new Webhook(() => receiver, stats, env, fast);
     cleanups.push(() => webhook.stop(), receiver.close);
     const ids = () => receiver.bodies.map(({ id }) => id);
     return { receiver, webhook, stats, logged, ids };
   }
+
+  it('asks the proxy for a tunnel to an https URL, and fails if it refuses', async () => {
+    const targets: unknown[] = [];
+    const server = createServer().on('connect', (request, socket) => {
+      targets.push(request.url);
+      socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    cleanups.push(() => server.close());
+    const proxy = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const options = { clock: systemClock, signal: new AbortController().signal, timeoutMs: 20_000 };
+    const response = await post({ url: 'https://chat.invalid/A', proxy }, jsonBody({}), options);
+    expect(response).toEqual({ code: 'ERR_PROXY_TUNNEL' });
+    expect(targets).toEqual(['chat.invalid:443']);
+  });
 
   it('retries errors and lost connections in order, and logs one line without the URL', async () => {
     const { webhook, stats, logged, ids } = await start((response, attempt) => {
       if (attempt === 0) response.destroy();
       else response.writeHead([0, 500, 429][attempt] ?? 204).end();
     });
-    for (const id of ['a', 'b']) webhook.send({ id });
+    for (const id of ['a', 'b']) webhook.send(jsonBody({ id }));
     await until('delivery', () => stats.delivered === 2);
     expect(ids()).toEqual(['a', 'a', 'a', 'a', 'b']);
     expect(stats).toEqual({ delivered: 2, failed: 3, dropped: 0 });
@@ -148,21 +210,21 @@ describe('delivery', () => {
     const { webhook, stats, ids } = await start((response, attempt) =>
       response.writeHead(attempt === 0 ? 307 : 200, { location: '/other' }).end(),
     );
-    for (const id of ['a', 'b']) webhook.send({ id });
+    for (const id of ['a', 'b']) webhook.send(jsonBody({ id }));
     await until('delivery', () => stats.delivered === 1);
     expect([ids(), stats.dropped]).toEqual([['a', 'b'], 1]);
   });
 
   it('times out on a silent receiver, and gives up on an old notification', async () => {
     const { webhook, stats, logged } = await start(() => {}, { timeoutMs: 20, maxAgeMs: 100 });
-    webhook.send({ id: 'a' });
+    webhook.send(jsonBody({ id: 'a' }));
     await until('the drop', () => stats.dropped === 1);
     expect(JSON.stringify(logged)).toContain('ETIMEDOUT');
   });
 
   it('keeps only the newest notifications when the queue is full', async () => {
     const { webhook, stats, ids } = await start(undefined, { queued: 3 });
-    for (let id = 0; id < 1_000; id++) webhook.send({ id });
+    for (let id = 0; id < 1_000; id++) webhook.send(jsonBody({ id }));
     await until('delivery', () => stats.delivered === 3);
     expect([ids(), stats.dropped]).toEqual([[997, 998, 999], 997]);
   });

@@ -21,6 +21,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['ui'], async () => (await import('./ui.ts')).addUi],
   [['doctor'], async () => (await import('./doctor.ts')).addDoctor],
   [['bundle'], async () => (await import('./bundle.ts')).addBundle],
+  [['notify'], async () => (await import('./notify.ts')).addNotify],
   [['leader'], async () => (await import('./leader.ts')).addLeader],
   [['roster', 'members'], async () => (await import('./roster.ts')).addRoster],
   [['key'], async () => (await import('./keys.ts')).addKeys],

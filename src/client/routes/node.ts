@@ -345,4 +345,5 @@ export interface NodeRoutes {
     body: { items: { kind: string; id: string }[] };
     result: { resumed: { kind: string; id: string; name: string; detail: string }[] };
   };
+  'POST /v1/notifications/test': { result: { id: string; format: string; status: number } };
 }

@@ -38,7 +38,7 @@ export const RISK_EVENTS = {
 export type RiskEvent = keyof typeof RISK_EVENTS;
 
 export interface Notification {
-  readonly event: 'approval.pending' | 'host.down' | 'host.back' | KeyEvent | RiskEvent;
+  readonly event: 'approval.pending' | 'host.down' | 'host.back' | 'test' | KeyEvent | RiskEvent;
   readonly text: string;
   /** The number of requests, hosts or keys. At most {@link MAX_LISTED} of them are listed. */
   readonly count: number;
@@ -63,6 +63,10 @@ export const inert = (text: string): string =>
     .replaceAll(/[&<>]/g, (character) => ENTITIES[character] ?? '')
     .replaceAll('`', "'")
     .replaceAll(/@|:(?=\S)|\.(?=\p{L})|\](?=\()/gu, '$&\u200b');
+
+/** Undoes the entities of {@link inert}, for services that would display them literally. */
+export const withoutEntities = (text: string): string =>
+  text.replaceAll('&lt;', '<').replaceAll('&gt;', '>').replaceAll('&amp;', '&');
 
 const WHAT: Readonly<Record<string, string>> = {
   sign: 'a signature with',
@@ -138,6 +142,12 @@ export function hostNotification(
     hosts: hosts.slice(0, MAX_LISTED).map(({ peerId, name }) => ({ peerId, name })),
   };
 }
+
+export const testNotification = (sender: string): Notification => ({
+  event: 'test',
+  text: inert(`This is a test notification from ${sender}`),
+  count: 1,
+});
 
 export function keyNotification(
   event: KeyEvent,

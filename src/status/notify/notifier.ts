@@ -11,6 +11,7 @@
 
 import { compareText, sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
@@ -26,6 +27,7 @@ import { riskFacts } from '../risk-facts.ts';
 import { isIgnored } from '../risks.ts';
 import { snapshotRisks } from '../snapshot-risks.ts';
 import { Debouncer } from './debouncer.ts';
+import { type Body, type BodyFormat, encodeBody, formatFor } from './formats.ts';
 import {
   approvalNotification,
   hostNotification,
@@ -37,8 +39,9 @@ import {
   RISK_EVENTS,
   type RiskEvent,
   riskNotification,
+  testNotification,
 } from './messages.ts';
-import { Webhook } from './webhook.ts';
+import { failureCause, isDelivered, post, WEBHOOK_LIMITS, Webhook } from './webhook.ts';
 
 const CHECK_MS = 2_000;
 /** Old shares are reported only if a holder takes this long to confirm its new share. */
@@ -135,6 +138,7 @@ export class OutageTracker {
 class Notifier {
   readonly state: NotifyState;
   readonly #node: Node;
+  readonly #url: string;
   readonly #webhook: Webhook;
   readonly #outages = new OutageTracker();
   readonly #timer: Timer;
@@ -147,8 +151,10 @@ class Notifier {
     const hash = sha256(utf8Bytes(`bzzz/${node.roster.view.clusterId}/notify/1 ${url}`));
     this.state = { receiver: toHex(hash.subarray(0, 8)), sinceMs: Math.floor(clock.wallMs()) };
     this.#node = node;
+    this.#url = url;
     const env = { clock, random, log: log.child({ component: 'notify' }) };
-    this.#webhook = new Webhook(url, node.notifications, env);
+    const receiver = () => ({ url, proxy: node.liveSettings.current.notifyProxy });
+    this.#webhook = new Webhook(receiver, node.notifications, env);
     this.#timer = new Timer(clock);
     const queue = events.subscribe();
     this.#cleanups = [
@@ -228,19 +234,62 @@ class Notifier {
       .map(({ peerId }) => peerId);
   }
 
-  #send({ event, text, ...details }: Notification): void {
-    const { roster, network, deps } = this.#node;
-    const cluster = roster.view.clusterName;
-    this.#webhook.send({
-      event,
-      text: `[${inert(cluster)}] ${text}`,
-      id: toHex(deps.random.bytes(8)),
-      time: new Date(deps.clock.wallMs()).toISOString(),
-      cluster,
-      sender: shortNameOf(network.names.list(), roster.self),
-      ...details,
+  #send(notification: Notification): void {
+    this.#webhook.send(compose(this.#node, this.#url, notification).body);
+  }
+}
+
+const ownName = ({ network, roster }: Node): string =>
+  shortNameOf(network.names.list(), roster.self);
+
+/** Adds the fields that every notification has, and encodes it. */
+function compose(
+  node: Node,
+  url: string,
+  { event, text, ...details }: Notification,
+): { readonly id: string; readonly format: BodyFormat; readonly body: Body } {
+  const { roster, liveSettings, deps } = node;
+  const cluster = roster.view.clusterName;
+  const fields = {
+    event,
+    text: `[${inert(cluster)}] ${text}`,
+    id: toHex(deps.random.bytes(8)),
+    time: new Date(deps.clock.wallMs()).toISOString(),
+    cluster,
+    sender: ownName(node),
+    ...details,
+  };
+  const format = formatFor(url, liveSettings.current.notifyFormat);
+  return { id: fields.id, format, body: encodeBody(format, fields) };
+}
+
+/**
+ * Sends one notification at once, without retries.
+ * @throws BAD_CONFIG if no URL is set, or NOT_DELIVERED.
+ */
+export async function sendTestNotification(
+  node: Node,
+  signal: AbortSignal,
+): Promise<{ id: string; format: BodyFormat; status: number }> {
+  const { notifyUrl: url, notifyProxy: proxy } = node.liveSettings.current;
+  if (url === undefined) {
+    throw new BzzzError('BAD_CONFIG', 'notifications are off on this host', {
+      why: 'the setting notify.url is not set',
+      hint: 'run `bzzz config set notify.url URL`',
     });
   }
+  const { id, format, body } = compose(node, url, testNotification(ownName(node)));
+  const { timeoutMs } = WEBHOOK_LIMITS;
+  const response = await post({ url, proxy }, body, { clock: node.deps.clock, signal, timeoutMs });
+  if (response.status !== undefined && isDelivered(response))
+    return { id, format, status: response.status };
+  throw new BzzzError(
+    'NOT_DELIVERED',
+    `failed to deliver the notification: ${failureCause(response)}`,
+    {
+      why: `it was sent in the format ${format}, ${proxy === undefined ? 'without a proxy' : 'through the proxy'}`,
+    },
+  );
 }
 
 /** Sends notifications whenever `notify.url` is set, until the returned function is called. */

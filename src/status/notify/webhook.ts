@@ -1,16 +1,17 @@
 /**
- * Delivers JSON bodies to a webhook: in order, one at a time, from a bounded queue in memory, with
+ * Delivers notifications to a webhook: in order, one at a time, from a bounded queue in memory, with
  * exponential backoff. Redirects are not followed. The URL is a secret, so failures are logged only
  * with a status or an error code.
  * @module
  */
-import { request as httpRequest } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import http from 'node:http';
+import https from 'node:https';
 import { backoff, randomFraction } from '../../base/backoff.ts';
 import { systemCode } from '../../base/errors.ts';
-import type { Env } from '../../base/ports.ts';
+import type { Clock, Env } from '../../base/ports.ts';
 import { Task, type TaskContext } from '../../base/task.ts';
 import type { Node } from '../../node/node.ts';
+import type { Body } from './formats.ts';
 
 export const WEBHOOK_LIMITS = {
   /** When the queue is full, the oldest notification is dropped. */
@@ -25,8 +26,14 @@ export const WEBHOOK_LIMITS = {
 
 type WebhookStats = Node['notifications'];
 
+export interface Receiver {
+  readonly url: string;
+  /** The URL of an HTTP proxy. */
+  readonly proxy?: string | undefined;
+}
+
 interface Queued {
-  readonly body: string;
+  readonly body: Body;
   readonly queuedAt: number;
 }
 
@@ -34,21 +41,29 @@ type Response =
   | { readonly status: number; readonly retryAfterMs: number }
   | { readonly status?: undefined; readonly code: string };
 
+export const isDelivered = ({ status = 0 }: Response): boolean => status >= 200 && status < 300;
+
+export const failureCause = (response: Response): string =>
+  response.status === undefined ? response.code : `HTTP status ${response.status}`;
+
 /** Other statuses, such as a redirect or 404, would be the same on every attempt. */
 const isTransient = ({ status }: Response): boolean =>
   status === undefined || status >= 500 || status === 408 || status === 429;
 
 export class Webhook {
-  readonly #url: string;
+  readonly #receiver: () => Receiver;
   readonly #stats: WebhookStats;
   readonly #deps: Env;
   readonly #limits: typeof WEBHOOK_LIMITS;
   readonly #queue: Queued[] = [];
   readonly #task: Task;
 
-  /** @param stats is updated in place. */
-  constructor(url: string, stats: WebhookStats, deps: Env, limits = WEBHOOK_LIMITS) {
-    this.#url = url;
+  /**
+   * @param receiver is called for each attempt, so that a retry uses a corrected proxy.
+   * @param stats is updated in place.
+   */
+  constructor(receiver: () => Receiver, stats: WebhookStats, deps: Env, limits = WEBHOOK_LIMITS) {
+    this.#receiver = receiver;
     this.#stats = stats;
     this.#deps = deps;
     this.#limits = limits;
@@ -57,8 +72,8 @@ export class Webhook {
   }
 
   /** Queues a body and returns at once. */
-  send(body: object): void {
-    this.#queue.push({ body: JSON.stringify(body), queuedAt: this.#deps.clock.now() });
+  send(body: Body): void {
+    this.#queue.push({ body, queuedAt: this.#deps.clock.now() });
     if (this.#queue.length > this.#limits.queued) {
       this.#queue.shift();
       this.#stats.dropped++;
@@ -74,7 +89,7 @@ export class Webhook {
 
   async #run({ signal, wait, sleep }: TaskContext): Promise<void> {
     const { clock, random, log } = this.#deps;
-    const { firstRetryMs, maxRetryMs, maxAgeMs } = this.#limits;
+    const { firstRetryMs, maxRetryMs, maxAgeMs, timeoutMs } = this.#limits;
     let failures = 0;
     while (!signal.aborted) {
       const [next] = this.#queue;
@@ -82,10 +97,10 @@ export class Webhook {
         await wait();
         continue;
       }
-      const response = await this.#post(next.body, signal);
+      const response = await post(this.#receiver(), next.body, { clock, signal, timeoutMs });
       if (signal.aborted) return;
       const { status } = response;
-      if (status !== undefined && status >= 200 && status < 300) {
+      if (isDelivered(response)) {
         this.#remove(next, 'delivered');
         failures = 0;
         continue;
@@ -93,9 +108,11 @@ export class Webhook {
       this.#stats.failed++;
       const willRetry = isTransient(response) && clock.now() - next.queuedAt < maxAgeMs;
       if (failures === 0 || !willRetry) {
-        const cause = status === undefined ? response.code : `HTTP status ${status}`;
-        const hint = 'check the receiver and the setting notify.url';
-        log.warn({ willRetry, hint }, `failed to deliver a notification: ${cause}`);
+        const hint = 'check the receiver and the setting notify.url, then run `bzzz notify test`';
+        log.warn(
+          { willRetry, hint },
+          `failed to deliver a notification: ${failureCause(response)}`,
+        );
       }
       if (!willRetry) this.#remove(next, 'dropped');
       if (!isTransient(response)) continue;
@@ -111,30 +128,37 @@ export class Webhook {
     this.#queue.shift();
     this.#stats[outcome]++;
   }
+}
 
-  #post(body: string, signal: AbortSignal): Promise<Response> {
-    const { promise, resolve } = Promise.withResolvers<Response>();
-    const request = /^https:/i.test(this.#url) ? httpsRequest : httpRequest;
-    const headers = { 'content-type': 'application/json', 'user-agent': 'bzzz' };
-    try {
-      const outgoing = request(this.#url, { method: 'POST', headers, agent: false, signal });
-      const cancel = this.#deps.clock.after(this.#limits.timeoutMs, () =>
-        resolve({ code: 'ETIMEDOUT' }),
-      );
-      outgoing.on('error', (thrown) => resolve(failure(thrown)));
-      outgoing.once('response', ({ statusCode: status = 0, headers: given }) =>
-        resolve({ status, retryAfterMs: 1_000 * Number(given['retry-after']) || 0 }),
-      );
-      outgoing.end(body);
-      // The response's body is never read, so a receiver cannot keep the connection busy.
-      return promise.finally(() => {
-        cancel();
-        outgoing.destroy();
-      });
-    } catch (thrown) {
-      // For example, the password in the URL has a malformed escape.
-      return Promise.resolve(failure(thrown));
-    }
+/** Makes one attempt. The response's body is never read, so it cannot keep the connection busy. */
+export function post(
+  { url, proxy }: Receiver,
+  { contentType, content }: Body,
+  { clock, signal, timeoutMs }: { clock: Clock; signal: AbortSignal; timeoutMs: number },
+): Promise<Response> {
+  const { promise, resolve } = Promise.withResolvers<Response>();
+  const { Agent, request } = /^https:/i.test(url) ? https : http;
+  const headers = { 'content-type': contentType, 'user-agent': 'bzzz' };
+  try {
+    // The timeout also ends a tunnel that the proxy never opens.
+    const agent = new Agent({
+      proxyEnv: { http_proxy: proxy, https_proxy: proxy },
+      timeout: 2 * timeoutMs,
+    });
+    const outgoing = request(url, { method: 'POST', headers, agent, signal });
+    const cancel = clock.after(timeoutMs, () => resolve({ code: 'ETIMEDOUT' }));
+    outgoing.on('error', (thrown) => resolve(failure(thrown)));
+    outgoing.once('response', ({ statusCode: status = 0, headers: given }) =>
+      resolve({ status, retryAfterMs: 1_000 * Number(given['retry-after']) || 0 }),
+    );
+    outgoing.end(content);
+    return promise.finally(() => {
+      cancel();
+      outgoing.destroy();
+    });
+  } catch (thrown) {
+    // For example, the password in the URL has a malformed escape.
+    return Promise.resolve(failure(thrown));
   }
 }
 
