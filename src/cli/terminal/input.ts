@@ -5,7 +5,9 @@
  */
 import { open } from 'node:fs/promises';
 import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { parsePastedHex } from '../../base/pasted-hex.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { parseDuration } from '../../config/values.ts';
 
@@ -25,10 +27,11 @@ const usage = (message: string, hint?: string): BzzzError =>
  * @returns the bytes, a file path, or undefined for stdin.
  * @throws BAD_USAGE unless exactly one source is given.
  */
-function sourceOf(
+async function sourceOf(
   options: MessageOptions,
   dash: string | undefined,
-): Uint8Array | string | undefined {
+  stdin: AsyncIterable<string | Buffer>,
+): Promise<Uint8Array | string | undefined> {
   if (dash !== undefined && dash !== '-') {
     throw usage(
       `unexpected argument ${dash}`,
@@ -43,8 +46,19 @@ function sourceOf(
     );
   }
   if (options.message !== undefined) return Buffer.from(options.message, 'utf8');
+  if (options.hex === '-') return readHex(stdin);
   if (options.hex !== undefined) return hexBytes('--hex', options.hex);
   return options.file === '-' ? undefined : options.file;
+}
+
+/** Holds a message of 1 MiB as hex in UTF-16, with a space after each byte. */
+const HEX_TEXT_BYTES = 8 * LIMITS.signMessageBytes;
+
+async function readHex(stdin: AsyncIterable<string | Buffer>): Promise<Uint8Array> {
+  const text = fileText(await readStdin(stdin, HEX_TEXT_BYTES, tooLargeToSign(HEX_TEXT_BYTES)));
+  // The command before the pipe has probably failed.
+  if (text === '') throw usage('stdin is empty', 'pipe the hex into `--hex -`');
+  return hexBytes('--hex', text);
 }
 
 /**
@@ -59,7 +73,7 @@ export async function readMessage(
   maxBytes: number = LIMITS.signMessageBytes,
 ): Promise<Uint8Array> {
   const tooLarge = tooLargeToSign(maxBytes);
-  const source = sourceOf(options, dash);
+  const source = await sourceOf(options, dash, stdin);
   if (source === undefined) return readStdin(stdin, maxBytes, tooLarge);
   if (typeof source === 'string') return readInput(source, maxBytes, tooLarge);
   if (source.length > maxBytes) throw tooLarge('the message');
@@ -76,7 +90,7 @@ export async function forEachChunk(
   stdin: AsyncIterable<string | Buffer>,
   onChunk: (chunk: Uint8Array) => void,
 ): Promise<void> {
-  const source = sourceOf(options, dash);
+  const source = await sourceOf(options, dash, stdin);
   const read = async (stream: AsyncIterable<string | Buffer>): Promise<void> => {
     for await (const chunk of stream) onChunk(Buffer.from(chunk));
   };
@@ -97,14 +111,13 @@ export const tooLargeToSign =
     });
 
 /**
- * Parses hex.
- * @throws BAD_USAGE, which names the option and carries `hint`.
+ * Parses hex as it was pasted.
+ * @throws BAD_USAGE, which names the option and the position, and carries `hint`.
  */
 export function hexBytes(option: string, text: string, hint?: string): Uint8Array {
-  const digits = text.replace(/^0x/, '');
-  if (!/^(?:[0-9a-fA-F]{2})*$/.test(digits))
-    throw usage(`${option} must be an even number of hexadecimal digits`, hint);
-  return new Uint8Array(Buffer.from(digits, 'hex'));
+  const bytes = parsePastedHex(text);
+  if (typeof bytes !== 'string') return bytes;
+  throw usage(`${option} must be an even number of hexadecimal digits: ${bytes}`, hint);
 }
 
 /** Reads a file of at most `max` bytes. @throws NOT_FOUND, DISK_FAILED, the error of `tooLarge`. */

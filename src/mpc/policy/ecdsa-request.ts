@@ -5,6 +5,9 @@
  */
 import { assert, BzzzError } from '../../base/errors.ts';
 import { OPTIONS_MISMATCH, optionsFitSuite } from '../ecdsa-options.ts';
+import { findNearMiss } from '../formats/ethereum/near-miss.ts';
+import type { ParsedMessage } from '../formats/types.ts';
+import { ethereumAddress } from '../keys/public-formats.ts';
 import { deriveKey } from '../suites/bip32.ts';
 import { verifyDigest, verifyEcdsa } from '../suites/ecdsa.ts';
 import {
@@ -74,7 +77,28 @@ export function prepareEcdsa(
   assert(message instanceof Uint8Array, 'an ECDSA message must be in memory');
   const { hash, path } = ecdsa;
   const { tweak, publicKey } = deriveKey(key, path);
-  return { suite, hash, path, digest: messageDigest(hash, message), tweak, publicKey };
+  return { suite, hash, path, digest: digestOf(suite, hash, message), tweak, publicKey };
+}
+
+/** Like `messageDigest`, but its error names the option that an Ethereum message lacks. */
+function digestOf(suite: EcdsaSuiteName, hash: EcdsaHash, message: Uint8Array): Uint8Array {
+  try {
+    return messageDigest(hash, message);
+  } catch (thrown) {
+    const miss = suite === 'ecdsa-secp256k1' ? findNearMiss({ message }, hash) : undefined;
+    if (miss === undefined || !(thrown instanceof BzzzError)) throw thrown;
+    throw new BzzzError(thrown.code, thrown.message, { why: miss.problem, hint: miss.hint });
+  }
+}
+
+/** Adds the signing account to the fields of an Ethereum message. Nonces count per account. */
+export function withAccount(
+  parsed: ParsedMessage,
+  { publicKey, path }: EcdsaRequest,
+): ParsedMessage {
+  if (!parsed.form.startsWith('eth-')) return parsed;
+  const account = { account: ethereumAddress(publicKey), path: formatPath(path) };
+  return { ...parsed, fields: { ...parsed.fields, ...account } };
 }
 
 /**

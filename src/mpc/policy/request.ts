@@ -14,7 +14,7 @@ import { isStandardSuite, type ParsedMessage } from '../formats/types.ts';
 import { requestIdOf } from '../request-id.ts';
 import type { Message } from '../suites/types.ts';
 import type { EcdsaOptions, KeyInfo, Origin, SignProposal } from '../types.ts';
-import { type EcdsaRequest, prepareEcdsa } from './ecdsa-request.ts';
+import { type EcdsaRequest, prepareEcdsa, withAccount } from './ecdsa-request.ts';
 
 /** The bytes that accompany a signing request. */
 export interface Content {
@@ -74,8 +74,10 @@ export function hashRequest(
   let cached: ParsedMessage | undefined;
   const parse = (): ParsedMessage => {
     if (ecdsa?.hash === 'none') return describeDigest(ecdsa.digest);
-    if (ecdsa?.hash === 'keccak256' && inMemory)
-      return parseKeccakMessage(key.suite, { message, messageHash, preimage, groupKey });
+    if (ecdsa?.hash === 'keccak256' && inMemory) {
+      const input = { message, messageHash, preimage, groupKey };
+      return withAccount(parseKeccakMessage(suite, input), ecdsa);
+    }
     const raw = inMemory ? rawMessage(message, messageHash) : { ...message, size: message.length };
     // Verifiers of the structured formats do not accept the signatures of other suites.
     if (!isStandardSuite(suite)) return describeRaw(raw, { resembles: [], undecided: [] });

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { plainSummary } from '../formats/ethereum/summary.ts';
 import type { ParsedMessage } from '../formats/types.ts';
 
 type Phrases = readonly (readonly [current: string, released: string])[];
@@ -32,7 +33,8 @@ const SSH_SIG_PHRASES: Phrases = [
 const SEGMENT = /"[^"]*"|([^"]+)/g;
 
 /** Converts a summary to the released wording. Quoted parts of the message are left unchanged. */
-export function stableSummary({ form, text }: Pick<ParsedMessage, 'form' | 'text'>): string {
+export function stableSummary({ form, text, fields }: ParsedMessage): string {
+  if (form === 'eth-tx' || form === 'eth-typed') return plainSummary({ form, fields });
   const phrases = form === 'ssh-sig' ? SSH_SIG_PHRASES : PHRASES;
   return text.replaceAll(SEGMENT, (segment, words: string | undefined) =>
     words === undefined

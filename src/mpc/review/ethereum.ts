@@ -4,10 +4,21 @@
  * @module
  */
 import { toHex } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
 import { checksumAddress } from '../formats/ethereum/address.ts';
 import { formatAmount } from '../formats/ethereum/amounts.ts';
-import { SELECTOR_BYTES } from '../formats/ethereum/parse.ts';
 import { decodePersonalMessage } from '../formats/ethereum/personal-message.ts';
+import {
+  decodeTokenCall,
+  SELECTOR_BYTES,
+  selectorOf,
+  type TokenCall,
+} from '../formats/ethereum/token-call.ts';
+import {
+  decodeTokenPermit,
+  type TokenPermit,
+  UNLIMITED,
+} from '../formats/ethereum/token-permit.ts';
 import { decodeTransaction } from '../formats/ethereum/transaction.ts';
 import { decodeTypedData, type Values } from '../formats/ethereum/typed-data.ts';
 import type { MessageInput } from '../formats/types.ts';
@@ -15,27 +26,53 @@ import { contentRows, type Detail, listRow, row } from './detail.ts';
 
 const TYPE_NAMES = ['legacy (EIP-155)', 'EIP-2930', 'EIP-1559'] as const;
 
-/** The ERC-20 functions that take an address and an amount, by selector. */
-const TOKEN_CALLS: ReadonlyMap<string, string> = new Map([
-  ['a9059cbb', 'transfer to'],
-  ['095ea7b3', 'approve spending by'],
-]);
-const ADDRESS_AND_AMOUNT = /^0{24}(.{40})(.{64})$/;
-
 /** Splits hex into the 32-byte words of the contract ABI. */
 const words = (hex: string): readonly string[] => hex.match(/.{1,64}/g) ?? [];
 
+const isAllowance = ({ name }: TokenCall | TokenPermit): boolean =>
+  name === 'approve' || name === 'permit';
+
+function actionLines(token: TokenCall | TokenPermit): readonly string[] {
+  const action = `${isAllowance(token) ? 'approve spending by' : 'transfer to'} ${token.to}`;
+  return token.from === undefined ? [action] : [action, `from ${token.from}`];
+}
+
+function erc20Row(token: TokenCall | TokenPermit): Detail {
+  const note = isAllowance(token) && token.amount === UNLIMITED ? ' (unlimited)' : '';
+  const amount = `${token.amount} of the token's smallest unit${note}`;
+  return listRow('if ERC-20', [...actionLines(token), amount]);
+}
+
+function tokenRows(token: TokenCall): readonly Detail[] {
+  const { name, amount, extraBytes, problem } = token;
+  const warnings = [
+    ...(problem === undefined
+      ? []
+      : [`malformed arguments (${problem}); older contracts execute them as shown`]),
+    ...(extraBytes === 0
+      ? []
+      : [
+          `${counted(extraBytes, 'extra byte')} after the arguments, which a standard token ignores`,
+        ]),
+  ];
+  return [
+    erc20Row(token),
+    ...(name === 'transfer'
+      ? []
+      : [listRow('if ERC-721', [...actionLines(token), `NFT ${amount}`])]),
+    ...(warnings.length === 0 ? [] : [listRow('warning', warnings)]),
+  ];
+}
+
+/** The decoded call comes first, because the arguments can be padded to any length. */
 function callRows(data: Uint8Array): readonly Detail[] {
   if (data.length === 0) return [listRow('call', [])];
-  const selector = toHex(data.subarray(0, SELECTOR_BYTES));
-  const args = toHex(data.subarray(SELECTOR_BYTES));
-  const rows = [row('call', `0x${selector}`), listRow('arguments (hex)', words(args))];
-  const action = TOKEN_CALLS.get(selector);
-  const [, address, amount] = ADDRESS_AND_AMOUNT.exec(args) ?? [];
-  if (action === undefined || address === undefined) return rows;
-  const party = checksumAddress(Buffer.from(address, 'hex'));
-  const values = [`${action} ${party}`, `${BigInt(`0x${amount}`)} of the token's smallest unit`];
-  return [...rows, listRow('if ERC-20', values)];
+  const token = decodeTokenCall(data);
+  return [
+    row('call', selectorOf(data)),
+    ...(token === undefined ? [] : tokenRows(token)),
+    listRow('arguments (hex)', words(toHex(data.subarray(SELECTOR_BYTES)))),
+  ];
 }
 
 export function transactionDetails({ message }: MessageInput): readonly Detail[] {
@@ -66,10 +103,13 @@ export const personalMessageDetails = ({ message }: MessageInput): readonly Deta
 const lines = (values: Values): readonly string[] => [...values].map((entry) => entry.join(': '));
 
 export function typedDataDetails({ message: signed, preimage }: MessageInput): readonly Detail[] {
-  const { signatures, domain, message } = decodeTypedData(signed, preimage);
+  const typed = decodeTypedData(signed, preimage);
+  const { signatures, domain, message } = typed;
+  const permit = decodeTokenPermit(typed);
   return [
     listRow('domain', lines(domain)),
     listRow('types', signatures),
     listRow('values', lines(message)),
+    ...(permit === undefined ? [] : [erc20Row(permit)]),
   ];
 }

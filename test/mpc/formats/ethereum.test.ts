@@ -2,55 +2,36 @@
 import fc from 'fast-check';
 import {
   concat,
-  getAddress,
   getTypesForEIP712Domain,
   type Hex,
   hashDomain,
   hashStruct,
+  keccak256,
   parseEther,
   parseGwei,
-  serializeTransaction,
-  type TransactionSerializable,
   toBytes,
   toPrefixedMessage,
   toRlp,
 } from 'viem';
 import { describe, expect, it } from 'vitest';
-import type { ClusterId, KeyId } from '../../../src/base/brands.ts';
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { checkRules } from '../../../src/mpc/changes/rule-checks.ts';
 import { formatAmount, parseAmount } from '../../../src/mpc/formats/ethereum/amounts.ts';
 import { whyNotAllowed } from '../../../src/mpc/policy/formats/rules.ts';
 import { isPrivate } from '../../../src/mpc/policy/private-results.ts';
-import { hashRequest } from '../../../src/mpc/policy/request.ts';
-import { requestDetails } from '../../../src/mpc/review/message.ts';
-import type { EcdsaHash, KeyInfo } from '../../../src/mpc/types.ts';
-
-const suite = 'ecdsa-secp256k1';
-const GENERATOR = '0x0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798';
-const keyId = '11'.repeat(32) as KeyId;
-const key = { suite, keyId, purpose: '', groupKey: toBytes(GENERATOR) } as KeyInfo;
-const TO = getAddress(`0x${'ab'.repeat(20)}`);
-const OTHER = getAddress(`0x${'cd'.repeat(20)}`);
-
-function request(message: Hex, shown?: string, hash: EcdsaHash = 'keccak256', signer = key) {
-  const content = {
-    message: toBytes(message),
-    shown: shown === undefined ? shown : utf8Bytes(shown),
-  };
-  return hashRequest(signer, { ...content, ecdsa: { hash, path: [] } }, '22' as ClusterId);
-}
-const parse = (...args: Parameters<typeof request>) => request(...args).parsed();
-const rows = (...args: Parameters<typeof request>) =>
-  Object.fromEntries(requestDetails(request(...args)).map(({ name, values }) => [name, values]));
-const refusal = (rules: string, ...args: Parameters<typeof request>) =>
-  whyNotAllowed(checkRules(rules.split(' '), suite), parse(...args), 0);
-
-const transfer = (change: object = {}): Hex =>
-  serializeTransaction({
-    ...{ chainId: 1, nonce: 7, to: TO, value: parseEther('0.5'), gas: 21_000n },
-    ...{ maxFeePerGas: parseGwei('30'), maxPriorityFeePerGas: parseGwei('1'), ...change },
-  } as TransactionSerializable);
+import {
+  key,
+  members,
+  OTHER,
+  parse,
+  refusal,
+  request,
+  rows,
+  suite,
+  TO,
+  transfer,
+  typedMessage,
+} from './ethereum-requests.ts';
 
 describe('amounts', () => {
   it.each<readonly [string, bigint | undefined]>([
@@ -89,6 +70,8 @@ describe('transactions', () => {
       fields: {
         ...{ type, chain: '1', nonce: '7', to: TO, value: '500000000000000000', call: null },
         ...{ gas: '21000', gasPrice: '30000000000', fee: '630000000000000' },
+        // The address of the private key 1.
+        ...{ account: '0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf', path: 'm' },
       },
     });
     expect(rows(transfer(change))['access list']?.[0]).toBe(type === 0 ? undefined : OTHER);
@@ -99,15 +82,29 @@ describe('transactions', () => {
     concat([type, toRlp(items as Hex[])]);
 
   it.each([
-    ['trailing bytes', concat([transfer(), '0x00']), 'canonical RLP'],
+    ['trailing bytes', concat([transfer(), '0x00']), 'unexpected bytes at offset 50'],
     [
       'a long form of a short list',
       `0x02f8${transfer()
         .slice(4)
         .replace(/^../, (b) => (Number.parseInt(b, 16) - 0xc0).toString(16))}`,
-      'canonical RLP',
+      'offset 1 is not in canonical RLP',
     ],
-    ['a padded integer', typed([...fields.with(6, '0x0005'), []]), 'invalid value'],
+    ['a truncated transaction', transfer().slice(0, -2), 'offset 1 is truncated'],
+    ['an item that overruns its list', '0x02c2018200', 'offset 3 is truncated'],
+    ['a prefix on a small byte', '0x02c28101', 'offset 2 is not in canonical RLP'],
+    ['a padded length', `0x02f90038${'01'.repeat(56)}`, 'offset 1 is not in canonical RLP'],
+    [
+      'deep nesting',
+      typed(
+        Array(20)
+          .fill(0)
+          .reduce((inner) => [inner], []),
+      ),
+      'deeply nested',
+    ],
+    ['a missing field', typed(fields), 'has 8 fields, but type 2 has 9'],
+    ['a padded integer', typed([...fields.with(6, '0x0005'), []]), 'invalid value at offset 30'],
     ['a 33-byte integer', typed([...fields.with(6, `0x${'01'.repeat(33)}`), []]), 'invalid value'],
     ['a short recipient', typed([...fields.with(5, '0x01'), []]), 'invalid recipient'],
     ['a malformed access list', typed([...fields, [[TO, [], '0x']]]), 'invalid access list'],
@@ -147,14 +144,6 @@ describe('transactions', () => {
         seen.add(shown);
       }
     }
-  });
-
-  it('shows the arguments of a token transfer', () => {
-    const data = `0xa9059cbb${OTHER.slice(2).padStart(64, '0')}${'64'.padStart(64, '0')}`;
-    expect(rows(transfer({ data }))).toMatchObject({
-      call: ['0xa9059cbb'],
-      'if ERC-20': [`transfer to ${OTHER}`, "100 of the token's smallest unit"],
-    });
   });
 
   const rule = `eth-tx:chain=1,to=${TO.toLowerCase()},value=0.5ether,fee=0.00063ether,gas-price=30gwei`;
@@ -231,10 +220,6 @@ describe('messages', () => {
 });
 
 describe('typed data', () => {
-  const members = (text: string) =>
-    text
-      .split(',')
-      .map((one) => ({ type: one.split(' ')[0] ?? '', name: one.split(' ')[1] ?? '' }));
   const data = {
     domain: { name: 'Lab', chainId: 1, verifyingContract: TO },
     types: {
@@ -274,15 +259,20 @@ describe('typed data', () => {
   });
 
   it.each([
-    ['"final":true', '"final":false', 'does not match'],
+    ['"final":true', '"final":false', 'does not match the hash of its message'],
+    ['"chainId":1', '"chainId":2', 'does not match the hash of its domain'],
+    ['"final":true', '\n"final":true,', 'invalid JSON at line 2, column 14'],
+    ['"final":true', '"final":"false"', 'message.final is not a valid bool'],
+    ['"agents":[]', '"agents":[],"name":""', 'duplicate JSON member message.to[0].name'],
+    ['"agents":[]', '"agents":[],"\\u001b":1', 'message.to[0]."\\u001b" is not in its type'],
     ['"final":true', '"final":false,"final":true', 'duplicate JSON member'],
     ['"final":true', '"fin\\u0061l":false,"final":true', 'duplicate JSON member'],
     ['"final":true', '"final":true,"memo":"a refund"', 'not in its type'],
     ['"final":true', '"final":true,"__proto__":{}', 'not in its type'],
-    [',"final":true', '', 'final is not a valid bool'],
+    [',"final":true', '', 'message.final is missing'],
     ['"chainId":1', '"chainId":1,"network":"test"', 'not in its type'],
-    ['"chainId":1', '"chainId":1.0', 'fraction or exponent'],
-    ['"chainId":1', '"chainId":9007199254740993', 'not a valid uint256'],
+    ['"chainId":1', '"chainId":1.00000000000000000001', 'domain.chainId is not a valid uint256'],
+    ['"chainId":1', '"chainId":1e78', 'not a valid uint256'],
     ['"delta":-128', '"delta":128', 'not a valid int8'],
     ['"note":"0x01"', '"note":"0x1"', 'not a valid bytes'],
     ['"0x00000001",', '', 'not a valid bytes4[2]'],
@@ -291,7 +281,7 @@ describe('typed data', () => {
     ['"type":"uint256"', '"type":"uint"', 'not a valid uint'],
     ['"name":"amount"', '"name":"amount,uint8 x"', 'invalid member name'],
     ['"Asset":', '"address":', 'invalid type name'],
-    ['"Asset":', '"Other":', 'unknown type Asset'],
+    ['"Asset":', '"Other":', 'unknown type Asset in types.Order[1]'],
     ['"primaryType":"Order"', '"primaryType":"constructor"', 'invalid primaryType'],
     ['"primaryType"', '"note":"x","primaryType"', 'unknown member'],
     ['"types":{', '"types":{"EIP712Domain":[{"name":"name","type":"string"}],', 'not in its type'],
@@ -301,13 +291,74 @@ describe('typed data', () => {
       `"agents":${`[{"name":"","wallet":"${TO}","agents":`.repeat(30)}[]${'}]'.repeat(30)}`,
       'deeply nested',
     ],
-    ['"agents":[]', `"agents":${'['.repeat(100_000)}${']'.repeat(100_000)}`, ''],
+    ['"agents":[]', `"agents":${'['.repeat(100_000)}${']'.repeat(100_000)}`, 'deeply nested'],
   ])('does not decode variant %# of the JSON', (from, to, problem) => {
     expect(json).toContain(from);
     expect(parse(signed, json.replace(from, to))).toMatchObject({
       form: 'raw',
       fields: { problem: expect.stringContaining(problem) },
     });
+  });
+
+  it.each([
+    ['"chainId":1', '"chainId":"1"'],
+    ['"chainId":1', '"chainId":"0x01"'],
+    ['"chainId":1', '"chainId":1.0'],
+    ['"chainId":1', '"chainId":1,"salt":null'],
+    ['"delta":-128', '"delta":"-0x80"'],
+    ['"delta":-128', '"delta":-1.28e2'],
+    ['"final":true', '"final":1'],
+    [`"${2n ** 255n}"`, `${2n ** 255n}`],
+    [OTHER, OTHER.toLowerCase()],
+    [OTHER, OTHER.slice(2)],
+    ['"primaryType":"Order",', ''],
+  ])('reads %s and %s alike', (from, to) => {
+    expect(json).toContain(from);
+    expect(rows(signed, json.replace(from, to))).toEqual(rows(signed, json));
+  });
+
+  it('reads UTF-16', () => {
+    const bytes = Buffer.from(`\ufeff${json}\r\n`, 'utf16le');
+    expect(parse(signed, bytes)).toEqual(parse(signed, json));
+    expect(parse(signed, bytes.swap16())).toEqual(parse(signed, json));
+  });
+
+  it('accepts names that are not identifiers, and an absent domain', () => {
+    const types = {
+      'Dex:Withdraw': members('Dex:Leg[1] legs'),
+      'Dex:Leg': members('string Order type'),
+    };
+    const message = { legs: [{ 'Order type': 'limit' }] };
+    const typed = { types, primaryType: 'Dex:Withdraw', message };
+    const args = [typedMessage(typed), JSON.stringify(typed)] as const;
+    expect(rows(...args).values).toEqual(['legs[0].Order type: "limit"']);
+    expect(refusal('eth-typed:type=Dex:Withdraw,chain=any', ...args)).toBeUndefined();
+    expect(refusal('eth-typed:chain=1', ...args)).toContain('requires a chain ID');
+  });
+
+  it('encodes a null struct as zero', () => {
+    const typeHash = keccak256(toBytes('Node(Node next)'));
+    const hashes = concat([
+      signed.slice(0, 70) as Hex,
+      keccak256(concat([typeHash, `0x${'00'.repeat(32)}`])),
+    ]);
+    const typed = {
+      ...data,
+      types: { Node: members('Node next') },
+      primaryType: 'Node',
+      message: { next: null },
+    };
+    expect(rows(hashes, JSON.stringify(typed)).values).toEqual(['next: null']);
+  });
+
+  it('decodes a domain that is signed alone, but shows no unsigned message with it', () => {
+    const alone = (message: object) =>
+      parse(
+        signed.slice(0, 70) as Hex,
+        JSON.stringify({ ...data, primaryType: 'EIP712Domain', message }),
+      );
+    expect(alone({}).form).toBe('eth-typed');
+    expect(alone(data.message).form).toBe('raw');
   });
 
   it('does not hash a large type once for each of many structs', () => {
@@ -340,6 +391,10 @@ it.each([
   ['eth-tx:chain=mainnet', suite, 'invalid limit'],
   ['eth-tx:to=0xabab', suite, 'invalid limit'],
   [`eth-tx:to=${TO.slice(0, -1)}0`, suite, 'invalid checksum'],
+  ['eth-tx:token-amount=1.5', suite, 'invalid limit'],
+  ['eth-tx:token-amount=-1', suite, 'invalid limit'],
+  ['eth-tx:token-amount=1ether', suite, 'invalid limit'],
+  [`eth-tx:token-to=${TO.slice(0, -1)}0`, suite, 'invalid limit'],
   ['digest', suite, 'unknown format'],
   ['eth-tx', 'ecdsa-p256', 'do not support'],
   ['eth-message', 'ed25519', 'do not support'],

@@ -40,9 +40,9 @@ it.each([
 });
 
 it('leaves text from the message unchanged', () => {
-  expect(stableSummary({ form: 'ssh-login', text: 'SSH login as "SSH login as root"' })).toBe(
-    'ssh login as "SSH login as root"',
-  );
+  expect(
+    stableSummary({ form: 'ssh-login', text: 'SSH login as "SSH login as root"', fields: {} }),
+  ).toBe('ssh login as "SSH login as root"');
   const text = 'git commit by Ada: Remove the file with hash abc';
-  expect(stableSummary({ form: 'ssh-sig', text })).toBe(text);
+  expect(stableSummary({ form: 'ssh-sig', text, fields: {} })).toBe(text);
 });

@@ -15,6 +15,7 @@ import type { SourceOptions } from '../../offline/sources.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type MessageOptions, readMessage } from '../../terminal/input.ts';
 import { fields } from '../../terminal/text.ts';
+import { warnOfNearMiss } from './near-miss-warning.ts';
 import { defaultOutOf, prepareSignatureFile } from './sign-file.ts';
 import {
   checkDerSuite,
@@ -73,6 +74,7 @@ export async function signOffline(
       messageHash: toHex(sha256(message)),
       ...ecdsaFields(ecdsa),
       ...(request && { digest: toHex(request.digest), publicKey: toHex(request.publicKey) }),
+      ...(request && isBinary && (await warnOfNearMiss(context, request, message))),
     };
     return request === undefined
       ? signFrost(quorum, message, systemRandom)

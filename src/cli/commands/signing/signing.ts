@@ -28,6 +28,7 @@ import {
 import { confirmOverwrite, type ExistingFile } from '../../terminal/output-file.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
+import { warnOfNearMiss } from './near-miss-warning.ts';
 import { requestSignature, signTimeouts } from './request-signature.ts';
 import {
   checkDerSuite,
@@ -88,8 +89,9 @@ async function sign(
   const done = { ...signed, signature: encode(signed.signature) };
   if (options.out !== undefined) await writeOut(options.out, hexBytes('signature', done.signature));
   const nameOf = await namesOrIds(context, client);
+  const warnings = await warnOfNearMiss(context, signed, octets, shown);
   context.result(
-    done,
+    { ...done, ...warnings },
     (s) =>
       fields([
         ['signature', s.signature],
@@ -266,7 +268,7 @@ export const addMessage = (command: Command): Command =>
     .argument('[-]', 'Read the message from stdin')
     .option('--file <file>', 'Read the message from a file')
     .option('--message <text>', 'Message as text')
-    .option('--hex <hex>', 'Message as hex-encoded bytes')
+    .option('--hex <hex>', 'Message as hex-encoded bytes, or - to read the hex from stdin')
     .option(
       '--hash <hash>',
       'Hash for an ECDSA key: sha256 (default), keccak256, or none for a 32-byte digest',

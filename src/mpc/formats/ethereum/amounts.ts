@@ -1,6 +1,6 @@
 /**
- * Amounts of ether, as people type and read them. All arithmetic is exact and in wei, the smallest
- * unit.
+ * Amounts of ether and tokens, as people type and read them. All arithmetic is exact and in the
+ * smallest unit, which for ether is the wei.
  * @module
  */
 
@@ -23,6 +23,19 @@ export function parseAmount(text: string): bigint | undefined {
   const decimals = DECIMALS.get(unit);
   if (decimals === undefined || fraction.length > decimals) return undefined;
   return BigInt(whole + fraction.padEnd(decimals, '0'));
+}
+
+const NUMBER = /^(-?\d{1,78})(?:\.(\d{1,78}))?(?:[eE]([+-]?\d{1,2}))?$/;
+
+/** Parses a number such as `250`, `1.0` or `2.5e6`. Returns undefined unless it is an integer. */
+export function exactInteger(text: string): bigint | undefined {
+  const [, whole, fraction = '', exponent = '0'] = NUMBER.exec(text) ?? [];
+  if (whole === undefined) return undefined;
+  const digits = BigInt(whole + fraction);
+  const shift = Number(exponent) - fraction.length;
+  const scale = 10n ** BigInt(Math.abs(shift));
+  if (shift >= 0) return digits * scale;
+  return digits % scale === 0n ? digits / scale : undefined;
 }
 
 /** Formats an amount without rounding, such as `0.5 ether`, `30 gwei` or `7 wei`. */

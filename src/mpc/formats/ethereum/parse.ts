@@ -7,86 +7,103 @@
  * bytes under the other hash are `raw`.
  * @module
  */
-import { toHex } from '../../../base/bytes.ts';
 import type { SuiteName } from '../../types.ts';
 import { quote, sanitizeText, truncate } from '../display-text.ts';
 import { describeRaw, rawMessage } from '../raw.ts';
 import type { MessageInput, ParsedMessage } from '../types.ts';
 import { checksumAddress } from './address.ts';
-import { formatAmount } from './amounts.ts';
 import { decodePersonalMessage } from './personal-message.ts';
-import { decodeTransaction } from './transaction.ts';
+import { summarize } from './summary.ts';
+import { decodeTokenCall, selectorOf, type TokenCall } from './token-call.ts';
+import { decodeTokenPermit, type TokenPermit } from './token-permit.ts';
+import { decodeTransaction, transactionType } from './transaction.ts';
 import { decodeTypedData } from './typed-data.ts';
-import { Undecodable } from './undecodable.ts';
+import { tryDecode, Undecodable } from './undecodable.ts';
 
-/** Call data starts with a selector, which identifies the function to call. */
-export const SELECTOR_BYTES = 4;
+type Input = Pick<MessageInput, 'message' | 'preimage'>;
+type Fields = ParsedMessage['fields'];
 
-function parseTransaction({ message }: MessageInput): ParsedMessage {
-  const { type, chain, nonce, gas, gasPrice, value, data, ...rest } = decodeTransaction(message);
-  const to = rest.to === undefined ? null : checksumAddress(rest.to);
-  const call =
-    to === null || data.length === 0 ? null : `0x${toHex(data.subarray(0, SELECTOR_BYTES))}`;
-  const fee = gas * gasPrice;
-  const action = to === null ? 'contract creation' : call === null ? 'transfer' : `call ${call}`;
-  const amount = `${formatAmount(value)}${to === null ? '' : ` to ${to}`}`;
-  const text = `Ethereum ${action}, ${amount} on chain ${chain}, fee up to ${formatAmount(fee)}`;
-  return {
-    form: 'eth-tx',
-    text: truncate(text, 200),
-    // These integers are decimal strings, because they can exceed the precision of JSON numbers.
-    fields: {
-      type,
-      chain: String(chain),
-      nonce: String(nonce),
-      to,
-      value: String(value),
-      gas: String(gas),
-      gasPrice: String(gasPrice),
-      fee: String(fee),
-      call,
-    },
-  };
+const tokenFields = ({ name, from, to, amount }: TokenCall | TokenPermit): Fields => ({
+  tokenCall: name,
+  tokenFrom: from ?? null,
+  tokenTo: to,
+  tokenAmount: String(amount),
+});
+
+const withSummary = (form: ParsedMessage['form'], fields: Fields): ParsedMessage => ({
+  form,
+  text: summarize({ form, fields }),
+  fields,
+});
+
+function parseTransaction({ message }: Input): ParsedMessage {
+  const { type, chain, nonce, to, gas, gasPrice, value, data } = decodeTransaction(message);
+  const isCall = to !== undefined && data.length > 0;
+  const token = isCall ? decodeTokenCall(data) : undefined;
+  // The integers are decimal strings, because they can exceed the precision of JSON numbers.
+  return withSummary('eth-tx', {
+    type,
+    chain: String(chain),
+    nonce: String(nonce),
+    to: to === undefined ? null : checksumAddress(to),
+    value: String(value),
+    gas: String(gas),
+    gasPrice: String(gasPrice),
+    fee: String(gas * gasPrice),
+    call: isCall ? selectorOf(data) : null,
+    ...(token && {
+      ...tokenFields(token),
+      tokenExtraBytes: token.extraBytes,
+      tokenProblem: token.problem ?? null,
+    }),
+  });
 }
 
-function parsePersonalMessage({ message }: MessageInput): ParsedMessage {
+function parsePersonalMessage({ message }: Input): ParsedMessage {
   const start = sanitizeText(decodePersonalMessage(message));
   return { form: 'eth-message', text: `Ethereum message ${quote(start, 150)}`, fields: { start } };
 }
 
-function parseTypedData({ message: signed, preimage }: MessageInput): ParsedMessage {
-  const { primaryType: type, domain, message } = decodeTypedData(signed, preimage);
-  const [chain = null, contract = null] = [domain.get('chainId'), domain.get('verifyingContract')];
-  const where = `${contract ?? 'any contract'} on ${chain === null ? 'any chain' : `chain ${chain}`}`;
-  return {
-    form: 'eth-typed',
-    text: truncate(`Ethereum typed data ${type} for ${where}`, 200),
-    fields: { type, chain, contract, values: [...message].map((entry) => entry.join('=')) },
-  };
+function parseTypedData({ message: signed, preimage }: Input): ParsedMessage {
+  const typed = decodeTypedData(signed, preimage);
+  const permit = decodeTokenPermit(typed);
+  return withSummary('eth-typed', {
+    type: typed.primaryType,
+    chain: typed.domain.get('chainId') ?? null,
+    contract: typed.domain.get('verifyingContract') ?? null,
+    values: [...typed.message].map((entry) => entry.join('=')),
+    ...(permit && tokenFields(permit)),
+  });
+}
+
+const PARSERS = {
+  'eth-tx': parseTransaction,
+  'eth-message': parsePersonalMessage,
+  'eth-typed': parseTypedData,
+};
+
+/** Returns the format that the first bytes of a message announce. */
+export function claimedFormat(message: Uint8Array): keyof typeof PARSERS | undefined {
+  const [first, version] = message;
+  if (first === 0x19) return version === 0x01 ? 'eth-typed' : 'eth-message';
+  return transactionType(message) === undefined ? undefined : 'eth-tx';
 }
 
 /** Returns the parsed message, or the reason why it is in none of the Ethereum formats. */
-function parseEthereum(input: MessageInput): ParsedMessage | string {
-  const [first, version] = input.message;
-  try {
-    if (first !== 0x19) return parseTransaction(input);
-    return version === 0x01 ? parseTypedData(input) : parsePersonalMessage(input);
-  } catch (thrown) {
-    if (thrown instanceof Undecodable) return thrown.message;
-    throw thrown;
-  }
-}
+export const decodeEthereum = (input: Input): ParsedMessage | Undecodable =>
+  tryDecode(() => PARSERS[claimedFormat(input.message) ?? 'eth-tx'](input));
 
 /** Parses a message. Its format is `raw`, with a `problem`, unless it is an Ethereum message. */
 export function parseKeccakMessage(suite: SuiteName, input: MessageInput): ParsedMessage {
-  const parsed = suite === 'ecdsa-secp256k1' ? parseEthereum(input) : 'not a secp256k1 key';
-  if (typeof parsed !== 'string') return parsed;
+  const parsed =
+    suite === 'ecdsa-secp256k1' ? decodeEthereum(input) : new Undecodable('not a secp256k1 key');
+  if (!(parsed instanceof Undecodable)) return parsed;
   const raw = rawMessage(input.message, input.messageHash);
   const { fields } = describeRaw(raw, { resembles: [], undecided: [] });
-  const problem = truncate(parsed, 70);
+  const problem = truncate(parsed.message, 70);
   return {
     form: 'raw',
     text: `undecoded Keccak-256 message (${problem}), ${raw.size} bytes, SHA-256 ${fields.sha256}`,
-    fields: { ...fields, hash: 'keccak256', problem: parsed },
+    fields: { ...fields, hash: 'keccak256', problem: parsed.message },
   };
 }

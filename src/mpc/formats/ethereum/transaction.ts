@@ -5,15 +5,19 @@
  * @module
  */
 import { RLP } from 'micro-eth-signer/core/rlp.js';
-import { equalBytes, toHex } from '../../../base/bytes.ts';
-import { ensure, Undecodable } from './undecodable.ts';
+import { toHex } from '../../../base/bytes.ts';
+import { ensure, ensureSyntax } from './undecodable.ts';
 
 /** Execution clients do not relay larger transactions. */
 const MAX_BYTES = 131_072;
 /** The number of RLP items. Nearly all are the addresses and storage keys of the access list. */
 const MAX_ITEMS = 8_192;
+/** A transaction's lists nest at most four deep. The library's decoder is recursive. */
+const MAX_DEPTH = 16;
 const ADDRESS_BYTES = 20;
 const WORD_BYTES = 32;
+/** A signed transaction of type 1 or 2 ends with the parity, r and s. */
+const SIGNATURE_ITEMS = 3;
 /** RLP lists start with a byte from this value up. Lower values are transaction types (EIP-2718). */
 const RLP_LIST = 0xc0;
 /** A lower byte is a string by itself, without a prefix. */
@@ -46,82 +50,108 @@ const FIELDS = {
 } as const;
 type Field = (typeof FIELDS)[Transaction['type']][number];
 
-function listOf(item: unknown, name: string): readonly unknown[] {
-  ensure(Array.isArray(item), `invalid ${name} in the transaction`);
+/**
+ * Checks that the bytes from `start` on are one item in canonical RLP. This precedes decoding,
+ * which allocates memory for each item and does not report the position of an error.
+ * @returns the offsets of the items in the outermost list.
+ */
+function scanRlp(bytes: Uint8Array, start: number): readonly number[] {
+  const offsets: number[] = [];
+  /** Where each open list ends. */
+  const ends: number[] = [];
+  let [at, items] = [start, 0];
+  do {
+    ensure(++items <= MAX_ITEMS, 'the transaction has more than 8,192 RLP items');
+    const offset = at;
+    if (ends.length === 1) offsets.push(offset);
+    const prefix = bytes[at++] ?? 0;
+    const isList = prefix >= RLP_LIST;
+    let length = Math.max(0, prefix - (isList ? RLP_LIST : RLP_STRING));
+    let isCanonical = prefix !== RLP_STRING + 1 || (bytes[at] ?? 0) >= RLP_STRING;
+    if (length > RLP_MAX_SHORT) {
+      const [first, end] = [bytes[at], at + length - RLP_MAX_SHORT];
+      for (length = 0; at < end; at++) length = 256 * length + (bytes[at] ?? 0);
+      isCanonical = first !== 0 && length > RLP_MAX_SHORT;
+    }
+    const fits = at + length <= (ends.at(-1) ?? bytes.length);
+    ensureSyntax(fits, `the RLP item at offset ${offset} is truncated`);
+    ensureSyntax(isCanonical, `the item at offset ${offset} is not in canonical RLP`);
+    if (isList) ends.push(at + length);
+    else at += length;
+    ensureSyntax(ends.length <= MAX_DEPTH, `the list at offset ${offset} is too deeply nested`);
+    while (ends.at(-1) === at) ends.pop();
+  } while (ends.length > 0);
+  ensureSyntax(at === bytes.length, `unexpected bytes at offset ${at}, after the transaction`);
+  return offsets;
+}
+
+/** @param where the field and its position, for errors. */
+function listOf(item: unknown, where: string): readonly unknown[] {
+  ensureSyntax(Array.isArray(item), `invalid ${where}: expected a list`);
   return item;
 }
 
-function bytesOf(item: unknown, name: string, length?: number): Uint8Array {
+function bytesOf(item: unknown, where: string, length?: number): Uint8Array {
   const isValid = item instanceof Uint8Array && item.length === (length ?? item.length);
-  ensure(isValid, `invalid ${name} in the transaction`);
+  ensureSyntax(isValid, `invalid ${where}: expected ${length ?? 'a string of'} bytes`);
   return item;
 }
 
-function integerOf(item: unknown, name: string): bigint {
-  const bytes = bytesOf(item, name);
-  ensure(bytes.length <= WORD_BYTES && bytes[0] !== 0, `invalid ${name} in the transaction`);
+function integerOf(item: unknown, where: string): bigint {
+  const bytes = bytesOf(item, where);
+  const isValid = bytes.length <= WORD_BYTES && bytes[0] !== 0;
+  ensureSyntax(isValid, `invalid ${where}: expected at most 32 bytes without leading zeros`);
   return BigInt(`0x0${toHex(bytes)}`);
 }
 
-/**
- * Counts the items of an RLP encoding without validating it. One byte can be an item, and decoding
- * allocates memory for each, so they are counted first.
- */
-function countItems(bytes: Uint8Array): number {
-  let items = 0;
-  for (let at = 0; at < bytes.length; items++) {
-    const prefix = bytes[at++] ?? 0;
-    if (prefix < RLP_STRING) continue;
-    const isList = prefix >= RLP_LIST;
-    let length = prefix - (isList ? RLP_LIST : RLP_STRING);
-    if (length > RLP_MAX_SHORT) {
-      const end = at + length - RLP_MAX_SHORT;
-      for (length = 0; at < end; at++) length = 256 * length + (bytes[at] ?? 0);
-    }
-    if (!isList) at += length;
-  }
-  return items;
-}
-
-function decodeRlp(bytes: Uint8Array): unknown {
-  ensure(countItems(bytes) <= MAX_ITEMS, 'the transaction has more than 8,192 RLP items');
-  try {
-    const item = RLP.decode(bytes);
-    if (equalBytes(RLP.encode(item), bytes)) return item;
-  } catch {
-    // Reported below, like an encoding that is valid but not canonical.
-  }
-  throw new Undecodable('the transaction is not in canonical RLP');
-}
-
-const accessListOf = (item: unknown): Transaction['accessList'] =>
-  listOf(item, 'access list').map((entry) => {
-    const [address, slots, ...rest] = listOf(entry, 'access list');
-    ensure(rest.length === 0, 'invalid access list in the transaction');
+const accessListOf = (item: unknown, where: string): Transaction['accessList'] =>
+  listOf(item, where).map((entry) => {
+    const [address, slots, ...rest] = listOf(entry, where);
+    ensureSyntax(rest.length === 0, `invalid ${where}: expected pairs of an address and a list`);
     return {
-      address: bytesOf(address, 'access list', ADDRESS_BYTES),
-      slots: listOf(slots, 'access list').map((slot) => bytesOf(slot, 'access list', WORD_BYTES)),
+      address: bytesOf(address, where, ADDRESS_BYTES),
+      slots: listOf(slots, where).map((slot) => bytesOf(slot, where, WORD_BYTES)),
     };
   });
 
+/** Returns the type of transaction that the first byte announces, if it is one that is decoded. */
+export const transactionType = ([first = 0]: Uint8Array): Transaction['type'] | undefined =>
+  first >= RLP_LIST ? 0 : first === 1 || first === 2 ? first : undefined;
+
+const NO_CHAIN = [
+  'the transaction has no chain ID',
+  'set the chain ID of the transaction',
+] as const;
+
 /** @throws Undecodable. */
 export function decodeTransaction(message: Uint8Array): Transaction {
-  const [first = 0] = message;
-  const isLegacy = first >= RLP_LIST;
-  ensure(isLegacy || first === 1 || first === 2, 'not a transaction of type 0, 1 or 2');
+  const type = transactionType(message);
+  ensure(type !== undefined, 'not a transaction of type 0, 1 or 2');
   ensure(message.length <= MAX_BYTES, 'the transaction is larger than 128 KiB');
-  const type = isLegacy ? 0 : first === 1 ? 1 : 2;
-  const items = listOf(decodeRlp(message.subarray(isLegacy ? 0 : 1)), 'field list');
+  const isLegacy = type === 0;
+  const start = isLegacy ? 0 : 1;
+  const offsets = scanRlp(message, start);
+  const items = listOf(RLP.decode(message.subarray(start)), `field list at offset ${start}`);
   // Without a chain ID, the signature would be valid on every chain.
-  ensure(!isLegacy || items.length !== 6, 'the transaction has no chain ID');
+  ensure(!isLegacy || items.length !== 6, ...NO_CHAIN);
   const fields: readonly Field[] = FIELDS[type];
-  ensure(items.length === fields.length, 'not an unsigned transaction');
-  const item = (name: Field): unknown => items[fields.indexOf(name)];
-  const integer = (name: Field): bigint => integerOf(item(name), name);
-  ensure(!isLegacy || integer('r') + integer('s') === 0n, 'not an unsigned transaction');
+  const field = (name: Field): readonly [item: unknown, where: string] => {
+    const index = fields.indexOf(name);
+    return [items[index], `${name === 'to' ? 'recipient' : name} at offset ${offsets[index]}`];
+  };
+  const integer = (name: Field): bigint => integerOf(...field(name));
+  const isComplete = items.length === fields.length;
+  const isSigned = isLegacy
+    ? isComplete && integer('r') + integer('s') > 0n
+    : items.length === fields.length + SIGNATURE_ITEMS;
+  ensure(!isSigned, 'not an unsigned transaction', 'serialize the transaction without a signature');
+  ensureSyntax(
+    isComplete,
+    `the list at offset ${start} has ${items.length} fields, but type ${type} has ${fields.length}`,
+  );
   const chain = integer('chain');
-  ensure(chain > 0n, 'the transaction has no chain ID');
-  const to = bytesOf(item('to'), 'recipient');
+  ensure(chain > 0n, ...NO_CHAIN);
+  const createsContract = bytesOf(...field('to')).length === 0;
   return {
     type,
     chain,
@@ -129,9 +159,9 @@ export function decodeTransaction(message: Uint8Array): Transaction {
     gasPrice: integer('gas price'),
     priorityFee: type === 2 ? integer('priority fee') : undefined,
     gas: integer('gas'),
-    to: to.length === 0 ? undefined : bytesOf(to, 'recipient', ADDRESS_BYTES),
+    to: createsContract ? undefined : bytesOf(...field('to'), ADDRESS_BYTES),
     value: integer('value'),
-    data: bytesOf(item('data'), 'data'),
-    accessList: isLegacy ? [] : accessListOf(item('access list')),
+    data: bytesOf(...field('data')),
+    accessList: isLegacy ? [] : accessListOf(...field('access list')),
   };
 }

@@ -9,6 +9,7 @@ import { checkMeta } from '../../api/meta-text.ts';
 import type { SignRequest } from '../../api/requests.ts';
 import { wireOptions } from '../../ecdsa-options.ts';
 import { parseEcdsaOptions } from '../../policy/ecdsa-request.ts';
+import { explainRefusal } from '../../policy/ethereum-mistakes.ts';
 import { checkMessage, checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import { hashRequest, type SigningRequest } from '../../policy/request.ts';
@@ -85,7 +86,7 @@ export function checkSignRequest(
 /**
  * Checks a request against the key's current configuration, and binds it to the key's current
  * shares.
- * @throws REFUSED_BY_POLICY.
+ * @throws REFUSED_BY_POLICY; BAD_REQUEST for a malformed Ethereum message to a key with rules.
  */
 export function withNewEpoch(
   request: CheckedRequest,
@@ -93,7 +94,11 @@ export function withNewEpoch(
   { self, deps }: SignContext,
 ): CheckedRequest {
   checkRequester(key, self);
-  checkMessage(key, request, deps.clock.wallMs(), deps.roster().clusterName);
+  try {
+    checkMessage(key, request, deps.clock.wallMs(), deps.roster().clusterName);
+  } catch (thrown) {
+    throw explainRefusal(thrown, { ...request, key });
+  }
   return { ...request, key, fresh: request.fresh || isPrivate({ ...request, key }) };
 }
 
