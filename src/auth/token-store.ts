@@ -66,6 +66,8 @@ interface TokenEntry {
   end: AbortController;
   /** Whether the time of last use has not been saved yet. */
   isDirty: boolean;
+  /** Set while a revoked token is still on disk. */
+  isRevoked?: true;
 }
 
 const permission = z.discriminatedUnion('scope', [
@@ -127,7 +129,7 @@ export class TokenStore {
     this.#expiry = new Timer(deps.clock);
     this.#stopSweep = every(coarseClock(deps.clock), SWEEP_MS, () => {
       this.#expire();
-      void this.#saveLastUses();
+      void this.#changes.run(() => this.#saveLastUses());
     });
     this.#expire();
   }
@@ -197,14 +199,16 @@ export class TokenStore {
 
   /**
    * Revokes a token and aborts the requests that use it.
-   * @throws NOT_FOUND; DISK_FAILED, in which case the token is invalid only until the next restart.
+   * @throws NOT_FOUND; DISK_FAILED, in which case the token is invalid only until the next restart,
+   * and stays in the list so that the revocation can be repeated.
    */
   revoke(idOrName: string): Promise<TokenInfo> {
     return this.#change(async () => {
       const entry = this.#find(idOrName);
-      this.#entries.delete(entry.info.id);
+      entry.isRevoked = true;
       this.#end(entry);
       await this.#delete(entry.info);
+      this.#entries.delete(entry.info.id);
       return entry.info;
     });
   }
@@ -231,6 +235,7 @@ export class TokenStore {
    */
   export(): [id: string, value: Uint8Array][] {
     return [...this.#entries.values()]
+      .filter(({ isRevoked }) => !isRevoked)
       .sort(({ info: a }, { info: b }) => b.expiresMs - a.expiresMs || compareText(a.id, b.id))
       .map(({ info, hash }) => [info.id, encodeToken({ ...info, usedMs: null }, hash)]);
   }
@@ -252,7 +257,8 @@ export class TokenStore {
     const entry = given && this.#entries.get(given.id);
     const hash = sha256(utf8Bytes(given?.secret ?? ''));
     const matches = timingSafeEqual(hash, entry?.hash ?? DUMMY_HASH);
-    if (entry === undefined || !matches || this.#isExpired(entry.info)) return undefined;
+    if (entry === undefined || !matches || entry.isRevoked || this.#isExpired(entry.info))
+      return undefined;
     if (entry.info.isSuspended) {
       throw new BzzzError('NO_TOKEN', `the API token ${entry.info.name} is suspended`, {
         why: 'the host was restored, and its owner has not reviewed the restored tokens yet',
@@ -279,7 +285,7 @@ export class TokenStore {
   async stop(): Promise<void> {
     this.#stopSweep();
     this.#expiry.clear();
-    await this.#saveLastUses();
+    await this.#changes.run(() => this.#saveLastUses());
     for (const { end } of this.#entries.values())
       end.abort(new BzzzError('DRAINING', 'the daemon is shutting down'));
   }
@@ -289,7 +295,9 @@ export class TokenStore {
   }
 
   #find(idOrName: string): TokenEntry {
-    const found = this.list().find(({ id, name }) => id === idOrName || name === idOrName);
+    const all = this.list();
+    const found =
+      all.find(({ id }) => id === idOrName) ?? all.find(({ name }) => name === idOrName);
     const entry = found && this.#entries.get(found.id);
     if (entry !== undefined) return entry;
     throw new BzzzError('NOT_FOUND', `token ${idOrName} not found on this host`, {
@@ -359,9 +367,12 @@ export class TokenStore {
     if (Number.isFinite(nextMs)) this.#expiry.set(nextMs - nowMs, () => this.#expire());
   }
 
-  /** Saves the times of last use. A failed write, as on a full disk, is only logged. */
+  /**
+   * Saves the times of last use. A failed write, as on a full disk, is only logged. Run it in the
+   * queue of changes, or a write could land after a revocation and bring the token back.
+   */
   async #saveLastUses(): Promise<void> {
-    const used = [...this.#entries.values()].filter(({ isDirty }) => isDirty);
+    const used = [...this.#entries.values()].filter((one) => one.isDirty && !one.isRevoked);
     for (const entry of used) entry.isDirty = false;
     const writes = await Promise.allSettled(used.map((entry) => this.#save(entry, false)));
     const failed = writes.find((write) => write.status === 'rejected');

@@ -1,5 +1,5 @@
 /** Storage, expiry and limits of bearer tokens. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { TokenStore } from '../../src/auth/token-store.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
@@ -31,6 +31,48 @@ it('stores a token with the scope replace where older releases do not read it', 
   await book.create({ name: 'alice', may: [{ scope: 'replace' }], ttlMs: DAY });
   await book.stop();
   expect([rows.size, decryptRows.size]).toEqual([0, 1]);
+});
+
+describe('a revocation', () => {
+  it('that could not be saved disables the token, and can be repeated', async () => {
+    const rows = new Map<string, Uint8Array>();
+    const { book } = await open(rows);
+    const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    vi.spyOn(rows, 'delete').mockImplementationOnce(() => {
+      throw new Error('disk full');
+    });
+    await expect(book.revoke('ci')).rejects.toThrow('disk full');
+    expect(book.check(bearerOf(made))).toBeUndefined();
+    expect(book.export()).toEqual([]);
+    await book.revoke('ci');
+    expect(rows.size).toBe(0);
+  });
+
+  it('by ID is not diverted to a token that has this ID as its name', async () => {
+    const { book } = await open();
+    const made = await book.create({ name: 'ci', may: READ, ttlMs: 2 * DAY });
+    await book.create({ name: made.id, may: READ, ttlMs: DAY });
+    expect(await book.revoke(made.id)).toMatchObject({ name: 'ci' });
+  });
+
+  it('is not undone by a slow write of the time of last use', async () => {
+    const rows = new Map<string, Uint8Array>();
+    const kv = memoryKeyValue(rows);
+    const disk = Promise.withResolvers<void>();
+    const put: typeof kv.put = async (key, value, options) => {
+      if (options?.sync === false) await disk.promise;
+      return kv.put(key, value, options);
+    };
+    const book = await TokenStore.open({
+      ...{ kv: { ...kv, put }, decryptKv: memoryKeyValue(), suspendedKv: memoryKeyValue() },
+      ...{ clock: testClock(), random: testRandom('tokens'), log: quietLogger },
+    });
+    book.check(bearerOf(await book.create({ name: 'ci', may: READ, ttlMs: DAY })));
+    const both = Promise.all([book.stop(), book.revoke('ci')]);
+    setImmediate(disk.resolve);
+    await both;
+    expect(rows.size).toBe(0);
+  });
 });
 
 describe('tokens that may decrypt', () => {
