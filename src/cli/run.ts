@@ -12,6 +12,7 @@ import type { Io } from './terminal/context.ts';
 import { addExamples, Command, namesOf } from './terminal/examples.ts';
 import { failureJson, failureLines } from './terminal/failure-text.ts';
 import { groupCommands, HELP_COMMAND, type HelpGroups } from './terminal/help-groups.ts';
+import { watchIgnoredOptions } from './terminal/ignored-options.ts';
 import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.ts';
 
 /** The grace period after Ctrl-C. The demo needs a longer one to stop its daemons. */
@@ -182,6 +183,8 @@ export async function run(
     io,
     withVersionCommand(words),
   );
+  // There is no field for these warnings, so they are printed with --json too.
+  watchIgnoredOptions(program, (text) => void io.err.write(`warning: ${text}\n`));
   const argv = normalizeArgs(words, program);
   try {
     await program.parseAsync(argv, { from: 'user' });

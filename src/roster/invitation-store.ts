@@ -185,6 +185,11 @@ export class InvitationStore {
     );
   }
 
+  /** Returns the hosts that joined with a series. @throws like {@link revoke}, for the prefix. */
+  async admittedBy(idOrPrefix: string): Promise<readonly PeerId[]> {
+    return (await this.#find(idOrPrefix.toLowerCase())).flatMap(({ usedBy }) => usedBy ?? []);
+  }
+
   /**
    * Revokes every invitation, before a rollback. The undone entries may be the only record that one
    * was used, and this host may not even have them. The caller must hold the roster's write lock.

@@ -39,7 +39,10 @@ function contextOf(fake: FakeNode): NodeContext {
       backends: fake.backends,
       snapshots: { confirm: async () => {} },
       audit: { reader: fake.audit, log: { moveFloor: fake.audit.archived } },
-      invitations: { revoke: fake.revokeInvitation },
+      invitations: {
+        revoke: fake.revokeInvitation,
+        admittedBy: async (id: string) => (id === 'bb' ? [PEER_A] : []),
+      },
       roster: {
         self: PEER_A as PeerId,
         status: 'member',

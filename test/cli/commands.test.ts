@@ -279,10 +279,43 @@ describe('--json prints the responses of the control API', () => {
   });
 });
 
+describe('a command that does less than the user may expect says so', () => {
+  it.each([
+    ['token revoke ci', 'if other hosts have a token named'],
+    ['invite revoke bb', 'does not remove the hosts that already joined with it: '],
+    [`roster remove ${PEER_B}`, 'shares of the removed host stay valid'],
+    ['key rules release --policy approve --policy auto', '--policy is repeated'],
+    ['--timeout 20s key ls --timeout 30s --json', '--timeout is repeated'],
+    [`key rules release --requester= --requester ${PEER_A}`, 'an empty value of --requester is ignored'],
+  ])('%s', async (line, warning) => {
+    expect(await run(line.split(' '))).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining(warning),
+    });
+  });
+
+  it('key stop, if the other holders can still sign', async () => {
+    expect((await run(['key', 'stop', 'release'])).stderr).toBe('');
+    const parties = [...KEY.parties, { peerId: PEER_B, index: 3, role: 'persistent' } as const];
+    await withService(
+      'stopKey',
+      async () => ({ ...KEY, parties }),
+      async () => {
+        expect((await run(['key', 'stop', 'release'])).stderr).toContain('on 2 of its 3 holders');
+      },
+    );
+  });
+
+  it('but not for a list or a value that is repeated without loss', async () => {
+    const rules = ['--requester', PEER_A, '--requester', PEER_B, '--max-rate=5', '--max-rate=5'];
+    expect(await json(['key', 'rules', 'release', ...rules])).toEqual(KEY);
+  });
+});
+
 it('token revoke sends only the id of a full token, not its secret', async () => {
   const token = `bzzz-token1.${'ab'.repeat(8)}.${'s'.repeat(43)}.${'A'.repeat(43)}=.10.0.0.5:8750`;
   expect(await run(['token', 'revoke', token])).toMatchObject({ code: 0 });
-  expect(h.node.calls.at(-1)).toEqual(['revokeToken', 'ab'.repeat(8)]);
+  expect(h.node.calls).toContainEqual(['revokeToken', 'ab'.repeat(8)]);
 });
 
 it('token create leaves no token behind if the file cannot be written', async () => {

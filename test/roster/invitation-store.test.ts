@@ -159,6 +159,7 @@ describe('revoking an invitation', () => {
     await node.roster.propose(admit(cyd), used!.token.id);
     // Use the prefix that `bzzz invite ls` prints, which is the same for all three.
     expect(await invitations.revoke(id.slice(0, 16))).toBe(id);
+    expect(await invitations.admittedBy(id)).toEqual([cyd.peerId]);
     for (const { token } of left) expect(await invitations.statusOf(token.id)).toBe('revoked');
     expect((await invitations.list()).map(({ state }) => state).sort()).toEqual(
       ['open', 'revoked', 'revoked', 'used'], // the open one is the other string

@@ -153,7 +153,8 @@ const revokeInvitation = operation({
   response: s.revoked,
   run: async ({ node }, { params: { id = '' } }) => {
     await node.invitations.revoke(id);
-    return { revoked: id };
+    const usedBy = await node.invitations.admittedBy(id);
+    return { revoked: id, ...(usedBy.length === 0 ? {} : { usedBy }) };
   },
 });
 

@@ -46,11 +46,14 @@ async function change(
 
 async function stopOrStart(context: Context, name: string, verb: 'stop' | 'start'): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  await printKey(
-    context,
-    client,
-    await client.invoke(`POST /v1/keys/:name/${verb}`, { params: { name } }),
-  );
+  const key = await client.invoke(`POST /v1/keys/:name/${verb}`, { params: { name } });
+  await printKey(context, client, key);
+  const { threshold, parties } = key;
+  if (verb === 'stop' && parties.length > threshold) {
+    context.warn([
+      `key ${key.name} is stopped only on this host; it works until it is stopped on ${parties.length - threshold + 1} of its ${parties.length} holders`,
+    ]);
+  }
 }
 
 interface RulesOptions {

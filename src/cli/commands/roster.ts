@@ -61,6 +61,11 @@ async function remove(context: Context, peer: string, yes: string | undefined): 
       ['shares it still holds', d.keysStillHeld.join(' ') || 'none'],
     ]),
   );
+  if (done.keysStillHeld.length > 0) {
+    context.warn([
+      'the shares of the removed host stay valid until you reshare these keys; see `bzzz roster replace --help`',
+    ]);
+  }
 }
 
 async function changeVote(

@@ -338,6 +338,9 @@ export function addSetup(program: Command, act: Act): void {
         const client = await context.client({ waitForStart: true });
         const done = await client.invoke('DELETE /v1/invitations/:id', { params: { id } });
         context.result(done, (d) => fields([['revoked', d.revoked]]));
+        if (done.usedBy === undefined || context.json) return;
+        const hosts = done.usedBy.map(await namesOrIds(context, client)).join(', ');
+        context.warn([`revoking does not remove the hosts that already joined with it: ${hosts}`]);
       }),
     );
 

@@ -7,6 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { parseToken } from '../../base/token-text.ts';
 import type { TokenView } from '../../node/schemas/token-schemas.ts';
 import { writePrivateFile } from '../../storage/datadir.ts';
+import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
@@ -92,6 +93,24 @@ async function revoke(context: Context, what: string): Promise<void> {
     ({ name }) => fields([['revoked', name]]),
     ({ name }) => [name],
   );
+  context.warn(await remainingAccess(client, revoked));
+}
+
+/** Describes what the owner of a revoked token may still be able to use. */
+async function remainingAccess(client: ControlClient, token: TokenView): Promise<string[]> {
+  const [{ members }, invitations] = await Promise.all([
+    client.invoke('GET /v1/roster'),
+    token.may.includes('operate') ? client.invoke('GET /v1/invitations') : [],
+  ]);
+  const warnings: string[] = [];
+  if (members.length > 1) {
+    warnings.push(
+      `tokens belong to one host; if other hosts have a token named ${token.name}, revoke it there too`,
+    );
+  }
+  if (invitations.some(({ state }) => state === 'open'))
+    warnings.push('invitations that this token created stay valid; check `bzzz invite ls`');
+  return warnings;
 }
 
 async function certificate(context: Context, out: string | undefined): Promise<void> {

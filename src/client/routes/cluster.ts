@@ -136,7 +136,10 @@ export interface ClusterRoutes {
       usedBy?: string;
     }[];
   };
-  'DELETE /v1/invitations/{id}': { path: { id: string }; result: { revoked: string } };
+  'DELETE /v1/invitations/{id}': {
+    path: { id: string };
+    result: { revoked: string; usedBy?: string[] };
+  };
   'GET /v1/replacements': { result: Replacement[] };
   'POST /v1/replacements': {
     body: { changes: string[]; reason?: string; old: string; new: string };

@@ -333,7 +333,13 @@ export const invitation = z.strictObject({
   usedBy: peerId.optional(),
 });
 
-export const revoked = z.strictObject({ revoked: z.string() });
+export const revoked = z.strictObject({
+  revoked: z.string(),
+  usedBy: z
+    .array(peerId)
+    .optional()
+    .meta({ description: 'Hosts that joined with it, and remain members' }),
+});
 
 /** The passphrase is never stored, logged or returned. */
 export const backupRequest = z.strictObject({ passphrase: text(4_096) });

@@ -1,0 +1,32 @@
+/**
+ * Warns about option values that the parser discards. They are not errors, because scripts override
+ * an option by repeating it, and pass empty variables to get the default.
+ * @module
+ */
+import type { Command, Option } from 'commander';
+
+/**
+ * @param warn is called before the command runs. Its text has no values, since they may be secret.
+ */
+export function watchIgnoredOptions(program: Command, warn: (text: string) => void): void {
+  const warnings = new Set<string>();
+  const watch = (command: Command, option: Option): void => {
+    const values = new Set<string>();
+    // This listener runs after commander's own, which stores the value.
+    command.on(`option:${option.name()}`, (text: string) => {
+      const value: unknown = command.getOptionValue(option.attributeName());
+      if (typeof value !== 'object' && values.add(text).size > 1)
+        warnings.add(`${option.long} is repeated, and only its last value is used`);
+      if (Array.isArray(value) && /^[\s,]*$/.test(text))
+        warnings.add(`an empty value of ${option.long} is ignored`);
+    });
+  };
+  const visit = (command: Command): void => {
+    for (const option of command.options) if (option.required) watch(command, option);
+    for (const child of command.commands) visit(child);
+  };
+  visit(program);
+  program.hook('preAction', () => {
+    for (const text of warnings) warn(text);
+  });
+}
