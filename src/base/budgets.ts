@@ -67,6 +67,7 @@ export const TOPIC_BUDGETS = {
   'announce/ask': row(SMALL, size(8 * KIB, 128), BULK),
   'audit/seal': row(opaque(4 * KIB), NONE, RARE),
   'audit/seals': row(SMALL, size(512 * KIB, 1_024), RARE),
+  'audit/key-use': row(SMALL, size(256 * KIB, 16_384), RARE),
   pulse: row(opaque(256), NONE, HEARTBEAT),
   clock: row(opaque(256), NONE, HEARTBEAT),
   'dial/back': row(SMALL, SMALL, RARE),

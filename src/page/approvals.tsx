@@ -12,6 +12,7 @@ import type { Connector } from '../client/types.ts';
 import { Failure, missingScope } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { type DetailRows, Details } from './details.tsx';
+import { KeyUsage } from './key-usage.tsx';
 import { ago, errorText, type NameLookup, type Overview, span } from './labels.ts';
 import { Text } from './text.tsx';
 
@@ -171,6 +172,9 @@ function Row({
         </p>
       )}
       {details !== undefined && <Details rows={details} />}
+      {message === null && purpose === 'permanent retirement' && (
+        <KeyUsage connector={connector} of={{ sessionId }} />
+      )}
       {missingScope(failure) !== undefined && <Failure error={failure} />}
       {failure !== undefined && missingScope(failure) === undefined && !isOver && (
         <p>

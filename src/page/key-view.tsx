@@ -4,6 +4,7 @@
  */
 
 import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
 import { exportFormatsOf } from '../mpc/keys/export-formats.ts';
@@ -16,6 +17,7 @@ import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
 import { RecentEvents } from './audit.tsx';
 import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
 import { Command } from './command.tsx';
+import { KeyUsage } from './key-usage.tsx';
 import { useKeySearch } from './keys.tsx';
 import {
   availabilityLabel,
@@ -82,6 +84,7 @@ export function KeyView({ id, query }: Route): JSX.Element {
               <div>
                 <Holders of={value} row={row} />
                 <Rules of={value} />
+                <Dependents key={value.keyId} of={value} />
               </div>
             </div>
             <RecentEvents
@@ -156,6 +159,23 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
           )),
         }}
       />
+    </Card>
+  );
+}
+
+/** The report is expensive, so it is loaded on request, or if a retirement is pending. */
+function Dependents({ of: key }: { readonly of: Key }): JSX.Element {
+  const { connector } = useCluster();
+  const [isRequested, setRequested] = useState(false);
+  return (
+    <Card title="What depends on this key">
+      {isRequested || key.changes?.some(({ retires }) => retires) ? (
+        <KeyUsage connector={connector} of={{ keyId: key.keyId }} />
+      ) : (
+        <button type="button" class="small" onClick={() => setRequested(true)}>
+          Check all hosts
+        </button>
+      )}
     </Card>
   );
 }

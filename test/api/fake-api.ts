@@ -11,6 +11,7 @@ import { downloadBackup, filterPeers, getReadiness } from '../../src/api/operati
 import { type Operations, ROUTES } from '../../src/api/routes.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
+import type { HostUsage } from '../../src/node/key-usage.ts';
 import type { InviteRequest, JobRequest } from '../../src/node/schemas/schemas.ts';
 import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
 import { systemClock } from '../../src/system/system.ts';
@@ -23,10 +24,19 @@ type Fake<T> = T extends (...args: never[]) => unknown
     ? unknown
     : { readonly [K in keyof T]?: Fake<T[K]> };
 
+const USAGE: HostUsage = {
+  sinceMs: 0,
+  requesters: [{ peerId: PEER_A as PeerId, count: 3, lastMs: 1_000, clients: ['token ci'] }],
+  credentialCount: 0,
+  credentials: [],
+  tokens: [{ name: 'ci', usedMs: null }],
+};
+
 function contextOf(fake: FakeNode): NodeContext {
   const members = () => fake.roster().members;
   const entry = async (change: Promise<{ epoch: number }>) => ({ body: await change });
   const context: Fake<NodeContext> = {
+    clock: systemClock,
     events: fake.events,
     setup: fake.setup,
     addresses: fake,
@@ -43,6 +53,7 @@ function contextOf(fake: FakeNode): NodeContext {
         revoke: fake.revokeInvitation,
         admittedBy: async (id: string) => (id === 'bb' ? [PEER_A] : []),
       },
+      keyUsage: { collect: async () => [{ peerId: PEER_A, usage: USAGE }] },
       roster: {
         self: PEER_A as PeerId,
         status: 'member',

@@ -101,6 +101,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   ],
   'POST /v1/keys/:name/stop': ['/v1/keys/release/stop'],
   'POST /v1/keys/:name/start': ['/v1/keys/release/start'],
+  'GET /v1/keys/:name/usage': ['/v1/keys/release/usage'],
   'GET /v1/keys/:name/export': ['/v1/keys/release/export?format=ssh'],
   'POST /v1/keys/:name/verify': [
     '/v1/keys/release/verify',

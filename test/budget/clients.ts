@@ -84,6 +84,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   })),
   'GET /v1/keys/:name': ofKey,
   'GET /v1/keys/:name/export': ofKey,
+  'GET /v1/keys/:name/usage': ofKey,
   'POST /v1/keys/:name/refresh': withTimeout,
   'POST /v1/keys/:name/repair': withPeer,
   'POST /v1/keys/:name/reshare': body((n) => ({

@@ -151,6 +151,10 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     (n) => encode({ n }),
     () => encode({ seals: junk(4, 512) }),
   ),
+  'audit/key-use': ask(
+    (n, world) => encode({ keyId: keyOf(world).keyId, n }),
+    (n) => encode({ sinceMs: n, requesters: [], credentialCount: n, credentials: [], tokens: [] }),
+  ),
   pulse: { via: 'note', request: (n) => Uint8Array.of(0, ...hash(n).slice(0, 4)) },
   clock: { via: 'note', request: (n) => new Uint8Array(Float64Array.of(n).buffer).reverse() },
   'dial/back': ask(

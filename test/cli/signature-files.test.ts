@@ -276,7 +276,7 @@ it('verify --key needs no daemon, and refuses an additional key name', async () 
 it('verify --key tries every PEM key in the file, whatever its type', async () => {
   const pair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const [old, next, stranger] = [pair(), pair(), pair()];
-  const check = async (signature: Uint8Array): Promise<number> => {
+  const check = async (signature: Uint8Array) => {
     writeFileSync(path('app.sig'), signature);
     return (await verifyApp(path('app.sig'))).code;
   };
@@ -286,7 +286,7 @@ it('verify --key tries every PEM key in the file, whatever its type', async () =
     const pem = keys.map((key) => key.export({ format: 'pem', type: 'spki' })).join('');
     writeFileSync(path('key.pub'), pem);
     for (const dsaEncoding of ['der', 'ieee-p1363'] as const) {
-      const codes: number[] = [];
+      const codes: unknown[] = [];
       for (const { privateKey: key } of [old, next, stranger]) {
         codes.push(await check(sign('sha256', app, { key, dsaEncoding })));
       }

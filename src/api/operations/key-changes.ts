@@ -5,12 +5,16 @@
  * @module
  */
 
-import { checkOwner } from '../../auth/scope.ts';
+import { allows, checkOwner } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
+import { quoteIfOdd } from '../../base/escape.ts';
 import * as s from '../../mpc/api/requests.ts';
 import { forgotten, key, recoveryReview, resolution } from '../../mpc/api/responses.ts';
 import { withSuppliedShares } from '../../mpc/keys/supplied-share.ts';
+import { shortNameOf } from '../../net/members/reference.ts';
+import { keyUsage } from '../../node/schemas/key-usage-schemas.ts';
 import { firstNames } from '../../roster/rollback.ts';
+import { usageReport } from '../../status/key-usage-report.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
@@ -84,6 +88,27 @@ const repairKey = operation({
   run: ({ node }, { params, body, signal }) => {
     const request = { key: params.name ?? '', ...body, peer: resolvePeer(node, body.peer) };
     return memberParty(node).repairKey(request, signal);
+  },
+});
+
+const getKeyUsage = operation({
+  summary: 'Report what still depends on a key (the audit logs are read only with `operate`)',
+  scope: 'read',
+  budget: API_BUDGETS.scan,
+  response: keyUsage,
+  run: async ({ node, clock }, { params, grant }) => {
+    const view = node.party.key(params.name ?? '');
+    const mayReadLogs = typeof grant === 'string' || allows(grant, 'operate');
+    const { names } = node.network;
+    const hosts = [...names.list(), ...names.removed()];
+    return usageReport({
+      key: view,
+      reports: mayReadLogs ? await node.keyUsage.collect(view) : undefined,
+      mayListTokens: grant === 'owner',
+      sessions: node.party.sessions.list(),
+      nowMs: clock.wallMs(),
+      nameOf: (peerId) => quoteIfOdd(shortNameOf(hosts, peerId)),
+    });
   },
 });
 
@@ -179,6 +204,7 @@ export const keyChangeRoutes = {
   'POST /v1/keys/:name/stop': { operation: stopKey },
   'POST /v1/keys/:name/start': { operation: startKey },
   'POST /v1/keys/:name/repair': { operation: repairKey },
+  'GET /v1/keys/:name/usage': { operation: getKeyUsage },
   'POST /v1/keys/:name/retire': { operation: retireKey },
   'POST /v1/keys/:name/resolve': { operation: resolveKey },
   'POST /v1/keys/:name/recover/review': { operation: reviewRecovery },

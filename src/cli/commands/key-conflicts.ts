@@ -10,12 +10,13 @@ import type { KeyView } from '../../mpc/api/responses.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
-import { confirm, YES } from '../terminal/confirm.ts';
+import { confirmLoss, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fetchNames, nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 import { conflictText } from './texts/key-conflicts.ts';
+import { fetchUsageText } from './texts/key-usage.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';
 
 async function show<T>(
@@ -27,6 +28,13 @@ async function show<T>(
   const names = await memberNames(context, client);
   context.result(result, () => keyText(context, key, names));
 }
+
+/** Adopting a configuration in which the key is retired retires it here too. */
+const lossText = async (
+  client: ControlClient,
+  key: KeyView,
+  adopted: NonNullable<KeyView['conflicts']>[number] | undefined,
+): Promise<string> => (adopted?.terms === null ? fetchUsageText(client, key) : '');
 
 interface ResolveOptions {
   readonly with: string;
@@ -41,12 +49,12 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
   const peerId = resolveMember(members, options.with);
   const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
   const conflict = key.conflicts?.find((one) => one.peerId === peerId);
-  await confirm(context, options.yes, async () => {
+  await confirmLoss(context, options.yes, async () => {
     const difference =
       conflict === undefined
         ? `This host already has that configuration.\n${(key.conflicts ?? []).map((other) => conflictText(context, key, other, nameOf)).join('')}`
         : conflictText(context, key, conflict, nameOf);
-    const text = `You are consenting to apply the configuration from ${nameOf(peerId)} to all holders of key ${visible(key.name)}.\n${difference}`;
+    const text = `You are consenting to apply the configuration from ${nameOf(peerId)} to all holders of key ${visible(key.name)}.\n${difference}${await lossText(client, key, conflict)}`;
     return { text, subject: 'key', names: [key.name, key.keyId] };
   });
   // Send the hash of the configuration that the operator saw, so that the daemon cannot sign an
@@ -84,7 +92,7 @@ async function trust(
     });
   }
   const client = await context.client({ waitForStart: true });
-  await confirm(context, yes, async () => {
+  await confirmLoss(context, yes, async () => {
     const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
     const conflict = key.conflicts?.find((one) => one.configHash === configHash);
     const text =
@@ -92,6 +100,7 @@ async function trust(
       (conflict === undefined
         ? ''
         : conflictText(context, key, conflict, await fetchNames(context, client))) +
+      (await lossText(client, key, conflict)) +
       'Continue only if you copied the hash from `bzzz key show` on a holder that you trust.\n';
     return { text, subject: 'key', names: [key.name, key.keyId] };
   });

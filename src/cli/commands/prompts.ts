@@ -7,7 +7,7 @@
 
 import { counted } from '../../base/counted.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
-import { isDecryptionSuite, verbOf } from '../../mpc/types.ts';
+import { verbOf } from '../../mpc/types.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import { hasIdentity } from '../../node/control-socket/find-socket.ts';
 import type { RosterResponse, StatusResponse } from '../../node/schemas/schemas.ts';
@@ -15,6 +15,10 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Prompt } from '../terminal/confirm.ts';
 import { nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
+import { fetchUsageText } from './texts/key-usage.ts';
+
+/** Each report searches the audit logs, so a host's removal shows only this many. */
+const USAGE_REPORTS = 5;
 
 const fetchRoster = (client: ControlClient): Promise<RosterResponse> =>
   client.invoke('GET /v1/roster');
@@ -24,7 +28,7 @@ const fetchKey = (client: ControlClient, name: string): Promise<KeyView> =>
 
 /**
  * Lists the keys of which a host holds a share, such as `release (2 of 3 sign)`, and those that
- * cannot sign without it.
+ * cannot sign without it, with what depends on them.
  * @param hostName how the prompt refers to the host.
  */
 async function sharesOf(client: ControlClient, peerId: string, hostName: string): Promise<string> {
@@ -45,15 +49,15 @@ async function sharesOf(client: ControlClient, peerId: string, hostName: string)
     ({ threshold, parties }) =>
       parties.filter((one) => remaining.has(one.peerId)).length < threshold,
   );
-  return (
-    `These keys will lose a holder: ${list.join(', ')}.\n` +
-    dead
-      .map(
-        ({ name, suite }) =>
-          `Key ${visible(name)} will no longer be able to ${verbOf(suite)} without ${hostName}.\n`,
-      )
-      .join('')
+  const usages = await Promise.all(
+    dead.slice(0, USAGE_REPORTS).map((key) => fetchUsageText(client, key)),
   );
+  const losses = dead.map(
+    ({ name, suite }, i) =>
+      `Key ${visible(name)} will no longer be able to ${verbOf(suite)} without ${hostName}.\n` +
+      (usages[i] ?? ''),
+  );
+  return `These keys will lose a holder: ${list.join(', ')}.\n${losses.join('')}`;
 }
 
 /** The prompt for `leave`. */
@@ -80,26 +84,6 @@ export async function removePrompt(client: ControlClient, who: string): Promise<
   return { text, subject: 'host', names: [isUnique ? hostName : end, name ?? peerId, peerId] };
 }
 
-const dataLoss = (suite: string): string =>
-  isDecryptionSuite(suite)
-    ? 'All data encrypted to this key will be lost. Encrypt it to another key first.\n'
-    : '';
-
-/** The prompt for `key retire`. */
-export async function retirePrompt(
-  client: ControlClient,
-  who: string,
-  wipe: boolean,
-): Promise<Prompt> {
-  const { name, keyId, suite, threshold, parties } = await fetchKey(client, who);
-  const text =
-    `Key ${visible(name)} will be stopped on this host. Once ${threshold} of its ${parties.length} holders approve, the key\n` +
-    `can no longer ${verbOf(suite)} and its name cannot be reused. This cannot be undone.\n` +
-    dataLoss(suite) +
-    (wipe ? "This host's share will be deleted immediately.\n" : '');
-  return { text, subject: 'key', names: [name, keyId] };
-}
-
 /** The prompt for `session approve`, if the change retires the key or removes this host's share. */
 export async function approvePrompt(
   client: ControlClient,
@@ -110,12 +94,12 @@ export async function approvePrompt(
   const { key, before, after, needs } = change;
   const names: Prompt['names'] = keyId === undefined ? [key] : [key, keyId];
   if (after === null) {
-    const { suite } = await fetchKey(client, keyId ?? key);
+    const view = await fetchKey(client, keyId ?? key);
     const when = needs > 1 ? `Once ${needs} operators, including you, approve` : 'If you approve';
     const text =
       `${when}, key ${visible(key)} will be retired on all hosts.\n` +
-      `A retired key cannot ${verbOf(suite)} and its name cannot be reused. This cannot be undone.\n` +
-      dataLoss(suite);
+      `A retired key cannot ${verbOf(view.suite)} and its name cannot be reused. This cannot be undone.\n` +
+      (await fetchUsageText(client, view));
     return { text, subject: 'key', names };
   }
   const { peerId } = (await client.invoke('GET /v1/status')) as StatusResponse;

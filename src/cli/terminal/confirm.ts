@@ -4,7 +4,7 @@
  * answer.
  * @module
  */
-import { BzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Context } from './context.ts';
 import { readLine } from './input.ts';
 
@@ -40,6 +40,30 @@ export async function confirm(
   if (yes === undefined && (context.json || !context.interactive)) return;
   const prompt = await prepare();
   if (prompt !== undefined) await requireName(context, yes, prompt);
+}
+
+/**
+ * Like {@link confirm}, for a loss that cannot be undone. If nobody is asked, the consequences are
+ * printed as a warning, except with `--json` or `--quiet`.
+ */
+export async function confirmLoss(
+  context: Context,
+  yes: string | undefined,
+  prepare: () => Promise<Prompt | undefined>,
+): Promise<void> {
+  if (context.json || context.quiet || (yes === undefined && context.interactive)) {
+    return confirm(context, yes, prepare);
+  }
+  const prompt = await prepare().catch((thrown: unknown) => {
+    const { code } = toBzzzError(thrown);
+    if (yes !== undefined || code === 'INTERRUPTED' || code === 'DAEMON_UNREACHABLE') throw thrown;
+    // The warning must not change a script's result. A token may allow the command but not these
+    // reads, and the command itself reports a wrong argument.
+    return undefined;
+  });
+  if (prompt === undefined) return;
+  if (yes !== undefined) await requireName(context, yes, prompt);
+  context.io.err.write(`warning: ${prompt.text}`);
 }
 
 /** Like {@link confirm}, but requires the name in non-interactive runs too. */

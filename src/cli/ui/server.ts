@@ -52,10 +52,10 @@ const SCOPES = 'read,approve,replace';
 const REMOTE_REQUEST =
   /^(?:GET |HEAD |POST \/v1\/(?:sessions|replacements)\/[\da-f]+\/(?:approve|deny)(?:\?|$))/;
 /**
- * Listing the audit log needs the scope `operate`, which also allows changes. Only this request gets
+ * Reading the audit log needs the scope `operate`, which also allows changes. Only these requests get
  * it. The pattern is matched against the raw target, which is forwarded unchanged.
  */
-const AUDIT_REQUEST = /^GET \/v1\/audit(?:\?|$)/;
+const AUDIT_REQUEST = /^GET \/v1\/(?:audit|keys\/[\da-f]{64}\/usage)(?:\?|$)/;
 /** The daemon's response headers that are passed on. */
 const RESPONSE_HEADERS = ['content-type', 'retry-after', 'x-accel-buffering'];
 

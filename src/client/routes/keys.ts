@@ -138,6 +138,21 @@ export interface KeysRoutes {
     body: { peer: string; timeoutMs?: number };
     result: Key;
   };
+  'GET /v1/keys/{name}/usage': {
+    path: { name: string };
+    result: {
+      key: string;
+      keyId: string;
+      requesters: { peerId: string; count: number; lastAt: string; clients: string[] }[];
+      credentialCount: number;
+      credentials: { what: string; until: string | null }[];
+      tokens: { peerId: string; name: string; usedAt: string | null }[];
+      pending: { sessionId: string; requester: string }[];
+      searched: { peerId: string; since: string | null }[];
+      unchecked: { what: 'audit logs' | 'API tokens' | 'host'; peerId?: string; reason: string }[];
+      details: { name: string; values: string[] }[];
+    };
+  };
   'POST /v1/keys/{name}/retire': { path: { name: string }; body: { wipe?: boolean }; result: Key };
   'POST /v1/keys/{name}/resolve': {
     path: { name: string };

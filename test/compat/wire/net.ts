@@ -23,6 +23,7 @@ import { decodeDirectFrame, encodeDirectFrame } from '../../../src/net/direct/wi
 import { headerSchema } from '../../../src/net/relay.ts';
 import { encodeFrame, FrameDecoder } from '../../../src/net/wire/frames.ts';
 import { protocolNames } from '../../../src/net/wire/protocols.ts';
+import { keyUsageRpc } from '../../../src/node/key-usage.ts';
 import * as repairs from '../../../src/node/leader-tasks/repairs.ts';
 import { ada } from '../../roster/support.ts';
 import { testSettings } from '../../support/settings.ts';
@@ -33,6 +34,7 @@ import {
   clusterId,
   coded,
   epoch,
+  keyId,
   peer,
   plain,
   type Samples,
@@ -171,6 +173,20 @@ export const topics: Record<string, Samples> = {
   },
   // The request has no body.
   'audit/seals': { response: plain(witness.checkpointsSchema, { seals: [bytes(9)] }) },
+  'audit/key-use': {
+    request: sample({ keyId }, keyUsageRpc.request.encode, keyUsageRpc.request.decode),
+    response: sample(
+      {
+        sinceMs: timeMs,
+        requesters: [{ peerId: peer, count: 3, lastMs: timeMs, clients: ['token ci'] }],
+        credentialCount: 1,
+        credentials: [{ messageHash: 'ef'.repeat(32), what: 'a certificate', untilMs: null }],
+        tokens: [{ name: 'ci', usedMs: timeMs }],
+      },
+      keyUsageRpc.response.encode,
+      keyUsageRpc.response.decode,
+    ),
+  },
   clock: { message: sample(timeMs, clockNote, readClockNote) },
   pulse: {
     request: sample(Uint8Array.of(1, 0, 0, 0, 1), ping, replyTo),

@@ -1,0 +1,100 @@
+/**
+ * Summarizes what one host's audit log says about the use of a key: who requested signatures or
+ * decryptions, and which of the signed certificates and tokens have not expired.
+ * @module
+ */
+import type { PeerId } from '../base/brands.ts';
+import type { AuditReader } from './reader.ts';
+import type { AuditRow } from './row.ts';
+
+export const USE_LIMITS = {
+  /** Only this many of the key's newest rows are read. */
+  rows: 20_000,
+  /** The clients listed for each requester, and the credentials listed in all. */
+  listed: 10,
+} as const;
+
+export interface RequesterUse {
+  readonly peerId: PeerId;
+  readonly count: number;
+  readonly lastMs: number;
+  /** The most recent first. A host knows only its own clients. */
+  readonly clients: readonly string[];
+}
+
+export interface Credential {
+  readonly messageHash: string;
+  /** The summary of the signed message. */
+  readonly what: string;
+  /** Null if the credential never expires. */
+  readonly untilMs: number | null;
+}
+
+export interface KeyUse {
+  /** The time from which the log was searched. */
+  readonly sinceMs: number;
+  readonly requesters: readonly RequesterUse[];
+  readonly credentialCount: number;
+  /** The unexpired credentials that last longest. */
+  readonly credentials: readonly Credential[];
+}
+
+/** The requester logs these actions, with the client as the actor. */
+const REQUESTED = ['key.sign', 'key.decrypt', 'key.decrypt-age'];
+/** A holder logs these actions, with the requester as the actor. */
+const SERVED = ['key.signed', 'key.decrypted'];
+
+/** Removes duplicates, and puts the credentials that last longest first. */
+export const longestFirst = (credentials: readonly Credential[]): readonly Credential[] =>
+  [...new Map(credentials.map((one) => [one.messageHash, one])).values()].sort(
+    (a, b) => (b.untilMs ?? Number.MAX_VALUE) - (a.untilMs ?? Number.MAX_VALUE),
+  );
+
+function credentialOf({ action, details = {} }: AuditRow): readonly Credential[] {
+  const { messageHash, what = '', until } = details;
+  if (action !== 'key.signed' || typeof until !== 'string') return [];
+  const untilMs = Date.parse(until);
+  const credential = { messageHash: String(messageHash), what: String(what) };
+  return [{ ...credential, untilMs: Number.isNaN(untilMs) ? null : untilMs }];
+}
+
+const timeOf = ({ time }: AuditRow): number => Math.max(0, Date.parse(time));
+
+function requestersOf(rows: readonly AuditRow[], self: PeerId): readonly RequesterUse[] {
+  const use = (peerId: PeerId, some: readonly AuditRow[], clients: readonly string[]) => ({
+    peerId,
+    count: some.length,
+    lastMs: some.reduce((last, row) => Math.max(last, timeOf(row)), 0),
+    clients: [...new Set(clients)].slice(0, USE_LIMITS.listed),
+  });
+  const own = rows.filter(({ action }) => REQUESTED.includes(action));
+  const served = rows.filter(({ action, actor }) => SERVED.includes(action) && actor !== 'self');
+  const others = Map.groupBy(served, ({ actor }) => actor as PeerId);
+  others.delete(self);
+  const clients = own.map(({ actor, details }) => (details?.user ? `user ${details.user}` : actor));
+  return [
+    ...(own.length === 0 ? [] : [use(self, own, clients.reverse())]),
+    ...[...others].map(([peerId, some]) => use(peerId, some, [])),
+  ];
+}
+
+/** May take seconds on a long log. */
+export async function readKeyUse(
+  reader: Pick<AuditReader, 'page'>,
+  keyId: string,
+  self: PeerId,
+  nowMs: number,
+): Promise<KeyUse> {
+  const limit = USE_LIMITS.rows;
+  const { rows } = await reader.page({ key: keyId, action: 'key', outcome: 'ok', limit });
+  const [oldest] = rows.length < limit ? (await reader.page({ after: 0, limit: 1 })).rows : rows;
+  const credentials = longestFirst(
+    rows.flatMap(credentialOf).filter(({ untilMs }) => untilMs === null || untilMs > nowMs),
+  );
+  return {
+    sinceMs: oldest === undefined ? nowMs : timeOf(oldest),
+    requesters: requestersOf(rows, self),
+    credentialCount: credentials.length,
+    credentials: credentials.slice(0, USE_LIMITS.listed),
+  };
+}

@@ -1,0 +1,156 @@
+/** The report of what depends on a key, from the audit logs and tokens of several hosts. */
+import { expect, it, vi } from 'vitest';
+import { readKeyUse, USE_LIMITS } from '../../src/audit/key-use.ts';
+import type { AuditEvent, AuditRow } from '../../src/audit/row.ts';
+import type { TokenInfo } from '../../src/auth/token-store.ts';
+import type { KeyId, PeerId } from '../../src/base/brands.ts';
+import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
+import { KeyUsage } from '../../src/node/key-usage.ts';
+import { type UsageSources, usageReport } from '../../src/status/key-usage-report.ts';
+import { KEY, SESSION } from '../api/fake-node.ts';
+import { AuditHost, directoryOf } from '../audit/world.ts';
+import { ada, ben, cyd } from '../roster/support.ts';
+import { MemoryNet } from '../support/memory-net.ts';
+import { testClock } from '../support/world.ts';
+
+const NAMES = new Map<string, string>([
+  [ada.peerId, 'attic'],
+  [ben.peerId, 'cellar'],
+  [cyd.peerId, 'shed'],
+]);
+const HOUR_MS = 3_600_000;
+const keyId = KEY.keyId as KeyId;
+
+async function start(holders = [ada, ben, cyd]) {
+  const [net, clock] = [new MemoryNet(), testClock()];
+  const parties = holders.map(({ peerId }, i) => ({ peerId, index: i + 1, role: 'persistent' }));
+  const createdAt = new Date(clock.wallMs()).toISOString();
+  const key = { ...KEY, parties, requesters: [...NAMES.keys()], createdAt } as KeyView;
+  const support = new Map<PeerId, 'no' | 'unknown'>();
+  const open = async (signer: typeof ada) => {
+    const host = new AuditHost(signer, new MemoryNet(), clock);
+    const log = await host.open();
+    const reader = host.reader(log, directoryOf([key]));
+    const tokens: TokenInfo[] = [];
+    const usage = new KeyUsage({
+      self: signer.peerId,
+      direct: net.join(signer.peerId).direct,
+      tags: { support: (peer) => support.get(peer) ?? 'yes' },
+      reader,
+      tokens: { list: () => tokens },
+      key: () => key,
+      clock,
+    });
+    const record = (actor: string, action: string, more: Partial<AuditEvent> = {}): void => {
+      const details = { keyId, ...more.details };
+      log.append({ actor, action, key: key.name, outcome: 'ok', ...more, details });
+    };
+    record('self', 'key.created');
+    return { usage, record, tokens, reader };
+  };
+  const [attic, cellar, shed] = [await open(ada), await open(ben), await open(cyd)];
+  const report = async (more: Partial<UsageSources> = {}, from = attic) => {
+    const { details, ...fields } = usageReport({
+      key,
+      reports: await from.usage.collect(key),
+      mayListTokens: true,
+      sessions: [],
+      nowMs: clock.wallMs(),
+      nameOf: (peerId) => NAMES.get(peerId) ?? peerId,
+      ...more,
+    });
+    return { ...fields, rows: Object.fromEntries(details.map((row) => [row.name, row.values])) };
+  };
+  return { attic, cellar, shed, clock, key, support, report };
+}
+
+it('counts each use once, even if this host neither requested nor signed it', async () => {
+  const { attic, cellar, shed, clock, report } = await start();
+  for (const client of ['token ci', 'token ci', 'owner']) {
+    cellar.record(client, 'key.sign');
+    cellar.record('self', 'key.signed');
+    shed.record(ben.peerId, 'key.signed');
+  }
+  clock.advance(2 * HOUR_MS);
+  attic.record('owner', 'key.sign', { outcome: 'refused' });
+  attic.record('owner', 'key.sign', { key: 'other', details: { keyId: 'f'.repeat(64) } });
+  expect((await report()).rows).toEqual({
+    'last used': [expect.stringMatching(/^2h ago, at .* UTC$/)],
+    'used by': ['cellar (owner, token ci): 3 signatures, last 2h ago'],
+    searched: ['audit logs of attic, cellar, shed'],
+  });
+});
+
+it('names the hosts that it could not ask, and counts their requests from other logs', async () => {
+  const { attic, support, report } = await start();
+  support.set(ben.peerId, 'unknown').set(cyd.peerId, 'no');
+  attic.record(ben.peerId, 'key.signed');
+  expect((await report()).rows).toMatchObject({
+    'used by': ['cellar: 1 signature, last 1s ago'],
+    'not checked': ['cellar: not connected', 'shed: runs bzzz 0.3'],
+  });
+});
+
+it('lists the credentials that have not expired, each once', async () => {
+  const { cellar, shed, clock, report } = await start();
+  const inHours = (hours: number) => new Date(clock.wallMs() + hours * HOUR_MS).toISOString();
+  const expiries = { expired: inHours(1), valid: inHours(3), endless: 'never' };
+  for (const [what, until] of Object.entries(expiries)) {
+    const details = { messageHash: what, what, until };
+    for (const host of [cellar, shed]) host.record(ada.peerId, 'key.signed', { details });
+  }
+  clock.advance(2 * HOUR_MS);
+  expect((await report()).rows['not expired']).toEqual([
+    'no expiry: endless',
+    expect.stringMatching(/^until .* UTC: valid$/),
+  ]);
+});
+
+it('lists the tokens of all hosts that name the key, but only to the owner', async () => {
+  const { shed, report } = await start();
+  const token = (name: string, key: string | null) =>
+    ({ name, usedMs: null, may: [{ scope: 'sign', key, name }] }) as unknown as TokenInfo;
+  shed.tokens.push(token('ci', keyId), token('any', null), token('other', 'f'.repeat(64)));
+  expect((await report()).rows['API tokens']).toEqual(['ci on shed, never used']);
+  const { rows, tokens } = await report({ mayListTokens: false, reports: undefined });
+  expect([tokens, rows['last used']]).toEqual([[], ['unknown']]);
+  expect(rows['not checked']).toEqual([
+    expect.stringContaining('audit logs'),
+    expect.stringContaining('API tokens'),
+  ]);
+  expect((await report({ mayListTokens: false })).tokens).toEqual([]);
+});
+
+it('lists pending requests, and warns about the ciphertexts of an unused key', async () => {
+  const { key, clock, report } = await start();
+  const expiresAt = new Date(clock.wallMs() + HOUR_MS).toISOString();
+  const { endedAt: _, ...running } = SESSION;
+  const waiting: SessionResponse = { ...running, kind: 'decrypt', keyId, expiresAt };
+  const sessions = [waiting, { ...waiting, endedAt: expiresAt }, { ...waiting, keyId: 'ff' }];
+  const { rows } = await report({ key: { ...key, suite: 'tdh2' }, sessions });
+  expect(rows['last used']).toEqual(['no decryption in the searched audit logs']);
+  expect(rows.pending).toHaveLength(1);
+  expect(rows.warning?.join()).toMatch(/unreadable.*rare use proves nothing/);
+});
+
+it('is reported only to holders, and concurrent requests share one search', async () => {
+  const { attic, shed, report } = await start([ada, ben]);
+  expect((await report({}, shed)).rows['not checked']).toEqual([
+    expect.stringMatching(/^attic: only holders/),
+    expect.stringMatching(/^cellar: only holders/),
+  ]);
+  const page = vi.spyOn(attic.reader, 'page');
+  await Promise.all([report(), report(), report()]);
+  expect(page.mock.calls.filter(([query]) => query.key !== undefined)).toHaveLength(1);
+});
+
+it('says from when it searched, if the key has too many entries', async () => {
+  const row = { time: new Date(HOUR_MS).toISOString(), actor: 'owner', action: 'key.sign' };
+  const rows = Array<AuditRow>(USE_LIMITS.rows).fill(row as AuditRow);
+  const first = [{ ...row, time: new Date(0).toISOString() } as AuditRow];
+  const page = async ({ key }: { key?: string | undefined }) => ({
+    rows: key ? rows : first,
+    next: 0,
+  });
+  expect((await readKeyUse({ page }, keyId, ada.peerId, 2 * HOUR_MS)).sinceMs).toBe(HOUR_MS);
+});
