@@ -1,7 +1,7 @@
 /**
  * Runs the guides sign-commits, ssh-certificates, sign-releases and apt-repository in docs/how-to
  * verbatim on three hosts: with all hosts up, with one crashing during a request, and with one
- * offline.
+ * offline. It also replaces the keys of these guides and of ssh-login.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,6 +11,7 @@ import { Cluster, type TestNode } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { FaultRig, faultEnv } from '../support/faults/rig.ts';
 import { steps } from '../support/pages.ts';
+import { retire } from '../support/retire.ts';
 import { isMissing } from '../support/signing-tools.ts';
 import { lacksSsh, Sshd } from '../support/sshd.ts';
 
@@ -98,6 +99,42 @@ describe.skipIf(sshIsMissing)('signed commits', () => {
       'No private key found',
     );
   });
+
+  it('still verify after their key was replaced and retired', async () => {
+    await type(n1, steps('commits:new-key', TYPED));
+    await type(n2, steps('commits:trust-new'));
+    await retire('ada', n1, n2);
+    await type(
+      n1,
+      `cd repository; echo new > lock; git add lock\n${commit.replace('v1.0', 'v2.0')}`,
+    );
+    const pull = 'git reset -q --hard; git pull -q --tags --verify-signatures origin main';
+    const log = await type(n2, `cd repository; ${pull}; git log -2 --format='%G? %GS %GK'`);
+    const [newer, older] = log.trim().split('\n');
+    for (const line of [newer, older]) expect(line).toMatch(/^G ada@lab.example /);
+    expect(newer).not.toBe(older);
+    await type(n2, 'cd repository; git verify-tag v1.0');
+  });
+});
+
+describe.skipIf(sshIsMissing)('a login key', () => {
+  let sshd: Sshd;
+  afterAll(() => sshd?.stop());
+
+  it('is replaced without losing access', async () => {
+    const authorized = (): string => readFileSync(join(n1.home, '.ssh/authorized_keys'), 'utf8');
+    await type(n1, steps('ssh:begin'));
+    sshd = await Sshd.start(authorized());
+    const { socket } = await n1.json<{ socket: string }>(['agent']);
+    const login = async () => (await sshd.login(socket, 'true')).code;
+    await type(n1, `${steps('ssh:new-key')}\nbzzz key stop desk`);
+    expect(await login(), 'a server that lacks the new key').toBe(255);
+    await type(n1, 'bzzz key start desk');
+    expect(await login()).toBe(0);
+    sshd.letIn(authorized());
+    expect(await retire('desk', n1, n2)).toMatch(/used by +n1 .*1 signature/);
+    expect(await login()).toBe(0);
+  });
 });
 
 describe.skipIf(sshIsMissing)('an SSH certificate authority', () => {
@@ -171,6 +208,22 @@ describe('signed releases', () => {
       );
     }
   });
+
+  it.skipIf(lacksVerifier)('still verify after their key was replaced and retired', async () => {
+    await type(n1, `${steps('releases:sign')}\n${steps('releases:new-key')}`);
+    expect(await type(n2, steps('keys:dependents'))).toMatch(
+      /used by +n1 \(.+\): \d+ signatures[\s\S]*audit logs of n1, n2, n3/,
+    );
+    await retire('release', n1, n2);
+    for (const [, verify] of verifiers) await type(n1, verify);
+    await type(n1, 'minisign -V -p release.pub -m release-2.pub');
+    await type(n1, 'sqv --keyring release.asc release-2.asc.asc release-2.asc');
+    await expect(type(n1, 'bzzz key export release --format openpgp')).rejects.toThrow('retired');
+    await type(n1, steps('releases:sign', { release: 'release-2' }));
+    for (const [, verify] of verifiers) {
+      await type(n1, verify.replaceAll('release.', 'release-2.'));
+    }
+  });
 });
 
 /** Settings that confine apt to its own directory and make it install nothing. */
@@ -191,7 +244,7 @@ describe.skipIf(aptIsMissing)('an apt repository', () => {
   /** The root directory of the machine that installs packages. */
   const ROOT = 'machine';
 
-  it('is accepted as signed, and rejected if altered', async () => {
+  it('is accepted as signed, also with a new key, and rejected if altered', async () => {
     const [pool, root] = [join(n1.home, 'debian'), join(n1.home, ROOT)];
     await type(n1, steps('apt:key'));
     await type(
@@ -219,6 +272,13 @@ describe.skipIf(aptIsMissing)('an apt repository', () => {
       const shown = await type(n1, `export APT_CONFIG=${root}/settings; apt-cache show tool`);
       expect(shown).toContain(`works with ${mode}`);
     });
+    // The index of the old key is accepted with both keys, and so is the index of the new key.
+    const reinstall = `rm ${root}/var/lib/apt/lists/*Release\n${install}`;
+    await type(n1, steps('apt:new-key'));
+    await type(n1, reinstall);
+    await type(n1, `cd debian\n${steps('apt:sign-new')}`);
+    await retire('archive', n1, n2);
+    expect(await type(n1, reinstall)).not.toMatch(/^[WE]: .*(?:sign|key)/m);
     corrupt(n1, 'debian/tool_1.2_all.deb');
     await expect(type(n1, install)).rejects.toThrow('Hash Sum mismatch');
     corrupt(n1, 'debian/InRelease');

@@ -1,0 +1,182 @@
+/**
+ * Follows "Replace the key" in the guides for age, SOPS, OpenTofu and cosign with the unmodified tools
+ * and three daemons. Each test retires the old key, and then uses the data from before.
+ */
+import { once } from 'node:events';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
+import { freePort } from '../support/free-port.ts';
+import { steps } from '../support/pages.ts';
+import { lacks } from '../support/programs.ts';
+import { retire } from '../support/retire.ts';
+
+let cluster: Cluster;
+/** The host that the tools use. Keys are retired from the other two. */
+let a: TestNode;
+let b: TestNode;
+let c: TestNode;
+/** Replaces the address of the HTTP listener in the guides. */
+let attic: Record<string, string>;
+let env: NodeJS.ProcessEnv;
+
+beforeAll(async () => {
+  cluster = await Cluster.start(2);
+  [b, c] = [cluster.node(0), cluster.node(1)];
+  const listener = `127.0.0.1:${await freePort()}`;
+  attic = { 'attic:8750': listener };
+  a = await cluster.add('persistent', { BZZZ_HTTP_LISTEN: listener });
+  await cluster.meshed();
+  // The developer's own settings must not direct a tool to a real server.
+  const inherited = Object.keys(process.env).filter((name) =>
+    /^(?:VAULT|BAO|SOPS|TF|COSIGN|SIGSTORE|TRANSIT|XDG)_|_proxy$/i.test(name),
+  );
+  const nowhere = `http://127.0.0.1:${await freePort()}`;
+  env = {
+    ...Object.fromEntries(inherited.map((name) => [name, undefined])),
+    ...a.env,
+    PATH: `${dirname(bzzzPath)}:${process.env.PATH}`,
+    HTTP_PROXY: nowhere,
+    HTTPS_PROXY: nowhere,
+    TUF_MIRROR: nowhere,
+    SOPS_DISABLE_VERSION_CHECK: '1',
+    CHECKPOINT_DISABLE: '1',
+    DBUS_SESSION_BUS_ADDRESS: 'disabled:',
+    TF_CLI_ARGS: '-no-color',
+  };
+});
+afterAll(() => cluster?.stop());
+
+/** Returns a shell in a tool's directory. It throws with the output if a line fails. */
+function shellOf(tool: string) {
+  const cwd = join(cluster.home, tool);
+  mkdirSync(cwd, { recursive: true });
+  const sh = async (...lines: readonly string[]): Promise<string> => {
+    const { code, stdout, stderr } = await run('bash', ['-ec', lines.join('\n')], { env, cwd });
+    if (code !== 0) throw new Error(`${tool} exited with ${code}\n${stdout}${stderr}`);
+    return stdout + stderr;
+  };
+  return { sh, file: (name: string): string => join(cwd, name) };
+}
+
+const SECRET = 'password: hunter2';
+
+it.skipIf(lacks('age') || lacks('sops'))('age, and SOPS with an age key', async () => {
+  const { sh } = shellOf('age');
+  const configure = `printf 'creation_rules:\\n  - age: %s\\n' "$(head -n 1 recipients.txt)" > .sops.yaml`;
+  await sh(steps('age:key'), steps('age:recovery-key'));
+  await sh('mkdir documents; echo minutes > documents/a', steps('age:encrypt'));
+  await sh(configure, steps('sops:encrypt'), 'cp backup.tar.gz.age missed');
+
+  await sh(steps('age:new-key'));
+  await sh('age -e -i identity.txt -i identity-2.txt -o both documents/a');
+  expect(await sh(steps('age:check'))).toContain('FAILED: backup.tar.gz.age');
+  await sh(steps('age:encrypt-again'));
+  expect(await sh(steps('age:check'))).toBe('');
+  await sh(configure, steps('sops:rotate-age'));
+  await retire('backups', b, a);
+
+  // The retired key comes first, and must not end the search.
+  await sh('cat identity-2.txt >> identity.txt; rm -r documents');
+  const restored = await sh(steps('age:decrypt'), 'cat documents/a');
+  expect(restored).toMatch(/^minutes\n[\s\S]*key backups was retired/);
+  expect(await sh('age -d -i identity.txt both')).toContain('minutes');
+  expect(await sh('SOPS_AGE_KEY_FILE=identity.txt sops decrypt db.yaml')).toContain(SECRET);
+  await expect(sh('age -d -i identity.txt missed')).rejects.toThrow('no identity matched');
+  expect(await sh('age -d -i identity.txt -i offline.key missed | tar -xzO')).toContain('minutes');
+});
+
+it.skipIf(lacks('age') || lacks('sops'))('SOPS with the transit API', async () => {
+  const { sh } = shellOf('sops');
+  const environment = steps('sops:environment');
+  await sh(steps('sops:key'), steps('sops:configure', attic), environment, steps('sops:encrypt'));
+  await sh('cp db.yaml earlier.yaml', environment, steps('sops:decrypt'));
+
+  await sh(steps('sops:new-key'), environment, steps('sops:rotate'));
+  expect(await sh('grep key_name db.yaml')).toMatch(/^ +key_name: secrets-2\n$/);
+
+  // The use and the tokens are on a third host, and the proposer and the approver both see them.
+  const usage =
+    /used by +n3 \(token sops-2, token sops\): \d+ decryptions[\s\S]*sops on n3[\s\S]*rare use proves nothing/;
+  expect(await type(b, 'bzzz key retire secrets')).toMatch(usage);
+  const approve = 'bzzz session ls | sed -n "s/^pending approval: //p" | sh';
+  await until('the approver sees the report', async () => usage.test(await type(c, approve)));
+  await until('the key is retired', async () =>
+    /^secrets .*retired/m.test(await sh('bzzz key ls')),
+  );
+
+  const current = environment.replace('sops.token', 'sops-2.token');
+  expect(await sh(current, steps('sops:decrypt'))).toContain(SECRET);
+  await expect(sh(current, 'sops decrypt earlier.yaml')).rejects.toThrow('was retired');
+  const recover = steps('sops:recover', { 'db.yaml': 'earlier.yaml' });
+  expect(await sh(current, recover)).toContain(SECRET);
+
+  await sh('bzzz token create --may read --name reader --out reader.token');
+  expect(await sh('bzzz --token-file reader.token key retire secrets-2 --dry-run')).toMatch(
+    /last used +unknown\n +not checked +audit logs: .*operate\n +API tokens: /,
+  );
+});
+
+it.skipIf(lacks('tofu'))('OpenTofu with a remote backend', async () => {
+  let state = '';
+  const backend = createServer(async (request, response) => {
+    if (request.method === 'POST') state = await text(request);
+    response.writeHead(state === '' ? 404 : 200).end(state);
+  });
+  await once(backend.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void backend.close());
+  const address = `http://127.0.0.1:${(backend.address() as AddressInfo).port}`;
+  const { sh, file } = shellOf('tofu');
+  const configure = (hcl: string): void => writeFileSync(file('encryption.tf'), hcl);
+  const environment = steps('tofu:environment');
+  configure(steps('tofu:configuration', attic));
+  writeFileSync(file('backend.tf'), `terraform {\n backend "http" { address = "${address}" }\n}\n`);
+  writeFileSync(file('main.tf'), 'output "password" { value = "hunter2" }\n');
+  await sh(steps('tofu:key'), environment, 'tofu init', 'tofu apply -auto-approve');
+  await sh(steps('tofu:new-key'));
+
+  // The guide's warning: a new key name alone does not rewrite the state.
+  const before = state;
+  configure(steps('tofu:configuration', attic).replace('= "state"', '= "state-2"'));
+  await sh(environment, steps('tofu:rotate'));
+  expect(state).toBe(before);
+
+  const both = steps('tofu:both-keys', attic);
+  configure(both);
+  await sh(environment, steps('tofu:rotate'));
+  configure(both.replaceAll(/^.*\{ # old\n[^}]*\}\n/gm, ''));
+  await retire('state', b, a);
+  const current = environment.replace('tofu.token', 'tofu-2.token');
+  expect(await sh(current, steps('tofu:read'))).toContain('hunter2');
+});
+
+it.skipIf(lacks('cosign'))('cosign', async () => {
+  const { sh } = shellOf('cosign');
+  const environment = steps('cosign:environment', attic);
+  await sh(steps('cosign:key'), 'echo 1 > app.tar.gz', environment, steps('cosign:sign'));
+  await sh(steps('cosign:new-key'), environment, steps('cosign:rotate'));
+  await retire('artifacts', b, a);
+  expect(await sh(steps('cosign:verify'))).toContain('Verified OK');
+
+  const sign = steps('cosign:sign', { artifacts: 'artifacts-2', 'cosign.pub': '/dev/null' });
+  await sh(environment, steps('cosign:rotate'), sign);
+  expect(await sh(steps('cosign:verify', { 'cosign.pub': 'cosign-2.pub' }))).toContain(
+    'Verified OK',
+  );
+});
+
+it.skipIf(lacks('age'))('age reaches a later identity without holders or a daemon', async () => {
+  const { sh } = shellOf('offline');
+  await sh(steps('age:key', { backups: 'archive' }), steps('age:recovery-key'));
+  await sh('echo minutes | age -R recipients.txt -o file.age');
+  const decrypt = (): Promise<string> => sh('age -d -i identity.txt -i offline.key file.age');
+  await Promise.all([b.kill(), c.kill()]);
+  expect(await decrypt()).toMatch(/^minutes\n/);
+  await a.kill();
+  expect(await decrypt()).toMatch(/^minutes\n/);
+});
