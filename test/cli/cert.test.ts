@@ -4,17 +4,30 @@
  */
 import { spawnSync } from 'node:child_process';
 import { generateKeyPairSync, type KeyObject, sign, X509Certificate } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { decodeJwt, decodeProtectedHeader } from 'jose';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
+import { parseSubject } from '../../src/cli/commands/certificates/names.ts';
+import { contextConstructed, der, derInteger, derOid, TAG } from '../../src/mpc/formats/der.ts';
 import { parseMessage } from '../../src/mpc/formats/parse-message.ts';
+import { type Certificate, EXTENSION, encodeCertificate } from '../../src/mpc/formats/x509-cert.ts';
+import { encodeSigned, publicKeyInfo, signatureAlgorithm } from '../../src/mpc/formats/x509-key.ts';
+import { encodeExtensions } from '../../src/mpc/formats/x509-parts.ts';
 import { parseRules } from '../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../src/mpc/policy/formats/rules.ts';
 import { KEY, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { lacks } from '../support/programs.ts';
+import { FakeFileStore } from './fake-file-store.ts';
 import { inProcess, type Ran } from './harness.ts';
 
 function wholeKey(suite: 'ed25519' | 'ecdsa-p256', privateKey: KeyObject) {
@@ -30,8 +43,10 @@ const keyOf = (name: string) => (name === 'ed' ? KEYS.ed : KEYS.p256);
 
 let h: Harness;
 let dir: string;
+let store: FakeFileStore;
 let signatures = 0;
-let whileSigning: (() => void) | undefined;
+/** Runs during the next signature. */
+let whileSigning: (() => unknown) | undefined;
 
 const path = (name: string): string => join(dir, name);
 const read = (name: string): string => readFileSync(path(name), 'latin1');
@@ -57,6 +72,36 @@ async function fails(error: string | RegExp, line: string, ...more: string[]): P
   expect([code === 0, signatures]).toEqual([false, before]);
 }
 
+/** Expects success, and returns the warnings. */
+async function warnings(line: string, ...more: readonly string[]): Promise<string> {
+  const { code, stderr } = await run(line, ...more);
+  expect(code, stderr).toBe(0);
+  return (stderr.match(/^warning: .*/gm) ?? []).join('\n');
+}
+
+const concat = (out: string, ...names: readonly string[]): void =>
+  writeFileSync(path(out), names.map(read).join(''), 'latin1');
+
+const DAY_MS = 86_400_000;
+
+/** Signs a certificate with the CA's whole key, as the holders of any release might have. */
+function craft(name: string, fields: Partial<Certificate>): void {
+  const now = Math.floor(Date.now() / 1_000) * 1_000;
+  const certificate = {
+    serial: Uint8Array.of(1),
+    issuer: parseSubject('Lab'),
+    subject: parseSubject('wiki.lab'),
+    from: now - 9 * DAY_MS,
+    until: now + DAY_MS,
+    publicKey: publicKeyInfo(KEYS.ed),
+    extensions: [{ id: EXTENSION.basicConstraints, critical: true, value: der(TAG.sequence) }],
+    ...fields,
+  };
+  const body = encodeCertificate(certificate, signatureAlgorithm(KEYS.p256));
+  const signature = sign('sha256', body, { key: KEYS.p256.privateKey, dsaEncoding: 'ieee-p1363' });
+  writeFileSync(path(name), encodeSigned(KEYS.p256, body, signature));
+}
+
 function openssl(line: string): string {
   const { stdout, stderr } = spawnSync('openssl', line.split(' '), { cwd: dir, encoding: 'utf8' });
   return stdout + stderr;
@@ -80,11 +125,13 @@ beforeAll(async () => {
   h.node.set('sign', async ({ key: name, message }) => {
     if (!(message instanceof Uint8Array)) throw new Error('the message is too long for this test');
     const { privateKey, ...key } = keyOf(name);
-    const rules = parseRules(['x509:max=90d', 'jws']);
+    const rules = parseRules(['x509:max=90d', 'x509:purpose=email', 'jws']);
     const why = whyNotAllowed(rules, parseMessage({ ...key, message }), Date.now());
     if (why !== undefined) throw new BzzzError('REFUSED_BY_POLICY', why);
     signatures++;
-    whileSigning?.();
+    const interfere = whileSigning;
+    whileSigning = undefined;
+    await interfere?.();
     const hash = key.suite === 'ed25519' ? null : 'sha256';
     const signature = sign(hash, message, { key: privateKey, dsaEncoding: 'ieee-p1363' });
     return { ...SIGNED, signature: signature.toString('hex') };
@@ -94,6 +141,7 @@ afterAll(() => h.stop());
 beforeEach(() => {
   dir = mkdtempSync(join(h.dir, 'cert-'));
   whileSigning = undefined;
+  store = new FakeFileStore(h.node);
 });
 
 describe.skipIf(lacks('openssl'))('cert', () => {
@@ -129,6 +177,14 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       await succeeds('cert ca p256 --subject Lab --out @p256.crt');
       expect(openssl('verify -x509_strict -CAfile p256.crt leaf.crt')).toBe('leaf.crt: OK\n');
     });
+
+    it('keeps the other certificates in the file of a renewed root', async () => {
+      await succeeds('cert ca ed --subject Next --out @ed.crt');
+      concat('both.crt', 'p256.crt', 'ed.crt');
+      await succeeds('cert ca p256 --subject Lab --out @both.crt');
+      expect(read('both.crt')).toContain(read('ed.crt'));
+      expect(read('both.crt')).not.toContain(read('p256.crt'));
+    });
   });
 
   describe('issue', () => {
@@ -153,6 +209,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       ['CRLF and a BOM', (pem) => `\ufeff${pem.replaceAll('\n', '\r\n')}`],
       ['UTF-16', (pem) => Buffer.from(`\ufeff${pem}`, 'utf16le')],
       ['email quoting', (pem) => `0. Please sign this:\n${pem.replaceAll(/^/gm, '> ')}\nThanks`],
+      ['no PEM lines', (pem) => pem.replaceAll(/^-.*\n/gm, '')],
       ['its private key', (pem) => read('leaf.key') + pem.trimEnd()],
     ])('reads a request with %s', async (_, save) => {
       writeFileSync(path('csr'), save(read('csr')));
@@ -172,7 +229,9 @@ describe.skipIf(lacks('openssl'))('cert', () => {
         'extendedKeyUsage=OCSPSigning',
       ];
       csr(`-subj /CN=wiki.lab ${wishes.map((wish) => `-addext ${wish}`).join(' ')}`);
-      await succeeds(`${ISSUE} --out @leaf.crt`);
+      expect(await warnings(`${ISSUE} --out @leaf.crt`)).toMatch(
+        /purposes: ocsp.*key usages: keyCertSign.*CA:TRUE/s,
+      );
       const text = openssl('x509 -in leaf.crt -noout -text');
       expect(text).toMatch(
         /CA:FALSE[\s\S]*Digital Signature\n[\s\S]*TLS Web Server Authentication\n/,
@@ -189,6 +248,70 @@ describe.skipIf(lacks('openssl'))('cert', () => {
         'CN=db',
         'DNS:xn--bcher-kva.lab, IP Address:0:0:0:0:0:0:0:1, email:ada@lab, URI:spiffe://lab/db',
       ]);
+    });
+
+    const SAN = '-addext subjectAltName=';
+    it.each([
+      [`-subj /CN=WIKI.lab ${SAN}DNS:wiki.lab -addext extendedKeyUsage=serverAuth`, '', /^$/],
+      [`-subj /CN=a.wiki.lab ${SAN}DNS:*.wiki.lab`, '', /^$/],
+      [`-subj /CN=ada ${SAN}email:ada@lab`, ' --purpose client', /^$/],
+      [`-subj /CN=wiki.lab ${SAN}DNS:www.lab`, '', /not valid for wiki.lab,/],
+      [`-subj /CN=10.0.0.1 ${SAN}DNS:10.0.0.2.lab`, '', /not valid for 10.0.0.1,/],
+      ['-subj /CN=www.lab/CN=wiki.lab', '', /not valid for www.lab,/],
+      ['-subj /CN=Ada/emailAddress=ada@lab', ' --purpose email', /not valid for ada@lab,/],
+      [
+        `-subj / ${SAN}DNS:a.lab,DNS:b.lab,IP:::1,URI:spiffe://lab/a,email:a@lab,RID:1.2.3`,
+        ' --san a.lab',
+        /names: b.lab, ::1, uri:spiffe:\/\/lab\/a, email:a@lab, other:2a03$/,
+      ],
+      ['-subj /O=Lab/CN=wiki.lab', ' --subject db.lab', /requested subject "O=Lab, CN=wiki.lab"/],
+      ['-subj /CN=a.lab -addext extendedKeyUsage=serverAuth,clientAuth', '', /purposes: client;/],
+      [
+        '-subj /CN=a.lab -addext tlsfeature=status_request -addext 1.2.3=critical,DER:05:00',
+        '',
+        /extensions: TLS feature \(1.3.6.1.5.5.7.1.24\), 1.2.3$/,
+      ],
+    ])('names what it leaves out of a request made with %s%s', async (options, more, expected) => {
+      csr(options);
+      expect(await warnings(ISSUE + more)).toMatch(expected);
+    });
+
+    it('reads the attributes that Windows writes, and never prints a password', async () => {
+      const bmp = (text: string) => der(0x1e, Buffer.from(text, 'utf16le').swap16());
+      const attribute = (id: string, value: Uint8Array) =>
+        der(TAG.sequence, derOid(id), der(TAG.set, value));
+      const names = (...all: readonly string[]) => {
+        const value = der(TAG.sequence, ...all.map((name) => der(0x82, Buffer.from(name))));
+        return encodeExtensions([{ id: EXTENSION.subjectAltName, critical: false, value }]);
+      };
+      const attributes = der(
+        contextConstructed(0),
+        attribute('1.3.6.1.4.1.311.2.1.14', names('wiki.lab', 'www.lab', 'a b')),
+        attribute('1.2.840.113549.1.9.14', names('wiki.lab')),
+        attribute('1.3.6.1.4.1.311.13.2.1', der(TAG.sequence, bmp('SAN'), bmp('dns=db.lab'))),
+        attribute('1.2.840.113549.1.9.7', der(TAG.utf8String, Buffer.from('hunter2'))),
+      );
+      const version = derInteger(Uint8Array.of(0));
+      const body = der(
+        TAG.sequence,
+        version,
+        parseSubject('wiki.lab'),
+        publicKeyInfo(KEYS.ed),
+        attributes,
+      );
+      writeFileSync(path('csr'), encodeSigned(KEYS.ed, body, sign(null, body, KEYS.ed.privateKey)));
+      expect(JSON.parse(await succeeds(ISSUE, '--json'))).toMatchObject({
+        names: ['wiki.lab', 'www.lab'],
+        warnings: [
+          'the certificate omits these requested names: a b',
+          'these attributes of the request were ignored: SAN:dns=db.lab, challenge password (1.2.840.113549.1.9.7)',
+        ],
+      });
+    });
+
+    it.each(['keytool', 'certtool', 'certutil'])('certifies a request from %s', async (tool) => {
+      copyFileSync(new URL(`requests/${tool}.csr`, import.meta.url), path('csr'));
+      expect((await issued()).subjectAltName).toBe('DNS:wiki.lab, DNS:www.lab');
     });
 
     it('needs a host name only for a server', async () => {
@@ -265,11 +388,150 @@ describe.skipIf(lacks('openssl'))('cert', () => {
     });
   });
 
+  describe('chains', () => {
+    const IS_CA = 'basicConstraints=critical,CA:TRUE';
+    const CHAIN = `${ISSUE} --ca-cert @chain.crt --out @leaf.crt`;
+
+    /** Has the CA `by` certify the key of `name`, which is `own` for the threshold key. */
+    function certify(out: string, name: string, by: string, extensions = IS_CA, days = 99): void {
+      if (!existsSync(path(`${name}.csr`))) {
+        openssl(
+          `req -new -newkey ${EC} -nodes -keyout ${name}.key -subj /CN=${name} -out ${name}.csr`,
+        );
+      }
+      writeFileSync(path('ext'), extensions);
+      const signer = by === name ? `-key ${by}.key` : `-CA ${by}.crt -CAkey ${by}.key`;
+      openssl(`x509 -req -in ${name}.csr ${signer} -days ${days} -extfile ext -out ${out}.crt`);
+    }
+    const chain = (...names: readonly string[]): void =>
+      concat('chain.crt', ...names.map((name) => `${name}.crt`));
+    const verdict = (root = 'root'): string =>
+      openssl(`verify -purpose sslserver -CAfile ${root}.crt -untrusted leaf.crt leaf.crt`);
+    const OK = 'leaf.crt: OK\n';
+
+    beforeEach(async () => {
+      await succeeds('cert request p256 --subject Lab --out @own.csr');
+      certify('root', 'root', 'root');
+      certify('middle', 'middle', 'root');
+      certify('own', 'own', 'middle');
+    });
+
+    it('chooses the valid certificates among expired and unusable ones, in any order', async () => {
+      certify('expired', 'middle', 'root', IS_CA, -1);
+      certify('short', 'middle', 'root', IS_CA, 5);
+      certify('old', 'own', 'middle', IS_CA, -1);
+      certify('notca', 'own', 'middle', 'basicConstraints=CA:FALSE', 999);
+      const names = ['expired', 'notca', 'short', 'root', 'old', 'own', 'middle'];
+      for (const order of [names, names.toReversed()]) {
+        chain(...order);
+        expect(await warnings(CHAIN)).toBe('');
+        expect(read('leaf.crt').endsWith(read('own.crt') + read('middle.crt'))).toBe(true);
+        expect(verdict()).toBe(OK);
+      }
+    });
+
+    it('sends a cross-signed certificate while it is valid, and ends a loop', async () => {
+      certify('other', 'other', 'other');
+      certify('cross', 'root', 'other');
+      certify('back', 'other', 'root');
+      chain('own', 'middle', 'root', 'back', 'cross', 'other');
+      await succeeds(CHAIN);
+      expect([verdict(), verdict('other')]).toEqual([OK, OK]);
+      certify('cross', 'root', 'other', IS_CA, -1);
+      chain('own', 'middle', 'cross', 'root', 'other');
+      expect(await warnings(CHAIN)).toContain(
+        'leaves out the certificate "CN=root" from "CN=other"',
+      );
+      expect(verdict()).toBe(OK);
+    });
+
+    it('serves both roots of a cross-signed key, unless its key identifiers differ', async () => {
+      chain('p256', 'own', 'middle', 'root');
+      expect(await warnings(CHAIN)).toContain('different name or key identifier');
+      const id = openssl('x509 -in p256.crt -noout -ext subjectKeyIdentifier').split('\n')[1];
+      certify('own', 'own', 'middle', `${IS_CA}\nsubjectKeyIdentifier=${id}`);
+      chain('p256', 'own', 'middle', 'root');
+      expect(await warnings(CHAIN)).toBe('');
+      expect([verdict(), verdict('p256')]).toEqual([OK, OK]);
+    });
+
+    const permit = (names: string): string => `${IS_CA}\nnameConstraints=critical,${names}`;
+    const UNDER_LAB = `${permit('permitted;dirName:base')}\n[base]\nO=Lab`;
+    it.each([
+      ['basicConstraints=CA:FALSE', '', 'lack CA:TRUE'],
+      [`${IS_CA},pathlen:0`, '', 'path length of 0'],
+      [`${IS_CA},pathlen:1`, '', undefined],
+      [`${IS_CA}\nkeyUsage=cRLSign`, '', 'lacks keyCertSign'],
+      [`${IS_CA}\nextendedKeyUsage=clientAuth`, '', 'extended key usage lacks server'],
+      [`${IS_CA}\nextendedKeyUsage=serverAuth`, '', undefined],
+      [`${IS_CA}\nsubjectKeyIdentifier=01:02`, '', 'authority key identifier'],
+      [permit('permitted;DNS:LAB'), 'wiki.lab 10.0.0.1', undefined],
+      [permit('permitted;DNS:ki.lab'), '', 'do not allow wiki.lab'],
+      [permit('permitted;DNS:.wiki.lab'), '', 'do not allow wiki.lab'],
+      [permit('permitted;DNS:example'), '10.0.0.1', 'do not allow wiki.lab'],
+      [permit('permitted;DNS:lab,excluded;DNS:db.lab'), 'wiki.lab a.db.lab', 'allow a.db.lab'],
+      [permit('permitted;IP:10.0.0.0/255.255.240.0'), 'wiki.lab 10.0.15.1', undefined],
+      [permit('permitted;IP:10.0.0.0/255.255.240.0'), '10.0.16.1', 'allow 10.0.16.1'],
+      [permit('permitted;IP:0.0.0.0/0.0.0.0'), '::1', 'allow ::1'],
+      [permit('permitted;email:lab,permitted;URI:.lab'), 'wiki.lab a@lab x://a.lab/b', undefined],
+      [permit('permitted;email:lab'), 'a@b.lab', 'allow email:a@b.lab'],
+      [permit('permitted;URI:lab'), 'x://a.lab/b', 'allow uri:x://a.lab/b'],
+      [UNDER_LAB, '', 'do not allow CN=wiki.lab'],
+    ])('agrees with OpenSSL on a CA with %j and the names %j', async (extensions, names, error) => {
+      const sans = names.split(' ').flatMap((name) => (name === '' ? [] : ['--san', name]));
+      // Issue without the CA's certificate first, to learn OpenSSL's verdict.
+      chain('own');
+      expect(await warnings(CHAIN, ...sans)).toContain('append the certificate of "CN=middle"');
+      certify('middle', 'middle', 'root', extensions);
+      concat('leaf.crt', 'leaf.crt', 'middle.crt');
+      expect(verdict() === OK).toBe(error === undefined);
+      chain('own', 'middle', 'root');
+      if (error === undefined) expect(await warnings(CHAIN, ...sans)).toBe('');
+      else await fails(error, CHAIN, ...sans);
+    });
+
+    it('refuses an expired intermediate, and warns about faults that may not affect clients', async () => {
+      const withMiddle = (extensions: string, days?: number): void => {
+        certify('middle', 'middle', 'root', extensions, days);
+        chain('own', 'middle', 'root');
+      };
+      withMiddle(IS_CA, -1);
+      await fails(/"CN=middle": it expired/, CHAIN);
+      await succeeds('cert revoke --ca p256 --ca-cert @chain.crt --crl @crl --create');
+      withMiddle(IS_CA, 5);
+      expect(await warnings(CHAIN)).toContain('before the new certificate');
+      withMiddle(`${IS_CA}\n1.2.3=critical,DER:05:00`);
+      expect(await warnings(CHAIN)).toContain('unknown critical extension 1.2.3');
+      withMiddle(`${IS_CA}\nextendedKeyUsage=serverAuth`);
+      expect(await warnings(`${CHAIN} --purpose server,client`)).toContain('lacks client');
+      certify('root', 'root', 'root', IS_CA, -1);
+      chain('own', 'middle', 'root');
+      expect(await warnings(CHAIN)).toContain('"CN=root": it expired');
+    });
+
+    it('warns about a certificate that has the name of the issuer, but another key', async () => {
+      openssl(`req -x509 -newkey ${EC} -nodes -keyout twin.key -subj /CN=middle -out twin.crt`);
+      chain('own', 'twin');
+      expect(await warnings(CHAIN)).toMatch(/"CN=middle" in .* did not sign "CN=Lab"/);
+    });
+
+    it.each([
+      'crl2pkcs7 -nocrl -certfile all.crt -out chain.crt',
+      'crl2pkcs7 -nocrl -certfile all.crt -outform der -out chain.crt',
+      'x509 -in middle.crt -addtrust serverAuth -out middle.crt',
+    ])('reads the output of openssl %s', async (command) => {
+      concat('all.crt', 'root.crt', 'middle.crt', 'own.crt');
+      openssl(command);
+      if (!existsSync(path('chain.crt'))) chain('own', 'middle', 'root');
+      expect([await warnings(CHAIN), verdict()]).toEqual(['', OK]);
+    });
+  });
+
   describe('revoke', () => {
     const REVOKE = `cert revoke ${CA} --crl @crl`;
     const check = (name: string): string =>
       openssl(`verify -CAfile p256.crt -CRLfile crl -crl_check ${name}`);
-    const revoke = async (more: string): Promise<unknown> =>
+    const revoke = async (more: string): Promise<{ number: string; warnings: string[] }> =>
       JSON.parse(await succeeds(`${REVOKE} ${more}`, '--json'));
 
     beforeEach(async () => {
@@ -309,14 +571,132 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       await fails('no certificate issued by key p256', `${REVOKE} @p256.crt`);
     });
 
-    it('does not overwrite a revocation that was made while it waited', async () => {
-      const empty = read('crl');
+    const isRevoked = (name: string, list = 'crl'): boolean =>
+      openssl(`verify -CAfile p256.crt -CRLfile ${list} -crl_check ${name}`).includes('revoked');
+
+    it('keeps every one of several parallel revocations', async () => {
+      // Without the cluster's copy, only the lock protects the file.
+      store.refusal = 'UNAUTHORISED';
+      const serials = ['a1', 'a2', 'a3', 'a4', 'a5'];
+      const results = await Promise.all(serials.map((serial) => revoke(`--serial ${serial}`)));
+      expect(results.map(({ number }) => number).sort()).toEqual(['2', '3', '4', '5', '6']);
+      expect(openssl('crl -in crl -noout -text').match(/Serial Number: A\d/g)).toHaveLength(5);
+      expect(results[0]?.warnings.at(-1)).toContain('lacks the scope write:');
+    });
+
+    it('signs again if a program that ignores the lock replaces the file', async () => {
+      store.refusal = 'UNAUTHORISED';
+      copyFileSync(path('crl'), path('other'));
+      await succeeds(`${REVOKE} --crl @other @a.crt`);
+      whileSigning = () => copyFileSync(path('other'), path('crl'));
+      expect(await revoke('@b.crt')).toMatchObject({ entries: 2, number: '3' });
+    });
+
+    it('brings a stale copy up to date, also if it loses a race', async () => {
+      copyFileSync(path('crl'), path('stale'));
       await succeeds(`${REVOKE} @a.crt`);
-      const concurrent = read('crl');
-      writeFileSync(path('crl'), empty);
-      whileSigning = () => writeFileSync(path('crl'), concurrent);
-      expect((await run(`${REVOKE} @b.crt`)).stderr).toContain('changed while');
-      expect(read('crl')).toBe(concurrent);
+      whileSigning = () => succeeds(`${REVOKE} @b.crt`);
+      expect(await revoke('--crl @stale')).toMatchObject({
+        number: '4',
+        warnings: [expect.stringContaining('lacked 2 revocations')],
+      });
+      expect([isRevoked('a.crt', 'stale'), isRevoked('b.crt', 'stale')]).toEqual([true, true]);
+    });
+
+    it('restores a lost list with --create, and empties it only with --reset', async () => {
+      await succeeds(`${REVOKE} @a.crt`);
+      expect(await revoke('--crl @new --create')).toMatchObject({ entries: 1, number: '3' });
+      expect(await revoke('--reset @b.crt')).toMatchObject({
+        number: '4',
+        warnings: ['--reset discarded 1 revocation'],
+      });
+      await succeeds(REVOKE);
+      expect([isRevoked('a.crt'), isRevoked('b.crt')]).toEqual([false, true]);
+    });
+
+    it('does not trust a copy in the cluster that another key signed', async () => {
+      await succeeds(`${REVOKE} @a.crt`);
+      await succeeds('cert ca ed --subject Lab --out @ed.crt');
+      await succeeds('cert revoke --ca ed --ca-cert @ed.crt --crl @forged --create --serial a1,a2');
+      store.overwriteAll(readFileSync(path('forged')));
+      expect(await revoke('--crl @new --create')).toMatchObject({
+        entries: 1,
+        warnings: [expect.stringContaining('was deleted or overwritten'), expect.anything()],
+      });
+      expect(isRevoked('a.crt', 'new')).toBe(true);
+    });
+
+    it('works without a majority, and merges the lists of a partition afterwards', async () => {
+      store.refusal = 'NO_QUORUM';
+      copyFileSync(path('crl'), path('other'));
+      expect(await warnings(`${REVOKE} @a.crt`)).toContain('a majority of the voters');
+      store.refusal = undefined;
+      await store.inPartition(() => succeeds(`${REVOKE} --crl @other @b.crt`));
+      expect(await revoke('--crl @new --create')).toMatchObject({ entries: 2, number: '3' });
+    });
+
+    it('keeps a certificate that shares the file with the list', async () => {
+      concat('crl', 'p256.crt', 'crl');
+      await succeeds(`${REVOKE} @a.crt`);
+      expect([read('crl').startsWith(read('p256.crt')), isRevoked('a.crt')]).toEqual([true, true]);
+    });
+
+    it.each<[string, (hex: string) => string]>([
+      ['decimal', (hex) => String(BigInt(`0x${hex}`))],
+      ['colons and a line break', (hex) => hex.replaceAll(/..\B/g, '$&:').replace(':', ':\n  ')],
+      ['the format of Windows', (hex) => `\u200e${hex.toLowerCase().replaceAll(/../g, '$& ')}`],
+      ['0x and leading zeros', (hex) => `0x00${hex}`],
+    ])('revokes a serial number in %s', async (_, spell) => {
+      await succeeds(`${REVOKE} --serial`, spell(new X509Certificate(read('a.crt')).serialNumber));
+      expect(isRevoked('a.crt')).toBe(true);
+    });
+
+    it('refuses or warns about a serial number that may not be the intended one', async () => {
+      const [a = '', b, root = ''] = ['a.crt', 'b.crt', 'p256.crt'].map(
+        (name) => new X509Certificate(read(name)).serialNumber,
+      );
+      for (const empty of ['', ',', `,${a}`])
+        await fails('for --serial', `${REVOKE} --serial`, empty);
+      await fails('with commas', `${REVOKE} --serial`, `${a} ${b}`);
+      await fails('if the number is decimal', `${REVOKE} --serial ${2n ** 158n}`);
+      await fails('serial number of the CA certificate', `${REVOKE} --serial ${root}`);
+      expect(await warnings(`${REVOKE} --serial 4096`)).toContain('in hex, not decimal');
+      expect(await warnings(`${REVOKE} --serial ${a.slice(1)}`)).toContain(
+        'check that it is complete',
+      );
+      expect(await warnings(`${REVOKE} --serial ${a}`)).toBe('');
+      expect(await warnings(`${REVOKE} @a.crt`)).toContain('was already revoked');
+    });
+
+    it('revokes any certificate that the key signed under the name of the list', async () => {
+      craft('odd.der', { serial: Buffer.alloc(21, 0x7a), issuer: parseSubject('LAB') });
+      craft('long.der', { serial: Buffer.alloc(40, 0xff) });
+      await succeeds(`${REVOKE} @odd.der --serial ${'ff'.repeat(40)}`);
+      expect([isRevoked('odd.der'), isRevoked('long.der')]).toEqual([true, true]);
+      craft('expired.der', { until: Date.now() - DAY_MS });
+      expect(await warnings(`${REVOKE} @expired.der`)).toContain('already expired');
+    });
+
+    it('keeps a separate list for each name of a key', async () => {
+      await succeeds('cert ca p256 --subject Next --days 4000 --out @next.crt');
+      await succeeds(`${ISSUE} --ca-cert @next.crt --out @c.crt`);
+      concat('both.crt', 'next.crt', 'p256.crt');
+      await fails('under another name', `${REVOKE} --ca-cert @both.crt @c.crt`);
+      expect(await warnings(`${REVOKE} --ca-cert @both.crt @a.crt`)).toContain('as "CN=Next"');
+      expect(isRevoked('a.crt')).toBe(true);
+      expect(await revoke('--ca-cert @next.crt --crl @new --create')).toMatchObject({ entries: 0 });
+    });
+
+    it('revokes all certificates in a file, or none if one is from another CA', async () => {
+      openssl(`req -x509 -newkey ${EC} -nodes -keyout other.key -subj /CN=Other -out other.crt`);
+      openssl('x509 -req -in csr -CA other.crt -CAkey other.key -out foreign.crt');
+      concat('all.crt', 'a.crt', 'foreign.crt');
+      await fails('did not issue', `${REVOKE} @all.crt`);
+      concat('all.crt', 'a.crt', 'p256.crt', 'b.crt');
+      expect(await revoke('@all.crt')).toMatchObject({
+        entries: 2,
+        warnings: [expect.stringMatching(/CA certificate "CN=Lab" .* was not revoked/)],
+      });
     });
   });
 });

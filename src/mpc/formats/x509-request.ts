@@ -27,8 +27,13 @@ export interface CertificateRequest {
   readonly extensions: readonly Extension[];
 }
 
+export interface ParsedRequest extends CertificateRequest {
+  /** Each encoded attribute value, other than the one that `extensions` comes from. */
+  readonly otherAttributes: readonly { readonly id: string; readonly value: Uint8Array }[];
+}
+
 /** The attribute that lists the requested extensions (RFC 2985 §5.4.2). */
-const EXTENSION_REQUEST = '1.2.840.113549.1.9.14';
+export const EXTENSION_REQUEST = '1.2.840.113549.1.9.14';
 const ATTRIBUTES = contextConstructed(0);
 
 export function encodeRequest({ subject, publicKey, extensions }: CertificateRequest): Uint8Array {
@@ -40,10 +45,10 @@ export function encodeRequest({ subject, publicKey, extensions }: CertificateReq
 }
 
 /**
- * Parses a request from any tool. Other attributes, such as a challenge password, are skipped.
+ * Parses a request from any tool.
  * @returns undefined if it is malformed.
  */
-export function readRequest(body: Uint8Array): CertificateRequest | undefined {
+export function readRequest(body: Uint8Array): ParsedRequest | undefined {
   const outer = new DerReader(body);
   const fields = new DerReader(outer.content(TAG.sequence));
   fields.content(TAG.integer);
@@ -54,21 +59,30 @@ export function readRequest(body: Uint8Array): CertificateRequest | undefined {
     fields.remaining > 0 ? fields.content(ATTRIBUTES) : new Uint8Array(),
   );
   let requested: Uint8Array | undefined;
+  const otherAttributes: ParsedRequest['otherAttributes'][number][] = [];
   while (attributes.remaining > 0) {
     const attribute = new DerReader(attributes.content(TAG.sequence));
-    const [id, values] = [oidText(attribute.content(TAG.oid)), attribute.content(TAG.set)];
+    const id = oidText(attribute.content(TAG.oid));
+    const values = new DerReader(attribute.content(TAG.set));
     if (!attribute.complete) return undefined;
-    if (id === EXTENSION_REQUEST) requested ??= values;
+    while (values.remaining > 0) {
+      const value = values.any().encoded;
+      if (id === EXTENSION_REQUEST && requested === undefined) requested = value;
+      else otherAttributes.push({ id, value });
+    }
   }
   const extensions = requested === undefined ? [] : readExtensions(requested);
   const isComplete = outer.complete && fields.complete && attributes.complete;
-  return isComplete && extensions !== undefined ? { subject, publicKey, extensions } : undefined;
+  if (!isComplete || extensions === undefined) return undefined;
+  return { subject, publicKey, extensions, otherAttributes };
 }
 
 /** Returns undefined unless re-encoding the result yields the same bytes. */
 export function decode(message: Uint8Array): CertificateRequest | undefined {
   const request = readRequest(message);
-  return request && equalBytes(encodeRequest(request), message) ? request : undefined;
+  if (request === undefined || !equalBytes(encodeRequest(request), message)) return undefined;
+  const { subject, publicKey, extensions } = request;
+  return { subject, publicKey, extensions };
 }
 
 /**

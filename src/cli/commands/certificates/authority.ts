@@ -57,7 +57,7 @@ export async function createRoot(
     return equalBytes(old.subject, subject) && equalBytes(old.issuer, subject);
   };
   const out = options.out ?? `${key.name}.crt`;
-  const write = await openOutput(context, out, 'certificate', isRenewal);
+  const write = await openOutput(context, out, 'certificate', isRenewal, true);
   const root = {
     ...validFor(options.days),
     serial: randomSerial(),

@@ -1,7 +1,7 @@
 /**
  * Registers the `cert` commands, which use a threshold key as an X.509 certificate authority (CA).
- * The hosts keep no CA state: the CA certificate and the revocation list (CRL) are files. Each
- * command builds the bytes to sign, and the holders parse them and apply the key's rules.
+ * The CA certificate and the revocation list (CRL) are files. Each command builds the bytes to sign,
+ * and the holders parse them and apply the key's rules.
  *
  * The implementations are imported lazily, so that other commands start faster.
  * @module
@@ -99,8 +99,9 @@ export function addCertificates(program: Command, act: Act): void {
     )
     .argument('[certificates...]', 'Certificate files; without any, the list is only renewed')
     .requiredOption('--crl <file>', 'Revocation list to update')
-    .option('--serial <hex>', 'Serial number of a certificate to revoke (repeatable)', commaList)
-    .option('--create', 'Start a new list; the file must not exist')
+    .option('--serial <hex>', 'Serial number of a certificate to revoke (repeatable)', repeated)
+    .option('--create', 'Create the file, with any revocations that the cluster knows')
+    .option('--reset', 'Discard all earlier revocations')
     .option('--days <n>', 'Validity of the list in days', parseDays, 7)
     .option('--meta <text>', META)
     .action(

@@ -1,7 +1,7 @@
 /**
  * Implements `cert issue`. Only the subject, the public key and the alternative names come from the
  * certificate signing request (CSR). This command sets all other extensions, so a CSR cannot grant
- * itself any rights.
+ * itself any rights. Whatever else it asks for is named in a warning.
  * @module
  */
 import { createPublicKey } from 'node:crypto';
@@ -24,15 +24,11 @@ import {
 import { PURPOSES } from '../../../mpc/formats/x509-ids.ts';
 import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
 import { type Extension, readName, serialText } from '../../../mpc/formats/x509-parts.ts';
-import { type CertificateRequest, readRequest } from '../../../mpc/formats/x509-request.ts';
+import { type ParsedRequest, readRequest } from '../../../mpc/formats/x509-request.ts';
 import type { Context } from '../../terminal/context.ts';
 import { oneOf } from '../../terminal/input.ts';
 import {
-  DAY_MS,
   extensionOf,
-  findIssuer,
-  type IssuerOptions,
-  isCa,
   keyUsage,
   randomSerial,
   subjectKeyId,
@@ -40,7 +36,10 @@ import {
   timeText,
   validFor,
 } from './ca-key.ts';
+import { isCa } from './chain.ts';
+import { authorityKeyId, chooseChain, findAuthority, type IssuerOptions } from './issuer.ts';
 import { encodeAltName, isValidAltName, NAME_TAGS, parseSubject } from './names.ts';
+import { allRequestedNames, ignoredParts } from './request-contents.ts';
 import {
   DAMAGED,
   decodeOne,
@@ -68,7 +67,7 @@ const STRONG_CURVE = /^(?:prime256v1|secp(?:256k1|384r1|521r1)|brainpoolP(?:256|
 const LEAF_PURPOSES = ['server', 'client', 'code', 'email'];
 const EMPTY_SEQUENCE = der(TAG.sequence);
 
-interface VerifiedRequest extends CertificateRequest {
+interface VerifiedRequest extends ParsedRequest {
   readonly isRsa: boolean;
 }
 
@@ -111,10 +110,15 @@ function parseAltName(text: string): Uint8Array {
   });
 }
 
-function requestedNames(request: CertificateRequest, path: string): readonly Uint8Array[] {
+/** A name in a nonstandard attribute may be invalid. It is left out, and gets a warning. */
+function requestedNames(request: ParsedRequest, path: string): readonly Uint8Array[] {
   const value = extensionOf(request, EXTENSION.subjectAltName) ?? EMPTY_SEQUENCE;
   const names = readSequence(value, MAX_NAMES);
-  if (names?.every(isValidAltName)) return names.map(({ encoded }) => encoded);
+  if (names?.every(isValidAltName)) {
+    return allRequestedNames(request)
+      .filter(isValidAltName)
+      .map(({ encoded }) => encoded);
+  }
   const invalid = names?.find((name) => !isValidAltName(name));
   throw new BzzzError('BAD_USAGE', `${path} requests an invalid alternative name`, {
     why:
@@ -130,7 +134,7 @@ function requestedNames(request: CertificateRequest, path: string): readonly Uin
  * would have no alternative name gets its common name as one.
  */
 function altNamesOf(
-  request: CertificateRequest,
+  request: ParsedRequest,
   subject: Uint8Array,
   isServer: boolean,
   { san, csr }: IssueOptions,
@@ -197,25 +201,17 @@ export async function issue(context: Context, options: IssueOptions): Promise<vo
     subjectKeyId(publicKey),
   ];
 
-  const issuer = await findIssuer(context, options, 'keyCertSign');
+  const authority = await findAuthority(context, options, 'keyCertSign');
   const write = await openOutput(context, options.out, 'certificate', isLeaf);
+  const leaf = { ...validFor(options.days), subject, publicKey, extensions };
+  const { certificate: ca, intermediates, warnings } = chooseChain(authority, leaf);
   const certificate = {
-    ...validFor(options.days),
+    ...leaf,
     serial: randomSerial(),
-    issuer: issuer.certificate.subject,
-    subject,
-    publicKey,
-    extensions: [...extensions, issuer.authorityKeyId],
+    issuer: ca.subject,
+    extensions: [...extensions, authorityKeyId(ca)],
   };
-  const caUntil = issuer.certificate.until;
-  if (certificate.until > caUntil) {
-    const daysLeft = Math.floor((caUntil - Date.now()) / DAY_MS);
-    throw new BzzzError('BAD_USAGE', 'the certificate would expire after its CA certificate', {
-      why: `the CA certificate expires at ${timeText(caUntil)}`,
-      hint: `renew the CA certificate${daysLeft > 0 ? `, or use --days ${daysLeft}` : ''}`,
-    });
-  }
-  const { key, intermediates } = issuer;
+  const { key } = authority;
   const signed = await key.sign(encodeCertificate(certificate, signatureAlgorithm(key)));
   const chain = [signed, ...intermediates.map(({ encoded }) => encoded)];
   await write(chain.map((one) => pemText('certificate', one)).join(''), {
@@ -226,5 +222,6 @@ export async function issue(context: Context, options: IssueOptions): Promise<vo
     }),
     serial: serialText(certificate.serial),
     expires: timeText(certificate.until),
+    warnings: [...ignoredParts(request, certificate), ...warnings],
   });
 }

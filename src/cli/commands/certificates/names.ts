@@ -6,9 +6,10 @@
 import { isIP } from 'node:net';
 import { domainToASCII } from 'node:url';
 import { addressBytes } from '../../../auth/listener/certificate.ts';
+import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { context, type DerValue, der, derOid, TAG } from '../../../mpc/formats/der.ts';
-import { ATTRIBUTES } from '../../../mpc/formats/x509-parts.ts';
+import { ATTRIBUTES, readName } from '../../../mpc/formats/x509-parts.ts';
 
 /** The upper bound of a common name or an organization (RFC 5280, appendix A.1). */
 const MAX_VALUE_LENGTH = 64;
@@ -54,6 +55,20 @@ export function parseSubject(text: string): Uint8Array {
   });
   return der(TAG.sequence, ...sets);
 }
+
+/**
+ * Returns a distinguished name as verifiers compare it: regardless of string types, case and extra
+ * spaces (RFC 5280 §7.1). Each attribute is one line, so a name starts with the names above it.
+ */
+export function comparableName(name: Uint8Array): string {
+  const prepare = (value: string): string =>
+    value.normalize('NFKC').toLowerCase().replaceAll(/\s+/g, ' ').trim();
+  const attributes = readName(name, prepare) ?? [['', Buffer.from(name).toString('hex')]];
+  return attributes.map(([type, value]) => `${type}=${value}\n`).join('');
+}
+
+export const isSameName = (a: Uint8Array, b: Uint8Array): boolean =>
+  equalBytes(a, b) || comparableName(a) === comparableName(b);
 
 /** The tags of the supported kinds of GeneralName (RFC 5280 §4.2.1.6). */
 export const NAME_TAGS = {

@@ -1,13 +1,16 @@
 /**
- * Implements `cert revoke`. The certificate revocation list (CRL) is the only record of what has
- * been revoked. The command verifies the current list, adds serial numbers, increments the CRL
- * number and has the result signed. It never drops an entry.
+ * Implements `cert revoke`. Under the file's lock, it merges the certificate revocation list (CRL)
+ * with the cluster's copy, adds serial numbers, increments the CRL number and has the result signed.
+ * If another writer came first, it discards the result and starts again.
  * @module
  */
-import { equalBytes, toHex } from '../../../base/bytes.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { backoff } from '../../../base/backoff.ts';
+import { toHex } from '../../../base/bytes.ts';
+import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { DerReader, der, derInteger, readSequence, TAG } from '../../../mpc/formats/der.ts';
+import { DerReader, der, readSequence, TAG } from '../../../mpc/formats/der.ts';
 import {
   decode,
   encodeRevocationList,
@@ -15,27 +18,23 @@ import {
 } from '../../../mpc/formats/x509-crl.ts';
 import { EXTENSION } from '../../../mpc/formats/x509-ids.ts';
 import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
-import { encodeTime, serialText } from '../../../mpc/formats/x509-parts.ts';
+import { encodeTime } from '../../../mpc/formats/x509-parts.ts';
 import type { Context } from '../../terminal/context.ts';
-import { writeOutputFile } from '../../terminal/output-file.ts';
-import {
-  extensionOf,
-  findIssuer,
-  type Issuer,
-  type IssuerOptions,
-  subjectText,
-  timeText,
-  validFor,
-} from './ca-key.ts';
+import { updateOutput } from '../../terminal/output-file.ts';
+import { type CaKey, extensionOf, subjectText, timeText, validFor } from './ca-key.ts';
+import { isInterchangeable } from './chain.ts';
+import { ClusterCopy } from './cluster-copy.ts';
+import { type Authority, authorityKeyId, findAuthority, type IssuerOptions } from './issuer.ts';
+import { isSameName } from './names.ts';
+import { integerBytes, parseSerials, rejectOwnSerial, serialHex, serialsIn } from './serials.ts';
 import {
   DAMAGED,
   decodeOne,
   invalidFile,
-  isDer,
-  pemText,
   printSummary,
   readBytes,
-  readCertificates,
+  replaceList,
+  type SignedCertificate,
   signatureProblem,
 } from './x509-files.ts';
 
@@ -43,41 +42,13 @@ export interface RevokeOptions extends IssuerOptions {
   readonly crl: string;
   readonly serial?: readonly string[];
   readonly create?: boolean;
+  readonly reset?: boolean;
   readonly days: number;
 }
 
 const CRL = 'revocation list';
-
-const fromHex = (digits: string): Uint8Array =>
-  Buffer.from(digits.padStart(digits.length + (digits.length % 2), '0'), 'hex');
-
-/** Accepts the spellings that OpenSSL and browsers display. Returns a DER integer. */
-function parseSerial(text: string): Uint8Array {
-  const digits = text.replace(/^(?:serial=|0x)/i, '').replaceAll(/[: ]/g, '');
-  if (/^[\da-f]{1,40}$/i.test(digits)) return derInteger(fromHex(digits));
-  throw new BzzzError('BAD_USAGE', `invalid value ${JSON.stringify(text)} for --serial`, {
-    hint: 'specify the serial number in hex, as printed by `bzzz cert issue`',
-  });
-}
-
-/** Returns the serial numbers of the certificates in a file that this CA issued, as DER integers. */
-async function serialsIn(
-  context: Context,
-  path: string,
-  { key, certificate: ca }: Issuer,
-): Promise<readonly Uint8Array[]> {
-  const issued = (await readCertificates(context, path)).filter(
-    (one) =>
-      equalBytes(one.issuer, ca.subject) &&
-      // The file may also contain the root.
-      !(equalBytes(one.subject, ca.subject) && equalBytes(one.publicKey, key.publicKey)) &&
-      signatureProblem(one, key.publicKey) === undefined,
-  );
-  if (issued.length > 0) return issued.map(({ serial }) => der(TAG.integer, serial));
-  throw new BzzzError('BAD_USAGE', `${path} contains no certificate issued by key ${key.name}`, {
-    hint: 'check --ca and --ca-cert; a CA certificate can be revoked only by the CA above it',
-  });
-}
+/** Only writers of other files compete, and one of them wins each round. */
+const RETRY = { attempts: 20, firstMs: 50, maxMs: 3_000 } as const;
 
 /** Returns undefined if the file does not exist. */
 const readListFile = (context: Context, path: string): Promise<Uint8Array | undefined> =>
@@ -86,7 +57,7 @@ const readListFile = (context: Context, path: string): Promise<Uint8Array | unde
     throw thrown;
   });
 
-/** A missing list is an error, because a new one would make all revoked certificates valid again. */
+/** A missing file is an error, because clients would keep reading the list at the right path. */
 function checkListFile({ crl, create }: RevokeOptions, exists: boolean): void {
   if (exists && create === true) {
     throw new BzzzError('CONFLICT', `${crl} already exists`, {
@@ -95,14 +66,26 @@ function checkListFile({ crl, create }: RevokeOptions, exists: boolean): void {
   }
   if (!exists && create !== true) {
     throw new BzzzError('NOT_FOUND', `revocation list ${crl} not found`, {
-      hint: 'check the path, or add --create if this CA has no revocation list yet',
+      hint: 'check the path, or add --create to create the file',
     });
   }
 }
 
-/** @throws BAD_USAGE unless the issuer signed the list. */
-function verifiedList(file: Uint8Array, path: string, issuer: Issuer): RevocationList {
-  const { key, certificate } = issuer;
+interface VerifiedList extends RevocationList {
+  /** The encoded entries, keyed by {@link serialHex}. */
+  readonly entries: ReadonlyMap<string, Uint8Array>;
+  readonly number: bigint;
+  /** The first of the CA certificates that has the list's issuer as its subject. */
+  readonly ca: SignedCertificate;
+}
+
+/** @throws BAD_USAGE unless the key signed the list under the name of one of `cas`. */
+function verifiedList(
+  file: Uint8Array,
+  path: string,
+  key: CaKey,
+  cas: readonly SignedCertificate[],
+): VerifiedList {
   const foreign = (why: string): BzzzError =>
     new BzzzError('BAD_USAGE', `${path} is not a revocation list of key ${key.name}`, {
       why,
@@ -113,26 +96,121 @@ function verifiedList(file: Uint8Array, path: string, issuer: Issuer): Revocatio
     throw foreign('it was modified, or another key signed it');
   }
   const list = decode({ ...key, message: signed.body });
-  if (list === undefined) throw invalidFile(path, CRL, DAMAGED);
-  if (!equalBytes(list.issuer, certificate.subject)) {
-    throw foreign(`its issuer is ${subjectText(list.issuer)}`);
+  const revoked = readSequence(list?.revoked ?? der(TAG.sequence), Number.POSITIVE_INFINITY);
+  if (list === undefined || revoked === undefined) throw invalidFile(path, CRL, DAMAGED);
+  const ca = cas.find(({ subject }) => isSameName(subject, list.issuer));
+  if (ca === undefined) throw foreign(`its issuer is ${subjectText(list.issuer)}`);
+  const serialOf = (entry: Uint8Array): string => serialHex(new DerReader(entry).any().content);
+  const number = new DerReader(extensionOf(list, EXTENSION.crlNumber) ?? new Uint8Array());
+  return {
+    ...list,
+    entries: new Map(revoked.map(({ content, encoded }) => [serialOf(content), encoded])),
+    number: BigInt(`0x0${toHex(number.content(TAG.integer))}`),
+    ca,
+  };
+}
+
+/** What stays the same in every attempt. */
+interface Revocation {
+  readonly options: RevokeOptions;
+  readonly key: CaKey;
+  readonly ca: SignedCertificate;
+  readonly serials: readonly Uint8Array[];
+}
+
+/** Builds the next list from the file's list and the cluster's. */
+function nextList(
+  { options, key, ca, serials }: Revocation,
+  local: VerifiedList | undefined,
+  stored: readonly VerifiedList[],
+) {
+  const earlier = [...stored, ...(local === undefined ? [] : [local])];
+  const known = new Map(earlier.flatMap((list) => [...list.entries]));
+  const entries = new Map(options.reset === true ? [] : known);
+  const restored = entries.size - (local?.entries.size ?? 0);
+  const validity = validFor(options.days);
+  const added: string[] = [];
+  for (const serial of serials) {
+    const id = serialHex(serial);
+    if (entries.has(id)) continue;
+    const entry = der(TAG.sequence, der(TAG.integer, serial), encodeTime(validity.from));
+    entries.set(id, known.get(id) ?? entry);
+    added.push(id);
   }
-  return list;
+  const number = earlier.reduce((max, list) => (list.number > max ? list.number : max), 0n) + 1n;
+  const updated = [
+    authorityKeyId(ca),
+    { id: EXTENSION.crlNumber, critical: false, value: der(TAG.integer, integerBytes(number)) },
+  ];
+  const kept = local?.extensions.filter(({ id }) => updated.every((one) => one.id !== id)) ?? [];
+  const list = {
+    ...validity,
+    issuer: ca.subject,
+    revoked: entries.size > 0 ? der(TAG.sequence, Buffer.concat([...entries.values()])) : undefined,
+    extensions: [...updated, ...kept],
+  };
+  const body = encodeRevocationList(list, signatureAlgorithm(key));
+  // Holders do not parse larger messages.
+  if (body.length > LIMITS.signMessageBytes) {
+    throw new BzzzError('TOO_LARGE', `the revocation list is too long: ${entries.size} entries`, {
+      why: `a list can have at most ${LIMITS.signMessageBytes} bytes`,
+      hint: 'start again with --reset, and revoke only the certificates that have not expired',
+    });
+  }
+  const dropped = [...known.keys()].filter((id) => !entries.has(id)).length;
+  const warnings = [
+    ...(restored > 0
+      ? [`${options.crl} lacked ${counted(restored, 'revocation')}, now added from the cluster`]
+      : []),
+    ...(dropped > 0 ? [`--reset discarded ${counted(dropped, 'revocation')}`] : []),
+  ];
+  return { body, added, entries: entries.size, number, until: validity.until, warnings };
 }
 
-function nextNumber(list: RevocationList | undefined): bigint {
-  const value = (list && extensionOf(list, EXTENSION.crlNumber)) ?? new Uint8Array();
-  return BigInt(`0x0${toHex(new DerReader(value).content(TAG.integer))}`) + 1n;
+/**
+ * Makes one attempt, while the file is locked.
+ * @param added collects the new serial numbers, because a failed attempt may have saved them in the
+ * cluster.
+ * @returns undefined if the cluster's copy or the file changed in the meantime.
+ */
+async function publish(
+  revocation: Revocation,
+  before: Uint8Array | undefined,
+  write: (bytes: Uint8Array) => Promise<void>,
+  added: Set<string>,
+) {
+  const { options, key, ca } = revocation;
+  checkListFile(options, before !== undefined);
+  const verify = (bytes: Uint8Array): VerifiedList => verifiedList(bytes, options.crl, key, [ca]);
+  const local = before && verify(before);
+  const copy = new ClusterCopy(key.client, key.publicKey, ca.subject);
+  const stored = await copy.read((bytes) => {
+    try {
+      return verify(bytes);
+    } catch {
+      return undefined; // `read` warns about it
+    }
+  });
+  const list = nextList(revocation, local, stored.lists);
+  const signed = await key.sign(list.body);
+  try {
+    const notSaved = await copy.write(signed, stored.heads);
+    for (const serial of list.added) added.add(serial);
+    await write(replaceList(before, signed));
+    return { ...list, warnings: [...stored.warnings, ...list.warnings, ...notSaved] };
+  } catch (thrown) {
+    if (thrown instanceof BzzzError && thrown.code === 'CONFLICT') return undefined;
+    throw thrown;
+  }
 }
 
-/** Returns the encoded entries of a list, keyed by the hex of their encoded serial numbers. */
-function entriesOf(list: RevocationList | undefined, path: string): Map<string, Uint8Array> {
-  const entries = readSequence(list?.revoked ?? der(TAG.sequence), Number.POSITIVE_INFINITY);
-  if (entries === undefined) throw invalidFile(path, CRL, DAMAGED);
-  return new Map(
-    entries.map(({ content, encoded }) => [toHex(new DerReader(content).any().encoded), encoded]),
-  );
-}
+const otherNameWarnings = ({ key, file, usable }: Authority, ca: SignedCertificate): string[] =>
+  usable
+    .filter((other) => !isInterchangeable(other, ca))
+    .map(
+      ({ subject }) =>
+        `${file} also certifies key ${key.name} as "${subjectText(subject)}", with a different name or key identifier; the list does not apply under it`,
+    );
 
 export async function revoke(
   context: Context,
@@ -145,56 +223,48 @@ export async function revoke(
       hint: 'specify the path of the list',
     });
   }
-  const serials = (options.serial ?? []).map(parseSerial);
-  const before = await readListFile(context, path);
-  checkListFile(options, before !== undefined);
-  const issuer = await findIssuer(context, options, 'cRLSign');
-  const previous = before && verifiedList(before, path, issuer);
-  for (const file of files) serials.push(...(await serialsIn(context, file, issuer)));
+  const typed = parseSerials(options.serial ?? []);
+  // This first read only checks the arguments and selects the CA certificate.
+  const file = await readListFile(context, path);
+  checkListFile(options, file !== undefined);
+  const authority = await findAuthority(context, options, 'cRLSign');
+  const { key, usable } = authority;
+  const ca = file === undefined ? usable[0] : verifiedList(file, path, key, usable).ca;
+  rejectOwnSerial(typed, authority);
+  const sources = [typed];
+  for (const one of files) sources.push(await serialsIn(context, one, authority, ca.subject));
+  const revocation = { options, key, ca, serials: sources.flatMap(({ serials }) => serials) };
 
-  const validity = validFor(options.days);
-  const entries = entriesOf(previous, path);
-  const added: string[] = [];
-  for (const serial of serials) {
-    if (entries.has(toHex(serial))) continue;
-    entries.set(toHex(serial), der(TAG.sequence, serial, encodeTime(validity.from)));
-    added.push(serialText(new DerReader(serial).content(TAG.integer)));
+  const added = new Set<string>();
+  const hint = 'check the path given to --crl';
+  const attempt = () =>
+    updateOutput(context, path, { hint }, (before, write) =>
+      publish(revocation, before, write, added),
+    );
+  let list = await attempt();
+  for (let count = 1; list === undefined; count++) {
+    if (count === RETRY.attempts) {
+      throw new BzzzError('CONFLICT', `${path} was not updated`, {
+        why: `the list changed ${count} times while it was being signed`,
+        hint: 'run the command again',
+      });
+    }
+    context.inform('another command changed the list; signing it again');
+    await sleep(Math.random() * backoff(count, RETRY.firstMs, RETRY.maxMs));
+    list = await attempt();
   }
-  const number = nextNumber(previous);
-  const updated = [
-    issuer.authorityKeyId,
-    { id: EXTENSION.crlNumber, critical: false, value: derInteger(fromHex(number.toString(16))) },
-  ];
-  const kept = previous?.extensions.filter(({ id }) => updated.every((one) => one.id !== id)) ?? [];
-  const list = {
-    ...validity,
-    issuer: issuer.certificate.subject,
-    revoked: entries.size > 0 ? der(TAG.sequence, Buffer.concat([...entries.values()])) : undefined,
-    extensions: [...updated, ...kept],
-  };
-  const body = encodeRevocationList(list, signatureAlgorithm(issuer.key));
-  // Holders do not parse larger messages.
-  if (body.length > LIMITS.signMessageBytes) {
-    throw new BzzzError('TOO_LARGE', `the revocation list is too long: ${entries.size} entries`, {
-      why: `a list can have at most ${LIMITS.signMessageBytes} bytes`,
-      hint: 'start a new list with --create, and revoke only the certificates that have not expired',
-    });
-  }
-  const signed = await issuer.key.sign(body);
 
-  // Approval can take hours, so check that this write does not undo another revocation.
-  const current = await readListFile(context, path);
-  if (!equalBytes(current ?? new Uint8Array(), before ?? new Uint8Array())) {
-    throw new BzzzError('CONFLICT', `${path} changed while the new list was being signed`, {
-      hint: 'run the command again',
-    });
-  }
-  const bytes = before && isDer(before) ? signed : Buffer.from(pemText(CRL, signed));
-  await writeOutputFile(path, bytes, 'check the path given to --crl');
+  const repeated = new Set(revocation.serials.map(serialHex).filter((one) => !added.has(one)));
   printSummary(context, path, {
-    added,
-    entries: entries.size,
-    number: String(number),
-    expires: timeText(validity.until),
+    added: [...added],
+    entries: list.entries,
+    number: String(list.number),
+    expires: timeText(list.until),
+    warnings: [
+      ...sources.flatMap(({ warnings }) => warnings),
+      ...[...repeated].map((serial) => `serial number ${serial} was already revoked`),
+      ...otherNameWarnings(authority, ca),
+      ...list.warnings,
+    ],
   });
 }

@@ -1,7 +1,8 @@
 /**
  * Reads and writes the files of the `cert` commands: certificates, certificate signing requests and
- * revocation lists. Input may be DER or PEM. PEM may have any line endings, a byte order mark,
- * UTF-16, surrounding text and blocks of other types.
+ * revocation lists. Input may be DER, PEM or bare base64, and certificates may be in a PKCS #7
+ * bundle. PEM may have any line endings, a byte order mark, UTF-16, surrounding text and blocks of
+ * other types.
  * @module
  */
 import { constants, createPublicKey, verify } from 'node:crypto';
@@ -10,17 +11,23 @@ import { BzzzError } from '../../../base/errors.ts';
 import {
   contextConstructed,
   DerReader,
+  der,
   oidText,
   readSequence,
   TAG,
 } from '../../../mpc/formats/der.ts';
-import { type Block, base64Lines, readArmour } from '../../../mpc/formats/files/armour.ts';
+import {
+  type Block,
+  base64Lines,
+  fromBase64,
+  readArmour,
+} from '../../../mpc/formats/files/armour.ts';
 import { fileKind } from '../../../mpc/formats/files/file-kind.ts';
 import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
 import { type Certificate, readCertificate } from '../../../mpc/formats/x509-cert.ts';
 import type { Context } from '../../terminal/context.ts';
 import { readFileOrStdin } from '../../terminal/input.ts';
-import { requireSafeOverwrite, writeOutputFile } from '../../terminal/output-file.ts';
+import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';
 import { fields, visible } from '../../terminal/text.ts';
 
 /** The PEM label of each kind of file (RFC 7468). */
@@ -31,7 +38,14 @@ const LABELS = {
 } as const;
 export type Kind = keyof typeof LABELS;
 
-const MAX_FILE_BYTES = 4 * 1_048_576;
+/** The labels that Java, Windows and OpenSSL also write. */
+const OTHER_LABELS: Readonly<Record<Kind, readonly string[]>> = {
+  certificate: ['X509 CERTIFICATE', 'TRUSTED CERTIFICATE', 'PKCS7', 'CMS'],
+  'certificate signing request': ['NEW CERTIFICATE REQUEST'],
+  'revocation list': [],
+};
+
+export const MAX_FILE_BYTES = 4 * 1_048_576;
 
 /** The outer structure that all three kinds share. */
 export interface Signed {
@@ -55,7 +69,37 @@ function readSigned(encoded: Uint8Array | undefined): Signed | undefined {
   };
 }
 
-export const isDer = (bytes: Uint8Array): boolean => readSigned(bytes) !== undefined;
+const SIGNED_DATA = '1.2.840.113549.1.7.2';
+
+/** Returns the certificates in a PKCS #7 bundle (RFC 5652 §5.1), or undefined for other data. */
+function bundledCertificates(encoded: Uint8Array): readonly Uint8Array[] | undefined {
+  const [type, content] = readSequence(encoded, 2) ?? [];
+  if (type?.tag !== TAG.oid || oidText(type.content) !== SIGNED_DATA) return undefined;
+  const set = (content && readSequence(content.content, 6))?.[3];
+  if (set?.tag !== contextConstructed(0)) return undefined;
+  const all = readSequence(der(TAG.sequence, set.content), Number.POSITIVE_INFINITY);
+  return all?.map((one) => one.encoded);
+}
+
+/**
+ * Parses consecutive DER objects, which may be followed by a line break.
+ * @returns undefined unless there is one, and all are well-formed.
+ */
+function readObjects(bytes: Uint8Array | undefined, kind: Kind): readonly Signed[] | undefined {
+  if (bytes === undefined) return undefined;
+  const reader = new DerReader(bytes);
+  const found: (Signed | undefined)[] = [];
+  let end = 0;
+  while (reader.nextTag === TAG.sequence) {
+    const { encoded } = reader.any();
+    end += encoded.length;
+    const bundled = kind === 'certificate' ? bundledCertificates(encoded) : undefined;
+    for (const one of bundled ?? [encoded]) found.push(readSigned(one));
+  }
+  const isComplete = bytes.subarray(end).every((byte) => byte === 0x0a || byte === 0x0d);
+  const isValid = isComplete && found.length > 0;
+  return isValid && found.every((one) => one !== undefined) ? found : undefined;
+}
 
 export const invalidFile = (path: string, kind: Kind, why: string): BzzzError =>
   new BzzzError('BAD_USAGE', `${path} is not a valid ${kind}`, {
@@ -77,12 +121,14 @@ export function readBytes({ io }: Context, path: string, kind: Kind): Promise<Ui
  * @throws BAD_USAGE if there is none, or one is damaged.
  */
 function decodeAll(bytes: Uint8Array, path: string, kind: Kind): readonly Signed[] {
-  const binary = readSigned(bytes);
-  if (binary !== undefined) return [binary];
+  const binary = readObjects(bytes, kind);
+  if (binary !== undefined) return binary;
   const text = pastedText(bytes);
   const { blocks } = readArmour(text);
-  // Java and Windows label a request `NEW CERTIFICATE REQUEST`.
-  const matching = blocks.filter(({ label }) => label.replace(/^NEW /, '') === LABELS[kind]);
+  const bare = blocks.length === 0 ? readObjects(fromBase64(text), kind) : undefined;
+  if (bare !== undefined) return bare;
+  const labels = [LABELS[kind], ...OTHER_LABELS[kind]];
+  const matching = blocks.filter(({ label }) => labels.includes(label));
   if (matching.length === 0) {
     const label = blocks[0]?.label;
     const why = label
@@ -90,10 +136,12 @@ function decodeAll(bytes: Uint8Array, path: string, kind: Kind): readonly Signed
       : `the file is ${fileKind(text, bytes.length)}`;
     throw invalidFile(path, kind, why);
   }
-  return matching.map((block) => {
-    const signed = readSigned(block.bytes);
-    if (signed === undefined) throw invalidFile(path, kind, DAMAGED);
-    return signed;
+  return matching.flatMap(({ label, bytes: content }) => {
+    // OpenSSL appends its trust settings to the certificate.
+    const hasSettings = content !== undefined && label === 'TRUSTED CERTIFICATE';
+    const objects = readObjects(hasSettings ? new DerReader(content).any().encoded : content, kind);
+    if (objects === undefined) throw invalidFile(path, kind, DAMAGED);
+    return objects;
   });
 }
 
@@ -129,10 +177,18 @@ const SIGNATURE_HASHES: ReadonlyMap<string, string | null> = new Map([
   ['1.2.840.113549.1.1.11', 'sha256'],
   ['1.2.840.113549.1.1.12', 'sha384'],
   ['1.2.840.113549.1.1.13', 'sha512'],
+  ['1.2.840.113549.1.1.14', 'sha224'],
+  ['2.16.840.1.101.3.4.3.14', 'sha3-256'],
+  ['2.16.840.1.101.3.4.3.15', 'sha3-384'],
+  ['2.16.840.1.101.3.4.3.16', 'sha3-512'],
   ['1.2.840.10045.4.1', 'sha1'], // ECDSA
+  ['1.2.840.10045.4.3.1', 'sha224'],
   ['1.2.840.10045.4.3.2', 'sha256'],
   ['1.2.840.10045.4.3.3', 'sha384'],
   ['1.2.840.10045.4.3.4', 'sha512'],
+  ['2.16.840.1.101.3.4.3.10', 'sha3-256'],
+  ['2.16.840.1.101.3.4.3.11', 'sha3-384'],
+  ['2.16.840.1.101.3.4.3.12', 'sha3-512'],
   ['1.3.101.112', null], // Ed25519
   ['1.3.101.113', null], // Ed448
 ]);
@@ -171,11 +227,26 @@ export function signatureProblem(signed: Signed, publicKey: Uint8Array): string 
 export const pemText = (kind: Kind, encoded: Uint8Array): string =>
   `-----BEGIN ${LABELS[kind]}-----\n${base64Lines(encoded, 64)}-----END ${LABELS[kind]}-----\n`;
 
+/** Returns the new content of a list's file, with the same encoding and any other PEM blocks. */
+export function replaceList(before: Uint8Array | undefined, list: Uint8Array): Uint8Array {
+  if (readObjects(before, 'revocation list') !== undefined) return list;
+  const pem = pemText('revocation list', list);
+  const text = pastedText(before ?? new Uint8Array());
+  // Text around a single block describes the old list, as in the output of `openssl crl -text`.
+  if (readArmour(text).blocks.length < 2) return Buffer.from(pem);
+  const block = /-----BEGIN X509 CRL-----.*?-----END X509 CRL-----/s;
+  return Buffer.from(text.replace(block, pem.trimEnd()), 'latin1');
+}
+
 /** Facts about a new object, by their names in the JSON output. */
-export type Summary = Readonly<Record<string, string | number | readonly string[]>>;
+export type Summary = Readonly<Record<string, string | number | readonly string[]>> & {
+  readonly warnings?: readonly string[];
+};
 
 export function printSummary(context: Context, file: string, summary: Summary): void {
-  const rows = Object.entries(summary).map(([name, value]): [string, string] => [
+  const { warnings = [], ...facts } = summary;
+  context.warn(warnings);
+  const rows = Object.entries(facts).map(([name, value]): [string, string] => [
     name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`),
     [value].flat().join(', ') || 'none',
   ]);
@@ -191,16 +262,21 @@ export function printSummary(context: Context, file: string, summary: Summary): 
  * @param out a path. Undefined and `-` select stdout.
  * @param isOlderVersion whether an existing file of this kind may be replaced, given the signed part
  * of its first object.
+ * @param keepsOthers whether to keep the file's other objects, unless they are older versions too.
  */
 export async function openOutput(
   context: Context,
   out: string | undefined,
   kind: Kind,
   isOlderVersion: (body: Uint8Array) => boolean = () => true,
+  keepsOthers = false,
 ): Promise<(text: string, summary: Summary) => Promise<void>> {
   if (out === undefined || out === '-') {
-    return async (text, summary) =>
-      context.json ? context.result({ ...summary, text }, () => '') : context.data(text);
+    return async (text, summary) => {
+      context.warn(summary.warnings ?? []);
+      if (context.json) context.result({ ...summary, text }, () => '');
+      else context.data(text);
+    };
   }
   // Look at all blocks, because servers often keep their private key after the certificate.
   const blocks = await existingBlocks(out);
@@ -214,8 +290,12 @@ export async function openOutput(
       ? `the file contains an unrelated ${kind}, such as one with a different subject or key`
       : undefined,
   );
+  const others = (keepsOthers && isOfKind && first && isOlderVersion(first.body) ? blocks : [])
+    .map(({ bytes }) => readSigned(bytes))
+    .flatMap((one) => (one && !isOlderVersion(one.body) ? pemText(kind, one.encoded) : []));
   return async (text, summary) => {
-    await writeOutputFile(out, Buffer.from(text), 'check the path given to --out');
+    const hint = 'check the path given to --out';
+    await writeOutput(context, out, Buffer.from(text + others.join('')), { hint });
     printSummary(context, out, summary);
   };
 }

@@ -1,0 +1,156 @@
+/**
+ * The cluster's copy of a CA's latest revocation list, which is kept in the file store. It lets a
+ * stale file catch up. Writes are compare-and-swap, so two hosts never publish different lists with
+ * one number. Every member can write to the address, so only the CA's signature makes a copy count.
+ * @module
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { sha256, toHex } from '../../../base/bytes.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import { collectChunks, streamContent, withPin } from '../content/read.ts';
+import { comparableName } from './names.ts';
+import { MAX_FILE_BYTES } from './x509-files.ts';
+
+/** A token needs `write:` for this pattern to update the copies. */
+const PATTERN = 'ucxl://shared:crl@bzzz:ca/**';
+/** How many versions are searched for a list if the latest one is not a list. */
+const HISTORY_DEPTH = 20;
+/** Voters can refuse a write for a moment while they catch up. */
+const QUORUM_RETRY = { attempts: 3, ms: 500 } as const;
+
+interface Version {
+  readonly version: number;
+  /** Null for a deletion. */
+  readonly pin: string | null;
+  readonly size: number;
+}
+
+export interface CopyState<List> {
+  /** The versions without a successor. There are several after a network partition. */
+  readonly heads: readonly Version[];
+  readonly lists: readonly List[];
+  readonly warnings: readonly string[];
+}
+
+export class ClusterCopy {
+  readonly #client: ControlClient;
+  readonly #address: string;
+
+  /** A key has a separate list for each of its names. */
+  constructor(client: ControlClient, publicKey: Uint8Array, issuer: Uint8Array) {
+    const id = sha256(Buffer.concat([publicKey, Buffer.from(comparableName(issuer))]));
+    this.#client = client;
+    this.#address = PATTERN.replace('**', `${toHex(id.subarray(0, 16))}.crl`);
+  }
+
+  /**
+   * @param verify returns undefined unless the bytes are a list that the CA signed.
+   * @throws the daemon's error if a copy exists and cannot be read, because it may have entries
+   * that the caller lacks.
+   */
+  async read<List>(verify: (bytes: Uint8Array) => List | undefined): Promise<CopyState<List>> {
+    const load = async (version: Version): Promise<List | undefined> => {
+      const bytes = await this.#contentOf(version);
+      return bytes && verify(bytes);
+    };
+    const heads = await this.#heads();
+    const lists: List[] = [];
+    for (const head of heads) {
+      const list = await load(head);
+      if (list !== undefined) lists.push(list);
+    }
+    if (lists.length === heads.length) return { heads, lists, warnings: [] };
+    for (const version of await this.#history(HISTORY_DEPTH)) {
+      const list = await load(version);
+      if (list !== undefined) lists.push(list);
+    }
+    const outcome = lists.length > 0 ? 'earlier versions were used' : 'revocations may be missing';
+    const warning = `the cluster's copy of the list at ${this.#address} was deleted or overwritten; ${outcome}`;
+    return { heads, lists, warnings: [warning] };
+  }
+
+  /**
+   * Replaces the versions that `read` found.
+   * @returns a warning if other hosts may not get the list.
+   * @throws CONFLICT if another command wrote first.
+   */
+  async write(list: Uint8Array, heads: readonly Version[]): Promise<readonly string[]> {
+    const put = (condition: { ifVersion?: number; replaces?: string }): Promise<unknown> => {
+      const query = { address: this.#address, type: 'application/pkix-crl', ...condition };
+      return this.#client.invoke('POST /v1/records/put', { query, octets: list });
+    };
+    // This condition needs no quorum, and leaves concurrent versions for the next `read` to merge.
+    const replaces = heads.map(({ version, pin }) => `${version}:${pin ?? ''}`).join(',') || '0:';
+    const condition = heads.length > 1 ? { replaces } : { ifVersion: heads[0]?.version ?? 0 };
+    let error = await failureOf(put(condition));
+    const isUnwritten = (): boolean => error?.code === 'NO_QUORUM' && !error.details.version;
+    for (let i = 1; i < QUORUM_RETRY.attempts && isUnwritten(); i++) {
+      await sleep(QUORUM_RETRY.ms);
+      error = await failureOf(put(condition));
+    }
+    if (error === undefined) return [];
+    if (error.code === 'NO_QUORUM') {
+      if (isUnwritten()) error = await failureOf(put({ replaces }));
+      if (error === undefined || error.code === 'NO_QUORUM') {
+        return [
+          'a majority of the voters did not confirm the list, so it may lack revocations from unreachable hosts and repeat their CRL number; renew it when they are back',
+        ];
+      }
+    }
+    const reason =
+      error.code === 'UNAUTHORISED' ? `the token lacks the scope write:${PATTERN}` : error.message;
+    return [
+      `the list was not saved in the cluster (${reason}), so renewing another copy can lose its revocations and repeat its CRL number`,
+    ];
+  }
+
+  async #heads(): Promise<readonly Version[]> {
+    const query = { address: `${this.#address}?siblings` };
+    try {
+      const found = await this.#client.invoke('GET /v1/records/resolve', { query });
+      const { version, pin, size, siblings = [] } = found;
+      return [{ version: version ?? 0, pin, size }, ...siblings];
+    } catch (thrown) {
+      const { code, details } = toBzzzError(thrown);
+      // If this host merely has not heard of the copy, the conditional write fails.
+      if (code === 'NOT_FOUND' || code === 'NO_QUORUM') return [];
+      if (code !== 'GONE') throw thrown;
+      return [...(await this.#history(1)), ...((details.siblings ?? []) as readonly Version[])];
+    }
+  }
+
+  #history(limit: number): Promise<readonly Version[]> {
+    const query = { address: this.#address, limit };
+    return this.#client.invoke('GET /v1/records/history', { query });
+  }
+
+  async #contentOf({ pin, size }: Version): Promise<Uint8Array | undefined> {
+    if (pin === null || size > MAX_FILE_BYTES) return undefined;
+    const query = { address: withPin(this.#address, pin) };
+    try {
+      return Buffer.concat(await collectChunks(streamContent(this.#client, query, true)));
+    } catch (cause) {
+      const { code, message } = toBzzzError(cause);
+      if (code === 'GONE') return undefined;
+      if (code === 'INTERRUPTED') throw cause;
+      throw new BzzzError(code, `cannot read the cluster's copy of the list at ${this.#address}`, {
+        why: message,
+        hint: 'start the hosts that store it, and run the command again',
+        cause,
+      });
+    }
+  }
+}
+
+/** Returns the error of a write, unless it must end the attempt. */
+async function failureOf(write: Promise<unknown>): Promise<BzzzError | undefined> {
+  try {
+    await write;
+    return undefined;
+  } catch (thrown) {
+    const error = toBzzzError(thrown);
+    if (error.code === 'CONFLICT' || error.code === 'INTERRUPTED') throw thrown;
+    return error;
+  }
+}
