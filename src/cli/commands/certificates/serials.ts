@@ -56,7 +56,9 @@ function parseSerial(text: string, warnings: string[]): Uint8Array {
   const mayBeDecimal = /^\d+$/.test(typed);
   if (mayBeDecimal && isOwnFormat(BigInt(typed))) {
     const serial = integerBytes(BigInt(typed));
-    warnings.push(`--serial ${typed} was read as decimal, which is ${serialHex(serial)} in hex`);
+    warnings.push(
+      `--serial ${typed} was read as decimal, which is ${serialHex(serial)} in hex; add the prefix 0x if it is hex`,
+    );
     return serial;
   }
   if (mayBeDecimal && typed.length > MAX_AMBIGUOUS_DIGITS) {
@@ -97,7 +99,7 @@ export function rejectOwnSerial({ serials }: Serials, { key, all }: Authority): 
     `${serialHex(own.serial)} is the serial number of the CA certificate of key ${key.name}`,
     {
       why: notRevocable,
-      hint: 'specify the serial number or the file of a certificate that this CA issued',
+      hint: 'if another certificate has the same serial number, specify its file, or renew the CA certificate first',
     },
   );
 }
