@@ -109,6 +109,39 @@ it('a token cannot approve its own request on another host, and a denial goes to
   expect(await rowsOf(attic, 'session.denied')).toHaveLength(2);
 });
 
+it('a denial reaches all hosts even if the tokens cannot read', async () => {
+  const tokens = [cellar, office, cluster.node(3)].map(async (node) => {
+    const request = { name: 'reviewer', may: ['approve'] };
+    return (await node.post<{ token: string }>('/v1/tokens', request)).token;
+  });
+  saveTokens('reviewer.token', await Promise.all(tokens));
+  const request = { key: 'pair', message: '03', timeoutMs: 600_000 };
+  const signing = attic.post('/v1/sign', request).catch(({ code }) => code);
+  const { sessionId } = await pendingOn(cellar);
+  await pendingOn(office);
+  // The fourth host is no holder, so it only records the denial.
+  const { code, stderr } = await remote(`bzzz --token-file reviewer.token deny ${sessionId}`);
+  expect([code, stderr]).toEqual([0, '']);
+  expect(await signing).toBe('REFUSED_BY_POLICY');
+  expect(await rowsOf(cluster.node(3), 'session.denied')).toHaveLength(1);
+});
+
+it('`session cancel` goes to the host that made the request', async () => {
+  const tokens = [cellar, attic].map(async (node) => {
+    const request = { name: 'operator', may: ['operate'] };
+    return (await node.post<{ token: string }>('/v1/tokens', request)).token;
+  });
+  saveTokens('operator.token', await Promise.all(tokens));
+  const request = { key: 'pair', message: '04', timeoutMs: 600_000 };
+  const signing = attic.post('/v1/sign', request).catch(({ code }) => code);
+  const { sessionId } = await pendingOn(cellar);
+  await pendingOn(office);
+  const withdrawn = await office.cli(['session', 'cancel', sessionId]);
+  expect(withdrawn.stderr).toContain('only this host has withdrawn');
+  await remote(`bzzz --token-file operator.token session cancel ${sessionId}`);
+  expect(await signing).toBe('CANCELLED');
+});
+
 it('a file with several tokens gives one approval, and only once', async () => {
   const signing = attic.post('/v1/sign', { key: 'release', message: '01', timeoutMs: 600_000 });
   const { sessionId } = await pendingOn(cellar);
@@ -188,5 +221,19 @@ it('a person with several tokens can list and approve while a host is down', asy
   expect(stderr).toMatch(/^warning: skipped 127\.0\.0\.1:\d+: /);
   expect(stdout.split(`pending approval: bzzz session approve ${id}`)).toHaveLength(2);
   expect((await remote(`bzzz --token-file carol.token approve ${id}`)).code).toBe(0);
+  await signing;
+});
+
+it('a denial fails if a host of the token file is down', async () => {
+  const request = { key: 'pair', message: '05', timeoutMs: 600_000 };
+  const signing = cellar.post('/v1/sign', request).catch(({ code }) => code);
+  const { sessionId } = await pendingOn(office);
+  const { code, stderr } = await remote(`bzzz --token-file carol.token deny ${sessionId}`);
+  expect([code, stderr]).toEqual([3, expect.stringMatching(/was not denied on 127\.0\.0\.1:\d+/)]);
+  const denied = await office.get<SessionResponse>(`/v1/sessions/${sessionId}`);
+  expect(denied.approval?.state).toBe('denied');
+  await cellar
+    .post(`/v1/sessions/${sessionId}/cancel`)
+    .catch(({ code }) => expect(code).toBe('CONFLICT'));
   await signing;
 });

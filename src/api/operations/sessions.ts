@@ -7,8 +7,10 @@
 import { z } from 'zod';
 import { checkScope } from '../../auth/scope.ts';
 import { text } from '../../base/api-schemas.ts';
+import type { KeyId, RequestId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
+import { field } from '../../base/codec.ts';
 import { denyRequest } from '../../mpc/api/requests.ts';
 import * as s from '../../mpc/api/responses.ts';
 import { MAX_TOKEN_LENGTH } from '../../mpc/protocols/dkg/enrollment-token.ts';
@@ -116,15 +118,34 @@ const approveSession = operation({
   },
 });
 
+const requestIdentity = z
+  .strictObject({
+    keyId: field.hash<KeyId>(),
+    requestId: field.hash<RequestId>(),
+    requester: field.peerId,
+    askId: z
+      .string()
+      .regex(/^[0-9a-f]{1,32}$/)
+      .optional(),
+  })
+  .meta({
+    description:
+      'These fields of the session, from another host. If the request is not pending here, the denial is stored for its arrival, and the response is 404 with `details.recorded`.',
+  });
+
 const denySession = operation({
   summary: 'Deny a signing request or key change and send the reason to the requester',
   scope: 'approve',
   budget: API_BUDGETS.session,
   audit: 'session.deny',
-  body: denyRequest,
+  body: denyRequest.extend({ request: requestIdentity.optional() }),
   response: s.session,
-  run: ({ node }, call) =>
-    node.party.sessions.deny(authorizeDecision(node, call), call.body.reason, call.caller),
+  run: ({ node }, call) => {
+    const { reason, request } = call.body;
+    // A request identity never denotes a key change.
+    const id = request === undefined ? authorizeDecision(node, call) : (call.params.id ?? '');
+    return node.party.sessions.deny(id, reason, call.caller, request);
+  },
 });
 
 export const sessionRoutes = {

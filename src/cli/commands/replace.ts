@@ -13,7 +13,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fetchMembers, fetchNames, type NameLookup, nameLookup } from '../terminal/host-names.ts';
-import { allHosts, askAll } from './approval-hosts.ts';
+import { allHosts, askAll, denyOnAll } from './approval-hosts.ts';
 import { unconfirmedText } from './texts/key-changes.ts';
 import { commandText, planText, progressText, resultText } from './texts/replacement-text.ts';
 
@@ -55,21 +55,13 @@ export async function replace(
   hosts: Hosts,
   options: ReplaceOptions,
 ): Promise<number> {
+  if (options.deny && !options.dryRun) return deny(context, hosts, options.reason ?? '');
   const plans = await askAll(context, await allHosts(context), (one) => fetchPlan(one, hosts));
   // An approval goes to only one host, because each approval counts toward a key's threshold.
   const { client, value: plan } = plans.find(({ value }) => needsApproval(value)) ?? plans[0];
   if (options.dryRun) {
     const known = await fetchMembers(context, client);
     await show(context, client, plan, (view, nameOf) => reviewText(view, known, nameOf));
-    return 0;
-  }
-  if (options.deny) {
-    const request = { params: { id: plan.id }, json: { reason: options.reason ?? '' } };
-    const clients = plans.map((one) => one.client);
-    const [denied] = await askAll(context, clients, (one) =>
-      one.invoke('POST /v1/replacements/:id/deny', request),
-    );
-    await show(context, denied.client, denied.value, resultText);
     return 0;
   }
   let view = needsApproval(plan) ? await approve(context, client, plan, hosts, options) : plan;
@@ -82,6 +74,27 @@ export async function replace(
   // With --json, the result must be the only document on stdout.
   if (failure !== undefined && !context.json) throw failure;
   return failure?.exit ?? 0;
+}
+
+/** @returns the exit code. */
+async function deny(context: Context, hosts: Hosts, reason: string): Promise<number> {
+  const [{ client, value: view }] = await denyOnAll(context, async (one) => {
+    const params = { id: (await fetchPlan(one, hosts)).id };
+    return one.invoke('POST /v1/replacements/:id/deny', { params, json: { reason } });
+  });
+  await show(context, client, view, resultText);
+  const some = (...states: readonly string[]): boolean =>
+    view.keys.some(({ state }) => states.includes(state));
+  const hasFinished = some('done') && !some('denied', 'approval');
+  if (!some('moving', 'offline') && !hasFinished) return 0;
+  const failure = new BzzzError('CONFLICT', 'the denial did not stop the replacement', {
+    why: hasFinished ? 'its keys have moved' : 'other hosts have given enough approvals',
+    hint: hasFinished
+      ? 'to move a key to other holders, run `bzzz key reshare`'
+      : 'ask their operators to deny it too',
+  });
+  if (!context.json) throw failure;
+  return failure.exit;
 }
 
 async function show(

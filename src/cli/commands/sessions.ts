@@ -16,7 +16,14 @@ import { type Command, pathOf } from '../terminal/examples.ts';
 import { fetchNames, type NameLookup, streamNames } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 import { confirmApproval } from './approval.ts';
-import { allHosts, askAll, hostsToDeny, hostToApprove, mergeSessions } from './approval-hosts.ts';
+import {
+  allHosts,
+  askAll,
+  denySession,
+  hostToApprove,
+  hostToCancel,
+  mergeSessions,
+} from './approval-hosts.ts';
 import { joinSession } from './enrollment.ts';
 import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 import { pendingReplacementsText } from './replace.ts';
@@ -94,16 +101,19 @@ async function writeNew(path: string, bytes: Uint8Array): Promise<void> {
 }
 
 async function cancel(context: Context, id: string): Promise<void> {
-  const client = await context.client({ waitForStart: true });
+  const client = await hostToCancel(context, id);
   const session = await client.invoke('POST /v1/sessions/:id/cancel', { params: { id } });
+  if (session.state !== 'cancelled' && !context.json) {
+    const initiator = (await fetchNames(context, client))(session.initiator);
+    context.io.err.write(
+      `warning: only this host has withdrawn; to stop the request, cancel it on ${initiator}\n`,
+    );
+  }
   await show(context, client, session);
 }
 
 async function deny(context: Context, id: string, reason: string): Promise<void> {
-  const hosts = await hostsToDeny(context, id);
-  const [first, ...others] = await askAll(context, hosts, (client) =>
-    client.invoke('POST /v1/sessions/:id/deny', { params: { id }, json: { reason } }),
-  );
+  const [first, ...others] = await denySession(context, id, reason);
   // Each host responds before it hears of the other denials.
   const decisions = [first, ...others].flatMap(({ value }) => value.decisions ?? []);
   const byHost = new Map(decisions.toSorted(deniedLast).map((one) => [one.peerId, one]));
@@ -164,7 +174,7 @@ function addApproveAndDeny(parent: Command, act: Act): void {
     .action(act<ApproveOptions>((context, options, [id = '']) => approve(context, id, options)));
   parent
     .command('deny')
-    .description('Deny a signing request or key change on this host')
+    .description('Deny a request or key change on this host, or on all hosts of a token file')
     .examples(`${prefix} deny 5f0c2b9a41d3e877 --reason untested`)
     .argument('<id>', 'Session ID or a unique prefix')
     .option('--reason <text>', 'Reason to show to the requester', '')

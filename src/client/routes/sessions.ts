@@ -44,7 +44,10 @@ export interface SessionsRoutes {
   };
   'POST /v1/sessions/{id}/deny': {
     path: { id: string };
-    body: { reason?: string };
+    body: {
+      reason?: string;
+      request?: { keyId: string; requestId: string; requester: string; askId?: string };
+    };
     result: Session;
   };
 }

@@ -117,7 +117,13 @@ export function createHandler(
   return async (frame, signal) => {
     const type = requestType(frame);
     const budget = AGENT_BUDGETS[type];
-    let request: AgentRequest = { type: 'other', description: undefined };
+    // An oversized frame is not decoded, and fails like an unknown request.
+    const request: AgentRequest =
+      frame.length <= budget.request.bytes
+        ? decodeRequest(frame)
+        : { type: 'other', description: undefined };
+    // ssh forwards a connection even if its bind fails, so no error may leave it unrestricted.
+    if (request.type === 'bind') client.server = request.server;
     let chargeResponse: ((bytes: number) => void) | undefined;
     try {
       const decision = await api.invoke(
@@ -131,12 +137,7 @@ export function createHandler(
           onTransferred: (listener) => {
             chargeResponse = listener;
           },
-          async readBody() {
-            // An oversized frame is not decoded, and fails like an unknown request.
-            if (frame.length <= budget.request.bytes) request = decodeRequest(frame);
-            if (request.type === 'bind') client.server = request.server;
-            return { value: { request, server: client.server } };
-          },
+          readBody: async () => ({ value: { request, server: client.server } }),
         },
         (result) => result,
       );

@@ -20,13 +20,26 @@ const NAMED_KEYS = 3;
 const isOverdue = (ageMs: number, maxAgeMs: number | undefined): boolean =>
   maxAgeMs !== undefined && ageMs >= maxAgeMs;
 
-/** @throws REFUSED_BY_POLICY with the rule `age` if the key is overdue. */
+/**
+ * @throws REFUSED_BY_POLICY with the rule `age` if the key is overdue, or if the clock was set back
+ * by more than the limit.
+ */
 export function checkAge(
   { key: { name }, sinceMs }: KeyEntry,
   maxAgeMs: number | undefined,
   wallMs: number,
 ): void {
   const ageMs = wallMs - sinceMs;
+  if (isOverdue(-ageMs, maxAgeMs)) {
+    throw new BzzzError(
+      'REFUSED_BY_POLICY',
+      `sessions.key_max_age cannot be checked for key ${name}: its shares are dated ${durationText(-ageMs)} in the future`,
+      {
+        hint: `correct this host's clock, or run \`bzzz key refresh ${name}\``,
+        details: { rule: 'age' },
+      },
+    );
+  }
   if (!isOverdue(ageMs, maxAgeMs)) return;
   // Other hosts receive the message without the hint, so the message itself names the setting.
   throw new BzzzError(

@@ -15,12 +15,14 @@ import type { Approvals, MessageContent } from '../protocols/sign/approvals.ts';
 import type { Replacements } from '../replacement/replacements.ts';
 import { requestDetails } from '../review/message.ts';
 import type { ApprovalCall } from '../runtime/decisions.ts';
-import { DEFAULT_CALLER } from '../sessions/approver.ts';
+import type { RequestIdentity } from '../sessions/approvals.ts';
+import { type Approver, DEFAULT_CALLER } from '../sessions/approver.ts';
 import { ambiguousSessionId, type KnownSession } from '../sessions/store.ts';
+import { tooLate } from '../sessions/too-late.ts';
 import { sessionView } from './views.ts';
 
-/** How long `cancel` waits for the session to end before it returns the current state. */
-const CANCEL_TIMEOUT_MS = 1_000;
+/** How long `cancel` waits for the session to end. */
+const CANCEL_TIMEOUT_MS = 5_000;
 
 /** How long a participant's final event may take to arrive by gossip. */
 const GOSSIP_DELAY_MS = 5_000;
@@ -148,25 +150,78 @@ export class SessionManager {
   }
 
   /**
-   * Also revokes an earlier approval, unless the signature already exists. This host leaves the
-   * session at once, and the denial is on disk when the promise resolves.
-   * @throws CONFLICT if the session is not waiting for this operator's decision; DISK_FAILED.
+   * Also revokes an earlier approval. This host leaves the session at once, and the denial is on
+   * disk when the promise resolves.
+   * @param request identifies the request, in case this host does not know the session `id`.
+   * @throws CONFLICT if the session is not waiting for this operator's decision, or if the denial
+   * comes too late; NOT_FOUND with `details.recorded` if it was stored in advance; DISK_FAILED.
    */
-  async deny(id: string, reason: string, by = DEFAULT_CALLER): Promise<SessionResponse> {
+  async deny(
+    id: string,
+    reason: string,
+    by = DEFAULT_CALLER,
+    request?: RequestIdentity,
+  ): Promise<SessionResponse> {
+    if (request !== undefined) return this.#denyRequest(id, request, { by, reason });
     const pseudo = this.#findPseudo(id);
-    if (pseudo !== undefined) {
-      if (pseudo.kind === 'decrypt') await this.#decryptions.deny(pseudo.sessionId, { by, reason });
-      else await this.#services.changes.deny(pseudo.sessionId as ChangeId, reason);
-      this.#services.decisions.publish(pseudo.sessionId, { state: 'denied', by, reason });
-      return this.get(pseudo.sessionId);
+    if (pseudo === undefined) {
+      const known = this.#services.deps.sessions.find(id);
+      return this.get(await this.#approvals.deny(known, { by, reason }));
     }
-    const known = this.#services.deps.sessions.find(id);
-    return this.get(await this.#approvals.deny(known, { by, reason }));
+    if (pseudo.kind === 'decrypt') await this.#decryptions.deny(pseudo.sessionId, { by, reason });
+    else await this.#denyChange(pseudo, { by, reason });
+    return this.get(pseudo.sessionId);
+  }
+
+  async #denyChange(
+    { sessionId, keyId, change }: SessionResponse,
+    approver: Approver,
+  ): Promise<void> {
+    const { changes, decisions } = this.#services;
+    await changes.deny(sessionId as ChangeId, approver.reason);
+    decisions.publish(sessionId, { state: 'denied', ...approver });
+    const state = changes.find(sessionId)?.change.state;
+    if (state === 'agreed' || state === 'done') {
+      throw tooLate(sessionId, 'enough other holders have approved the change');
+    }
+    const isResharing = (one: SessionResponse): boolean =>
+      one.kind === 'reshare' && one.keyId === keyId && !one.change && one.endedAt === undefined;
+    if (change?.state === 'agreed' && this.list().some(isResharing)) {
+      throw tooLate(sessionId, 'this host has withdrawn, but the reshare has already begun');
+    }
+  }
+
+  /** Denies the request's running session, or else any session that arrives later. */
+  async #denyRequest(
+    id: string,
+    request: RequestIdentity,
+    approver: Approver,
+  ): Promise<SessionResponse> {
+    const { sessions, keyring, clock, log, emit } = this.#services.deps;
+    const { keyId, requestId, requester, askId } = request;
+    const current = this.list().find(
+      (one) =>
+        one.requestId === requestId &&
+        one.requester === requester &&
+        one.askId === askId &&
+        (one.state === 'completed' || (one.approval !== undefined && one.endedAt === undefined)),
+    );
+    if (current !== undefined) return this.deny(current.sessionId, approver.reason, approver.by);
+    await sessions.approvals.denyInAdvance(request, approver, clock.wallMs());
+    const key = keyring.byId(keyId)?.key.name;
+    const event = { sessionId: id, state: 'denied', keyId, key, requester, ...approver };
+    log.info(event, 'approval: denied');
+    if (requester !== this.#services.self) emit('session.approval', event);
+    throw new BzzzError('NOT_FOUND', `session ${id} is not waiting for approval on this host`, {
+      why: 'the denial is recorded, and applies if the request arrives later',
+      hint: 'no further action is needed on this host',
+      details: { recorded: true },
+    });
   }
 
   /**
    * Cancels a running session. If this host's operator has approved it, the approval is revoked.
-   * @throws CONFLICT if the session has ended or is not active here; DISK_FAILED.
+   * @throws CONFLICT if the session has ended, is not active here or does not stop; DISK_FAILED.
    */
   async cancel(id: string, by = DEFAULT_CALLER): Promise<SessionResponse> {
     const { kind, state, sessionId, change } = this.get(id);
@@ -203,7 +258,16 @@ export class SessionManager {
         resolve();
       });
     });
-    return this.get(sessionId);
+    const after = this.get(sessionId);
+    if (after.state === 'completed') throw tooLate(sessionId, 'it has completed');
+    if (session.ended) return after;
+    throw new BzzzError(
+      'CONFLICT',
+      `session ${sessionId} has not stopped (state: ${after.state})`,
+      {
+        hint: `check its state with \`bzzz session show ${sessionId.slice(0, 16)}\``,
+      },
+    );
   }
 
   /** The entries that are presented as sessions, but are not in the session store. */

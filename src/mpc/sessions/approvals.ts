@@ -11,10 +11,11 @@
  *
  * (1) Except with `--fresh`. Each such request produces a new signature and needs its own approval.
  *
- * A decision has a fixed scope ({@link isSameApprovalScope}): the request id (which covers cluster,
+ * An approval has a fixed scope ({@link isSameApprovalScope}): the request id (which covers cluster,
  * key, purpose and message), the key's epoch (generation of shares) and the requester (the
  * requesting host). An approval never applies outside its scope, and it is deleted when its host is
- * removed from the key's list of requesters.
+ * removed from the key's list of requesters. A denial lasts for its client request, even if the key
+ * gets new shares meanwhile.
  *
  * A denial overrides every approval in the same scope until a signature share has left this host.
  * That includes the stored approval and the approvals of running sessions, whichever session id the
@@ -38,7 +39,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, Logger } from '../../base/ports.ts';
 import { requestTagOf } from '../proposal.ts';
 import type { KeyInfo, SignProposal } from '../types.ts';
-import { callerSchema } from './approver.ts';
+import { type Approver, callerSchema } from './approver.ts';
 
 /** Beyond this limit the oldest decisions are evicted, and the operator is asked for them again. */
 const MAX_DECISIONS = 1_024;
@@ -75,6 +76,18 @@ export type ApprovalScope = Pick<
   SignProposal,
   'requestId' | 'proposer' | 'keyId' | 'keyEpoch' | 'fresh' | 'nonce'
 >;
+
+/** Identifies a client request to a host that may not have seen any of its sessions. */
+export interface RequestIdentity {
+  readonly keyId: KeyId;
+  readonly requestId: RequestId;
+  readonly requester: PeerId;
+  /** The request tag. A decryption has none. */
+  readonly askId?: string | undefined;
+}
+
+/** Stands for every request tag in a denial. */
+const ANY_TAG = '*';
 
 export class ApprovalStore {
   readonly #kv: KeyValue;
@@ -132,21 +145,20 @@ export class ApprovalStore {
     lifetimeMs: number = LIMITS.signRequestMs,
   ): ApprovalDecision | undefined {
     const row = this.#rows.get(keyOf(proposal));
-    if (row === undefined || row.keyEpoch !== proposal.keyEpoch || row.fresh !== proposal.fresh) {
-      return undefined;
-    }
-    // A timestamp in the future means that the clock was set back, so the age is unknown.
-    const isExpired = wallMs < row.atMs || wallMs - row.atMs >= lifetimeMs;
+    if (row === undefined || wallMs - row.atMs >= lifetimeMs) return undefined;
+    const isSameRequest = row.asking === requestTagOf(proposal);
     // A denial covers one client request only, so the requester can talk to the operator and retry.
-    const isSingleUse = row.answer === 'no' || row.fresh;
-    return isExpired || (isSingleUse && row.asking !== requestTagOf(proposal)) ? undefined : row;
+    if (row.answer === 'no') return isSameRequest || row.asking === ANY_TAG ? row : undefined;
+    const isInScope = row.keyEpoch === proposal.keyEpoch && row.fresh === proposal.fresh;
+    // A timestamp in the future means that the clock was set back, so the age is unknown.
+    return isInScope && wallMs >= row.atMs && (isSameRequest || !row.fresh) ? row : undefined;
   }
 
   /**
    * Stores a decision durably, replacing any earlier one.
    * @throws DISK_FAILED.
    */
-  async put(
+  put(
     proposal: ApprovalScope,
     { answer, reason, by }: ApprovalDecision,
     wallMs: number,
@@ -154,7 +166,23 @@ export class ApprovalStore {
     const { keyId, keyEpoch, fresh } = proposal;
     const asking = requestTagOf(proposal);
     const row: Row = { v: 1, keyId, asking, keyEpoch, fresh, answer, reason, atMs: wallMs };
-    const key = keyOf(proposal);
+    return this.#write(keyOf(proposal), row, by);
+  }
+
+  /**
+   * Stores the denial of a request that has no running session on this host.
+   * @throws DISK_FAILED.
+   */
+  denyInAdvance(
+    { keyId, requestId, requester, askId: asking = ANY_TAG }: RequestIdentity,
+    { reason, by }: Approver,
+    atMs: number,
+  ): Promise<void> {
+    const row: Row = { v: 1, keyId, asking, keyEpoch: 0, fresh: false, answer: 'no', reason, atMs };
+    return this.#write(keyOf({ requestId, proposer: requester }), row, by);
+  }
+
+  async #write(key: string, row: Row, by: string | undefined): Promise<void> {
     this.#rows.delete(key);
     this.#rows.set(key, { ...row, by });
     const evicted = [...this.#rows.keys()].slice(0, Math.max(0, this.#rows.size - MAX_DECISIONS));
@@ -164,7 +192,7 @@ export class ApprovalStore {
         { type: 'put', key, value: encode(row) },
         by === undefined
           ? { type: 'del', key: NAME_PREFIX + key }
-          : { type: 'put', key: NAME_PREFIX + key, value: encode([by, wallMs]) },
+          : { type: 'put', key: NAME_PREFIX + key, value: encode([by, row.atMs]) },
         ...evicted.flatMap(deleteOps),
       ],
       { sync: true },

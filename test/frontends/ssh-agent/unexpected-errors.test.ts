@@ -8,7 +8,7 @@ import { systemClock } from '../../../src/system/system.ts';
 import { fakeApi } from '../../api/fake-api.ts';
 import { fakeNode, KEY as KEY_RESPONSE } from '../../api/fake-node.ts';
 import { quietLogger } from '../../support/world.ts';
-import { fileHash, KEY, LIST, signing } from './messages.ts';
+import { bind, fileHash, KEY, LIST, signing } from './messages.ts';
 
 function setup() {
   const node = fakeNode();
@@ -50,4 +50,14 @@ it('logs no error for a refusal, a malformed request or a disconnected client', 
   api.invoke = throwing(new BzzzError('INTERRUPTED', 'the client disconnected'));
   expect(await request(LIST)).toEqual(FAILURE);
   expect(logged).toEqual([]);
+});
+
+it('restricts a forwarded connection even if its bind request fails', async () => {
+  const { api, request } = setup();
+  expect(await request(signing(fileHash()))).not.toEqual(FAILURE);
+  const { invoke } = api;
+  api.invoke = throwing(new BzzzError('BUSY', 'overloaded'));
+  expect(await request(bind(true))).toEqual(FAILURE);
+  api.invoke = invoke;
+  expect(await request(signing(fileHash()))).toEqual(FAILURE);
 });

@@ -2,16 +2,19 @@
  * Tests how an operator's approval or denial carries over between the sessions of one signing
  * request.
  */
+
 import { afterEach, expect, it } from 'vitest';
-import type { PeerId, RequestId } from '../../../src/base/brands.ts';
+import type { PeerId, RequestId, SessionId } from '../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { proposalDomain, signProposal } from '../../../src/mpc/proposal.ts';
+import type { SigningSession } from '../../../src/mpc/protocols/sign/session.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
+import type { RequestIdentity } from '../../../src/mpc/sessions/approvals.ts';
 import { testRandom } from '../../support/world.ts';
 import {
   type ClusterOptions,
@@ -318,4 +321,57 @@ it('a requester cannot get two signatures from one --fresh approval by opening t
   const state = (sid: string) => b.party.sessions.get(sid).state;
   await until('it is signed', () => state(first) === 'completed');
   expect(state(second)).toBe('failed');
+});
+
+it('a denial in advance applies when the request arrives, even after a restart', async () => {
+  const [a, b, c] = await start(2);
+  cluster.net.tamper = ({ to, from }) => (to === c.peerId || from === c.peerId ? 'drop' : 'pass');
+  const signing = ask(a, forever(), 60_000);
+  const denied = await b.party.sessions.deny(await inState(b, 'waiting'), 'no');
+  const { sessionId, keyId, requestId, requester, askId } = denied;
+  const request = { keyId, requestId, requester, askId } as RequestIdentity;
+  await expect(c.party.sessions.deny(sessionId, 'no', 'owner', request)).rejects.toMatchObject({
+    code: 'NOT_FOUND',
+    details: { recorded: true },
+  });
+  await cluster.kill(c);
+  cluster.net.tamper = () => 'pass';
+  await cluster.boot(c);
+  expect(await signing).toEqual({ code: 'REFUSED_BY_POLICY' });
+  expect(c.party.pendingApprovals).toBe(0);
+});
+
+it('a denial finds the running session by its request, and fails once it is signed', async () => {
+  const [a, b, c] = await start(2);
+  const signing = ask(a, forever(), 60_000);
+  const sid = await inState(b, 'waiting');
+  const { keyId, requestId, requester, askId } = b.party.sessions.get(sid);
+  const request = { keyId, requestId, requester, askId } as RequestIdentity;
+  expect(await b.party.sessions.deny('ff'.repeat(32), '', 'owner', request)).toMatchObject({
+    sessionId: sid,
+    approval: { state: 'denied' },
+  });
+  await c.party.sessions.approve(await inState(c, 'waiting'));
+  await signing;
+  await quiet();
+  await expect(c.party.sessions.deny(sid, '')).rejects.toMatchObject({
+    code: 'CONFLICT',
+    details: { tooLate: true },
+  });
+});
+
+it('a denial fails if this host has already sent its signature share', async () => {
+  const [a, b, c] = await start(3);
+  const client = new AbortController();
+  const signing = ask(a, client.signal, 60_000);
+  const sid = await inState(b, 'waiting');
+  const session = b.party.kinds.sign.context.registry.find(sid as SessionId) as SigningSession;
+  // All traffic stops once b has signed, so its session keeps running.
+  cluster.net.tamper = () => (session.hasReleasedShare ? 'drop' : 'pass');
+  await b.party.sessions.approve(sid);
+  await c.party.sessions.approve(await inState(c, 'waiting'));
+  await until('b has signed', () => session.hasReleasedShare, 10_000);
+  await expect(b.party.sessions.deny(sid, '')).rejects.toThrow('already sent its signature share');
+  client.abort();
+  await signing;
 });

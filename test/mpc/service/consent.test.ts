@@ -198,7 +198,7 @@ describe('a change that the holders agree to', () => {
     const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
     await b.party.sessions.approve(id);
     await until('the shares are being made', () => held.length > 0);
-    await b.party.sessions.deny(id, 'too late');
+    await expect(b.party.sessions.deny(id, 'too late')).rejects.toThrow('has already begun');
     const partyStatus = () =>
       a.party.sessions.get(id).parties.find(({ peerId }) => peerId === b.peerId);
     await until('a knows', () => partyStatus()?.state === 'denied');

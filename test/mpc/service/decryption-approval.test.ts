@@ -4,6 +4,7 @@ import { LIMITS } from '../../../src/base/limits.ts';
 import { DecryptionApprovals } from '../../../src/mpc/protocols/decrypt/approvals.ts';
 import { createRequest } from '../../../src/mpc/protocols/decrypt/request.ts';
 import { decryptRpc } from '../../../src/mpc/protocols/decrypt/wire.ts';
+import type { RequestIdentity } from '../../../src/mpc/sessions/approvals.ts';
 import { testClock } from '../../support/world.ts';
 import { clusterId, forever, type TestNode, until } from './cluster.ts';
 import {
@@ -177,6 +178,23 @@ describe('an approval', () => {
     await finish(d);
     await expect(ask(d, b, input)).rejects.toEqual(refusedBy('approval'));
     await expect(b.party.sessions.approve(sessionId)).rejects.toMatchObject({ code: 'CONFLICT' });
+  });
+
+  it('cannot be revoked after the partial result was sent, but sends no second one', async () => {
+    const { b, d, input, sessionId } = await approved();
+    expect(await ask(d, b, input)).toMatchObject(ANSWERED);
+    await expect(b.party.sessions.deny(sessionId, '')).rejects.toThrow('already sent its partial');
+    await expect(ask(d, b, input)).rejects.toEqual(refusedBy('approval'));
+  });
+
+  it('is never asked for if the request was denied in advance', async () => {
+    const { b, c, d, input, sessionId } = await approved();
+    const { keyId, requestId, requester } = await b.party.sessions.deny(sessionId, '');
+    const request = { keyId, requestId, requester } as RequestIdentity;
+    await expect(c.party.sessions.deny(sessionId, '', 'owner', request)).rejects.toMatchObject({
+      details: { recorded: true },
+    });
+    await expect(ask(d, c, input)).rejects.toEqual(refusedBy('approval'));
   });
 
   it('does not override the rate limit or a later stop', async () => {

@@ -117,3 +117,11 @@ it('warns before and after the limit, but not before an automatic refresh is due
     expect.stringMatching(/^7 more keys/),
   ]);
 });
+
+it('refuses if the clock was set back by more than the limit', async () => {
+  await start(MAX_AGE_MS);
+  days.fill(-1);
+  await sign(0, 'a small step');
+  days.fill(-41);
+  await expect(sign(0, 'age unknown')).rejects.toThrow('in the future');
+});

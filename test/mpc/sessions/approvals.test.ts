@@ -26,13 +26,13 @@ describe('an approval decision', () => {
   it.each([
     ['the next session', { nonce: nonce(1, 2) }, 0, 'yes', 'no'],
     ['a repeated client request', { nonce: nonce(2) }, 0, 'yes', undefined],
-    ['another epoch of the key', { keyEpoch: 2 }, 0, undefined, undefined],
+    ['another epoch of the key', { keyEpoch: 2 }, 0, undefined, 'no'],
     ['another requester', { proposer: 'ben' as PeerId }, 0, undefined, undefined],
     ['another message', { requestId: 'cc'.repeat(32) as RequestId }, 0, undefined, undefined],
-    ['a second signature', { fresh: true }, 0, undefined, undefined],
+    ['a second signature', { fresh: true, nonce: nonce(2) }, 0, undefined, undefined],
     ['a request just before expiry', {}, LIMITS.signRequestMs - 1, 'yes', 'no'],
     ['a request a day later', {}, LIMITS.signRequestMs, undefined, undefined],
-    ['a request after the clock was set back', {}, -1, undefined, undefined],
+    ['a request after the clock was set back', {}, -1, undefined, 'no'],
   ])('is applied correctly to %s', async (_what, other, laterMs, afterYes, afterNo) => {
     for (const [answer, expected] of [
       ['yes', afterYes],

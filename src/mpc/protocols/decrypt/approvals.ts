@@ -36,6 +36,7 @@ import type { ApprovalCall, DecisionSubject, Decisions } from '../../runtime/dec
 import type { Services } from '../../runtime/services.ts';
 import type { ApprovalScope } from '../../sessions/approvals.ts';
 import { type Approver, DEFAULT_CALLER, isSamePerson } from '../../sessions/approver.ts';
+import { tooLate } from '../../sessions/too-late.ts';
 import { type DecryptionRequest, summaryOf } from './request.ts';
 
 /** A waiting request outlives a short gap in polling, such as a client's timeout and retry. */
@@ -52,6 +53,8 @@ interface Entry {
   expiresAtMs: number;
   state: ApprovalView['state'];
   approver?: Approver;
+  /** Whether this host has sent its partial results. */
+  isAnswered?: true;
   end?: { readonly state: 'completed' | 'expired' | 'cancelled'; readonly atMs: number };
 }
 
@@ -109,6 +112,12 @@ export class DecryptionApprovals {
     throw new BzzzError('REFUSED_BY_POLICY', `${deniedText(reason)} (${by})`, {
       details: { rule: 'approval' },
     });
+  }
+
+  /** Notes that this host is sending its partial results. */
+  markAnswered(request: DecryptionRequest): void {
+    const entry = this.#active.get(idOf(request));
+    if (entry !== undefined) entry.isAnswered = true;
   }
 
   /** Reports the decision on a request again, in case the requester missed it between retries. */
@@ -227,16 +236,21 @@ export class DecryptionApprovals {
   /**
    * Denies a request, or revokes its approval. The denial applies at once, and is on disk when the
    * promise resolves.
-   * @throws CONFLICT if the request has ended; DISK_FAILED.
+   * @throws CONFLICT if the request has ended, or if it is too late; DISK_FAILED.
    */
   async deny(id: string, approver: Approver): Promise<void> {
     const { sessions, clock } = this.#services.deps;
     const entry = this.#get(id);
+    if (entry.end?.state === 'completed') throw tooLate(id, 'it has completed');
     if (entry.end !== undefined) throw notWaiting(entry);
     entry.approver = approver;
     this.#enter(entry, 'denied');
     const denial = { answer: 'no', ...approver } as const;
     await sessions.approvals.put(scopeOf(entry.request), denial, clock.wallMs());
+    this.#decisions.publish(id, { state: 'denied', ...approver });
+    if (entry.isAnswered) {
+      throw tooLate(id, 'this host has withdrawn, but had already sent its partial result');
+    }
   }
 
   /** Newest first. */

@@ -120,6 +120,7 @@ export class Holder {
     if (!this.#isAllowed(request)) return WAITING;
     deps.emit('key.decrypted', eventOf(request));
     this.counters.add('answered');
+    this.#approvals.markAnswered(request);
     return compute(request, share);
   }
 

@@ -17,6 +17,7 @@ import type { PartyDeps } from '../../runtime/ports.ts';
 import { isSameApprovalScope } from '../../sessions/approvals.ts';
 import type { Approver } from '../../sessions/approver.ts';
 import type { KnownSession } from '../../sessions/store.ts';
+import { tooLate } from '../../sessions/too-late.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 import type { SigningSession } from './session.ts';
 import type { SigningSessions } from './sessions.ts';
@@ -108,11 +109,12 @@ export class Approvals {
    * Denies a request, or revokes its approval. This host withdraws from the sessions at once, and
    * the denial is on disk when the promise resolves.
    * @returns the last session that was denied.
-   * @throws CONFLICT if there is nothing to deny; DISK_FAILED.
+   * @throws CONFLICT if there is nothing to deny, or if it is too late; DISK_FAILED.
    */
   async deny(known: KnownSession, approver: Approver): Promise<SessionId> {
     const { signed } = known;
     const denied = isSigning(signed) ? await this.#denyAll(signed, approver) : undefined;
+    if (known.view.state === 'completed') throw tooLate(signed.sid, 'it has completed');
     // There was nothing to deny. This call throws a CONFLICT that explains why.
     if (denied === undefined) this.current(known).deny(approver);
     return denied ?? signed.sid;
@@ -138,6 +140,9 @@ export class Approvals {
     for (const session of running) session.deny(approver);
     const last = running.at(-1)?.signed ?? signed;
     await sessions.approvals.put(last.proposal, { answer: 'no', ...approver }, clock.wallMs());
+    if (running.some(({ hasReleasedShare }) => hasReleasedShare)) {
+      throw tooLate(last.sid, 'this host has withdrawn, but had already sent its signature share');
+    }
     if (running.length > 0) return last.sid;
     const { keyId, purpose, proposer: requester, messageHash } = proposal;
     const key = keyring.byId(keyId)?.key.name;
