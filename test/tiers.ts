@@ -105,6 +105,7 @@ export const EXTENDED: readonly string[] = [
   'cluster/faulty-member',
   'cluster/health',
   'cluster/key-lifecycle',
+  'cluster/key-rotation',
   'cluster/load',
   'cluster/npm',
   'cluster/read-after-write',

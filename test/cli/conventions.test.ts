@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { JOB, KEY, PEER_A, PEER_B, SESSION, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
@@ -68,6 +69,44 @@ describe('a command that cannot be undone', () => {
       expect(h.node.calls).toHaveLength(2);
     },
   );
+
+  const USAGE =
+    /What depends on key release:\n[\s\S]*token ci\): 3 signatures[\s\S]*API tokens +ci/;
+
+  it.each(LOSSES.slice(0, 4))(
+    'shows everyone what depends on the key: %s %j',
+    async (name, args) => {
+      expect((await run(args, { terminal: true, input: 'no\n' })).stderr).toMatch(USAGE);
+      for (const more of [[], ['--yes', name]]) {
+        const { code, stderr } = await run([...args, ...more]);
+        expect([code, stderr.slice(0, 9)]).toEqual([0, 'warning: ']);
+        expect(stderr).toMatch(USAGE);
+      }
+    },
+  );
+
+  it('key retire --dry-run changes nothing, and --json has the report', async () => {
+    const retire = ['key', 'retire', 'release', '--wipe'];
+    const { stdout } = await run([...retire, '--dry-run'], { terminal: true });
+    expect(stdout).toMatch(USAGE);
+    expect(stdout).toContain('lost even if the others do not approve');
+    const usage = JSON.parse((await run([...retire, '--dry-run', '--json'])).stdout);
+    expect([usage.requesters, h.node.calls]).toMatchObject([[{ count: 3 }], []]);
+    expect(JSON.parse((await run([...retire, '--json'])).stdout).usage).toMatchObject({
+      requesters: usage.requesters,
+    });
+  });
+
+  it('key retire goes on if the report fails, and says so', async () => {
+    const { sessions } = h.node;
+    const list = (): never => {
+      throw new BzzzError('BUSY', 'too busy');
+    };
+    h.node.set('sessions', { ...sessions, list });
+    onTestFinished(() => h.node.set('sessions', sessions));
+    const { code, stderr } = await run(['key', 'retire', 'release']);
+    expect([code, stderr]).toEqual([0, expect.stringMatching(/not checked .*too busy/)]);
+  });
 
   describe('that another host proposed', () => {
     const { threshold, parties, requesters, policy } = KEY;
@@ -136,6 +175,12 @@ describe('a command that cannot be undone', () => {
       expect((await run([...APPROVE, '--yes', 'release'], { terminal: true })).code).toBe(0);
       expect((await run(APPROVE)).code).toBe(0);
       expect(h.node.calls).toHaveLength(2);
+    });
+
+    it('shows what depends on the key before a retirement', async () => {
+      serve(changeSession(null));
+      expect((await run(APPROVE, { terminal: true, input: 'no\n' })).stderr).toMatch(USAGE);
+      expect((await run(APPROVE)).stderr).toMatch(USAGE);
     });
 
     it('reports that the key is retired', async () => {

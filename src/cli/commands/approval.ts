@@ -6,7 +6,7 @@
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
-import { confirm, requireName } from '../terminal/confirm.ts';
+import { confirmLoss, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fetchNames } from '../terminal/host-names.ts';
 import { readLine } from '../terminal/input.ts';
@@ -79,7 +79,7 @@ export async function confirmApproval(
 ): Promise<string> {
   if (typeof yes === 'string' || context.json || !context.interactive) {
     const name = yes === true ? undefined : yes;
-    await confirm(context, name, () => approvePrompt(client, id));
+    await confirmLoss(context, name, () => approvePrompt(client, id));
     return id;
   }
   const session = await currentSession(client, id);

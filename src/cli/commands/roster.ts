@@ -6,7 +6,7 @@
 
 import type { RosterResponse } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
-import { confirm, YES } from '../terminal/confirm.ts';
+import { confirmLoss, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
@@ -52,7 +52,7 @@ async function roster(context: Context): Promise<void> {
 
 async function remove(context: Context, peer: string, yes: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  await confirm(context, yes, () => removePrompt(client, peer));
+  await confirmLoss(context, yes, () => removePrompt(client, peer));
   const json = { peer };
   const done = await client.invoke('POST /v1/roster/remove', { json });
   context.result(done, (d) =>

@@ -16,7 +16,7 @@ import { dataDirPaths, writePrivateFile } from '../../storage/datadir.ts';
 import { isClientPackage } from '../../system/version.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
-import { confirm, YES } from '../terminal/confirm.ts';
+import { confirmLoss, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
@@ -352,7 +352,7 @@ export function addSetup(program: Command, act: Act): void {
     .action(
       act<{ yes?: string }>(async (context, { yes }) => {
         const client = await context.client({ waitForStart: true });
-        await confirm(context, yes, () => leavePrompt(client));
+        await confirmLoss(context, yes, () => leavePrompt(client));
         const left = await client.invoke('POST /v1/leave');
         context.result(left, (l) => fields([['left at epoch', l.epoch]]));
       }),
