@@ -8,6 +8,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
 import { escapeText } from '../base/escape.ts';
 import { LIMITS } from '../base/limits.ts';
+import { unidentifiedWarning } from '../base/named-token.ts';
 import type { Connector } from '../client/types.ts';
 import { Failure, missingScope } from './cluster.tsx';
 import { Command } from './command.tsx';
@@ -92,6 +93,7 @@ function Row({
   readonly isOver: boolean;
 }): JSX.Element {
   const { sessionId, key, purpose, asker, message, command, needs, since, until } = question;
+  const warning = message === null ? undefined : unidentifiedWarning(question.requestedBy, key);
   const isDecryption = message?.form === 'decrypt';
   const [state, setState] = useState<{ readonly text: string; readonly isOver: boolean }>();
   const [details, setDetails] = useState<DetailRows | undefined>(question.details);
@@ -159,6 +161,7 @@ function Row({
           {ago(since, now)}, expires in {span(now, until)}
         </small>
       </p>
+      {warning !== undefined && <p>Warning: {warning}.</p>}
       {message?.text !== undefined && <p>{message.text}</p>}
       {/* For an unparsed (`raw`) message, the text above already has the size and hash. */}
       {message !== null && message.form !== 'raw' && !isDecryption && (

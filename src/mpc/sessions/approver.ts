@@ -11,6 +11,9 @@
 import { z } from 'zod';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { isNamedToken } from '../../base/named-token.ts';
+
+export { defaultTokenName } from '../../base/named-token.ts';
 
 /** The caller of a request that did not come through the API. */
 export const DEFAULT_CALLER = 'owner';
@@ -33,26 +36,6 @@ export interface Approver {
 /** Returns the callers that approved, among the decisions on a request. */
 export const approversOf = (decisions: readonly { state: string; by: string }[]): string[] =>
   decisions.flatMap(({ state, by }) => (state === 'approved' ? by : []));
-
-/** Derives a token's default name from its first permission: `sign:release` gives `sign-release`. */
-export const defaultTokenName = (permission: string): string =>
-  permission.replaceAll(/[^A-Za-z0-9._-]+/g, '-').slice(0, 32);
-
-const SCOPE_NAME = /^(?:read|sign|write|approve|replace|operate|write-ucxl-.*)$/;
-/** The number that `token create` appends if the default name is taken. */
-const COUNTER = /-(?:[2-9]|[1-9]\d+)$/;
-
-/**
- * Whether the caller is a token whose name identifies a person or a program. A default name, such as
- * `read-2`, does not, because unrelated tokens on different hosts share it.
- * @param key the name of the request's key. `sign-alice` is a default name only for the key `alice`.
- */
-export function isNamedToken(caller: string, key?: string): boolean {
-  const [kind, name = ''] = caller.split(' ');
-  const forKey = key === undefined ? [] : [`sign:${key}`, `decrypt:${key}`].map(defaultTokenName);
-  const isDefault = (base: string): boolean => SCOPE_NAME.test(base) || forKey.includes(base);
-  return kind === 'token' && !isDefault(name) && !isDefault(name.replace(COUNTER, ''));
-}
 
 const nameOf = (caller: string, key: string | undefined): string | undefined =>
   isNamedToken(caller, key) || caller.startsWith('user ')

@@ -6,6 +6,7 @@
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { escapeText } from '../../../base/escape.ts';
+import { unidentifiedWarning } from '../../../base/named-token.ts';
 import type { ApprovalView, DecisionView, SessionResponse } from '../../../mpc/api/responses.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
@@ -146,8 +147,10 @@ const callerText = (caller: string | undefined): string =>
 export function signingText(approval: ApprovalView, nameOf: NameLookup): string {
   const { key, purpose, requester, messageSize, messageHash, what, meta, requestedBy } = approval;
   const why = purpose === '' ? '' : `, for "${visible(purpose)}"`;
+  const warning = unidentifiedWarning(requestedBy, key);
   return (
     `  key ${visible(key)}${why}, requested by ${callerText(requestedBy)}${nameOf(requester)}\n` +
+    (warning === undefined ? '' : `  warning: ${warning}\n`) +
     (what === undefined ? '' : `  ${visible(what.text)}\n`) +
     // The description of a raw message already includes its size and hash, and a decryption has
     // no message.
@@ -198,6 +201,12 @@ export const sessionText = (
     ...row('message', messageText(s)),
     ['requester', `${nameOf(s.initiator)} ${s.initiator}`],
     ...row('requested by', s.requestedBy && visible(s.requestedBy)),
+    ...row(
+      'warning',
+      s.approval?.state === 'waiting'
+        ? unidentifiedWarning(s.approval.requestedBy, s.approval.key)
+        : undefined,
+    ),
     ...row('meta', s.meta && `requester's note, unverified: ${metaText(s.meta)}`),
     ...row('waiting for', isWaiting(s) ? waitedFor(s, nameOf) : undefined),
     ...(s.decisions ?? []).map((one) => [`${one.state} by`, approverText(one, nameOf)] as const),
