@@ -3,17 +3,8 @@
  * log and for approvals.
  * @module
  */
-import { userInfo } from 'node:os';
 import { USER_HEADER, USER_NAME } from '../../base/token-text.ts';
-
-function loginName(): string | undefined {
-  try {
-    return userInfo().username;
-  } catch {
-    // The user ID has no entry in the password database, which is common in containers.
-    return undefined;
-  }
-}
+import { loginName } from '../../system/login-name.ts';
 
 /** Names the Unix user. Under `sudo`, that is the user who ran `sudo`. */
 export function userHeaders(
