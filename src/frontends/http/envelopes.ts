@@ -52,7 +52,7 @@ export function errorHeaders(
   authorization: string | undefined,
 ): Record<string, string> {
   if (http === 401) return { 'www-authenticate': challengeFor(authorization) };
-  if (code !== 'BUSY') return {};
+  if (code !== 'BUSY' && typeof details.waitMs !== 'number') return {};
   const waitMs = typeof details.waitMs === 'number' ? details.waitMs : 0;
   return { 'retry-after': String(Math.max(1, Math.ceil(waitMs / 1_000))) };
 }

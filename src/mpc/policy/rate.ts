@@ -4,7 +4,8 @@
  * request, have one bucket per key. Every holder (host with a share) counts the requests that it
  * admits, so spreading requests over holders does not raise the limit.
  *
- * Buckets use the holder's monotonic clock, and are full after a restart.
+ * Buckets use the holder's monotonic clock, and are full after a restart. Requesters stay within
+ * the limit with rate-queue.ts.
  * @module
  */
 
@@ -22,6 +23,11 @@ const MINUTE_MS = 60_000;
  */
 const REFRESH_RATE: Rate = { burst: 24, everyMs: 10 * MINUTE_MS };
 
+export const rateOf = (perMinute: number): Rate => ({
+  burst: perMinute,
+  everyMs: MINUTE_MS / perMinute,
+});
+
 export class RateLimiter {
   readonly #buckets = new TokenBuckets(LIMITS.ratedRequesters);
 
@@ -30,8 +36,7 @@ export class RateLimiter {
    * @returns 0 if the request is allowed, otherwise the ms until the next one will be.
    */
   take(keyId: KeyId, requester: PeerId, perMinute: number, now: Millis, count = 1): number {
-    const rate = { burst: perMinute, everyMs: MINUTE_MS / perMinute };
-    return this.#buckets.take(`${keyId}/${requester}`, rate, now, count);
+    return this.#buckets.take(`${keyId}/${requester}`, rateOf(perMinute), now, count);
   }
 
   /** Like {@link take}, for a refresh by any requester. */
@@ -70,17 +75,20 @@ export function checkRate(
     );
   }
   const waitMs = rates.take(key.keyId, requester, perMinute, now, count);
-  if (waitMs === 0) return;
-  throw new BzzzError(
-    'REFUSED_BY_POLICY',
-    `${requester} exceeded the rate limit of key ${key.name}`,
-    {
-      why: `the limit is ${perMinute} per minute for each requester`,
-      hint: `try again in ${Math.ceil(waitMs / 1_000)} s`,
-      details: { rule: 'rate', waitMs },
-    },
-  );
+  if (waitMs > 0) throw rateError(key, requester, waitMs);
 }
+
+/** `details.waitMs` marks the refusal as temporary. */
+export const rateError = (
+  { name, limits }: Pick<KeyInfo, 'name' | 'limits'>,
+  requester: PeerId,
+  waitMs: number,
+): BzzzError =>
+  new BzzzError('REFUSED_BY_POLICY', `${requester} exceeded the rate limit of key ${name}`, {
+    why: `the limit is ${limits?.perMinute} per minute for each requester`,
+    hint: `try again in ${Math.ceil(waitMs / 1_000)} s`,
+    details: { rule: 'rate', waitMs },
+  });
 
 /**
  * Charges a refresh to its key. Call it once per session, after all other checks.

@@ -115,7 +115,7 @@ describe('key policies in a cluster', () => {
   const sign = (node: number, key: string, text: string) =>
     cluster
       .node(node)
-      .party.sign({ key, message: new TextEncoder().encode(text), fresh: false }, forever())
+      .party.sign({ key, message: Buffer.from(text), fresh: false, timeoutMs: 10_000 }, forever())
       .then(
         (signed) => ({ ok: true as const, signed }),
         (error: unknown) => ({ ok: false as const, error }),

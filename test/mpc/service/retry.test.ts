@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { sessionMs } from '../../../src/mpc/protocols/sign/plan-signature.ts';
-import { nextStep, retryDelayMs } from '../../../src/mpc/protocols/sign/retry.ts';
+import { nextStep, retryDelayMs, withRetryTime } from '../../../src/mpc/protocols/sign/retry.ts';
 import type { Party } from '../../../src/mpc/types.ts';
 
 const MINUTE = 60_000;
@@ -32,14 +32,16 @@ it.each([
 describe('after a session that ended with', () => {
   const no = { code: 'REFUSED_BY_POLICY', rule: 'approval' };
   const busy = { code: 'BUSY' };
-  it.each<
-    [ErrorCode, Readonly<Record<string, unknown>>, 'now' | 'later' | 'end', 'now' | 'later' | 'end']
-  >([
+  const rate = { code: 'REFUSED_BY_POLICY', rule: 'rate' };
+  type Step = ReturnType<typeof nextStep>;
+  it.each<[ErrorCode, Readonly<Record<string, unknown>>, Step, Step]>([
     ['SESSION_EXPIRED', {}, 'now', 'now'],
     ['INTERRUPTED', {}, 'now', 'now'],
     ['CANCELLED', {}, 'end', 'end'],
     ['BUSY', {}, 'end', 'later'],
-    ['REFUSED_BY_POLICY', { rule: 'rate' }, 'end', 'later'],
+    ['REFUSED_BY_POLICY', { rule: 'rate' }, 'end', 'end'],
+    ['REFUSED_BY_POLICY', { refused: [no, rate] }, 'queue', 'queue'],
+    ['REFUSED_BY_POLICY', { refused: [no, no, rate] }, 'end', 'end'],
     ['REFUSED_BY_POLICY', { refused: [no, no] }, 'end', 'end'],
     ['REFUSED_BY_POLICY', { refused: [no, busy] }, 'end', 'later'],
     ['REFUSED_BY_POLICY', { refused: [no, no, { code: 'DRAINING' }] }, 'end', 'end'],
@@ -47,5 +49,7 @@ describe('after a session that ended with', () => {
     const error = new BzzzError(code, 'no signature', { details });
     expect(nextStep(error, key, false)).toBe(first);
     expect(nextStep(error, key, true)).toBe(later);
+    const isTemporary = 'refused' in details && later !== 'end';
+    expect('waitMs' in withRetryTime(error, key).details).toBe(isTemporary);
   });
 });

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClusterId, KeyId, PeerId, RequestId } from '../../../base/brands.ts';
-import { taggedHash, toHex, utf8Bytes } from '../../../base/bytes.ts';
+import { taggedHash, taggedHashHex, toHex, utf8Bytes } from '../../../base/bytes.ts';
 import { encode } from '../../../base/codec.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
@@ -95,3 +95,7 @@ export function summaryOf({ points, label }: DecryptionRequest): RequestSummary 
       : `decryption of a ciphertext ${label === '' ? 'without a label' : `labeled "${label}"`}`;
   return { form: 'decrypt', text, fields: { count, label } };
 }
+
+/** The id under which a request that needs approval is listed among the sessions. */
+export const sessionIdOf = ({ requestId, requester, key }: DecryptionRequest): string =>
+  taggedHashHex('bzzz/decrypt/1/approval', requestId, requester, key.sid);

@@ -8,13 +8,14 @@ import type { KeyId, PeerId, RequestId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { pause, Wakeup } from '../../../base/pause.ts';
 import type { DecisionView } from '../../api/responses.ts';
+import { RateQueue } from '../../policy/rate-queue.ts';
 import { connectedPeers } from '../../runtime/presence.ts';
 import type { Services } from '../../runtime/services.ts';
 import { throwIfAborted } from '../../runtime/wait.ts';
 import type { DecryptionApprovals } from './approvals.ts';
 import type { Holder } from './holder.ts';
 import type { OwnPartials } from './partials.ts';
-import { checkMayDecrypt, createRequest, type Input } from './request.ts';
+import { checkMayDecrypt, createRequest, type Input, sessionIdOf } from './request.ts';
 import { Tally } from './tally.ts';
 import { decryptRpc, type RequestMessage, type ResponseMessage } from './wire.ts';
 
@@ -43,18 +44,20 @@ export class Requester {
   /** This host's own holder, which is called without the network. */
   readonly #holder: Holder;
   readonly #approvals: DecryptionApprovals;
+  readonly #rates: RateQueue;
 
   constructor(services: Services, holder: Holder, approvals: DecryptionApprovals) {
     this.#services = services;
     this.#holder = holder;
     this.#approvals = approvals;
+    this.#rates = new RateQueue(services.self, services.deps.clock);
   }
 
   /**
    * Asks the holders to multiply the input's points by a key. If the key gets new shares meanwhile,
    * the request starts over with them.
    * @param input must be valid for the key. This host's own holder does not check it again.
-   * @throws INTERRUPTED; the errors of `checkMayDecrypt` and `Tally.outcome`.
+   * @throws INTERRUPTED; the errors of `checkMayDecrypt`, `RateQueue.enter` and `Tally.outcome`.
    */
   async multiply(keyId: KeyId, input: Input, job: Job): Promise<SharedSecrets> {
     const { deps, self, clusterId } = this.#services;
@@ -65,6 +68,8 @@ export class Requester {
       requestedBy,
       deadlineMs: clock.wallMs() + deadline - clock.now(),
     };
+    const count = 'points' in input ? input.points.length : 1;
+    await this.#rates.enter(checkMayDecrypt(keyId, self, this.#services), job, count);
     let tally: Tally | undefined;
     const wakeup = new Wakeup();
     try {
@@ -88,9 +93,14 @@ export class Requester {
           const decisions = needsApproval ? this.#approvals.finishOwn(request) : [];
           return { requestId: request.requestId, secrets, decisions };
         }
+        if (tally.isLimited) this.#rates.backOff(key);
         await pause(clock, TICK_MS, wakeup.signal);
         wakeup.reset();
       }
+    } catch (thrown) {
+      const error = toBzzzError(thrown);
+      if (tally === undefined || error.code !== 'TIMEOUT') throw thrown;
+      throw error.withDetails({ sessionId: sessionIdOf(tally.request) });
     } finally {
       tally?.wipe();
     }

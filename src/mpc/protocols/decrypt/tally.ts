@@ -6,6 +6,7 @@
  * | ------------- | ----------------------------------------------- | ----------------- |
  * | `unavailable` | has not responded, is offline, or is busy       | after `POLL_MS`   |
  * | `waiting`     | is waiting for its operator's approval          | after `POLL_MS`   |
+ * | `limited`     | refused because of the key's rate limit         | after `POLL_MS`   |
  * | `answered`    | sent valid partial results                      | no                |
  * | `refused`     | refused the request                             | no                |
  * | `faulty`      | sent a partial result with an invalid proof     | no                |
@@ -16,6 +17,7 @@
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, type ErrorCode } from '../../../base/errors.ts';
+import { rateError } from '../../policy/rate.ts';
 import { refusalHint, tooFewHolders } from '../../request-errors.ts';
 import {
   combinePartials,
@@ -33,7 +35,7 @@ const MISSING_MS = 10_000;
 const REASON_LENGTH = 512;
 const TRANSIENT: readonly ErrorCode[] = ['PEER_UNREACHABLE', 'TIMEOUT', 'BUSY', 'DRAINING'];
 
-type Status = 'unavailable' | 'waiting' | 'answered' | 'refused' | 'faulty';
+type Status = 'unavailable' | 'waiting' | 'limited' | 'answered' | 'refused' | 'faulty';
 
 interface HolderState {
   readonly peerId: PeerId;
@@ -88,10 +90,12 @@ export class Tally {
     if (holder === undefined || this.#isComplete) return false;
     if (response instanceof BzzzError) {
       const { code, message, details } = response;
-      const isTransient = TRANSIENT.includes(code);
-      set(holder, isTransient ? 'unavailable' : 'refused', message.slice(0, REASON_LENGTH));
-      if (isTransient) holder.askAt = now + POLL_MS;
-      if (code === 'REFUSED_BY_POLICY') holder.rule = String(details.rule).slice(0, 32);
+      const rule = code === 'REFUSED_BY_POLICY' ? String(details.rule).slice(0, 32) : undefined;
+      const status =
+        rule === 'rate' ? 'limited' : TRANSIENT.includes(code) ? 'unavailable' : 'refused';
+      set(holder, status, message.slice(0, REASON_LENGTH));
+      if (status !== 'refused') holder.askAt = now + POLL_MS;
+      else if (rule !== undefined) holder.rule = rule;
     } else if (response.type === 'waiting') {
       set(holder, 'waiting', 'waiting for approval');
       holder.askAt = now + POLL_MS;
@@ -117,9 +121,9 @@ export class Tally {
     if (this.#holders.length - this.#with('refused', 'faulty').length < threshold) {
       throw this.#refusal() ?? this.#shortage();
     }
-    if (this.#with('answered', 'waiting').length >= threshold) {
+    if (this.#with('answered', 'waiting', 'limited').length >= threshold) {
       this.#availableAt = now;
-      if (now >= deadline) throw this.#timeout();
+      if (now >= deadline) throw this.#needsLimited ? this.#limitError() : this.#timeout();
     } else if (now >= Math.min(deadline, this.#availableAt + MISSING_MS)) throw this.#shortage();
     return undefined;
   }
@@ -127,6 +131,19 @@ export class Tally {
   /** Whether a holder is waiting for its operator. */
   get isWaiting(): boolean {
     return this.#with('waiting').length > 0;
+  }
+
+  /** Whether the rate limit holds up the request, and no pending response can change that. */
+  get isLimited(): boolean {
+    const isPending = ({ status, askAt }: HolderState): boolean =>
+      status === 'unavailable' && askAt === Number.POSITIVE_INFINITY;
+    return this.#needsLimited && !this.#holders.some(isPending);
+  }
+
+  get #needsLimited(): boolean {
+    const { threshold } = this.request.key;
+    const willing = this.#with('answered', 'waiting').length;
+    return willing < threshold && willing + this.#with('limited').length >= threshold;
   }
 
   /** Erases the partial results. */
@@ -174,10 +191,15 @@ export class Tally {
   #shortage(): BzzzError {
     const { name, threshold: need } = this.request.key;
     const { why, details } = this.#explanation();
-    const have = this.#with('answered', 'waiting').length;
+    const have = this.#with('answered', 'waiting', 'limited').length;
     const missing = this.#with('unavailable', 'refused', 'faulty');
     const message = `key ${name} needs ${need} holders to decrypt, but has only ${have} available`;
     return tooFewHolders(message, { why, need, have, missing }).withDetails(details);
+  }
+
+  #limitError(): BzzzError {
+    const { key, requester } = this.request;
+    return rateError(key, requester, POLL_MS).withDetails(this.#explanation().details);
   }
 
   #timeout(): BzzzError {

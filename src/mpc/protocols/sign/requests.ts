@@ -14,18 +14,20 @@ import { isHolder } from '../../keys/key-entry.ts';
 import { readReturnedShare } from '../../keys/returned-share.ts';
 import { checkCommon, sizeOf } from '../../policy/policy.ts';
 import { checkProgram } from '../../policy/policy-program.ts';
-import { checkRate } from '../../policy/rate.ts';
+import { RateQueue } from '../../policy/rate-queue.ts';
 import { tooFewHolders } from '../../request-errors.ts';
 import { membership } from '../../runtime/plan.ts';
 import { waitForPeers } from '../../runtime/presence.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
+import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import type { SignatureResult } from '../../types.ts';
+import { checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
 import { type CheckedRequest, planSignature, type RequestTag } from './plan-signature.ts';
 import { RequestQueue } from './request-queue.ts';
-import { nextStep, noSignature, retryDelayMs } from './retry.ts';
+import { nextStep, noSignature, retryDelayMs, withRetryTime } from './retry.ts';
 import type { SigningSession } from './session.ts';
 import type { SigningSessions } from './sessions.ts';
 
@@ -62,10 +64,12 @@ export class SignRequests {
   readonly #running = new Map<RequestId, Running>();
   readonly #requested = new Map<RequestId, SharedRequest>();
   readonly #queue = new RequestQueue();
+  readonly #rates: RateQueue;
 
   constructor(context: SignContext, sessions: SigningSessions) {
     this.#context = context;
     this.#sessions = sessions;
+    this.#rates = new RateQueue(context.self, context.deps.clock);
   }
 
   /** The queue's counters, for metrics. */
@@ -76,7 +80,8 @@ export class SignRequests {
   /**
    * Runs one session after another until there is a signature or the client's deadline passes.
    * @throws INSUFFICIENT_PARTIES if too few holders are connected; BUSY if the queue is full;
-   * REFUSED_BY_POLICY if too many holders refuse; SESSION_FAILED, SESSION_EXPIRED, CANCELLED,
+   * REFUSED_BY_POLICY if too many holders refuse, or if the rate limit does not admit the request
+   * in time; SESSION_FAILED, SESSION_EXPIRED, CANCELLED,
    * INTERRUPTED.
    */
   async get(request: CheckedRequest, signal: AbortSignal): Promise<SignResult> {
@@ -92,9 +97,11 @@ export class SignRequests {
         try {
           return await this.#attempt(request, shared, signal);
         } catch (thrown) {
-          const next = nextStep(toBzzzError(thrown), request.key, isRetry);
+          const error = toBzzzError(thrown);
+          const next = nextStep(error, request.key, isRetry);
+          if (next === 'queue') this.#rates.backOff(request.key);
           const delayMs = retryDelayMs(next, until - clock.now());
-          if (delayMs === undefined || signal.aborted) throw thrown;
+          if (delayMs === undefined || signal.aborted) throw withRetryTime(error, request.key);
           if (delayMs > 0) await pause(clock, delayMs, signal);
         }
       }
@@ -235,7 +242,7 @@ export class SignRequests {
     if (key.policy === 'approve') return this.#begin(request, tag, signal);
     const leave = await this.#queue.enter(key.keyId, signal);
     try {
-      const session = await this.#begin(request, tag, signal);
+      const session = await this.#begin(request, tag, signal, leave);
       session.onEnd(leave);
       return session;
     } catch (error) {
@@ -244,19 +251,30 @@ export class SignRequests {
     }
   }
 
+  /** @param leaveQueue is called before a wait for the rate limit, which then paces the request. */
   async #begin(
     request: CheckedRequest,
     tag: RequestTag,
     signal: AbortSignal,
+    leaveQueue?: () => void,
   ): Promise<SigningSession> {
     const { key, message, shown, parsed, messageHash, ecdsa, requestId, meta } = request;
-    const { deps, self, options, rates, shares } = this.#context;
+    const { deps, self, options, shares } = this.#context;
     // Only the request's first session checks that enough holders are connected. A long-running
     // request must survive a holder's outage.
     if (tag.bytes === undefined) await this.#requireHolders(request, signal);
-    const { signed, body, origin } = planSignature(request, tag, options, deps);
-    checkCommon(signed.proposal, this.#context.registry.policy, sizeOf(request));
-    checkRate(key, self, rates, deps.clock.now());
+    let plan = planSignature(request, tag, options, deps);
+    checkCommon(plan.signed.proposal, this.#context.registry.policy, sizeOf(request));
+    if (!this.#rates.tryEnter(key)) {
+      leaveQueue?.();
+      const { requestedBy = DEFAULT_CALLER, until: deadline } = request;
+      await this.#rates.enter(key, { requestedBy, deadline, signal });
+      throwIfAborted(signal);
+      // The key may have been stopped meanwhile, and less time is left for the session.
+      checkMaySign(deps.keyring.get(key.keyId), this.#context);
+      plan = planSignature(request, tag, options, deps);
+    }
+    const { signed, body, origin } = plan;
     await checkProgram(deps.policyProgram, signed, request);
     const holders = key.parties.map(({ peerId }) => peerId);
     const share =

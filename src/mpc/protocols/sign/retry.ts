@@ -4,8 +4,8 @@
  *
  * - If the session expired, here or on a holder, or was cancelled because another client with an
  *   equal request disconnected, retry at once.
- * - If a retry fails because the key's share holders are busy, restarting or rate-limited, retry
- *   after a delay.
+ * - If the holders' rate limit refused the session, wait in the key's rate queue and retry.
+ * - If a retry fails because the holders are busy or restarting, retry after a delay.
  * - Otherwise, return the error.
  *
  * If the key needs operators' approval, their decisions carry over to the next session.
@@ -24,8 +24,10 @@ import type { SigningSession } from './session.ts';
 const MIN_SESSION_MS = 50;
 /** The delay before retrying after a transient refusal. */
 const RETRY_DELAY_MS = 10_000;
+/** Paces the sessions even if the holders enforce a rate limit that this host does not know yet. */
+const QUEUE_DELAY_MS = 1_000;
 
-type NextStep = 'now' | 'later' | 'end';
+type NextStep = 'now' | 'queue' | 'later' | 'end';
 
 /** The refusal of one holder of a key share, as it appears in an error's `details.refused`. */
 interface Refused {
@@ -37,23 +39,30 @@ interface Refused {
 const isTransient = ({ code, rule }: Refused): boolean =>
   code === 'BUSY' || code === 'DRAINING' || rule === 'rate';
 
-/**
- * Decides whether and when to retry after an error.
- * @param isRetry whether the request has had a session before. Refusals of the first session are
- * returned at once, because a user is probably waiting.
- */
-export function nextStep(
-  { code, details }: BzzzError,
-  { parties, threshold }: Pick<KeyInfo, 'parties' | 'threshold'>,
-  isRetry: boolean,
-): NextStep {
-  if (code === 'SESSION_EXPIRED' || code === 'INTERRUPTED') return 'now';
-  if (!isRetry) return 'end';
-  if (code === 'BUSY' || details.rule === 'rate') return 'later';
+type Quorum = Pick<KeyInfo, 'parties' | 'threshold'>;
+
+/** Returns a failed session's transient refusals, or none if the other refusals suffice to fail it. */
+function transientRefusals({ details }: BzzzError, { parties, threshold }: Quorum): Refused[] {
   const refused: readonly Refused[] = Array.isArray(details.refused) ? details.refused : [];
   const final = refused.filter((one) => !isTransient(one));
-  const isOpen = final.length < refused.length && parties.length - final.length >= threshold;
-  return isOpen ? 'later' : 'end';
+  return parties.length - final.length >= threshold ? refused.filter(isTransient) : [];
+}
+
+/** Adds `details.waitMs` to a refusal that is only temporary. Front ends send it as `Retry-After`. */
+export const withRetryTime = (error: BzzzError, key: Quorum): BzzzError =>
+  transientRefusals(error, key).length > 0 ? error.withDetails({ waitMs: RETRY_DELAY_MS }) : error;
+
+/**
+ * Decides whether and when to retry after an error.
+ * @param isRetry whether the request has had a session before. If the holders are busy during the
+ * first session, the error is returned at once, because a user is probably waiting.
+ */
+export function nextStep(error: BzzzError, key: Quorum, isRetry: boolean): NextStep {
+  const { code } = error;
+  if (code === 'SESSION_EXPIRED' || code === 'INTERRUPTED') return 'now';
+  const transient = transientRefusals(error, key);
+  if (transient.some(({ rule }) => rule === 'rate')) return 'queue';
+  return isRetry && (code === 'BUSY' || transient.length > 0) ? 'later' : 'end';
 }
 
 /**
@@ -61,7 +70,7 @@ export function nextStep(
  * @param remainingMs the time until the client's deadline.
  */
 export function retryDelayMs(next: NextStep, remainingMs: number): number | undefined {
-  const delayMs = next === 'later' ? RETRY_DELAY_MS : 0;
+  const delayMs = { now: 0, queue: QUEUE_DELAY_MS, later: RETRY_DELAY_MS, end: 0 }[next];
   return next === 'end' || remainingMs < delayMs + MIN_SESSION_MS ? undefined : delayMs;
 }
 
