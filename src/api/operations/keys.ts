@@ -15,15 +15,9 @@ import * as s from '../../mpc/api/responses.ts';
 import type { EcdsaFields } from '../../mpc/policy/ecdsa-request.ts';
 import { approversOf } from '../../mpc/sessions/approver.ts';
 import type { Node } from '../../node/node.ts';
-import { memberParty, type NodeContext, resolvePeerIfKnown } from '../core/context.ts';
+import { memberParty, resolvePeerIfKnown } from '../core/context.ts';
 import { countParam, decodeField, flagParam } from '../core/input.ts';
-import {
-  type AuditDescription,
-  type Call,
-  type Operation,
-  operation,
-  type RouteTable,
-} from '../core/operation.ts';
+import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
 
 /** If the body is the raw message, the other fields of a sign request are query parameters. */
 const signQuery = z.strictObject({
@@ -132,7 +126,7 @@ const listKeys = operation({
   },
 });
 
-const getKey = operation({
+export const getKey = operation({
   summary: 'Get a key by name or ID',
   scope: 'read',
   budget: API_BUDGETS.read,
@@ -222,7 +216,7 @@ const importKey = operation({
   },
 });
 
-const verify = operation({
+export const verify = operation({
   summary: 'Verify a signature (send JSON, or the raw message with ?signature=HEX)',
   scope: 'read',
   budget: API_BUDGETS.work,
@@ -278,20 +272,6 @@ export const sign = operation({
     return memberParty(node).sign(request, signal);
   },
 });
-
-/** Returns a copy of a `read` operation on one key that the permission `sign:KEY` also allows. */
-const alsoForSigners = <O extends Operation>(reading: O): O => ({
-  ...reading,
-  keyScope: 'sign',
-  target: ({ node }: NodeContext, { params: { name = '' } }: Call) => ({
-    key: node.party.findKey(name).keyId as KeyId,
-    name,
-  }),
-});
-
-/** Clients of the transit API fetch the public key before they sign, and verify afterwards. */
-export const getKeyAsSigner = alsoForSigners(getKey);
-export const verifyAsSigner = alsoForSigners(verify);
 
 export const keyRoutes = {
   'POST /v1/keys': { operation: createKey, status: 201 },

@@ -14,15 +14,23 @@ import type { Callers } from '../../auth/listener/callers.ts';
 import { closeIfUnread } from '../../auth/listener/lingering-close.ts';
 import { checkScope } from '../../auth/scope.ts';
 import { UNKNOWN_BUDGET } from '../../base/budgets.ts';
-import { errorLine } from '../../base/error-line.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { runAs } from '../../system/limits/sender.ts';
+import { type TransitDeps, transitError, transitStatus } from '../transit/protocol.ts';
+import { transitEndpoint, unknownTransitRoute, VAULT_PATHS } from '../transit/routes.ts';
+import { readBody } from './body.ts';
 import { errorBody, errorHeaders, ucxiEnvelope } from './envelopes.ts';
 import { openApiDocument } from './openapi.ts';
 import { RAW_ROUTES, type RawRoute, sendBytes } from './raw-routes.ts';
-import { apiRequest, checkUrl, type HttpContext, type HttpEnv, senderOf } from './request.ts';
-import { serveTransit, TRANSIT_PATH, transitCall, unknownTransitRoute } from './transit.ts';
+import {
+  apiRequest,
+  checkUrl,
+  type HttpContext,
+  type HttpEnv,
+  parseJson,
+  senderOf,
+} from './request.ts';
 
 export interface AppDeps {
   readonly api: Api;
@@ -41,6 +49,8 @@ interface Endpoint {
   readonly name: string;
   readonly operation: Operation;
   readonly envelope?: 'ucxi' | undefined;
+  /** Whether clients need no token. */
+  readonly isPublic?: boolean;
 }
 
 /** Requests for unknown routes do nothing, but still count against a rate limit. */
@@ -77,12 +87,14 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
   for (const route of RAW_ROUTES) {
     app.get(route.path, (c) => handle(deps, route, c, () => route.serve(c, server)));
   }
-  app.all(`${TRANSIT_PATH}*`, (c) => {
-    const call = transitCall(c.req.method, c.req.path);
-    if (call === undefined) return c.notFound();
-    c.header('cache-control', 'no-store');
-    return handle(deps, call, c, () => serveTransit(deps, call, c));
-  });
+  for (const path of VAULT_PATHS) {
+    app.all(`${path}*`, (c) => {
+      const endpoint = transitEndpoint(transitDeps(deps, c), c);
+      if (endpoint === undefined) return c.notFound();
+      c.header('cache-control', 'no-store');
+      return handle(deps, endpoint, c, endpoint.serve);
+    });
+  }
   app.notFound((c) => handle(deps, UNKNOWN_ROUTE, c, () => serveNotFound(deps, c)));
   app.onError((thrown, c) => sendError(deps, c, thrown, false));
   return app;
@@ -90,14 +102,14 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
 
 async function handle(
   deps: AppDeps,
-  { name, operation, envelope }: Endpoint,
+  { name, operation, envelope, isPublic = false }: Endpoint,
   c: HttpContext,
   serve: () => Promise<Response>,
 ): Promise<Response> {
   c.set('grant', 'anyone');
   if (operation.isSecret) c.env.outgoing.setHeader('cache-control', 'no-store');
   try {
-    await admit(deps, c);
+    await admit(deps, c, isPublic);
   } catch (thrown) {
     deps.api.reportRejection(
       operation,
@@ -121,7 +133,7 @@ const RAW_BY_PATH = new Map<string, RawRoute>(RAW_ROUTES.map((route) => [route.p
  * Authenticates the client and takes one of its token's concurrency slots. An unauthenticated
  * client gets 401 for every path that is not public, so it cannot discover which routes exist.
  */
-async function admit({ callers }: AppDeps, c: HttpContext): Promise<void> {
+async function admit({ callers }: AppDeps, c: HttpContext, isPublic: boolean): Promise<void> {
   const { incoming, outgoing } = c.env;
   const grant = await callers.grantOf(incoming, outgoing);
   c.set('grant', grant);
@@ -129,7 +141,7 @@ async function admit({ callers }: AppDeps, c: HttpContext): Promise<void> {
   const raw = RAW_BY_PATH.get(path);
   // `invoke` checks the scope too, but later. A refused stream must not take a slot first.
   if (raw !== undefined) checkScope(raw.operation.scope, grant, `${method} ${path}`);
-  else if (grant === 'anyone' && path !== '/livez') checkScope('read', grant, path);
+  else if (grant === 'anyone' && !isPublic && path !== '/livez') checkScope('read', grant, path);
   const release = await callers.takeSlot(grant, raw?.isEventStream ? 'stream' : 'request');
   if (outgoing.destroyed) release();
   else outgoing.once('close', release);
@@ -163,7 +175,19 @@ function sendJson(
   return RESPONSE_ALREADY_SENT;
 }
 
-const isTransit = (c: HttpContext): boolean => c.req.path.startsWith(TRANSIT_PATH);
+const transitDeps = ({ api, clock }: AppDeps, c: HttpContext): TransitDeps => ({
+  api,
+  clock,
+  apiRequest: (name, operation) => apiRequest(c, name, operation, clock),
+  async readJson(limit) {
+    const bytes = await readBody(c.env.incoming, limit.bytes);
+    return bytes.length === 0 ? null : parseJson(bytes, limit);
+  },
+  errorHeaders: (error) => errorHeaders(error, undefined),
+});
+
+const isTransit = (c: HttpContext): boolean =>
+  VAULT_PATHS.some((path) => c.req.path.startsWith(path));
 
 function serveNotFound({ api, clock }: AppDeps, c: HttpContext): Promise<Response> {
   const { name, operation } = UNKNOWN_ROUTE;
@@ -216,6 +240,6 @@ function sendError(
     log.warn({ ...fields, hint }, `request failed: ${message}`);
   } else log.debug(fields, 'request rejected');
   const headers = errorHeaders(error, c.req.header('authorization'));
-  const body = isTransit(c) ? { errors: [errorLine(error)] } : errorBody(error, at);
-  return c.json(body, error.http as 400, headers);
+  if (!isTransit(c)) return c.json(errorBody(error, at), error.http as 400, headers);
+  return c.json({ errors: [transitError(error)] }, transitStatus(error) as 400, headers);
 }

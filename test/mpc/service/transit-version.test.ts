@@ -1,5 +1,7 @@
 /** Tests which keys get their own version in the transit API. */
 import { afterEach, expect, it } from 'vitest';
+import type { Call } from '../../../src/api/core/operation.ts';
+import { decryptInTime } from '../../../src/api/operations/transit.ts';
 import { allTagsSupported } from '../../support/world.ts';
 import { forever, TestCluster, until } from './cluster.ts';
 
@@ -27,7 +29,7 @@ it('gives each tdh2 key after the first its own version, which refreshes keep', 
   expect(views()).toMatchObject([kept, kept]);
 });
 
-it('keeps version 1 for a key that a host with version 0.3 will serve', async () => {
+it('keeps version 1 for a key that version 0.3 will serve, and warns about a switch to it', async () => {
   cluster = await TestCluster.start(3, {
     tags: () => ({
       ...allTagsSupported,
@@ -37,4 +39,36 @@ it('keeps version 1 for a key that a host with version 0.3 will serve', async ()
   await create('first');
   expect(await create('second', 'tdh2', [0, 2])).not.toHaveProperty('transitVersion');
   expect(await create('third')).toHaveProperty('transitVersion');
+
+  const { party, clock, deps, log } = cluster.node(0);
+  const context = {
+    clock,
+    log: deps.log,
+    node: { party, roster: { status: 'member' } },
+    settings: { effective: { config: { sessionTimeout: 60_000 } } },
+  };
+  const empty = new Uint8Array();
+  const { ciphertext } = party.encrypt('first', {
+    label: '',
+    plaintext: empty,
+    associatedData: empty,
+  });
+  const body = {
+    ciphertext: Buffer.from(ciphertext).toString('base64'),
+    label: '',
+    associatedData: '',
+  };
+  async function warningFor(name: string): Promise<string | undefined> {
+    const call: Partial<Call> = {
+      params: { name },
+      body,
+      grant: 'owner',
+      caller: 'owner',
+      signal: forever(),
+    };
+    return (await decryptInTime(clock.now()).run(context, call as Call)).warning;
+  }
+  for (const name of ['first', 'third', 'missing']) expect(await warningFor(name)).toBeUndefined();
+  expect(await warningFor('second')).toMatch(/key first, which has the same version as key second/);
+  expect(log.filter((line) => line.includes('depends on its previous key'))).toHaveLength(1);
 });

@@ -1,0 +1,145 @@
+/**
+ * Variants of the key operations for the transit API (src/frontends/transit). They have the
+ * scopes, budgets and audit events of the operations that they wrap.
+ * @module
+ */
+import { allows, checkTarget, type Grant, maySign } from '../../auth/scope.ts';
+import type { KeyId } from '../../base/brands.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { isDecryptionSuite } from '../../mpc/types.ts';
+import type { NodeContext } from '../core/context.ts';
+import { type Call, type Operation, operation } from '../core/operation.ts';
+import { decrypt, encrypt } from './decryption.ts';
+import { getKey, sign, verify } from './keys.ts';
+
+/** Vault's clients give up after this time by default. */
+const CLIENT_TIMEOUT_MS = 60_000;
+const RESPOND_WITHIN_MS = 55_000;
+
+/**
+ * Returns the time within which a request must be answered. If `sessions.timeout` is longer than the
+ * clients' default, the operator is assumed to have raised their timeout too.
+ */
+export const transitTimeoutMs = (sessionTimeoutMs: number): number =>
+  sessionTimeoutMs > CLIENT_TIMEOUT_MS
+    ? sessionTimeoutMs
+    : Math.min(sessionTimeoutMs, RESPOND_WITHIN_MS);
+
+type TransitCall = Call<unknown, object>;
+
+/** @param receivedAt when the request arrived. Time in queues counts against its timeout. */
+function withTimeout(
+  { clock, settings }: NodeContext,
+  call: TransitCall,
+  receivedAt: number,
+): Call {
+  const end = receivedAt + transitTimeoutMs(settings.effective.config.sessionTimeout);
+  const timeoutMs = Math.max(1, Math.floor(end - clock.now()));
+  return { ...call, body: { ...call.body, timeoutMs } };
+}
+
+const namedKey = ({ node }: NodeContext, { params: { name = '' } }: Call) => {
+  const { keyId, suite } = node.party.findKey(name);
+  return { key: keyId as KeyId, name, suite };
+};
+
+/** Clients read a key before they use it, so every permission to use the key also allows that. */
+export const readKey = (grant: Grant): typeof getKey => ({
+  ...getKey,
+  keyScope: typeof grant !== 'string' && allows(grant, 'decrypt') ? 'decrypt' : 'sign',
+  target(context: NodeContext, call) {
+    const { key, name, suite } = namedKey(context, call);
+    const scope = isDecryptionSuite(suite) && !maySign(grant, key) ? 'decrypt' : 'sign';
+    return { key, name, scope };
+  },
+});
+
+/** Clients verify what they have signed, so `sign:KEY` also allows that. */
+export const verifyAsSigner: typeof verify = { ...verify, keyScope: 'sign', target: namedKey };
+
+export const signInTime = (receivedAt: number): typeof sign => ({
+  ...sign,
+  run: (context: NodeContext, call: TransitCall) =>
+    sign.run(context, withTimeout(context, call, receivedAt)),
+});
+
+type Decrypted = Awaited<ReturnType<typeof decrypt.run>>;
+type Encrypted = Awaited<ReturnType<typeof encrypt.run>>;
+
+/**
+ * Detects a client that has switched to a key with the same version as its old one. Vault's seal
+ * then sees no reason to re-encrypt its root key, and still depends on the old key.
+ */
+function hiddenSwitch({ node, log }: NodeContext, call: Call, used: Decrypted): string | undefined {
+  const { name } = call.params;
+  if (name === used.key || name === used.keyId) return undefined;
+  const keys = node.party.candidateKeys((key) => key.name === name || key.keyId === used.keyId);
+  const [one, other] = keys;
+  if (other === undefined || one?.transitVersion !== other.transitVersion) return undefined;
+  const hint = `keep key ${used.key} until the client has re-encrypted its data; Vault's seal needs a newly created key for that`;
+  log.warn(
+    { caller: call.caller, name: used.key, configured: name, hint },
+    'a transit client still depends on its previous key, and cannot tell the two keys apart',
+  );
+  return `the ciphertext belongs to key ${used.key}, which has the same version as key ${name}; ${hint}`;
+}
+
+/** The ciphertext selects the key, so that a client with a new key can still read its old data. */
+export const decryptInTime = (
+  receivedAt: number,
+): Operation<Decrypted & { readonly warning: string | undefined }> => ({
+  ...decrypt,
+  async run(context: NodeContext, call: TransitCall) {
+    const decrypted = await decrypt.run(context, withTimeout(context, call, receivedAt));
+    return { ...decrypted, warning: hiddenSwitch(context, call, decrypted) };
+  },
+});
+
+/** Decrypts with the ciphertext's key and encrypts to the named key. It is audited as a decryption. */
+export const rewrap = (
+  receivedAt: number,
+): Operation<Omit<Decrypted, 'plaintext'> & { readonly encrypted: Encrypted }> => ({
+  ...decrypt,
+  async run(context: NodeContext, call: TransitCall) {
+    const { grant, body } = call;
+    const { key, name } = namedKey(context, call);
+    const target = { key, name, scope: 'decrypt' } as const;
+    if (typeof grant !== 'string' && !allows(grant, 'read')) checkTarget(grant, target);
+    const encryptAgain = (plaintext: string) =>
+      encrypt.run(context, { ...call, target, body: { ...body, plaintext } });
+    // If the new key is unusable, fail before any holder is asked.
+    await encryptAgain('');
+    const { plaintext, ...source } = await decrypt.run(
+      context,
+      withTimeout(context, call, receivedAt),
+    );
+    return { ...source, encrypted: await encryptAgain(plaintext) };
+  },
+});
+
+/** Every token may look itself up. */
+export const lookUpToken = operation({
+  scope: 'open',
+  budget: API_BUDGETS.read,
+  run({ node }, { grant }) {
+    const own = typeof grant === 'string' ? undefined : grant.token;
+    const token = node.tokens.list().find(({ name }) => name === own);
+    if (token !== undefined) return token;
+    throw new BzzzError('BAD_REQUEST', 'the request has no API token', {
+      hint: 'send it to the HTTP listener, with the header X-Vault-Token',
+    });
+  },
+});
+
+/** Like the readiness probe, this tells unauthenticated clients only the state. */
+export const getState = operation({
+  scope: 'open',
+  budget: API_BUDGETS.read,
+  needs: 'daemon',
+  run: ({ node, version }, { grant }) => ({
+    initialized: node !== undefined,
+    sealed: node?.acceptsSessions() !== true,
+    version: grant === 'anyone' ? '' : version,
+  }),
+});

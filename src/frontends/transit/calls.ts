@@ -1,0 +1,231 @@
+/**
+ * Translates each verb of the transit engine to an operation of the API, which supplies its scope,
+ * budget and audit event.
+ * @module
+ */
+import { randomBytes } from 'node:crypto';
+import type { z } from 'zod';
+import type { Operation } from '../../api/core/operation.ts';
+import { encrypt } from '../../api/operations/decryption.ts';
+import {
+  decryptInTime,
+  readKey,
+  rewrap,
+  signInTime,
+  verifyAsSigner,
+} from '../../api/operations/transit.ts';
+import type { Operations } from '../../api/routes.ts';
+import type { Grant } from '../../auth/scope.ts';
+import { toBase64 } from '../../base/base64.ts';
+import { toHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { KeyView } from '../../mpc/api/responses.ts';
+import { publicPem } from '../../mpc/keys/public-formats.ts';
+import { signatureToDer } from '../../mpc/suites/ecdsa-encoding.ts';
+import { isDecryptionSuite, isEcdsaSuite } from '../../mpc/types.ts';
+import { BODIES, type Fields, fromBase64, fromPrefixed, parseFields } from './fields.ts';
+
+/** What is known about a request before its body is read. */
+export interface CallContext {
+  readonly label: string;
+  readonly grant: Grant;
+  /** On the monotonic clock. */
+  readonly receivedAt: number;
+}
+
+/** One request, or one item of a batch, as a call of an operation. */
+interface Translation<Result> {
+  readonly body?: object;
+  /** Converts the operation's result to the `data` of Vault's response. */
+  toData(result: Result): object;
+}
+
+export interface Verb<Result = unknown> {
+  /** The native route. Both APIs draw on its rate limit. */
+  readonly name: keyof Operations;
+  operation(context: CallContext): Operation<Result>;
+  /** @throws BAD_REQUEST. */
+  translate(fields: Fields, context: CallContext): Translation<Result>;
+  warning?(result: Result): string | undefined;
+  /** Present if the verb accepts `batch_input`. */
+  readonly batch?: {
+    /** Whether a failed item changes the status of the response. */
+    readonly setsStatus: boolean;
+    /** The fields that a failed item has besides `error` and `reference`. */
+    readonly failed?: object;
+  };
+}
+
+/** Infers the type of the result from the operation. */
+const verb = <Result>(spec: Verb<Result>): Verb => spec;
+
+const checkedBase64 = (name: string, text: string): string => toBase64(fromBase64(name, text));
+
+/**
+ * Returns the version to report. Every key also answers to version 1, which is the only one that
+ * clients of earlier releases know.
+ * @throws BAD_REQUEST.
+ */
+function chooseVersion(requested: number, latest = 1): number {
+  if (requested === 0 || requested === 1 || requested === latest) return requested || latest;
+  throw new BzzzError('BAD_REQUEST', `invalid key_version ${requested}`, {
+    why: `the key has version ${latest}`,
+    hint: 'omit key_version',
+  });
+}
+
+function ciphertextData(
+  { ciphertext, transitVersion }: Awaited<ReturnType<typeof encrypt.run>>,
+  requested: number,
+): object {
+  const version = chooseVersion(requested, transitVersion);
+  return { ciphertext: `vault:v${version}:${ciphertext}`, key_version: version };
+}
+
+const bindingOf = (body: { readonly associated_data: string }, { label }: CallContext) => ({
+  label,
+  associatedData: checkedBase64('associated_data', body.associated_data),
+});
+
+/** The version in a ciphertext's prefix is ignored, because the ciphertext identifies its key. */
+const decryptionOf = (body: z.output<typeof BODIES.decrypt>, context: CallContext) => ({
+  ciphertext: toBase64(fromPrefixed('ciphertext', body.ciphertext).bytes),
+  ...bindingOf(body, context),
+});
+
+function messageOf({ input, prehashed, key_version }: z.output<typeof BODIES.sign>) {
+  chooseVersion(key_version);
+  const message = checkedBase64('input', input);
+  return { message, encoding: 'base64', ...(prehashed && { hash: 'none' }) };
+}
+
+export const ENCRYPT = verb({
+  name: 'POST /v1/keys/:name/encrypt',
+  operation: () => encrypt,
+  batch: { setsStatus: true },
+  translate(fields, context) {
+    const body = parseFields(BODIES.encrypt, fields);
+    return {
+      body: { plaintext: checkedBase64('plaintext', body.plaintext), ...bindingOf(body, context) },
+      toData: (result) => ciphertextData(result, body.key_version),
+    };
+  },
+});
+
+/** Generates a random key for the client, and encrypts it. */
+export const dataKey = (form: 'plaintext' | 'wrapped'): Verb =>
+  verb({
+    name: 'POST /v1/keys/:name/encrypt',
+    operation: () => encrypt,
+    translate(fields, context) {
+      const body = parseFields(BODIES.datakey, fields);
+      const plaintext = toBase64(randomBytes(body.bits / 8));
+      return {
+        body: { plaintext, ...bindingOf(body, context) },
+        toData: (result) => ({
+          ...(form === 'plaintext' && { plaintext }),
+          ...ciphertextData(result, body.key_version),
+        }),
+      };
+    },
+  });
+
+export const DECRYPT = verb({
+  name: 'POST /v1/decrypt',
+  operation: ({ receivedAt }) => decryptInTime(receivedAt),
+  batch: { setsStatus: true, failed: { plaintext: '' } },
+  translate: (fields, context) => ({
+    body: decryptionOf(parseFields(BODIES.decrypt, fields), context),
+    toData: ({ plaintext }) => ({ plaintext }),
+  }),
+  warning: ({ warning }) => warning,
+});
+
+export const REWRAP = verb({
+  name: 'POST /v1/decrypt',
+  operation: ({ receivedAt }) => rewrap(receivedAt),
+  batch: { setsStatus: false },
+  translate(fields, context) {
+    const body = parseFields(BODIES.decrypt, fields);
+    return {
+      body: decryptionOf(body, context),
+      toData: ({ encrypted }) => ciphertextData(encrypted, body.key_version),
+    };
+  },
+});
+
+/** Signing keys always have version 1. */
+export const signWith = (key: string): Verb =>
+  verb({
+    name: 'POST /v1/sign',
+    operation: ({ receivedAt }) => signInTime(receivedAt),
+    batch: { setsStatus: false, failed: { key_version: 0 } },
+    translate: (fields) => ({
+      body: { key, ...messageOf(parseFields(BODIES.sign, fields)) },
+      toData({ suite, signature }) {
+        const raw = Buffer.from(signature, 'hex');
+        const encoded = isEcdsaSuite(suite) ? signatureToDer(raw) : raw;
+        return { signature: `vault:v1:${toBase64(encoded)}`, key_version: 1 };
+      },
+    }),
+  });
+
+export const VERIFY = verb({
+  name: 'POST /v1/keys/:name/verify',
+  operation: () => verifyAsSigner,
+  batch: { setsStatus: false, failed: { valid: false } },
+  translate(fields) {
+    const body = parseFields(BODIES.verify, fields);
+    const { version, bytes } = fromPrefixed('signature', body.signature);
+    chooseVersion(version);
+    return {
+      body: { ...messageOf(body), signature: toHex(bytes) },
+      toData: ({ valid }) => ({ valid }),
+    };
+  },
+});
+
+/** The suites `ed25519` and `ecdsa-p256` have the same names as Vault's key types. */
+function keyData(key: KeyView): object {
+  const { name, suite, transitVersion: latest = 1 } = key;
+  const bytes = Buffer.from(key.publicKey, 'hex');
+  const publicKey = isEcdsaSuite(suite) ? publicPem(suite, bytes) : toBase64(bytes);
+  // Only the hosts that took part know when the key was created.
+  const created = new Date(key.createdAt ?? 0);
+  const encrypts = suite === 'tdh2';
+  const version = encrypts
+    ? Math.floor(created.getTime() / 1_000)
+    : {
+        name: suite === 'ecdsa-p256' ? 'P-256' : suite,
+        public_key: publicKey,
+        creation_time: created.toISOString(),
+        certificate_chain: '',
+        hybrid_public_key: '',
+      };
+  return {
+    name,
+    type: suite,
+    latest_version: latest,
+    keys: { 1: version, [latest]: version },
+    ...(encrypts && { public_key: publicKey }),
+    min_available_version: 0,
+    min_decryption_version: 1,
+    min_encryption_version: 0,
+    supports_encryption: encrypts,
+    supports_decryption: encrypts,
+    supports_signing: !isDecryptionSuite(suite),
+    supports_derivation: false,
+    derived: false,
+    imported_key: key.imported,
+    exportable: false,
+    allow_plaintext_backup: false,
+    deletion_allowed: false,
+    auto_rotate_period: 0,
+  };
+}
+
+export const READ_KEY = verb({
+  name: 'GET /v1/keys/:name',
+  operation: ({ grant }) => readKey(grant),
+  translate: () => ({ toData: keyData }),
+});

@@ -1,0 +1,113 @@
+/**
+ * Serves a request to the transit engine. Each item of a batch is a separate call of `Api.invoke`,
+ * so it is authorized, rate limited and audited like a single request.
+ * @module
+ */
+import type { Context } from 'hono';
+import type { ApiRequest } from '../../api/api.ts';
+import { NO_QUERY, validate } from '../../api/core/input.ts';
+import { type BzzzError, toBzzzError } from '../../base/errors.ts';
+import type { CallContext, Verb } from './calls.ts';
+import { type Fields, type Items, itemsOf } from './fields.ts';
+import {
+  envelope,
+  refuseWrapping,
+  type TransitDeps,
+  transitError,
+  transitStatus,
+} from './protocol.ts';
+
+export interface EngineRoute {
+  readonly verb: Verb;
+  readonly key: string;
+  readonly label: string;
+}
+
+type Outcome =
+  | { readonly data: object; readonly warning: string | undefined }
+  | { readonly error: BzzzError };
+
+/** @throws the error of a single request, or of a batch that failed as a whole. */
+export async function serveEngine(
+  deps: TransitDeps,
+  { verb, key, label }: EngineRoute,
+  receivedAt: number,
+  c: Context,
+): Promise<Response> {
+  const context: CallContext = { label, receivedAt, grant: c.get('grant') };
+  const operation = verb.operation(context);
+  const { onTransferred, ...request } = deps.apiRequest(verb.name, operation);
+
+  function invoke(read: () => Promise<Fields>, more?: Partial<ApiRequest>): Promise<Outcome> {
+    let translation: ReturnType<Verb['translate']> | undefined;
+    const item: ApiRequest = {
+      ...request,
+      label: `${c.req.method} ${c.req.path}`,
+      params: { name: key },
+      query: {},
+      async readBody() {
+        translation = verb.translate(await read(), context);
+        return { value: translation.body };
+      },
+      peekBody: async () => undefined,
+      ...more,
+    };
+    const respond = (result: unknown): Outcome => ({
+      data: (translation ?? verb.translate({}, context)).toData(result),
+      warning: verb.warning?.(result),
+    });
+    return deps.api
+      .invoke(operation, item, respond)
+      .catch((thrown) => ({ error: toBzzzError(thrown) }));
+  }
+
+  // The body may be read only after the scope check, so the first item's call reads it and starts
+  // the others.
+  let batch: Items['batch'];
+  let others: readonly Promise<Outcome>[] = [];
+  async function readFirst(): Promise<Fields> {
+    const body = itemsOf(await deps.readJson(operation.budget.request), verb.batch !== undefined);
+    const [fields = {}, ...rest] = body.items;
+    batch = body.batch;
+    others = rest.map((item) => invoke(async () => item));
+    return fields;
+  }
+  function checkSyntax(): void {
+    refuseWrapping(c);
+    validate('query', NO_QUERY, c.req.query());
+  }
+  const first = await invoke(readFirst, { checkSyntax, ...(onTransferred && { onTransferred }) });
+  if (batch !== undefined)
+    return sendBatch(deps, c, verb, batch, [first, ...(await Promise.all(others))]);
+  if ('error' in first) throw first.error;
+  return c.json(envelope(c, 'transit', first.data, warningsOf([first])));
+}
+
+const warningsOf = (outcomes: readonly Outcome[]): readonly string[] =>
+  outcomes.flatMap((outcome) => ('data' in outcome ? (outcome.warning ?? []) : []));
+
+function sendBatch(
+  { errorHeaders }: TransitDeps,
+  c: Context,
+  verb: Verb,
+  { references, partialStatus }: NonNullable<Items['batch']>,
+  outcomes: readonly Outcome[],
+): Response {
+  const errors = outcomes.flatMap((outcome) => ('error' in outcome ? [outcome.error] : []));
+  const [error] = errors;
+  const hasSuccess = errors.length < outcomes.length;
+  // If no item succeeded and none is invalid, the cause is the key, the token or the cluster.
+  if (error && !hasSuccess && errors.every(({ http }) => http !== 400)) throw error;
+  const results = outcomes.map((outcome, i) => ({
+    ...('data' in outcome
+      ? outcome.data
+      : { ...verb.batch?.failed, error: transitError(outcome.error) }),
+    reference: references[i],
+  }));
+  const body = envelope(c, 'transit', { batch_results: results }, warningsOf(outcomes));
+  if (error === undefined || !verb.batch?.setsStatus) return c.json(body);
+  if (hasSuccess && partialStatus !== undefined) return c.json(body, partialStatus as 200);
+  // Errors of the client take precedence, because a retry cannot resolve them.
+  if (errors.some((one) => transitStatus(one) < 500)) return c.json(body, 400);
+  return c.json(body, transitStatus(error) as 503, errorHeaders(error));
+}

@@ -1,0 +1,77 @@
+/**
+ * The routes of the subset of Vault's API that transit clients use (docs/reference/transit-api.md).
+ *
+ * A path of the transit engine has the form `/v1/transit[/LABEL]/VERB/KEY`. Tools call the part
+ * before the verb the mount path, so users choose a ciphertext's label by configuring that.
+ * @module
+ */
+import type { Context } from 'hono';
+import { BzzzError } from '../../base/errors.ts';
+import {
+  DECRYPT,
+  dataKey,
+  ENCRYPT,
+  READ_KEY,
+  REWRAP,
+  signWith,
+  VERIFY,
+  type Verb,
+} from './calls.ts';
+import { type EngineRoute, serveEngine } from './engine.ts';
+import { READ, type TransitDeps, type TransitEndpoint, WRITE } from './protocol.ts';
+import { SYSTEM_ROUTES } from './system.ts';
+
+const ENGINE_PATH = '/v1/transit/';
+
+/** Requests below these paths get Vault's format, even if their route is unknown. */
+export const VAULT_PATHS = [ENGINE_PATH, '/v1/auth/', '/v1/sys/'];
+
+const KEY = '/([^/]+)';
+const KEY_AND_HASH = `${KEY}(?:/sha2-256)?`;
+/** `rewrap` is not reserved, because earlier releases allowed it in a label. */
+const LABEL = '((?:(?!(?:encrypt|datakey|decrypt|keys|sign|verify)/)[^/]*/)*)';
+
+const route = (methods: readonly string[], path: string, verb: (key: string) => Verb) => ({
+  methods,
+  pattern: new RegExp(`^${ENGINE_PATH}${LABEL}${path}$`),
+  verb,
+});
+
+const ENGINE_ROUTES = [
+  route(WRITE, `encrypt${KEY}`, () => ENCRYPT),
+  route(WRITE, `datakey/plaintext${KEY}`, () => dataKey('plaintext')),
+  route(WRITE, `datakey/wrapped${KEY}`, () => dataKey('wrapped')),
+  route(WRITE, `decrypt${KEY}`, () => DECRYPT),
+  route(READ, `keys${KEY}`, () => READ_KEY),
+  route(WRITE, `sign${KEY_AND_HASH}`, signWith),
+  route(WRITE, `verify${KEY_AND_HASH}`, () => VERIFY),
+  route(WRITE, `rewrap${KEY}`, () => REWRAP),
+];
+
+function engineRoute(method: string, path: string): EngineRoute | undefined {
+  for (const { methods, pattern, verb } of ENGINE_ROUTES) {
+    const [, label = '', key] = (methods.includes(method) && pattern.exec(path)) || [];
+    if (key !== undefined) return { verb: verb(key), key, label: label.slice(0, -1) };
+  }
+  return undefined;
+}
+
+/** @returns undefined if the route is not supported. */
+export function transitEndpoint(deps: TransitDeps, c: Context): TransitEndpoint | undefined {
+  const { method, path } = c.req;
+  const found = engineRoute(method, path);
+  if (found === undefined) return SYSTEM_ROUTES.get(path)?.(deps, c);
+  const context = { label: found.label, receivedAt: deps.clock.now() };
+  return {
+    name: found.verb.name,
+    // The grant is known only after authentication.
+    operation: found.verb.operation({ ...context, grant: 'anyone' }),
+    serve: () => serveEngine(deps, found, context.receivedAt, c),
+  };
+}
+
+export const unknownTransitRoute = (method: string, path: string): BzzzError =>
+  new BzzzError('NOT_FOUND', `unknown transit route ${method} ${path}`, {
+    why: 'the transit engine supports GET keys/KEY, and PUT encrypt/KEY, datakey/plaintext/KEY, datakey/wrapped/KEY, decrypt/KEY, rewrap/KEY, sign/KEY and verify/KEY',
+    hint: 'check the path; to create a key, run `bzzz key create`',
+  });

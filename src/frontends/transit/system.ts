@@ -1,0 +1,131 @@
+/**
+ * The routes outside the transit engine that Vault's clients call first: the token's own metadata,
+ * and the server's state.
+ * @module
+ */
+import type { Context } from 'hono';
+import { z } from 'zod';
+import { countParam, validate } from '../../api/core/input.ts';
+import type { Operation } from '../../api/core/operation.ts';
+import { getState, lookUpToken } from '../../api/operations/transit.ts';
+import { permissionText } from '../../auth/scope.ts';
+import type { TokenInfo } from '../../auth/token-store.ts';
+import { BzzzError } from '../../base/errors.ts';
+import {
+  envelope,
+  READ,
+  refuseWrapping,
+  type TransitDeps,
+  type TransitEndpoint,
+  WRITE,
+} from './protocol.ts';
+
+const seconds = (ms: number): number => Math.floor(ms / 1_000);
+
+function tokenData({ id, name, may, createdMs, expiresMs }: TokenInfo, c: Context, nowMs: number) {
+  return {
+    id: c.req.header('x-vault-token') ?? '',
+    accessor: id,
+    display_name: name,
+    policies: may.map(permissionText),
+    creation_time: seconds(createdMs),
+    issue_time: new Date(createdMs).toISOString(),
+    expire_time: new Date(expiresMs).toISOString(),
+    creation_ttl: seconds(expiresMs - createdMs),
+    explicit_max_ttl: seconds(expiresMs - createdMs),
+    // Round up, because 0 means that a token never expires.
+    ttl: Math.max(1, Math.ceil((expiresMs - nowMs) / 1_000)),
+    renewable: false,
+    orphan: true,
+    num_uses: 0,
+    type: 'service',
+    path: 'auth/token/create',
+    entity_id: '',
+    meta: null,
+  };
+}
+
+function refuseRenewal({ expiresMs }: TokenInfo): never {
+  throw new BzzzError('BAD_REQUEST', 'lease is not renewable', {
+    why: `API tokens have a fixed lifetime, and this one expires at ${new Date(expiresMs).toISOString()}`,
+    hint: 'create a new token with `bzzz token create` before then',
+  });
+}
+
+const status = (fallback: number) => countParam(599).pipe(z.int().min(200)).default(fallback);
+/** Load balancers and client libraries choose the status for each state. */
+const healthQuery = z.object({
+  activecode: status(200),
+  sealedcode: status(503),
+  uninitcode: status(501),
+});
+
+type State = Awaited<ReturnType<typeof getState.run>>;
+
+function sendHealth(state: State, c: Context, nowMs: number): Response {
+  const { activecode, sealedcode, uninitcode } = validate('query', healthQuery, c.req.query());
+  const code = state.initialized ? (state.sealed ? sealedcode : activecode) : uninitcode;
+  if ([204, 205, 304].includes(code)) return c.body(null, code as 204);
+  const health = {
+    ...state,
+    standby: false,
+    performance_standby: false,
+    replication_performance_mode: 'disabled',
+    replication_dr_mode: 'disabled',
+    server_time_utc: seconds(nowMs),
+  };
+  return c.json(health, code as 200);
+}
+
+/** There are no unseal keys. */
+const SEAL = {
+  type: 'bzzz',
+  t: 0,
+  n: 0,
+  progress: 0,
+  nonce: '',
+  migration: false,
+  recovery_seal: false,
+};
+
+/** Every host serves requests itself, so clients have no leader to look for. */
+const LEADER = {
+  ha_enabled: false,
+  is_self: false,
+  leader_address: '',
+  leader_cluster_address: '',
+};
+
+type Serve = (deps: TransitDeps, c: Context) => TransitEndpoint | undefined;
+
+function route<Result>(
+  methods: readonly string[],
+  operation: Operation<Result>,
+  respond: (result: Result, c: Context, nowMs: number) => Response,
+): Serve {
+  return ({ api, clock, apiRequest }, c) => {
+    if (!methods.includes(c.req.method)) return undefined;
+    const name = `${methods[0]} ${c.req.path}`;
+    function serve(): Promise<Response> {
+      const request = apiRequest(name, operation);
+      const checkSyntax = (): void => refuseWrapping(c);
+      return api.invoke(operation, { ...request, query: {}, checkSyntax }, (result) =>
+        respond(result, c, clock.wallMs()),
+      );
+    }
+    return { name, operation, isPublic: c.req.path.startsWith('/v1/sys/'), serve };
+  };
+}
+
+export const SYSTEM_ROUTES: ReadonlyMap<string, Serve> = new Map([
+  [
+    '/v1/auth/token/lookup-self',
+    route(READ, lookUpToken, (token, c, nowMs) =>
+      c.json(envelope(c, 'token', tokenData(token, c, nowMs))),
+    ),
+  ],
+  ['/v1/auth/token/renew-self', route(WRITE, lookUpToken, refuseRenewal)],
+  ['/v1/sys/health', route(READ, getState, sendHealth)],
+  ['/v1/sys/seal-status', route(READ, getState, (state, c) => c.json({ ...SEAL, ...state }))],
+  ['/v1/sys/leader', route(READ, getState, (_state, c) => c.json(LEADER))],
+]);
