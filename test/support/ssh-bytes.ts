@@ -21,15 +21,23 @@ export interface CertificateOptions {
   /** Unix time in seconds. */
   readonly from: number;
   readonly until: number;
+  /** The type of the certificate, then the fields of the certified key. */
+  readonly key?: readonly [string, ...(string | Uint8Array)[]];
 }
 
 /** Returns an unsigned user certificate. */
-export const userCertificate = ({ ca, principals, from, until }: CertificateOptions): Uint8Array =>
+export const userCertificate = ({
+  ca,
+  principals,
+  from,
+  until,
+  key: [type, ...key] = ['ssh-ed25519-cert-v01@openssh.com', Buffer.alloc(32, 6)],
+}: CertificateOptions): Uint8Array =>
   new Uint8Array(
     Buffer.concat([
-      text('ssh-ed25519-cert-v01@openssh.com'),
+      text(type),
       text(Buffer.alloc(32, 5)),
-      text(Buffer.alloc(32, 6)),
+      ...key.map(text),
       long(1),
       word(1),
       text('alice'),

@@ -1,8 +1,26 @@
-/** Encodes X.509 names and certificate revocation lists as a certificate authority would. */
+/** Encodes X.509 names, certificates and revocation lists as a certificate authority would. */
 import { contextConstructed, der, derInteger, derOid, TAG } from '../../src/mpc/formats/der.ts';
-import { ED25519, encodeExtensions, encodeTime } from '../../src/mpc/formats/x509-parts.ts';
+import {
+  type Certificate,
+  EXTENSION,
+  ed25519PublicKey,
+  encodeCertificate,
+} from '../../src/mpc/formats/x509-cert.ts';
+import {
+  ED25519,
+  type Extension,
+  encodeExtensions,
+  encodeTime,
+} from '../../src/mpc/formats/x509-parts.ts';
 
-const IDS: Readonly<Record<string, string>> = { CN: '2.5.4.3', C: '2.5.4.6', O: '2.5.4.10' };
+const IDS: Readonly<Record<string, string>> = {
+  CN: '2.5.4.3',
+  C: '2.5.4.6',
+  O: '2.5.4.10',
+  OU: '2.5.4.11',
+  DC: '0.9.2342.19200300.100.1.25',
+  emailAddress: '1.2.840.113549.1.9.1',
+};
 
 /**
  * Encodes a subject or issuer name.
@@ -14,6 +32,36 @@ export function encodeName(attributes: readonly (readonly [string, string])[]): 
     return der(TAG.set, der(TAG.sequence, derOid(IDS[type] ?? type), text));
   });
   return der(TAG.sequence, ...sets);
+}
+
+export const extension = (id: string, value: Uint8Array): Extension => ({
+  id,
+  critical: false,
+  value,
+});
+
+/** @param names the tag and the content of each subject alternative name. */
+export const altNames = (
+  ...names: readonly (readonly [number, string | Uint8Array])[]
+): Extension =>
+  extension(
+    EXTENSION.subjectAltName,
+    der(TAG.sequence, ...names.map(([tag, name]) => der(tag, Buffer.from(name)))),
+  );
+
+/** Encodes an unsigned certificate from `Lab CA` for `wiki.lab`, valid for an hour from now. */
+export function leafCertificate(changes: Partial<Certificate> = {}): Uint8Array {
+  const now = Math.floor(Date.now() / 1_000) * 1_000;
+  return encodeCertificate({
+    serial: Uint8Array.of(1),
+    issuer: encodeName([['CN', 'Lab CA']]),
+    subject: encodeName([['CN', 'wiki.lab']]),
+    from: now,
+    until: now + 3_600_000,
+    publicKey: ed25519PublicKey(new Uint8Array(32).fill(6)),
+    extensions: [],
+    ...changes,
+  });
 }
 
 /**

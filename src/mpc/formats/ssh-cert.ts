@@ -4,17 +4,11 @@
  * @module
  */
 import { equalBytes, toHex } from '../../base/bytes.ts';
-import {
-  formatValidity,
-  listOrCount,
-  quote,
-  sanitizeName,
-  sanitizeText,
-  timeField,
-} from './display-text.ts';
+import { formatValidity, listOrCount, quote, sanitizeText, timeField } from './display-text.ts';
 import { fullName } from './full-name.ts';
 import { CERTIFICATE_TYPES, isSshKeyOf, sshFingerprint } from './ssh-key.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
+import { sshKeyProblem } from './subject-key.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 
 const KINDS = ['user', 'host'] as const;
@@ -103,14 +97,30 @@ function optionText([option, data]: Option): string {
   // Replace `=` in the name. Otherwise an option that is literally named `force-command=ls` would
   // look like the option `force-command` with the value `ls`.
   const label = option.replaceAll('=', '\ufffd');
-  if (data.length === 0) return sanitizeName(label);
+  if (data.length === 0) return fullName(label);
   const reader = new SshReader(data);
   const value = reader.text();
-  return sanitizeName(`${label}=${reader.complete ? value : toHex(data.subarray(0, 100))}`);
+  return fullName(`${label}=${reader.complete ? value : toHex(data.subarray(0, 100))}`);
 }
 
 /** Converts 64-bit seconds to ms. `timeField` treats out-of-range results as "no expiry". */
 const toMs = (seconds: bigint): number => Number(seconds) * 1_000;
+
+/** Returns why no key with signing rules signs the certificate, or undefined if one may. */
+function problemOf({
+  type,
+  key,
+  principals,
+  validAfter,
+  validBefore,
+}: SshCertificate): string | undefined {
+  if (principals.length === 0) {
+    return 'a certificate without principals may be valid for anyone; set them with `ssh-keygen -n`';
+  }
+  if (validBefore < validAfter) return 'the validity ends before it starts';
+  const problem = sshKeyProblem(CERTIFICATE_TYPES.get(type)?.type ?? type, key);
+  return problem && `the certified key ${problem}`;
+}
 
 export function parseSshCertificate({
   message,
@@ -123,6 +133,7 @@ export function parseSshCertificate({
   const [from, until] = [toMs(certificate.validAfter), toMs(certificate.validBefore)];
   const subjects = principals.length === 0 ? `any ${kind}` : listOrCount(principals, 'principals');
   const keyNote = isSshKeyOf(certificate.authority, groupKey) ? '' : ', issued by a different CA';
+  const problem = problemOf(certificate);
   const id = quote(sanitizeText(certificate.id), 40);
   return {
     form: 'ssh-cert',
@@ -137,6 +148,7 @@ export function parseSshCertificate({
       extensions: certificate.extensions.map(optionText),
       serial: String(certificate.serial),
       key: sshFingerprint(message),
+      ...(problem && { problem }),
     },
   };
 }

@@ -4,24 +4,16 @@
  * @module
  */
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
-import {
-  context,
-  contextConstructed,
-  DerReader,
-  der,
-  derInteger,
-  readSequence,
-  TAG,
-} from './der.ts';
+import { contextConstructed, DerReader, der, derInteger, TAG } from './der.ts';
 import { formatValidity, listOrCount, quote, timeField } from './display-text.ts';
 import { fullName } from './full-name.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 import { EXTENSION } from './x509-ids.ts';
 import { ed25519PublicKey, publicKeyInfo, signatureAlgorithm } from './x509-key.ts';
+import { certifiedNames, readAltNames } from './x509-names.ts';
 import {
-  type Attribute,
+  type Certificate,
   ED25519,
-  type Extension,
   encodeExtensions,
   encodeTime,
   nameText,
@@ -30,23 +22,12 @@ import {
   readTime,
   serialText,
 } from './x509-parts.ts';
+import { certificateProblem } from './x509-profile.ts';
 import { isAuthority, readPurposes, readUsages } from './x509-rights.ts';
 
+export { altNameText, MAX_NAMES } from './x509-names.ts';
+export type { Certificate };
 export { EXTENSION, ed25519PublicKey };
-
-export interface Certificate {
-  /** Big-endian, non-zero and at most 20 bytes. */
-  readonly serial: Uint8Array;
-  /** A DER-encoded name, including its tag, like `subject`. */
-  readonly issuer: Uint8Array;
-  readonly subject: Uint8Array;
-  /** Unix time in ms, like `until`. Always a multiple of 1,000. */
-  readonly from: number;
-  readonly until: number;
-  /** The subject's SubjectPublicKeyInfo, as `openssl pkey -pubout -outform DER` writes it. */
-  readonly publicKey: Uint8Array;
-  readonly extensions: readonly Extension[];
-}
 
 /** Version 3, the only one with extensions. */
 const VERSION = der(contextConstructed(0), derInteger(Uint8Array.of(2)));
@@ -95,41 +76,6 @@ export function decode(input: MessageInput): Certificate | undefined {
   return equalBytes(encoded, input.message) ? certificate : undefined;
 }
 
-/** More alternative names than a certificate has in practice. */
-export const MAX_NAMES = 256;
-
-/** Formats one subject alternative name (RFC 5280 §4.2.1.6). */
-export function altNameText(tag: number, content: Uint8Array): string {
-  const bytes = Buffer.from(content);
-  const text = fullName(bytes.toString('latin1'));
-  if (tag === context(2)) return text.toLowerCase();
-  if (tag === context(1)) return `email:${text}`;
-  if (tag === context(6)) return `uri:${text}`;
-  if (tag === context(7) && bytes.length === 4) return bytes.join('.');
-  if (tag === context(7) && bytes.length === 16) return ip6Text(bytes);
-  return `other:${toHex(bytes)}`;
-}
-
-/** Formats an IPv6 address in canonical form (RFC 5952). */
-function ip6Text(bytes: Buffer): string {
-  const groups = Array.from({ length: 8 }, (_, i) => bytes.readUInt16BE(2 * i).toString(16));
-  return new URL(`http://[${groups.join(':')}]`).hostname.slice(1, -1);
-}
-
-function altNames(value: Uint8Array | undefined): readonly string[] | undefined {
-  if (value === undefined) return [];
-  return readSequence(value, MAX_NAMES)?.map(({ tag, content }) => altNameText(tag, content));
-}
-
-const NO_GROUPS: ReadonlySet<string> = new Set(['CN', 'C', 'L', 'ST']);
-
-/**
- * Returns the subject attributes that can grant access. Servers may treat `O` as a user group, as
- * Kubernetes does, and other attributes as a user name.
- */
-const groupsOf = (subject: readonly Attribute[]): readonly string[] =>
-  subject.flatMap(([type, value]) => (NO_GROUPS.has(type) ? [] : `${type}=${value}`));
-
 const KINDS = {
   none: 'certificate',
   own: "this key's own CA certificate",
@@ -143,19 +89,20 @@ export function parseX509Certificate(input: MessageInput): ParsedMessage | undef
   const find = (id: string) => extensions.find((one) => one.id === id)?.value;
   const subject = readName(certificate.subject, fullName);
   const issuer = readName(certificate.issuer);
-  const alternativeNames = altNames(find(EXTENSION.subjectAltName));
+  const altNames = readAltNames(find(EXTENSION.subjectAltName));
   const purposes = readPurposes(find(EXTENSION.extendedKeyUsage));
   if (subject === undefined || issuer === undefined) return undefined;
-  if (alternativeNames === undefined || purposes === undefined) return undefined;
-  const common = subject.filter(([type]) => type === 'CN').map(([, value]) => value);
-  const hosts = new Set(alternativeNames.map((one) => one.toLowerCase()));
-  const isOwn = alternativeNames.length === 0 && equalBytes(publicKey, publicKeyInfo(input));
+  if (altNames === undefined || purposes === undefined) return undefined;
+  const issuerKey = publicKeyInfo(input);
+  const isOwn = altNames.length === 0 && equalBytes(publicKey, issuerKey);
   const authority = isAuthority(find) ? (isOwn ? 'own' : 'other') : 'none';
-  const names = [
-    ...common.filter((one) => !hosts.has(one.toLowerCase())),
-    ...alternativeNames,
-    ...(authority === 'none' ? groupsOf(subject) : []),
-  ];
+  const { names, typedNames } = certifiedNames({
+    subject,
+    altNames,
+    purposes,
+    isAuthority: authority !== 'none',
+  });
+  const problem = certificateProblem(certificate, issuerKey);
   const subjects = names.length > 0 ? listOrCount(names, 'names') : quote(nameText(subject), 80);
   return {
     form: 'x509',
@@ -163,6 +110,7 @@ export function parseX509Certificate(input: MessageInput): ParsedMessage | undef
     fields: {
       kind: 'certificate',
       names,
+      typedNames,
       subject: nameText(subject),
       issuer: nameText(issuer),
       selfIssued: equalBytes(certificate.subject, certificate.issuer),
@@ -174,6 +122,7 @@ export function parseX509Certificate(input: MessageInput): ParsedMessage | undef
       usages: readUsages(find(EXTENSION.keyUsage)),
       extensions: extensions.map(({ id }) => id),
       serial: serialText(certificate.serial),
+      ...(problem && { problem }),
     },
   };
 }

@@ -12,26 +12,17 @@ import { EXTENSION } from './x509-ids.ts';
 import { signatureAlgorithm } from './x509-key.ts';
 import {
   displayName,
-  type Extension,
   encodeExtensions,
   encodeTime,
   nameText,
+  type RevocationList,
   readExtensions,
   readName,
   readTime,
 } from './x509-parts.ts';
+import { revocationListProblem } from './x509-profile.ts';
 
-export interface RevocationList {
-  /** A DER-encoded name, including its tag. */
-  readonly issuer: Uint8Array;
-  /** `thisUpdate`, as Unix time in ms. Always a multiple of 1,000. */
-  readonly from: number;
-  /** `nextUpdate`, in the same unit. */
-  readonly until: number | undefined;
-  /** The DER-encoded list of revoked certificates, or undefined if there are none. */
-  readonly revoked: Uint8Array | undefined;
-  readonly extensions: readonly Extension[];
-}
+export type { RevocationList };
 
 /** Version 2, the only one with extensions. */
 const VERSION = derInteger(Uint8Array.of(1));
@@ -116,6 +107,7 @@ export function parseRevocationList(input: MessageInput): ParsedMessage | undefi
   const revoked = countRevoked(list?.revoked);
   if (list === undefined || issuer === undefined || revoked === undefined) return undefined;
   const { from, until } = list;
+  const problem = revocationListProblem(list);
   const issuerName = formatName(displayName(issuer), 60);
   const count = counted(revoked, 'certificate');
   return {
@@ -128,6 +120,7 @@ export function parseRevocationList(input: MessageInput): ParsedMessage | undefi
       number: numberOf(list),
       from: timeField(from),
       until: timeField(until),
+      ...(problem && { problem }),
     },
   };
 }

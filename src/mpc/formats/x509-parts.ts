@@ -145,3 +145,31 @@ export function readExtensions(encoded: Uint8Array): readonly Extension[] | unde
   }
   return all.complete && outer.complete ? found : undefined;
 }
+
+/** The signed part of a certificate. */
+export interface Certificate {
+  /** Big-endian, non-zero and at most 20 bytes. */
+  readonly serial: Uint8Array;
+  /** A DER-encoded name, including its tag, like `subject`. */
+  readonly issuer: Uint8Array;
+  readonly subject: Uint8Array;
+  /** Unix time in ms, like `until`. Always a multiple of 1,000. */
+  readonly from: number;
+  readonly until: number;
+  /** The subject's SubjectPublicKeyInfo, as `openssl pkey -pubout -outform DER` writes it. */
+  readonly publicKey: Uint8Array;
+  readonly extensions: readonly Extension[];
+}
+
+/** The signed part of a certificate revocation list. */
+export interface RevocationList {
+  /** A DER-encoded name, including its tag. */
+  readonly issuer: Uint8Array;
+  /** `thisUpdate`, as Unix time in ms. Always a multiple of 1,000. */
+  readonly from: number;
+  /** `nextUpdate`, in the same unit. */
+  readonly until: number | undefined;
+  /** The DER-encoded list of revoked certificates, or undefined if there are none. */
+  readonly revoked: Uint8Array | undefined;
+  readonly extensions: readonly Extension[];
+}

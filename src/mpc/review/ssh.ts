@@ -63,6 +63,7 @@ export function sshCertificateDetails(
     listRow('extensions', extensions.map(optionText)),
     ...(reserved.length === 0 ? [] : [row('reserved', hexText(reserved))]),
     row('signing CA', keyText(authority, groupKey)),
+    ...(typeof fields.problem === 'string' ? [row('warning', fields.problem)] : []),
   ];
 }
 

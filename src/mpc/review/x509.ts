@@ -147,8 +147,11 @@ function requestRows({ message }: MessageInput): readonly Detail[] | undefined {
   ];
 }
 
-export const x509Details = (
+export function x509Details(
   input: MessageInput,
   parsed: ParsedMessage,
-): readonly Detail[] | undefined =>
-  certificateRows(input, parsed) ?? revocationListRows(input) ?? requestRows(input);
+): readonly Detail[] | undefined {
+  const rows = certificateRows(input, parsed) ?? revocationListRows(input) ?? requestRows(input);
+  const { problem } = parsed.fields;
+  return rows && [...rows, ...(typeof problem === 'string' ? [row('warning', problem)] : [])];
+}

@@ -33,11 +33,12 @@ const P256 = { suite: 'ecdsa-p256', groupKey: point('prime256v1') } as const;
 const SECP256K1 = { suite: 'ecdsa-secp256k1', groupKey: point('secp256k1') } as const;
 const KEYS = [ED25519, P256, SECP256K1];
 
+const issuer = encodeName([['CN', 'Lab CA']]);
 const subject = encodeName([['CN', 'wiki.lab']]);
 const certificate = (key: SigningKey): Uint8Array =>
   encodeCertificate(
     {
-      ...{ serial: Uint8Array.of(1), issuer: subject, subject, from: 0, until: 1_000 },
+      ...{ serial: Uint8Array.of(1), issuer, subject, from: 0, until: 1_000 },
       ...{ publicKey: publicKeyInfo(ED25519), extensions: [] },
     },
     signatureAlgorithm(key),

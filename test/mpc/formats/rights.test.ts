@@ -33,7 +33,11 @@ describe('an X.509 certificate', () => {
     extension(EXTENSION.extendedKeyUsage, der(TAG.sequence, ...ids.map(derOid)));
   const usage = (bits: number): Extension =>
     extension(EXTENSION.keyUsage, der(TAG.bitString, Uint8Array.of(0, bits)));
-  const certificate = (one: Extension, subject = 'a.lab', key = new Uint8Array(32)): Uint8Array =>
+  const certificate = (
+    one: Extension,
+    subject = 'a.lab',
+    key = new Uint8Array(32).fill(2),
+  ): Uint8Array =>
     encodeCertificate({
       serial: Uint8Array.of(1),
       issuer: encodeName([['CN', 'Lab CA']]),

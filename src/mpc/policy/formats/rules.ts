@@ -5,13 +5,13 @@
  * @module
  */
 
-import type { MessageFormat, ParsedMessage } from '../../formats/types.ts';
+import type { ParsedMessage } from '../../formats/types.ts';
 import type { FormatRule } from '../../types.ts';
 import { textsOf } from './limit.ts';
 import { FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 
 /** `ssh` in a rule is shorthand for all three `ssh-*` formats. */
-const covers = (rule: FormatRule, format: MessageFormat): boolean =>
+const covers = (rule: FormatRule, format: string): boolean =>
   rule.form === format || (rule.form === 'ssh' && format.startsWith('ssh-'));
 
 /**
@@ -42,11 +42,11 @@ function whyForbidden(
   if (undecided !== undefined) {
     return `the message is too large to check whether it could be parsed as ${undecided}; ${SIGN_CHECKSUM}`;
   }
-  if (format === 'ssh-cert' && Array.isArray(fields.principals) && fields.principals.length === 0) {
-    return 'a certificate without principals may be valid for anyone; set them with `ssh-keygen -n`';
-  }
   if (format === 'x509' && fields.authority === 'other') {
     return 'issuing a CA certificate for another key is not allowed';
+  }
+  if ((format === 'x509' || format === 'ssh-cert') && typeof fields.problem === 'string') {
+    return fields.problem;
   }
   if (format === 'openpgp' && (fields.kind === 'user-id' || fields.kind === 'other')) {
     return 'OpenPGP signatures are allowed only for files, text and the user ID of this key';
@@ -102,7 +102,12 @@ export function whyNotAllowed(
   const covering = rules.filter((rule) => covers(rule, parsed.form));
   if (covering.length === 0) {
     const formats = [...new Set(rules.map(({ form: format }) => format))].join(', ');
-    return `the signing rules do not allow format ${parsed.form} (allowed: ${formats})`;
+    const meant = textsOf(parsed.fields.resembles).find((format) =>
+      rules.some((rule) => covers(rule, format)),
+    );
+    const note =
+      meant === undefined ? '' : `; as ${meant}, the message is malformed or unsupported`;
+    return `the signing rules do not allow format ${parsed.form} (allowed: ${formats})${note}`;
   }
   const forbidden = whyForbidden(parsed, rules, userId);
   if (forbidden !== undefined) return forbidden;

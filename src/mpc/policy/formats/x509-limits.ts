@@ -11,28 +11,11 @@ import {
   type Limit,
   type LimitInput,
   limits,
-  type Matches,
   max,
+  type RuleWarnings,
   textsOf,
 } from './limit.ts';
-
-/**
- * A DNS label. A wildcard must match this, which keeps `*.lab` from matching
- * `email:root@shelf.lab`.
- */
-const LABEL = /^[\w-]+$/;
-
-/** Matches a host name. As in certificates, `*.lab` matches exactly one label before `.lab`. */
-const isHost: Matches = (found, value) => {
-  const [host, pattern] = [found.toLowerCase(), value.toLowerCase()];
-  const dot = host.indexOf('.');
-  return (
-    host === pattern ||
-    (pattern.startsWith('*.') &&
-      LABEL.test(host.slice(0, Math.max(0, dot))) &&
-      host.slice(dot) === pattern.slice(1))
-  );
-};
+import { allowsName, isWildcard, ruleNameText } from './x509-name-match.ts';
 
 /**
  * Whether the message is this key's own root certificate, which grants nobody else any rights. The
@@ -52,12 +35,31 @@ const except = (limit: Limit, ...exemptions: readonly ((one: LimitInput) => bool
     exemptions.some((isExempt) => isExempt(one)) ? undefined : limit.violation(one),
 });
 
-const DNS = allowList({
-  field: 'names',
-  label: 'name',
-  required: 'a DNS name',
-  matches: isHost,
-});
+const DNS: Limit = {
+  isValid: isName,
+  expects: 'a name without commas',
+  violation({ fields, values }) {
+    const names = textsOf(fields.typedNames);
+    const others = names.filter((name) => !values.some((value) => allowsName(value, name)));
+    if (names.length > 0 && others.length === 0) return undefined;
+    const texts = [...new Set(others.map(ruleNameText))];
+    const problem =
+      names.length === 0 ? 'requires a DNS name' : `does not allow name ${formatList(texts)}`;
+    return `the rule ${problem} (allowed: ${formatList(values)})`;
+  },
+};
+
+/** `dns=*.lab` lists the name `*.lab` itself too. This limit can exclude such names. */
+const WILDCARD: Limit = {
+  isValid: (value) => value === 'yes' || value === 'no',
+  expects: 'yes or no',
+  isNew: true,
+  violation({ fields, values }) {
+    const wildcards = textsOf(fields.typedNames).filter(isWildcard).map(ruleNameText);
+    if (wildcards.length === 0 || values.every((value) => value === 'yes')) return undefined;
+    return `the rule does not allow the wildcard name ${formatList([...new Set(wildcards)])}`;
+  },
+};
 
 const OID = /^[0-2](?:\.(?:0|[1-9]\d*))+$/;
 const isOid = (value: string): boolean => isName(value) && OID.test(value);
@@ -95,7 +97,28 @@ const X509_EXTENSION: Limit = {
 
 export const X509_LIMITS = limits({
   dns: except(DNS, isOwnAuthority, isRequest, isRevocationList),
+  wildcard: except(WILDCARD, isOwnAuthority),
   max: except(max, isOwnAuthority, isRequest),
   purpose: except(PURPOSE, isOwnAuthority, isRequest, isRevocationList),
   extension: except(X509_EXTENSION, isOwnAuthority, isRequest, isRevocationList),
 });
+
+/** OpenSSL's prefixes, which a rule would take for a part of a common name. */
+const NEEDLESS_PREFIX = /^(?:dns:|ip:|cn=)/i;
+
+export const x509Warnings: RuleWarnings = (valuesOf) => {
+  const names = valuesOf('dns');
+  const pattern = names.find((name) => name.startsWith('*.'));
+  const prefixed = names.filter((name) => NEEDLESS_PREFIX.test(name));
+  return [
+    ...(pattern === undefined || valuesOf('wildcard').length > 0
+      ? []
+      : [
+          `also allows a wildcard certificate for ${pattern}, which is valid for all of these ` +
+            'hosts; add wildcard=no or wildcard=yes',
+        ]),
+    ...prefixed.map(
+      (name) => `takes ${name} literally; write dns=${name.replace(NEEDLESS_PREFIX, '')}`,
+    ),
+  ];
+};

@@ -128,11 +128,10 @@ describe('a key with rules', () => {
     ['a URI in it', 'CN', 'a.lab', 0x86, 'spiffe://shelf.lab'],
     ['a group', 'O', 'system:masters', 0x82, 'a.lab'],
   ])('signs for the hosts of a domain, but not for %s', (_, type, value, tag, other) => {
-    const id = encodeName([[type, value]]);
     const message = encodeCertificate({
       serial: Uint8Array.of(1),
-      issuer: id,
-      subject: id,
+      issuer: encodeName([['CN', 'Lab CA']]),
+      subject: encodeName([[type, value]]),
       from: now,
       until: now + MINUTE,
       publicKey: ed25519PublicKey(new Uint8Array(32).fill(2)),

@@ -1,0 +1,159 @@
+/**
+ * Checks the strength of the key that an X.509 or SSH certificate certifies. Whoever breaks that key
+ * gets all the rights of the certificate.
+ *
+ * Each function returns the problem as a phrase that follows "the key", such as `is too short: 512
+ * bits`, or undefined if there is none.
+ * @module
+ */
+import { ECDH } from 'node:crypto';
+import { equalBytes, toHex } from '../../base/bytes.ts';
+import { DerReader, derInteger, derOid, oidText, readSequence, TAG } from './der.ts';
+
+const MALFORMED = 'is malformed';
+const MIN_RSA_BITS = 2_048;
+
+/** Whether the content of a DER integer or an SSH mpint is non-negative and has no padding. */
+const isMinimal = (content: Uint8Array): boolean =>
+  equalBytes(new DerReader(derInteger(content)).any().content, content);
+
+const isOdd = (content: Uint8Array): boolean => (content.at(-1) ?? 0) % 2 === 1;
+
+function rsaProblem(modulus: Uint8Array, exponent: Uint8Array): string | undefined {
+  // OpenSSH strips padding, so a padded key could not be revoked by its logged fingerprint.
+  if (!isMinimal(modulus) || !isMinimal(exponent)) return MALFORMED;
+  const bits = 8 * (modulus.length - 1) + 32 - Math.clz32(modulus[0] ?? 0);
+  if (bits < MIN_RSA_BITS) return `is too short: ${bits} bits (RSA needs ${MIN_RSA_BITS})`;
+  if (!isOdd(modulus)) return 'has an even RSA modulus';
+  // With the exponent 1, every message is its own signature.
+  const isOne = exponent.length === 1 && exponent[0] === 1;
+  return isOdd(exponent) && !isOne ? undefined : 'has an RSA exponent that is 1 or even';
+}
+
+/** @param curve OpenSSL's name of the curve. */
+function pointProblem(curve: string, point: Uint8Array): string | undefined {
+  // This excludes the point at infinity and the hybrid encoding (RFC 5480 §2.2).
+  if (![2, 3, 4].includes(point[0] ?? 0)) return MALFORMED;
+  try {
+    ECDH.convertKey(point, curve);
+    return undefined;
+  } catch {
+    return 'is not a point on its curve';
+  }
+}
+
+interface EdwardsCurve {
+  readonly bytes: number;
+  readonly prime: bigint;
+  /** The y coordinates of the points of small order, up to their sign. */
+  readonly smallOrder: readonly bigint[];
+}
+
+const ED25519: EdwardsCurve = {
+  bytes: 32,
+  prime: 2n ** 255n - 19n,
+  smallOrder: [0n, 1n, 0x05fc536d880238b13933c6d305acdfd5f098eff289f4c345b027b2c28f95e826n],
+};
+const ED448: EdwardsCurve = {
+  bytes: 57,
+  prime: 2n ** 448n - 2n ** 224n - 1n,
+  smallOrder: [0n, 1n],
+};
+
+/** Anyone can sign for a point of small order. Bytes that are no point at all verify nothing. */
+function edwardsProblem(
+  { bytes, prime, smallOrder }: EdwardsCurve,
+  point: Uint8Array,
+): string | undefined {
+  if (point.length !== bytes) return MALFORMED;
+  // The encoding is y in little-endian order, with the sign of x in the top bit (RFC 8032 §3.1).
+  const y = BigInt.asUintN(8 * bytes - 1, BigInt(`0x${toHex(point.toReversed())}`)) % prime;
+  const isSmall = smallOrder.includes(y) || smallOrder.includes(prime - y);
+  return isSmall ? 'is a point of small order, for which anyone can sign' : undefined;
+}
+
+const DSA = 'uses the obsolete algorithm DSA';
+
+/** OpenSSL's names of the standard curves with at least 256 bits, keyed by OID. */
+const CURVES: ReadonlyMap<string, string> = new Map([
+  ['1.2.840.10045.3.1.7', 'prime256v1'],
+  ['1.3.132.0.10', 'secp256k1'],
+  ['1.3.132.0.34', 'secp384r1'],
+  ['1.3.132.0.35', 'secp521r1'],
+  ['1.3.36.3.3.2.8.1.1.7', 'brainpoolP256r1'],
+  ['1.3.36.3.3.2.8.1.1.11', 'brainpoolP384r1'],
+  ['1.3.36.3.3.2.8.1.1.13', 'brainpoolP512r1'],
+]);
+
+/** @param parameters the encoded parameters of the AlgorithmIdentifier, which may be empty. */
+type X509KeyCheck = (key: Uint8Array, parameters: Uint8Array) => string | undefined;
+
+const x509Rsa: X509KeyCheck = (key) => {
+  const [modulus, exponent] = readSequence(key, 2) ?? [];
+  if (modulus?.tag !== TAG.integer || exponent?.tag !== TAG.integer) return MALFORMED;
+  return rsaProblem(modulus.content, exponent.content);
+};
+
+const x509Ec: X509KeyCheck = (key, parameters) => {
+  const id = oidText(new DerReader(parameters).content(TAG.oid));
+  const curve = CURVES.get(id);
+  if (curve !== undefined) return pointProblem(curve, key);
+  // Explicit parameters can describe any curve (RFC 5480 §2.1.1).
+  return `uses a weak or unusual curve: ${parameters[0] === TAG.oid ? id : 'unnamed'}`;
+};
+
+/** For algorithms that have no weak key size. */
+const anyKey: X509KeyCheck = () => undefined;
+
+const numbered = (prefix: string, first: number, last: number): readonly string[] =>
+  Array.from({ length: last - first + 1 }, (_, i) => `${prefix}.${first + i}`);
+
+/**
+ * The known algorithms, keyed by OID. This must be an allow-list, because verifiers know further
+ * OIDs for RSA and DSA.
+ */
+const X509_ALGORITHMS: ReadonlyMap<string, X509KeyCheck> = new Map<string, X509KeyCheck>([
+  ['1.2.840.113549.1.1.1', x509Rsa],
+  ['1.2.840.113549.1.1.10', x509Rsa], // RSASSA-PSS
+  ['1.2.840.10045.2.1', x509Ec],
+  ['1.2.840.10040.4.1', () => DSA],
+  ['1.3.101.112', (key) => edwardsProblem(ED25519, key)],
+  ['1.3.101.113', (key) => edwardsProblem(ED448, key)],
+  ...[
+    ...numbered('1.3.101', 110, 111), // X25519, X448
+    ...numbered('2.16.840.1.101.3.4.3', 17, 31), // ML-DSA, SLH-DSA
+    ...numbered('2.16.840.1.101.3.4.4', 1, 3), // ML-KEM
+  ].map((id) => [id, anyKey] as const),
+]);
+
+/** @param publicKey a SubjectPublicKeyInfo. */
+export function x509KeyProblem(publicKey: Uint8Array): string | undefined {
+  const [algorithm, bits] = readSequence(publicKey, 2) ?? [];
+  const [oid, parameters] = (algorithm && readSequence(algorithm.encoded, 2)) ?? [];
+  if (oid === undefined || bits?.tag !== TAG.bitString || bits.content[0] !== 0) return MALFORMED;
+  const id = oidText(oid.content);
+  const check = X509_ALGORITHMS.get(id);
+  if (check === undefined) return `uses the unsupported algorithm ${id}`;
+  if (!equalBytes(derOid(id), oid.encoded)) return MALFORMED;
+  return check(bits.content.subarray(1), parameters?.encoded ?? new Uint8Array());
+}
+
+/** OpenSSL's names of the curves that SSH uses (RFC 5656 §10.1). */
+const SSH_CURVES = { nistp256: 'prime256v1', nistp384: 'secp384r1', nistp521: 'secp521r1' };
+
+/**
+ * @param type a key type from ssh-key.ts, such as `ssh-rsa`.
+ * @param parts the strings that follow the type in the public key.
+ */
+export function sshKeyProblem(type: string, parts: readonly Uint8Array[]): string | undefined {
+  const [first = new Uint8Array(), second = new Uint8Array()] = parts;
+  if (type === 'ssh-dss') return DSA;
+  if (type === 'ssh-rsa') return rsaProblem(second, first);
+  if (type.includes('ssh-ed25519')) return edwardsProblem(ED25519, first);
+  const [name, curve] = Object.entries(SSH_CURVES).find(([one]) => type.includes(one)) ?? [];
+  // The remaining type, ML-DSA with Ed25519, has no weak key size.
+  if (name === undefined || curve === undefined) return undefined;
+  // OpenSSH computes fingerprints from the uncompressed point.
+  const isCanonical = equalBytes(first, Buffer.from(name)) && second[0] === 4;
+  return isCanonical ? pointProblem(curve, second) : MALFORMED;
+}
