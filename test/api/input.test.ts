@@ -1,7 +1,7 @@
 /** Tests that validation errors describe the expected value with a noun phrase. */
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { validate } from '../../src/api/core/input.ts';
+import { decodeField, validate } from '../../src/api/core/input.ts';
 import { jobField } from '../../src/election/jobs/types.ts';
 import { denyRequest, trustRequest } from '../../src/mpc/api/requests.ts';
 import { mediaType, writeRequest } from '../../src/node/schemas/schemas.ts';
@@ -26,5 +26,16 @@ it.each<[string, z.ZodType, unknown]>([
       message: `invalid body field value: expected ${wants}`,
       details: { field: 'value', wants },
     }),
+  );
+});
+
+it.each([
+  ['hex', '0x01', 'character 2 is invalid'],
+  ['hex', '012', 'incomplete after 3 characters'],
+  ['base64', 'AA==AA', 'character 3 is invalid'],
+  ['base64', 'AAAAA', 'incomplete after 5 characters'],
+] as const)('names the position of the error in the %s %s', (encoding, text, why) => {
+  expect(() => decodeField('message', text, encoding)).toThrow(
+    expect.objectContaining({ why: expect.stringContaining(why) }),
   );
 });

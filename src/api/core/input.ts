@@ -47,6 +47,8 @@ export function validate<T>(what: string, schema: z.ZodType<T>, value: unknown):
 
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
 
+const INVALID_CHARACTER = { hex: /[^0-9a-fA-F]/, base64: /[^A-Za-z0-9+/=]|=(?!=?$)/ } as const;
+
 /** Decodes a text field into bytes. @throws BAD_REQUEST that names the field. */
 export function decodeField(
   name: string,
@@ -66,6 +68,13 @@ export function decodeField(
       : BASE64.test(text)
         ? new Uint8Array(Buffer.from(text, 'base64'))
         : undefined;
-  if (bytes === undefined) throw new BzzzError('BAD_REQUEST', `${name} is not valid ${encoding}`);
-  return bytes;
+  if (bytes !== undefined) return bytes;
+  // The text may be secret, so the error has only a position.
+  const index = text.search(INVALID_CHARACTER[encoding]);
+  throw new BzzzError('BAD_REQUEST', `${name} is not valid ${encoding}`, {
+    why:
+      index < 0
+        ? `the last byte is incomplete after ${text.length} characters`
+        : `character ${index + 1} is invalid; omit prefixes such as 0x, and white space`,
+  });
 }
