@@ -1,5 +1,5 @@
 /** `backup verify` and `offline`, on backups of an in-process cluster at several points in time. */
-import { createPublicKey, randomBytes, verify } from 'node:crypto';
+import { createPublicKey, hash, randomBytes, verify } from 'node:crypto';
 import { once } from 'node:events';
 import {
   linkSync,
@@ -338,6 +338,16 @@ describe('offline sign', () => {
     const signature = Buffer.from(result.signature, 'hex');
     expect(result.publicKey).toBe(Buffer.from(publicKey).toString('hex'));
     expect(verifyEcdsa('ecdsa-secp256k1', publicKey, 'none', digest, signature)).toBe(true);
+  });
+
+  it('warns if it signs hex as text for Ethereum, and reads the hex with `--hex -`', async () => {
+    const line = `offline sign ${keyOf('ecdsa-secp256k1').keyId} ${AB} --hash keccak256 --json`;
+    const hex = Buffer.from('0x6869\r\n');
+    const asText = await run(`${line} -`, hex);
+    expect(JSON.parse(asText.stdout).warnings).toEqual([expect.stringContaining('with --hex')]);
+    const result = JSON.parse((await run(`${line} --hex -`, hex)).stdout);
+    expect([result.messageHash, result.warnings]).toEqual([hash('sha256', 'hi'), undefined]);
+    expect(await run(`${line} --hex -`, Buffer.alloc(0))).toMatchObject({ code: 2 });
   });
 
   it('signs a token with three shares of a retired key', async () => {
