@@ -7,7 +7,7 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import type { AuditEvent } from '../audit/row.ts';
-import { type ClientIdentity, callerOf } from '../auth/client-identity.ts';
+import { type ClientIdentity, callerOf, usersOf } from '../auth/client-identity.ts';
 import {
   allows,
   checkScope,
@@ -159,6 +159,7 @@ export class Api {
       target: undefined,
       grant,
       caller: callerOf(grant, request.identity),
+      users: usersOf(grant, request.identity),
     };
     progress.call = call;
 

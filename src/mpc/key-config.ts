@@ -26,16 +26,20 @@ const party = z.strictObject({ peerId: field.peerId, index, role: z.enum(ROLES) 
 
 const messageBytes = (max: number) => z.int().min(1).max(max).exactOptional();
 const perMinute = z.int().min(1).max(LIMITS.requestsPerMinute).exactOptional();
+/** Requires the tag `policy/1`. */
+const namedTokens = z.literal(true).exactOptional();
 
 /** Signing limits in a key configuration and in version 2 key generation proposals. */
 export const limits = z.strictObject({
   messageBytes: messageBytes(LIMITS.largeMessageBytes),
   perMinute,
+  namedTokens,
 });
 /** Signing limits in version 1 key generation proposals. */
 export const limitsV1 = z.strictObject({
   messageBytes: messageBytes(LIMITS.signMessageBytes),
   perMinute,
+  namedTokens,
 });
 
 const MAX_FORMAT_RULES = 16;

@@ -51,6 +51,10 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
       `run the command on a requester listed by \`bzzz key show ${key}\`, ` +
       `or replace the list with \`bzzz key rules ${key} --requester HOST,...\``,
   ],
+  [
+    'caller',
+    () => 'create a token with `bzzz token create --name PERSON`, and use it with --token-file',
+  ],
   ['stopped', (key) => `run \`bzzz key start ${key}\` on those hosts to enable the key again`],
   [
     'age',

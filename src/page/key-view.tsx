@@ -148,6 +148,7 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
         of={{
           Approval: policy === 'approve' ? 'Required for each request' : 'Not required',
           Requesters: hosts.length > 0 ? hosts : 'None',
+          Clients: limits.namedTokens ? 'Only named tokens' : undefined,
           'May sign':
             verbOf(suite) === 'sign' ? (rules ?? 'Any message') : 'Nothing; it only decrypts',
           'Size limit': limits.messageBytes && counted(limits.messageBytes, 'byte'),

@@ -1,4 +1,5 @@
 /** Every HTTP route, with its responses, scopes and errors. */
+import { userInfo } from 'node:os';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
 import { BzzzError, ERRORS, type ErrorCode } from '../../src/base/errors.ts';
@@ -331,13 +332,20 @@ describe('translating requests for the node', () => {
     await h.call('POST', '/v1/sign?key=release&fresh=1&timeoutMs=7', bytes);
     await h.call('POST', '/v1/sign', { key: 'release', message: 'hé', encoding: 'utf8' });
     const requestedBy = 'owner';
+    const users = expect.arrayContaining([userInfo().username]);
     expect(h.node.calls).toEqual([
-      ['sign', { key: 'release', message: bytes, fresh: false, requestedBy }],
-      ['sign', { key: 'release', message: bytes, fresh: true, requestedBy, timeoutMs: 5 }],
-      ['sign', { key: 'release', message: bytes, fresh: true, requestedBy, timeoutMs: 7 }],
+      ['sign', { key: 'release', message: bytes, fresh: false, requestedBy, users }],
+      ['sign', { key: 'release', message: bytes, fresh: true, requestedBy, users, timeoutMs: 5 }],
+      ['sign', { key: 'release', message: bytes, fresh: true, requestedBy, users, timeoutMs: 7 }],
       [
         'sign',
-        { key: 'release', message: new TextEncoder().encode('hé'), fresh: false, requestedBy },
+        {
+          key: 'release',
+          message: new TextEncoder().encode('hé'),
+          fresh: false,
+          requestedBy,
+          users,
+        },
       ],
     ]);
   });

@@ -1,8 +1,10 @@
 /** CLI commands against a control server with a fake node: JSON, exit codes, tables and streams. */
+
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, stat, truncate, writeFile } from 'node:fs/promises';
+import { userInfo } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
@@ -286,7 +288,10 @@ describe('a command that does less than the user may expect says so', () => {
     [`roster remove ${PEER_B}`, 'shares of the removed host stay valid'],
     ['key rules release --policy approve --policy auto', '--policy is repeated'],
     ['--timeout 20s key ls --timeout 30s --json', '--timeout is repeated'],
-    [`key rules release --requester= --requester ${PEER_A}`, 'an empty value of --requester is ignored'],
+    [
+      `key rules release --requester= --requester ${PEER_A}`,
+      'an empty value of --requester is ignored',
+    ],
   ])('%s', async (line, warning) => {
     expect(await run(line.split(' '))).toMatchObject({
       code: 0,
@@ -416,12 +421,20 @@ describe('sign and verify', () => {
     await json(['sign', 'release', '-'], bytes);
     await json(['sign', 'release', '--message', '', '--timeout', '1s']);
     const requestedBy = expect.stringMatching(/^(user \S+|owner)$/);
+    const users = expect.arrayContaining([userInfo().username]);
     expect(h.node.calls.map(([, request]) => request)).toEqual([
-      { key: 'release', message: new TextEncoder().encode('hé'), fresh: false, requestedBy },
-      { key: 'release', message: bytes, fresh: false, requestedBy },
-      { key: 'release', message: bytes, fresh: true, requestedBy },
-      { key: 'release', message: bytes, fresh: false, requestedBy },
-      { key: 'release', message: new Uint8Array(), fresh: false, requestedBy, timeoutMs: 1_000 },
+      { key: 'release', message: new TextEncoder().encode('hé'), fresh: false, requestedBy, users },
+      { key: 'release', message: bytes, fresh: false, requestedBy, users },
+      { key: 'release', message: bytes, fresh: true, requestedBy, users },
+      { key: 'release', message: bytes, fresh: false, requestedBy, users },
+      {
+        key: 'release',
+        message: new Uint8Array(),
+        fresh: false,
+        requestedBy,
+        users,
+        timeoutMs: 1_000,
+      },
     ]);
   });
 

@@ -61,6 +61,10 @@ beforeAll(async () => {
     ...{ name: 'pair', suite: 'ed25519', threshold: 2, policy: 'approve' },
     participants: holders.map(({ peerId }) => peerId),
   });
+  await attic.post('/v1/keys', {
+    ...{ name: 'git', suite: 'ed25519', threshold: 2, policy: 'approve', allow: ['ssh'] },
+    participants: holders.map(({ peerId }) => peerId),
+  });
   const carol: string[] = [];
   for (const node of holders) {
     const may = ['read', 'sign', 'approve'];
@@ -107,6 +111,48 @@ it('a token cannot approve its own request on another host, and a denial goes to
   for (const { name } of [cellar, office])
     expect(stderr).toContain(`denied by token carol on ${name}: typo\n`);
   expect(await rowsOf(attic, 'session.denied')).toHaveLength(2);
+});
+
+it('a token cannot approve a request from the socket of its Unix user, whatever the client says', async () => {
+  const name = userInfo().username;
+  const may = ['read', 'approve'];
+  saveTokens('own.token', [
+    (await cellar.post<{ token: string }>('/v1/tokens', { name, may })).token,
+  ]);
+  await attic.cli([
+    'key',
+    'export',
+    'git',
+    '--format',
+    'ssh',
+    '--out',
+    join(attic.home, 'git.pub'),
+  ]);
+  const agent = `SSH_AUTH_SOCK=${join(attic.dataDir, 'agent.sock')}`;
+  for (const command of [
+    `${agent} ssh-keygen -Y sign -f git.pub -n file git.pub`,
+    'SUDO_USER=mallory bzzz sign pair --message disguised',
+  ]) {
+    const signing = type(attic, command);
+    const { sessionId } = await pendingOn(cellar);
+    expect((await cellar.cli(['session', 'ls'])).stdout).toContain('requester is unidentified');
+    const own = await remote(`bzzz --token-file own.token approve ${sessionId}`);
+    expect([own.code, own.stderr]).toEqual([7, expect.stringContaining('its own request')]);
+    await cellar.post(`/v1/sessions/${sessionId}/approve`);
+    await signing;
+  }
+});
+
+it('a key with --named-tokens refuses local clients', async () => {
+  await type(attic, steps('team:named'));
+  const local = await attic.cli(['sign', 'deploy', '--message', 'x']);
+  expect([local.code, local.stderr]).toEqual([7, expect.stringContaining('only from named')]);
+  expect((await attic.cli(['key', 'show', 'deploy'])).stdout).toMatch(/clients +only named tokens/);
+  const signing = remote('bzzz --token-file carol.token sign deploy --message x');
+  const { sessionId } = await pendingOn(office);
+  expect((await office.cli(['session', 'ls'])).stdout).not.toContain('unidentified');
+  await office.post(`/v1/sessions/${sessionId}/approve`);
+  expect((await signing).code).toBe(0);
 });
 
 it('a denial reaches all hosts even if the tokens cannot read', async () => {

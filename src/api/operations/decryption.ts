@@ -42,11 +42,13 @@ const fromBase64 = (name: string, value: string): Uint8Array => decodeField(name
 const clientOf = ({
   grant,
   caller,
+  users,
   signal,
   body,
 }: Call<unknown, Pick<Caller, 'timeoutMs'>>): Caller => ({
   permit: (candidates) => coveredKeys(grant, candidates),
   requestedBy: caller,
+  users,
   timeoutMs: body.timeoutMs,
   signal,
 });

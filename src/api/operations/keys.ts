@@ -268,6 +268,7 @@ export const sign = operation({
       meta: body?.meta ?? query.meta,
       timeoutMs: body?.timeoutMs ?? query.timeoutMs,
       requestedBy: call.caller,
+      users: call.users,
     };
     return memberParty(node).sign(request, signal);
   },

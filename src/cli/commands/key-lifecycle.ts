@@ -11,7 +11,7 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fetchNames } from '../terminal/host-names.ts';
 import { commaList, parseInteger } from '../terminal/input.ts';
-import { ALLOW, ruleList, warnAboutRules } from './key-options.ts';
+import { ALLOW, NAMED_TOKENS, ruleList, warnAboutRules } from './key-options.ts';
 import { printKey, reportConfirmation } from './key-result.ts';
 import { addKeyRetire } from './key-retire.ts';
 import { resharePrompt } from './prompts.ts';
@@ -61,6 +61,7 @@ interface RulesOptions {
   readonly policy?: string;
   readonly maxMessage?: string;
   readonly maxRate?: string;
+  readonly namedTokens?: boolean;
   readonly allow?: readonly string[];
 }
 
@@ -68,12 +69,20 @@ interface RulesOptions {
 const limitOf = (option: string, text: string): number | null =>
   text === 'none' ? null : parseInteger(option, text);
 
-function rulesOf({ requester, policy, maxMessage, maxRate, allow }: RulesOptions): object {
+function rulesOf({
+  requester,
+  policy,
+  maxMessage,
+  maxRate,
+  namedTokens,
+  allow,
+}: RulesOptions): object {
   const isHolders = requester?.length === 1 && requester[0] === 'holders';
   const isAnything = allow?.length === 1 && allow[0] === 'anything';
   const limits = {
     ...(maxMessage === undefined ? {} : { messageBytes: limitOf('--max-message', maxMessage) }),
     ...(maxRate === undefined ? {} : { perMinute: limitOf('--max-rate', maxRate) }),
+    ...(namedTokens === undefined ? {} : { namedTokens }),
   };
   const rules = {
     ...(requester === undefined ? {} : { requesters: isHolders ? null : requester }),
@@ -83,7 +92,7 @@ function rulesOf({ requester, policy, maxMessage, maxRate, allow }: RulesOptions
   };
   if (Object.keys(rules).length > 0) return rules;
   throw new BzzzError('BAD_USAGE', 'no change specified', {
-    hint: 'specify --requester, --policy, --max-message, --max-rate or --allow; see `bzzz key show`',
+    hint: 'specify --requester, --policy, --max-message, --max-rate, --named-tokens or --allow; see `bzzz key show`',
   });
 }
 
@@ -144,6 +153,8 @@ export function addKeyLifecycle(key: Command, act: Act): void {
     .option('--policy <policy>', 'Approval policy: auto or approve')
     .option('--max-message <bytes>', 'Maximum message size, or `none`')
     .option('--max-rate <n>', 'Maximum requests per minute for each requester, or `none`')
+    .option('--named-tokens', NAMED_TOKENS)
+    .option('--no-named-tokens', 'Accept requests from all clients again')
     .option('--allow <rule>', `${ALLOW}; \`anything\` removes all rules`, ruleList)
     .addHelpText(
       'after',

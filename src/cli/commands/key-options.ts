@@ -27,6 +27,8 @@ export function warnAboutRules(context: Context, rules: readonly string[] = []):
     context.io.err.write(`warning: ${warning}\n`);
 }
 
+export const NAMED_TOKENS = 'Accept requests only from API tokens that were created with --name';
+
 /** The configuration options for a new or imported key. */
 export interface KeyConfigOptions {
   readonly purpose?: string;
@@ -34,6 +36,7 @@ export interface KeyConfigOptions {
   readonly policy?: string;
   readonly maxMessage?: string;
   readonly maxRate?: string;
+  readonly namedTokens?: boolean;
 }
 
 export const addKeyConfigOptions = (command: Command): Command =>
@@ -46,7 +49,8 @@ export const addKeyConfigOptions = (command: Command): Command =>
       oneOf('--policy', POLICIES),
     )
     .option('--max-message <bytes>', 'Maximum message size')
-    .option('--max-rate <n>', 'Maximum requests per minute for each requester');
+    .option('--max-rate <n>', 'Maximum requests per minute for each requester')
+    .option('--named-tokens', NAMED_TOKENS);
 
 /**
  * Converts the options to request fields.
@@ -58,12 +62,14 @@ export function keyConfigFields({
   policy,
   maxMessage,
   maxRate,
+  namedTokens,
 }: KeyConfigOptions) {
   const limits = {
     ...(maxMessage === undefined
       ? {}
       : { messageBytes: parseInteger('--max-message', maxMessage) }),
     ...(maxRate === undefined ? {} : { perMinute: parseInteger('--max-rate', maxRate) }),
+    ...(namedTokens ? { namedTokens } : {}),
   };
   return {
     ...(purpose === undefined ? {} : { purpose }),

@@ -13,7 +13,7 @@ export interface KeysRoutes {
       purpose?: string;
       requesters?: string[];
       policy?: 'auto' | 'approve';
-      limits?: { messageBytes?: number; perMinute?: number };
+      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
       allow?: string[];
       ephemeral?: boolean;
       meta?: string;
@@ -54,7 +54,7 @@ export interface KeysRoutes {
       purpose?: string;
       requesters?: string[];
       policy?: 'auto' | 'approve';
-      limits?: { messageBytes?: number; perMinute?: number };
+      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
       timeoutMs?: number;
     };
     result: { state: 'done' | 'waiting'; waitingFor: string[]; key: Key | null };
@@ -125,7 +125,11 @@ export interface KeysRoutes {
     body: {
       requesters?: string[] | null;
       policy?: 'auto' | 'approve';
-      limits?: { messageBytes?: number | null; perMinute?: number | null };
+      limits?: {
+        messageBytes?: number | null;
+        perMinute?: number | null;
+        namedTokens?: boolean | null;
+      };
       allow?: string[] | null;
       timeoutMs?: number;
     };

@@ -199,7 +199,7 @@ export type Key = {
   purpose: string;
   requesters: string[];
   policy: 'auto' | 'approve';
-  limits: { messageBytes?: number; perMinute?: number };
+  limits: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
   allow?: string[];
   imported: boolean;
   taproot?: { outputKey: string; scriptPubKey: string };
@@ -210,7 +210,7 @@ export type KeyTerms = {
   parties: Holder[];
   requesters: string[];
   policy: 'auto' | 'approve';
-  limits?: { messageBytes?: number; perMinute?: number };
+  limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
   allow?: { form: string; limits: [string, string][] }[];
 };
 

@@ -62,9 +62,9 @@ const sign = operation({
   isExpensive: true,
   body: z.custom<SignDecision>(),
   target: (_context, { body }) => ({ key: body.key.keyId as KeyId, name: body.key.name }),
-  run: ({ node }, { body: { key, message, timeoutMs }, signal, caller }) =>
+  run: ({ node }, { body: { key, message, timeoutMs }, signal, caller, users }) =>
     memberParty(node).sign(
-      { key: key.keyId, message, fresh: false, timeoutMs, requestedBy: caller },
+      { key: key.keyId, message, fresh: false, timeoutMs, requestedBy: caller, users },
       signal,
     ),
   audit: {

@@ -115,7 +115,8 @@ export function withoutFakes(keys: readonly KeyView[]): readonly KeyView[] {
 
 /**
  * The keys that a daemon's agent offers.
- * @param self the peer id of this host. A key is offered only if this host may request signatures.
+ * @param self the peer id of this host. A key is offered only if this host may request signatures,
+ * and needs no token for that.
  */
 export const offeredKeys = (
   keys: readonly KeyView[],
@@ -123,7 +124,7 @@ export const offeredKeys = (
   server?: string,
 ): readonly OfferedKey[] =>
   orderKeys(
-    keys.filter(({ requesters }) => requesters.includes(self)),
+    keys.filter(({ requesters, limits }) => requesters.includes(self) && !limits.namedTokens),
     server,
   );
 

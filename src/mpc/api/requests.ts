@@ -75,6 +75,7 @@ export const rulesRequest = z.strictObject({
     .strictObject({
       messageBytes: z.number().nullable().optional(),
       perMinute: z.number().nullable().optional(),
+      namedTokens: z.boolean().nullable().optional(),
     })
     .optional()
     .meta({ description: 'Signing limits. Set a limit to null to remove it.' }),
@@ -215,6 +216,8 @@ export type SignRequest = Omit<ViewOf<typeof signRequest>, 'message' | 'encoding
   Content & {
     /** The caller, such as `token ci`. */
     readonly requestedBy?: string | undefined;
+    /** The Unix users who may be behind a local caller. */
+    readonly users?: readonly string[] | undefined;
   };
 
 export const verifyRequest = z.strictObject({

@@ -32,6 +32,7 @@ const vote = z.enum(['waiting', 'approved', 'denied', 'none']);
 export const limits = z.strictObject({
   messageBytes: z.number().exactOptional(),
   perMinute: z.number().exactOptional(),
+  namedTokens: z.boolean().exactOptional(),
 });
 
 /**

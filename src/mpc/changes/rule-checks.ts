@@ -70,17 +70,18 @@ export function checkLimits(
   requested: SigningLimits | undefined,
   maxBytes: number = LIMITS.largeMessageBytes,
 ): SigningLimits | undefined {
-  const { messageBytes, perMinute } = requested ?? {};
+  const { messageBytes, perMinute, namedTokens } = requested ?? {};
   const check = (what: string, n: number | undefined, max: number): void => {
     if (n === undefined || (Number.isInteger(n) && n >= 1 && n <= max)) return;
     throw badRequest(`${what}: ${n}`, `specify an integer from 1 to ${max}`);
   };
   check('invalid maximum message size', messageBytes, maxBytes);
   check('invalid number of requests per minute', perMinute, LIMITS.requestsPerMinute);
-  if (messageBytes === undefined && perMinute === undefined) return undefined;
+  if (messageBytes === undefined && perMinute === undefined && !namedTokens) return undefined;
   return {
     ...(messageBytes === undefined ? {} : { messageBytes }),
     ...(perMinute === undefined ? {} : { perMinute }),
+    ...(namedTokens ? { namedTokens } : {}),
   };
 }
 

@@ -13,6 +13,7 @@ import { newLimits } from './formats/limits.ts';
 /** Names the parts of a configuration that require `policy/1`, as the user would type them. */
 const newFeatures = (config: KeyConfig): readonly string[] => [
   ...newLimits(config.allow ?? []).map((limit) => `the limit ${limit}`),
+  ...(config.limits?.namedTokens ? ['--named-tokens'] : []),
 ];
 
 interface SupportDeps {
@@ -34,12 +35,13 @@ export function checkHolderSupport(
   const [feature] = newFeatures(config);
   if (feature === undefined) return;
   const checked = before !== undefined && newFeatures(before).length > 0 ? before.parties : [];
-  const lacking = config.parties
-    .map(({ peerId }) => peerId)
+  // Version 0.3 cannot read a configuration with a new field, even to make a request.
+  const readers = config.limits?.namedTokens ? config.requesters : [];
+  const lacking = [...new Set([...config.parties.map(({ peerId }) => peerId), ...readers])]
     .filter((peer) => !checked.some(({ peerId }) => peerId === peer))
     .filter((peer) => !tags.supports(peer, 'policy/1'));
   if (lacking.length === 0) return;
-  const why = `${feature} requires bzzz 0.4 or later on every holder`;
+  const why = `${feature} requires bzzz 0.4 or later on every holder${readers.length > 0 ? ' and requester' : ''}`;
   const outdated = lacking.filter((peer) => tags.support(peer, 'policy/1') === 'no');
   if (outdated.length > 0) {
     const hosts = outdated.map(nameOf).join(', ');

@@ -8,6 +8,7 @@
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { isNamedToken } from '../../base/named-token.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { userIdOf } from '../formats/files/openpgp-write.ts';
 import { keyQuotaExceeded } from '../keys/key-admission.ts';
@@ -232,4 +233,14 @@ export function checkRequester(
       key: key.name,
     });
   }
+}
+
+/**
+ * @param caller the client that made the request, or undefined if the proposal does not say.
+ * @throws REFUSED_BY_POLICY if the key accepts only named tokens, and the caller is none.
+ */
+export function checkCaller({ name, limits }: KeyInfo, caller: string | undefined): void {
+  if (limits?.namedTokens !== true || isNamedToken(caller ?? '', name)) return;
+  const who = caller ?? 'an unidentified client';
+  refuse(`key ${name} accepts requests only from named tokens, not from ${who}`, 'caller');
 }

@@ -82,26 +82,29 @@ const requesters: Comparison = (before, after, nameOf) => {
 const changed = <T>(name: string, old: T, next: T, text: (value: T) => string): Detail[] =>
   old === next ? [] : [row(name, `${text(next)}; was ${text(old)}`)];
 
-const amount =
-  (unit: string, rest = '') =>
-  (count: number | undefined): string =>
-    count === undefined ? 'no limit' : `${counted(count, unit)}${rest}`;
+const amount = (count: number | undefined, unit: string, rest = ''): string =>
+  count === undefined ? 'no limit' : `${counted(count, unit)}${rest}`;
 
-type LimitName = keyof NonNullable<ConfigView['limits']> | keyof NonNullable<KeyConfig['limits']>;
+type Limits = NonNullable<ConfigView['limits']>;
+type LimitName = keyof Limits | keyof NonNullable<KeyConfig['limits']>;
 
 /**
  * The type requires a row for every limit. A limit that is added to the code later therefore cannot
  * be missing from the diff.
  */
-const LIMIT_ROWS: Readonly<Record<LimitName, readonly [string, ReturnType<typeof amount>]>> = {
-  messageBytes: ['max message size', amount('byte')],
-  perMinute: ['rate limit', amount('request', ' per minute per requester')],
+const LIMIT_ROWS: Readonly<Record<LimitName, (limits: Limits) => readonly [string, string]>> = {
+  messageBytes: ({ messageBytes }) => ['max message size', amount(messageBytes, 'byte')],
+  perMinute: ({ perMinute }) => [
+    'rate limit',
+    amount(perMinute, 'request', ' per minute per requester'),
+  ],
+  namedTokens: ({ namedTokens }) => ['clients', namedTokens ? 'only named tokens' : 'any client'],
 };
 
-const limits: Comparison = (before, after) =>
-  (Object.keys(LIMIT_ROWS) as (keyof typeof LIMIT_ROWS)[]).flatMap((limit) => {
-    const [name, text] = LIMIT_ROWS[limit];
-    return changed(name, before.limits?.[limit], after.limits?.[limit], text);
+const limits: Comparison = ({ limits: before = {} }, { limits: after = {} }) =>
+  Object.values(LIMIT_ROWS).flatMap((describe) => {
+    const [[name, old], [, next]] = [describe(before), describe(after)];
+    return changed(name, old, next, identity);
   });
 
 /** Identifies a rule, ignoring the order of its limits. */

@@ -12,8 +12,7 @@ import { z } from 'zod';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { isNamedToken } from '../../base/named-token.ts';
-
-export { defaultTokenName } from '../../base/named-token.ts';
+import type { Origin } from '../types.ts';
 
 /** The caller of a request that did not come through the API. */
 export const DEFAULT_CALLER = 'owner';
@@ -51,21 +50,33 @@ export const isSamePerson = (approver: string, other: string | undefined, key?: 
   isNamedToken(approver, key) &&
   nameOf(approver, key) === nameOf(other, key);
 
+/** The part of a request's origin that says who made it. */
+export type RequestCaller = Pick<Origin, 'by' | 'users'>;
+
+/** Whether `approver` is a named token of the caller, or of a Unix user behind the caller. */
+export const isOwnRequest = (
+  approver: string,
+  { by, users = [] }: RequestCaller,
+  key?: string,
+): boolean =>
+  [by, ...users.map((user) => `user ${user}`)].some((one) => isSamePerson(approver, one, key));
+
 /**
- * @param requestedBy the caller that made the request, if known.
+ * @param caller who made the request, if known.
  * @param earlier the callers whose approvals on other hosts rule out another one.
  * @throws REFUSED_BY_POLICY if the approver made the request or has already approved it.
  */
 export function checkApprover(
   approver: string,
-  requestedBy: string | undefined,
+  caller: RequestCaller | undefined,
   earlier: readonly string[],
   key?: string,
 ): void {
   const options = { hint: 'ask another person to approve it', details: { rule: 'approver' } };
-  if (isSamePerson(approver, requestedBy, key)) {
+  if (caller !== undefined && isOwnRequest(approver, caller, key)) {
+    const { by, users = [] } = caller;
     throw new BzzzError('REFUSED_BY_POLICY', `${approver} cannot approve its own request`, {
-      why: `the request was made by ${requestedBy}`,
+      why: `the request was made by ${isSamePerson(approver, by, key) ? by : `Unix user ${users.join(' or ')}`}`,
       ...options,
     });
   }

@@ -1,6 +1,7 @@
 /**
- * Signs and verifies the *origin* of a session that needs approval: who made the request, and how
- * long the client waits. A request can span many sessions, so its deadline is not that of a session.
+ * Signs and verifies the *origin* of a session: who made the request, and how long the client
+ * waits. A request can span many sessions, so its deadline is not that of a session. The origin is
+ * sent if the key requires approval or named tokens.
  *
  * Proposals with unknown fields are rejected, so the origin travels next to the proposal,
  * like the note in meta.ts. A host that relays the proposal can drop the origin, but cannot alter it.
@@ -13,17 +14,29 @@ import { openEnvelope } from '../../base/envelope.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Logger, Signer } from '../../base/ports.ts';
+import { USER_NAME } from '../../base/token-text.ts';
 import type { Origin, SignedProposal } from '../types.ts';
-import { callerSchema } from './approver.ts';
+import { callerSchema, DEFAULT_CALLER, type RequestCaller } from './approver.ts';
 
 /** Maximum size of an origin including its envelope. */
 export const SIGNED_ORIGIN_BYTES = 1_024;
 
-const payloadSchema = wireObject({
-  sid: field.hash<SessionId>(),
+export const originFields = {
   by: callerSchema,
+  users: z.array(z.string().regex(USER_NAME)).max(2).readonly().exactOptional(),
   remainingMs: z.int().min(0).max(LIMITS.signRequestMs),
-});
+};
+
+const payloadSchema = wireObject({ sid: field.hash<SessionId>(), ...originFields });
+
+/** The caller of a client's request, as it is sent in an origin. */
+export const callerOfRequest = ({
+  requestedBy: by = DEFAULT_CALLER,
+  users = [],
+}: {
+  readonly requestedBy?: string | undefined;
+  readonly users?: readonly string[] | undefined;
+}): RequestCaller => (users.length === 0 ? { by } : { by, users });
 
 const domainOf = ({ proposal }: SignedProposal): string => `bzzz/${proposal.clusterId}/origin/1`;
 

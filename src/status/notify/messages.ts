@@ -4,9 +4,11 @@
  * Fields are copied by name, so that a message to sign cannot reach the receiver. Pure.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
+import { unidentifiedWarning } from '../../base/named-token.ts';
 import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { Risk } from '../../net/diagnostics/types.ts';
@@ -76,10 +78,15 @@ const WHAT: Readonly<Record<string, string>> = {
 
 type NameLookup = (peerId: string) => string;
 
+/** A key change needs no such warning, because its proposer is one of the approvers. */
+const warningOf = ({ kind, requestedBy, key }: PendingApproval): string | undefined =>
+  kind === 'sign' || kind === 'decrypt' ? unidentifiedWarning(requestedBy, key) : undefined;
+
 function requestText(request: PendingApproval, nameOf: NameLookup): string {
   const { sessionId, kind, key, requester, requestedBy, approvers, needs, deadline, meta } =
     request;
   const who = `${requestedBy === undefined ? '' : `${requestedBy} on `}${nameOf(requester)}`;
+  const warning = warningOf(request);
   const hosts = inert(listNames(approvers.map(nameOf).sort()));
   const [olds, news] = (['old', 'new'] as const).map((side) =>
     request.hosts?.map((pair) => nameOf(pair[side])).join(),
@@ -94,6 +101,7 @@ function requestText(request: PendingApproval, nameOf: NameLookup): string {
   return [
     `${inert(who)} requests ${what}.`,
     `It needs ${counted(needs, 'approval')} (${hosts}) by ${deadline.replace(/\.\d+Z/, 'Z')}.`,
+    ...(warning === undefined ? [] : [`Warning: ${warning}.`]),
     ...(meta === undefined ? [] : [`Unverified note: \`${inert(redactText(meta))}\`.`]),
     `To review and approve it, run \`bzzz ${command}\``,
   ].join(' ');
@@ -118,6 +126,7 @@ export function approvalNotification(
       key: one.key,
       requester: host(one.requester),
       requestedBy: one.requestedBy,
+      warning: warningOf(one),
       approvers: one.approvers.map(host),
       needs: one.needs,
       deadline: one.deadline,

@@ -635,6 +635,7 @@ export const payloads: Record<string, Samples> = {
   proposal: {
     keygen: proposal({ ...creation, limits: rules.limits, ephemeral: true }),
     'keygen, version 2': proposal({ ...creation, ...rules, v: 2, meta: 'team=web' }),
+    'keygen, named tokens': proposal({ ...creation, limits: { namedTokens: true } }),
     'keygen, commitment round': proposal(withFlag({ ...creation, suite: 'tdh2' }, 'commit')),
     import: proposal({
       ...creation,
@@ -682,6 +683,11 @@ export const payloads: Record<string, Samples> = {
     ),
     origin: sample(
       { by: 'token ci', remainingMs: 3_600_000 },
+      (origin) => signOrigin(origin, created, ada),
+      (envelope) => openOrigin(envelope, created, quietLogger),
+    ),
+    'origin with users': sample(
+      { by: 'mcp', users: ['alice', 'bzzz'], remainingMs: 3_600_000 },
       (origin) => signOrigin(origin, created, ada),
       (envelope) => openOrigin(envelope, created, quietLogger),
     ),

@@ -1,8 +1,9 @@
 /** Tests who may approve a request, and how the other hosts learn who did. */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { checkSignRequest, planSignature } from '../../../src/mpc/protocols/sign/plan-signature.ts';
 import { decisionMessage } from '../../../src/mpc/runtime/decisions.ts';
-import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
+import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { isSamePerson } from '../../../src/mpc/sessions/approver.ts';
 import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 
@@ -131,4 +132,69 @@ it('only holders can report a decision', async () => {
     { peerId: b.peerId, state: 'denied', by: 'token alice', reason: 'untested' },
     { peerId: c.peerId, state: 'denied', by: 'user bob' },
   ]);
+});
+
+it.each(['owner', 'mcp', 'user bob'])(
+  'a token cannot approve a request that %s made on the socket of its Unix user',
+  async (requestedBy) => {
+    const [a, b] = await start(2);
+    const request = { key: 'pay', message: utf8Bytes('m'), fresh: false, timeoutMs: HOUR };
+    const signing = a.party.sign({ ...request, requestedBy, users: ['bob', 'alice'] }, forever());
+    await expect(approve(b, 'token alice')).rejects.toMatchObject(REFUSED);
+    await approve(b, 'token carol');
+    await signing;
+  },
+);
+
+const NOT_NAMED = { code: 'REFUSED_BY_POLICY', details: { rule: 'caller' } };
+
+async function startNamed(): Promise<Nodes> {
+  cluster = await TestCluster.start(3);
+  const key = { name: 'pay', suite: 'ed25519', threshold: 2, parties: 3 };
+  await cluster.node(0).party.createKey({ ...key, limits: { namedTokens: true } }, forever());
+  await keyEverywhere(cluster);
+  return cluster.nodes as unknown as Nodes;
+}
+
+it('a key for named tokens refuses all other callers, even if the signature exists', async () => {
+  const [a] = await startNamed();
+  await sign(a, 'token ci');
+  for (const caller of ['owner', 'group', 'mcp', 'user alice', 'token sign-pay', 'token read-2'])
+    await expect(sign(a, caller)).rejects.toMatchObject(NOT_NAMED);
+});
+
+it('holders enforce named tokens if the origin is missing or names another caller', async () => {
+  const [a, b] = await startNamed();
+  const { context } = a.party.kinds.sign;
+  const { key } = a.deps.keyring.get('pay');
+  const propose = async (requestedBy: string, hasOrigin: boolean) => {
+    const request = { key: 'pay', message: utf8Bytes('m'), fresh: true, requestedBy: 'token ci' };
+    const checked = { ...checkSignRequest(request, key, context), requestedBy };
+    const { body } = planSignature(checked, { bytes: undefined }, context.options, a.deps);
+    const { origin: _origin, ...bare } = body;
+    const frame = wire.propose(hasOrigin ? body : bare);
+    return wire.readProposeResponse(await a.deps.direct.request(b.peerId, TOPICS.propose, frame));
+  };
+  expect(await propose('user alice', true)).toMatchObject(NOT_NAMED);
+  expect(await propose('token ci', false)).toMatchObject(NOT_NAMED);
+  expect(await propose('token ci', true)).toBeUndefined();
+});
+
+it('a holder leaves a running request when the key begins to require approval', async () => {
+  const [a, b, c] = await startNamed();
+  const { net } = cluster as TestCluster;
+  const all = (change: object) =>
+    Promise.all([a, b].map(({ party }) => party.changeRules({ key: 'pay', ...change }, forever())));
+  await all({ limits: { namedTokens: false } });
+  await until('the change', () => c.party.key('pay').limits.namedTokens === undefined);
+  net.tamper = ({ topic }) => (topic === TOPICS.message ? 'drop' : 'pass');
+  const { context } = a.party.kinds.sign;
+  const request = { key: 'pay', message: utf8Bytes('m'), fresh: true };
+  const checked = checkSignRequest(request, a.deps.keyring.get('pay').key, context);
+  const { signed, body } = planSignature(checked, { bytes: undefined }, context.options, a.deps);
+  await a.deps.direct.request(b.peerId, TOPICS.propose, wire.propose(body));
+  expect(b.party.sessions.get(signed.sid).endedAt).toBeUndefined();
+  await all({ policy: 'approve' });
+  await until('b has left', () => b.party.sessions.get(signed.sid).state === 'failed');
+  expect(b.party.sessions.get(signed.sid).error?.code).toBe('REFUSED_BY_POLICY');
 });

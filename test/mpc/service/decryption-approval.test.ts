@@ -254,3 +254,20 @@ it('a waiting request lasts 30 s after a poll, an approval a day, and a denial t
   clock.advance(1);
   expect(approvals.isApproved(request)).toBe(false);
 });
+
+it('holders refuse unnamed callers if the key accepts only named tokens', async () => {
+  const { b, d } = await start({ limits: { namedTokens: true } });
+  const ciphertext = encrypt(d);
+  await expect(ask(d, b, inputOf(ciphertext))).rejects.toEqual(refusedBy('caller'));
+  await expect(decrypt(d, ciphertext)).rejects.toEqual(refusedBy('caller'));
+  expect(await decrypt(d, ciphertext, { ...caller(), requestedBy: 'token vault' })).toBe(SECRET);
+});
+
+it("a token cannot approve a decryption by its Unix user's client", async () => {
+  const { a, b } = await start({ policy });
+  const plaintext = decrypt(a, encrypt(a), { ...caller(), users: ['alice'] });
+  const own = b.party.sessions.approve(await pending(b), { by: 'token alice', reason: '' });
+  await expect(own).rejects.toEqual(refusedBy('approver'));
+  await approve(b);
+  expect(await plaintext).toBe(SECRET);
+});

@@ -35,6 +35,7 @@ export const limitRows = ({
           `${counted(limits.perMinute, isDecryptionSuite(suite) ? 'decryption' : 'request')} per minute for each requester`,
         ] as const,
       ]),
+  ...(limits.namedTokens ? [['clients', 'only named tokens'] as const] : []),
 ];
 
 const changeHint = (id: string): string =>

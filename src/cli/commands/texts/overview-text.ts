@@ -3,8 +3,10 @@
  * terminal.
  * @module
  */
+
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
+import { unidentifiedWarning } from '../../../base/named-token.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { OverviewResponse } from '../../../node/schemas/overview-schemas.ts';
 import { nameLookup } from '../../terminal/host-names.ts';
@@ -179,19 +181,23 @@ function sectionsOf(
       const advice = command === null || text.includes(command) ? '' : `: ${command}`;
       return `! ${visible(text + advice)}`;
     }),
-    approvals: questions.map(({ key, purpose, asker, sessionId, message, meta, details }) => {
-      const id = sessionId.slice(0, 16);
-      const reason = purpose === '' ? '' : `, for "${visible(purpose)}"`;
-      return {
-        id,
-        summary: `? ${visible(key)}${reason}, requested by ${nameOf(asker)}`,
-        details: [
-          ...(message?.text === undefined ? [] : [`  ${visible(message.text)}`]),
-          ...linesOf(metaLine(meta)),
-          ...linesOf(listedDetailsText(details ?? decoded.get(sessionId) ?? [], columns, id)),
-        ],
-      };
-    }),
+    approvals: questions.map(
+      ({ key, purpose, asker, sessionId, message, meta, details, requestedBy }) => {
+        const warning = message === null ? undefined : unidentifiedWarning(requestedBy, key);
+        const id = sessionId.slice(0, 16);
+        const reason = purpose === '' ? '' : `, for "${visible(purpose)}"`;
+        return {
+          id,
+          summary: `? ${visible(key)}${reason}, requested by ${nameOf(asker)}`,
+          details: [
+            ...(message?.text === undefined ? [] : [`  ${visible(message.text)}`]),
+            ...(warning === undefined ? [] : [`  warning: ${warning}`]),
+            ...linesOf(metaLine(meta)),
+            ...linesOf(listedDetailsText(details ?? decoded.get(sessionId) ?? [], columns, id)),
+          ],
+        };
+      },
+    ),
     keys: [
       ...linesOf(table(['KEY', 'STATUS', 'HOLDERS'], keyRows, width)),
       ...(more > 0

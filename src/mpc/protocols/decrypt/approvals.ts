@@ -35,7 +35,8 @@ import { row } from '../../review/detail.ts';
 import type { ApprovalCall, DecisionSubject, Decisions } from '../../runtime/decisions.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { ApprovalScope } from '../../sessions/approvals.ts';
-import { type Approver, DEFAULT_CALLER, isSamePerson } from '../../sessions/approver.ts';
+import { type Approver, DEFAULT_CALLER, isOwnRequest } from '../../sessions/approver.ts';
+import { callerOfRequest } from '../../sessions/origin.ts';
 import { tooLate } from '../../sessions/too-late.ts';
 import { type DecryptionRequest, summaryOf } from './request.ts';
 
@@ -108,7 +109,7 @@ export class DecryptionApprovals {
     if (decision === undefined) return false;
     const { by = DEFAULT_CALLER, reason } = decision;
     if (entry?.state === 'approved')
-      return !isSamePerson(by, request.requestedBy, request.key.name);
+      return !isOwnRequest(by, callerOfRequest(request), request.key.name);
     throw new BzzzError('REFUSED_BY_POLICY', `${deniedText(reason)} (${by})`, {
       details: { rule: 'approval' },
     });
@@ -228,7 +229,7 @@ export class DecryptionApprovals {
   approve(id: string, call: ApprovalCall): void {
     const entry = this.#get(id);
     if (entry.state !== 'waiting') throw notWaiting(entry);
-    this.#decisions.checkApprover(id, entry.request.requestedBy, call);
+    this.#decisions.checkApprover(id, callerOfRequest(entry.request), call);
     entry.approver = { by: call.by, reason: call.reason };
     this.#enter(entry, 'approved');
   }

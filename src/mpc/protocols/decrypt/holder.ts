@@ -83,6 +83,7 @@ export class Holder {
     const request = createRequest(clusterId, key, input, {
       requester: from,
       requestedBy: origin.by,
+      users: origin.users,
       deadlineMs: deps.clock.wallMs() + origin.remainingMs,
     });
     this.#approvals.repeatDecision(request);
@@ -133,7 +134,7 @@ export class Holder {
   #isAllowed(request: DecryptionRequest): boolean {
     const { self } = this.#services;
     const { key, requester } = request;
-    const current = checkMayDecrypt(key.keyId, requester, this.#services);
+    const current = checkMayDecrypt(key.keyId, request, this.#services);
     checkEpoch(current, key.epoch, key.sid);
     ownParticipant(self, current.parties);
     if (current.policy !== 'approve' || requester === self) return true;

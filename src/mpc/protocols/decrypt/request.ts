@@ -11,7 +11,7 @@ import { BzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
 import type { RequestSummary } from '../../formats/types.ts';
 import { checkAge } from '../../policy/max-age.ts';
-import { checkMember, checkRequester } from '../../policy/policy.ts';
+import { checkCaller, checkMember, checkRequester } from '../../policy/policy.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { KeyInfo } from '../../types.ts';
 import { EDWARDS, RISTRETTO } from './groups.ts';
@@ -26,6 +26,8 @@ export interface Client {
   readonly requester: PeerId;
   /** The caller on the requester's host, such as `token vault`. */
   readonly requestedBy: string;
+  /** The Unix users who may be behind a local caller. */
+  readonly users?: readonly string[] | undefined;
   /** When the caller stops waiting, by this host's wall clock. It is only displayed. */
   readonly deadlineMs: number;
 }
@@ -75,12 +77,13 @@ export function checkInput({ name, suite, groupKey }: KeyInfo, input: Input): vo
  */
 export function checkMayDecrypt(
   keyId: KeyId,
-  requester: PeerId,
+  { requester, requestedBy }: Client,
   { deps, options, shares }: Pick<Services, 'deps' | 'options' | 'shares'>,
 ): KeyInfo {
   checkMember(requester, deps.roster());
   const entry = deps.keyring.get(keyId);
   checkRequester(entry.key, requester, 'decrypt with');
+  checkCaller(entry.key, requestedBy);
   checkInUse(entry, shares);
   checkAge(entry, options.settings.current.keyMaxAge, deps.clock.wallMs());
   return entry.key;

@@ -12,6 +12,7 @@ import { RateQueue } from '../../policy/rate-queue.ts';
 import { connectedPeers } from '../../runtime/presence.ts';
 import type { Services } from '../../runtime/services.ts';
 import { throwIfAborted } from '../../runtime/wait.ts';
+import { callerOfRequest } from '../../sessions/origin.ts';
 import type { DecryptionApprovals } from './approvals.ts';
 import type { Holder } from './holder.ts';
 import type { OwnPartials } from './partials.ts';
@@ -26,6 +27,8 @@ const TICK_MS = 100;
 export interface Job {
   /** The caller, such as `token vault`. */
   readonly requestedBy: string;
+  /** The Unix users who may be behind a local caller. */
+  readonly users?: readonly string[] | undefined;
   /** On the monotonic clock. */
   readonly deadline: number;
   readonly signal: AbortSignal;
@@ -75,7 +78,7 @@ export class Requester {
     try {
       for (;;) {
         throwIfAborted(signal);
-        const key = checkMayDecrypt(keyId, self, this.#services);
+        const key = checkMayDecrypt(keyId, client, this.#services);
         if (tally?.request.key.sid !== key.sid) {
           tally?.wipe();
           tally = new Tally(createRequest(clusterId, key, input, client), clock.now());
@@ -111,7 +114,7 @@ export class Requester {
     const { key, requestId } = tally.request;
     const { keyId, name, epoch, sid: link } = key;
     const remainingMs = Math.max(0, Math.floor(job.deadline - deps.clock.now()));
-    const origin = { by: job.requestedBy, remainingMs };
+    const origin = { ...callerOfRequest(job), remainingMs };
     const response = await this.#call(peer, { type: 'decrypt', keyId, epoch, link, input, origin });
     const isStale = 'code' in response && response.code === 'STALE_EPOCH';
     if (isStale && peer !== self) await certificates.pull(peer);

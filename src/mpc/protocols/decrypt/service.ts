@@ -43,6 +43,8 @@ export interface Caller {
   readonly permit: (candidates: readonly KeyInfo[]) => readonly KeyInfo[];
   /** Names the client to approvers, such as `token vault`. */
   readonly requestedBy?: string;
+  /** The Unix users who may be behind a local client. */
+  readonly users?: readonly string[];
   /** @default the setting `sessions.timeout` */
   readonly timeoutMs?: number | undefined;
   readonly signal: AbortSignal;
@@ -190,12 +192,12 @@ export class Decryption {
   async #race(
     keys: readonly KeyInfo[],
     attempts: readonly Attempt[],
-    { requestedBy = DEFAULT_CALLER, timeoutMs, signal }: Caller,
+    { requestedBy = DEFAULT_CALLER, users, timeoutMs, signal }: Caller,
   ): Promise<Decrypted | undefined> {
     const { deps, options } = this.#services;
     const deadline = deps.clock.now() + timeoutOf(timeoutMs, options, LIMITS.signRequestMs);
     const race = new AbortController();
-    const job = { requestedBy, deadline, signal: AbortSignal.any([signal, race.signal]) };
+    const job = { requestedBy, users, deadline, signal: AbortSignal.any([signal, race.signal]) };
     const winner = Promise.withResolvers<Decrypted>();
     const errors: BzzzError[] = [];
     const runs = keys.map(async (key) => {

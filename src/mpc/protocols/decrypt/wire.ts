@@ -14,7 +14,7 @@ import { TOPIC_BUDGETS } from '../../../base/budgets.ts';
 import { field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
-import { callerSchema } from '../../sessions/approver.ts';
+import { originFields } from '../../sessions/origin.ts';
 import type { Origin } from '../../types.ts';
 import { PROOF_BYTES } from './dleq.ts';
 import { HASH_BYTES, POINT_BYTES } from './groups.ts';
@@ -63,7 +63,7 @@ const request = z.discriminatedUnion('type', [
     epoch: field.uint,
     link: field.hash<SessionId>(),
     input,
-    origin: wireObject({ by: callerSchema, remainingMs: field.uint.max(LIMITS.signRequestMs) }),
+    origin: wireObject(originFields),
   }),
   wireObject({ type: z.literal('finished'), requestId: field.hash<RequestId>() }),
 ]);

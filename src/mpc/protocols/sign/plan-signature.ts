@@ -10,7 +10,7 @@ import type { SignRequest } from '../../api/requests.ts';
 import { wireOptions } from '../../ecdsa-options.ts';
 import { parseEcdsaOptions } from '../../policy/ecdsa-request.ts';
 import { explainRefusal } from '../../policy/ethereum-mistakes.ts';
-import { checkMessage, checkRequester } from '../../policy/policy.ts';
+import { checkCaller, checkMessage, checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import { hashRequest, type SigningRequest } from '../../policy/request.ts';
 import { REQUEST_TAG_BYTES } from '../../proposal.ts';
@@ -23,9 +23,8 @@ import {
   withLink,
 } from '../../runtime/plan.ts';
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
-import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import { signMeta } from '../../sessions/meta.ts';
-import { signOrigin } from '../../sessions/origin.ts';
+import { callerOfRequest, signOrigin } from '../../sessions/origin.ts';
 import type { KeyInfo, Origin, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
 import type { PayloadDistribution } from './payload-distribution.ts';
@@ -33,7 +32,7 @@ import type { PayloadDistribution } from './payload-distribution.ts';
 /** A client's request that has been hashed and checked against the key's rules. */
 export interface CheckedRequest
   extends SigningRequest,
-    Pick<SignRequest, 'fresh' | 'share' | 'requestedBy'> {
+    Pick<SignRequest, 'fresh' | 'share' | 'requestedBy' | 'users'> {
   /** The client's timeout. `until` is the resulting deadline on the monotonic clock. */
   readonly timeoutMs: number;
   readonly until: Millis;
@@ -65,6 +64,7 @@ export function checkSignRequest(
     fresh,
     share,
     requestedBy,
+    users,
     timeoutMs: requestedMs,
   }: SignRequest,
   key: KeyInfo,
@@ -77,7 +77,7 @@ export function checkSignRequest(
   const hashed = hashRequest(key, { message, shown, ecdsa }, clusterId);
   const meta = checkMeta(note);
   return withNewEpoch(
-    { ...hashed, meta, fresh, share, requestedBy, timeoutMs, until },
+    { ...hashed, meta, fresh, share, requestedBy, users, timeoutMs, until },
     key,
     context,
   );
@@ -94,6 +94,7 @@ export function withNewEpoch(
   { self, deps }: SignContext,
 ): CheckedRequest {
   checkRequester(key, self);
+  checkCaller(key, callerOfRequest(request).by);
   try {
     checkMessage(key, request, deps.clock.wallMs(), deps.roster().clusterName);
   } catch (thrown) {
@@ -140,8 +141,8 @@ export function planSignature(
   const { signed, body } = signPlan(proposal, key.parties, inMemory, deps);
   const remainingMs = Math.max(0, Math.floor(until - deps.clock.now()));
   const origin =
-    key.policy === 'approve'
-      ? { by: request.requestedBy ?? DEFAULT_CALLER, remainingMs }
+    key.policy === 'approve' || key.limits?.namedTokens
+      ? { ...callerOfRequest(request), remainingMs }
       : undefined;
   const extras = {
     ...(shown && { shown }),
