@@ -78,6 +78,11 @@ describe('the examples in docs/reference/signing-policy.md', () => {
     expect(certificate.verify(await publicKeyOf('tls'))).toBe(true);
     const forbidden = draft('wiki.example') + withoutFirstLine(example);
     await expect(type(cluster.founder, forbidden)).rejects.toThrow('-> 7\n');
+    // No `cert` command checks this request.
+    const weak = draft('wiki.lab').replace(/ed25519(?= -nodes -keyout server)/, 'rsa:512');
+    await expect(type(cluster.founder, weak + withoutFirstLine(example))).rejects.toThrow(
+      /-> 7\n.*the subject key is too short: 512 bits/s,
+    );
   });
 
   it('issue a JSON Web Token, but only for an allowed audience', async () => {

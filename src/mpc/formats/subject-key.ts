@@ -6,7 +6,7 @@
  * bits`, or undefined if there is none.
  * @module
  */
-import { ECDH } from 'node:crypto';
+import { createPublicKey, ECDH } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { DerReader, derInteger, derOid, oidText, readSequence, TAG } from './der.ts';
 
@@ -85,8 +85,15 @@ const CURVES: ReadonlyMap<string, string> = new Map([
   ['1.3.36.3.3.2.8.1.1.13', 'brainpoolP512r1'],
 ]);
 
-/** @param parameters the encoded parameters of the AlgorithmIdentifier, which may be empty. */
-type X509KeyCheck = (key: Uint8Array, parameters: Uint8Array) => string | undefined;
+/**
+ * @param parameters the encoded parameters of the AlgorithmIdentifier, which may be empty.
+ * @param info the whole SubjectPublicKeyInfo.
+ */
+type X509KeyCheck = (
+  key: Uint8Array,
+  parameters: Uint8Array,
+  info: Uint8Array,
+) => string | undefined;
 
 const x509Rsa: X509KeyCheck = (key) => {
   const [modulus, exponent] = readSequence(key, 2) ?? [];
@@ -94,12 +101,23 @@ const x509Rsa: X509KeyCheck = (key) => {
   return rsaProblem(modulus.content, exponent.content);
 };
 
-const x509Ec: X509KeyCheck = (key, parameters) => {
+/** Returns OpenSSL's name of a key's curve, or undefined if OpenSSL cannot load the key. */
+function curveName(info: Uint8Array): string | undefined {
+  try {
+    const key = createPublicKey({ key: Buffer.from(info), format: 'der', type: 'spki' });
+    return key.asymmetricKeyDetails?.namedCurve;
+  } catch {
+    return undefined;
+  }
+}
+
+const x509Ec: X509KeyCheck = (key, parameters, info) => {
+  // Explicit parameters can describe any curve (RFC 5480 §2.1.1).
+  if (parameters[0] !== TAG.oid) return 'has explicit curve parameters instead of a named curve';
   const id = oidText(new DerReader(parameters).content(TAG.oid));
   const curve = CURVES.get(id);
   if (curve !== undefined) return pointProblem(curve, key);
-  // Explicit parameters can describe any curve (RFC 5480 §2.1.1).
-  return `uses a weak or unusual curve: ${parameters[0] === TAG.oid ? id : 'unnamed'}`;
+  return `uses a weak or unusual curve: ${curveName(info) ?? id}`;
 };
 
 /** For algorithms that have no weak key size. */
@@ -135,7 +153,7 @@ export function x509KeyProblem(publicKey: Uint8Array): string | undefined {
   const check = X509_ALGORITHMS.get(id);
   if (check === undefined) return `uses the unsupported algorithm ${id}`;
   if (!equalBytes(derOid(id), oid.encoded)) return MALFORMED;
-  return check(bits.content.subarray(1), parameters?.encoded ?? new Uint8Array());
+  return check(bits.content.subarray(1), parameters?.encoded ?? new Uint8Array(), publicKey);
 }
 
 /** OpenSSL's names of the curves that SSH uses (RFC 5656 §10.1). */

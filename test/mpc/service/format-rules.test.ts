@@ -2,6 +2,7 @@
  * Tests keys that may sign only certain message formats. Every holder enforces the rules
  * independently.
  */
+import { generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
@@ -10,6 +11,7 @@ import { signMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { PartyServiceDeps } from '../../../src/mpc/service/kinds.ts';
 import { login, userCertificate } from '../../support/ssh-bytes.ts';
+import { altNames, encodeName, extension, leafCertificate } from '../../support/x509-bytes.ts';
 import { clusterId, forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 
 const HOUR = 3_600;
@@ -79,6 +81,9 @@ describe('a key restricted to SSH certificates for one user and at most eight ho
       from: nowS() + 365 * 24 * HOUR,
       until: nowS() + (365 * 24 + 8) * HOUR,
     }),
+    'one for a key that anyone can use': certificate({
+      key: ['ssh-ed25519-cert-v01@openssh.com', new Uint8Array(32)],
+    }),
     'a login': login(ca, 'deploy', new Uint8Array(32).fill(9)),
     'a plain message': utf8Bytes('hello'),
   });
@@ -96,6 +101,35 @@ describe('a key restricted to SSH certificates for one user and at most eight ho
       expect(error, what).toMatchObject({
         code: 'REFUSED_BY_POLICY',
         details: { rule: 'form', refused: expect.arrayContaining(refused) },
+      });
+    }
+  });
+
+  it('makes every other holder of an X.509 key enforce the certificate profile', async () => {
+    await create(cluster, 'tls', ['x509:dns=*.lab,wildcard=no,max=90d']);
+    await until('both keys everywhere', () =>
+      cluster.nodes.every(({ party }) => party.keyCount === 2),
+    );
+    await sign(cluster.node(0), 'tls', leafCertificate());
+    const { publicKey } = generateKeyPairSync('rsa', { modulusLength: 512 });
+    const crlIssuer = Buffer.from('30083006a204a4023000', 'hex');
+    for (const [reason, changes] of Object.entries({
+      '512 bits': { publicKey: publicKey.export({ type: 'spki', format: 'der' }) },
+      'serial number': { serial: new Uint8Array(21).fill(1) },
+      'distribution point': { extensions: [extension('2.5.29.31', crlIssuer)] },
+      'could sign CRLs': { issuer: encodeName([['CN', 'WIKI.lab']]) },
+      'not a valid DNS name': { extensions: [altNames([0x82, '-x.lab'])] },
+      'wildcard name': { extensions: [altNames([0x82, '*.lab'])] },
+    })) {
+      const refused = [1, 2].map((i) =>
+        expect.objectContaining({
+          peerId: cluster.node(i).peerId,
+          reason: expect.stringContaining(reason),
+        }),
+      );
+      await expect(sign(cluster.node(0), 'tls', leafCertificate(changes))).rejects.toMatchObject({
+        code: 'REFUSED_BY_POLICY',
+        details: { refused: expect.arrayContaining(refused) },
       });
     }
   });
