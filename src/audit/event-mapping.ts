@@ -254,7 +254,7 @@ function decisionEvent(data: Data): AuditEvent {
 
 /** Whether this kind of event is listed, as either audited or not audited. */
 export const isClassified = (kind: string): boolean =>
-  kind === 'approval.decided' ||
+  ['approval.decided', 'audit.contributed', 'audit.requested'].includes(kind) ||
   kind in AUDITED ||
   kind in NOT_AUDITED ||
   kind.replace(/\..*/, '.*') in NOT_AUDITED;

@@ -24,10 +24,22 @@ export interface AuditFilter {
   /** A `ucxl://` address or a prefix of one. If it names no version, it matches every version. */
   readonly address?: string | undefined;
   readonly outcome?: Outcome | undefined;
+  /** Text that one of the details contains, in any letter case. */
+  readonly contains?: string | undefined;
 }
 
 const matchesAction = (action: string, wanted: string): boolean =>
   action === wanted || action.startsWith(wanted.endsWith('.') ? wanted : `${wanted}.`);
+
+/** Also matches a serial number that is written with colons, as `openssl x509 -text` prints it. */
+function hasText({ details = {} }: AuditRow, text: string): boolean {
+  const lower = text.toLowerCase();
+  const digits = /^(?:[0-9a-f]{2}:)+[0-9a-f]{2}$/.test(lower) ? lower.replaceAll(':', '') : lower;
+  return Object.values(details).some((value) => {
+    const found = String(value).toLowerCase();
+    return found.includes(lower) || found.includes(digits);
+  });
+}
 
 /**
  * A row holds the address as the client sent it, possibly with a version selector or upper-case
@@ -77,6 +89,7 @@ export function matches(row: AuditRow, wanted: AuditFilter): boolean {
     (key === undefined || key.matches(row)) &&
     (peer === undefined || row.peer === peer || row.actor === peer) &&
     (address === undefined || matchesAddress(row.address, address)) &&
-    (outcome === undefined || row.outcome === outcome)
+    (outcome === undefined || row.outcome === outcome) &&
+    (wanted.contains === undefined || hasText(row, wanted.contains))
   );
 }

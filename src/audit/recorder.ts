@@ -7,6 +7,7 @@
  *
  * - the actions of the daemon's owner, except reads
  * - successful API calls, except reads and `BULK_ACTIONS`; the API's rate limits bound their number
+ * - the first row about each message for which this host has created a signature share
  * - new signatures, decryptions, changes that a quorum agreed to, and `LOCAL` events
  *
  * All other events count against their sender's *allowance*, a number of rows per ten minutes, so
@@ -19,6 +20,7 @@
  * @module
  */
 
+import { BoundedMap } from '../base/bounded-map.ts';
 import type { PeerId } from '../base/brands.ts';
 import { errorText } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
@@ -31,13 +33,21 @@ import { Allowance } from '../system/limits/allowance.ts';
 import { currentSender, OWNER } from '../system/limits/sender.ts';
 import type { EventLog } from '../system/log/events.ts';
 import type { AuditLog } from './audit-log.ts';
+import { contributionEvents, identifiersOf, type SignedContent } from './contributions.ts';
 import { detailsOf, type SessionMetadata, toAuditEvent } from './event-mapping.ts';
 import { type KeyDirectory, withKeyIdentity } from './key-references.ts';
-import type { AuditEvent } from './row.ts';
+import { type AuditEvent, CONTRIBUTED } from './row.ts';
 import { REPORT_INTERVAL_MS, type ViolationKind, Violations } from './violations.ts';
 
 /** Maximum events buffered before the log exists. Further events are only counted. */
 const MAX_BUFFERED = 1_024;
+
+/** The number of recent messages whose identifiers are added to `key.sign` and `key.signed` rows. */
+const RECENT_MESSAGES = 1_024;
+
+/** ECDSA keys parse the same bytes differently under each hash. */
+const messageId = ({ messageHash, hash }: Readonly<Record<string, unknown>> = {}): string =>
+  `${messageHash} ${hash}`;
 
 /** The rows that one sender can cause per ten minutes. */
 export const AUDIT_ROWS = {
@@ -52,6 +62,11 @@ export const AUDIT_ROWS = {
    * Approvals and denials, which a signing session reports in addition to the API call's own row.
    */
   answers: 10_000,
+  /**
+   * The rows that continue a `key.contributed` row. Without a limit, a few hundred large
+   * certificates could push the record of earlier ones out of the log.
+   */
+  parts: 1_000,
   /** Successful `READ_ACTIONS`. */
   reads: 10_000,
   /**
@@ -135,6 +150,7 @@ function limitOf(event: AuditEvent, sender: string): Limit | undefined {
     return outcome === 'ok' ? 'reads' : 'failedReads';
   }
   if (sender === OWNER || LOCAL.has(action)) return undefined;
+  if (action === CONTRIBUTED) return (details?.part ?? 1) === 1 ? undefined : 'parts';
   if (outcome !== 'ok') return 'other';
   if (details?.cached === true) return 'cached';
   if (BULK_ACTIONS.has(action)) return 'bulk';
@@ -168,6 +184,7 @@ const ROSTER_ACTIONS = {
 export class Recorder {
   readonly violations = new Violations();
   readonly #allowances: Readonly<Record<Limit, Allowance>>;
+  readonly #identifiers = new BoundedMap<string, AuditEvent['details']>(RECENT_MESSAGES);
   readonly #clock: Clock;
   readonly #log: Logger;
   #target: RecorderTarget | undefined;
@@ -187,6 +204,7 @@ export class Recorder {
       bulk: allowance(AUDIT_ROWS.bulk),
       cached: allowance(AUDIT_ROWS.cached),
       answers: allowance(AUDIT_ROWS.answers),
+      parts: allowance(AUDIT_ROWS.parts),
       reads: allowance(AUDIT_ROWS.reads),
       failedReads: allowance(AUDIT_ROWS.failedReads),
       other: allowance(AUDIT_ROWS.other),
@@ -210,7 +228,8 @@ export class Recorder {
   }
 
   /** Writes an event, unless its sender has used up its allowance. Never throws. */
-  record(event: AuditEvent): void {
+  record(given: AuditEvent): void {
+    const event = this.#withIdentifiers(given);
     const { actor, action, outcome } = event;
     const sender = currentSender() ?? (actor === 'self' ? (event.peer ?? actor) : actor);
     const limit = limitOf(event, sender);
@@ -221,6 +240,20 @@ export class Recorder {
     const kind = `${action} ${outcome}`;
     if (limit === undefined || this.#allowances[limit].take(sender, kind, report))
       this.#write(event);
+  }
+
+  /** Only `key.sign` names the client, so it needs the identifiers to show what a token obtained. */
+  #withIdentifiers(event: AuditEvent): AuditEvent {
+    if (event.action !== 'key.sign' && event.action !== 'key.signed') return event;
+    const identifiers = this.#identifiers.get(messageId(event.details));
+    return identifiers ? { ...event, details: { ...identifiers, ...event.details } } : event;
+  }
+
+  #signedContent(content: SignedContent, hasContributed: boolean): void {
+    const identifiers = identifiersOf(content.what);
+    if (Object.keys(identifiers).length > 0)
+      this.#identifiers.set(messageId({ ...content }), identifiers);
+    if (hasContributed) for (const event of contributionEvents(content)) this.record(event);
   }
 
   #write(event: AuditEvent): void {
@@ -262,6 +295,10 @@ export class Recorder {
   }
 
   #event(kind: string, data: Readonly<Record<string, unknown>>): void {
+    if (kind === 'audit.contributed' || kind === 'audit.requested') {
+      this.#signedContent(data as unknown as SignedContent, kind === 'audit.contributed');
+      return;
+    }
     const lookup = (sessionId: string) => this.#target?.sessionMetadata(sessionId);
     const event = toAuditEvent(kind, data, lookup);
     if (event !== undefined) this.record(event);

@@ -45,6 +45,9 @@ export type AuditEvent = Omit<AuditRow, 'seq' | 'prev' | 'time'>;
 export const head = z.strictObject({ seq: count, hash });
 export type Head = ViewOf<typeof head>;
 
+/** The action of the rows from contributions.ts, which limits their size without truncating lists. */
+export const CONTRIBUTED = 'key.contributed';
+
 /** The size budget of a stored row. */
 const ROW_BYTES = 4_096;
 const MAX_TEXT_LENGTH = 200;
@@ -87,7 +90,7 @@ export function encodeRow(
     ...(peer === undefined ? {} : { peer: truncate(peer) }),
     ...(address === undefined ? {} : { address: truncate(address, LIMITS.addressBytes) }),
     outcome: event.outcome,
-    ...(details === undefined ? {} : { details: bounded(details) }),
+    ...(details && { details: event.action === CONTRIBUTED ? details : bounded(details) }),
   };
   return { row, bytes: encode(row) };
 }

@@ -25,6 +25,7 @@ export const auditQuery = z.strictObject({
   peer: text(128).optional(),
   address: text(1_024).optional(),
   outcome: z.enum(OUTCOMES).optional(),
+  contains: text(256).optional(),
   limit: number
     .refine((n) => n >= 1 && n <= MAX_PAGE_SIZE, { message: `a number from 1 to ${MAX_PAGE_SIZE}` })
     .optional(),

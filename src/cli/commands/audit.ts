@@ -29,6 +29,7 @@ interface AuditOptions extends Filters {
   readonly until?: string;
   readonly address?: string;
   readonly outcome?: string;
+  readonly contains?: string;
   readonly follow?: boolean;
 }
 
@@ -113,6 +114,13 @@ function actorText({ quiet }: Context, { actor, details }: AuditRow, nameOf: Nam
 function subjectText({ quiet }: Context, row: AuditRow, nameOf: NameLookup): string {
   const { action, key, peer, address = '', details } = row;
   if (action.startsWith('token.') && !quiet) return String(details?.name ?? details?.id ?? '');
+  // Not for other actions, whose subject scripts may compare with the key's name.
+  if (action === 'key.contributed' && !quiet) {
+    const ids = ['serial', 'number', 'jti', 'nonce', 'part'].flatMap((name) =>
+      details?.[name] === undefined ? [] : `${name} ${details[name]}`,
+    );
+    return [key, ...ids].join(', ');
+  }
   return key ?? (peer === undefined ? address : nameOf(peer));
 }
 
@@ -250,7 +258,11 @@ export function addAudit(program: Command, act: Act): void {
   const command = program
     .command('audit')
     .description('Show the audit log of this host')
-    .examples('bzzz audit --since 2h', 'bzzz audit --key release --follow')
+    .examples(
+      'bzzz audit --since 2h',
+      'bzzz audit --key release --follow',
+      'bzzz audit --key tls --action key.contributed --actor attic --full',
+    )
     .option(
       '--since <time>',
       'Show entries since this time, such as 2h, 7d or 2026-01-31T08:00:00Z',
@@ -262,6 +274,7 @@ export function addAudit(program: Command, act: Act): void {
     .option('--peer <host>', 'Filter by host name or peer ID')
     .option('--address <address>', 'Filter by record address or address prefix')
     .option('--outcome <outcome>', 'Filter by outcome: ok, refused or failed')
+    .option('--contains <text>', 'Filter by text in the details, such as a serial number or name')
     .option('--limit <n>', `Maximum number of entries to show (default: ${DEFAULT_LIMIT})`)
     .option('--after <line>', 'Show entries after this line number')
     .option('-f, --follow', 'Keep printing new entries')
