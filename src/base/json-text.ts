@@ -3,7 +3,10 @@
  * `JSON.parse` often lack a position, and they quote the input, which may be secret.
  * @module
  */
+import { isUtf8 } from 'node:buffer';
 import { BzzzError, type ErrorCode } from './errors.ts';
+
+const HINT = 'correct the JSON at that position';
 
 const SPACE = /[ \t\n\r]*/y;
 const SCALAR = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
@@ -117,11 +120,23 @@ export function parseJsonText(
   text: string,
   what: string,
   code: ErrorCode = 'BAD_USAGE',
-  hint = 'correct the JSON at that position',
+  hint = HINT,
 ): unknown {
   try {
     return JSON.parse(text);
   } catch {
     throw new BzzzError(code, `${what} is not valid JSON: ${jsonSyntaxError(text)}`, { hint });
   }
+}
+
+/**
+ * Parses the JSON of an API request, which must be UTF-8.
+ * @throws BAD_REQUEST.
+ */
+export function parseJsonBytes(bytes: Uint8Array, what: string, hint = HINT): unknown {
+  if (isUtf8(bytes))
+    return parseJsonText(new TextDecoder().decode(bytes), what, 'BAD_REQUEST', hint);
+  throw new BzzzError('BAD_REQUEST', `${what} is not valid JSON: it is not UTF-8 text`, {
+    hint: 'encode the JSON as UTF-8',
+  });
 }

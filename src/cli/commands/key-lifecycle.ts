@@ -11,7 +11,15 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fetchNames } from '../terminal/host-names.ts';
 import { commaList, parseInteger } from '../terminal/input.ts';
-import { ALLOW, NAMED_TOKENS, ruleList, warnAboutRules } from './key-options.ts';
+import {
+  ACCEPT_RULES,
+  ALLOW,
+  confirmRules,
+  NAMED_TOKENS,
+  printRuleWarnings,
+  type RuleOptions,
+  ruleList,
+} from './key-options.ts';
 import { printKey, reportConfirmation } from './key-result.ts';
 import { addKeyRetire } from './key-retire.ts';
 import { resharePrompt } from './prompts.ts';
@@ -40,6 +48,8 @@ async function change(
   });
   if (key.unconfirmedBy !== undefined && !context.json)
     context.io.err.write(unconfirmedText(key.unconfirmedBy, await fetchNames(context, client)));
+  // New rules have had their warnings before the request.
+  if (verb === 'rules' && !('allow' in body)) printRuleWarnings(context, key.ruleWarnings);
   if (verb === 'rules') await reportConfirmation(context, client, key);
   await printKey(context, client, key);
 }
@@ -56,13 +66,12 @@ async function stopOrStart(context: Context, name: string, verb: 'stop' | 'start
   }
 }
 
-interface RulesOptions {
+interface RulesOptions extends RuleOptions {
   readonly requester?: readonly string[];
   readonly policy?: string;
   readonly maxMessage?: string;
   readonly maxRate?: string;
   readonly namedTokens?: boolean;
-  readonly allow?: readonly string[];
 }
 
 /** Parses a limit. `none` removes it. */
@@ -156,14 +165,16 @@ export function addKeyLifecycle(key: Command, act: Act): void {
     .option('--named-tokens', NAMED_TOKENS)
     .option('--no-named-tokens', 'Accept requests from all clients again')
     .option('--allow <rule>', `${ALLOW}; \`anything\` removes all rules`, ruleList)
+    .option(...ACCEPT_RULES)
     .addHelpText(
       'after',
       '\nOperators on a threshold of the current holders must approve the change.',
     )
     .action(
-      act<RulesOptions>((context, options, [name = '']) => {
-        warnAboutRules(context, options.allow);
-        return change(context, name, 'rules', rulesOf(options));
+      act<RulesOptions>(async (context, options, [name = '']) => {
+        const rules = rulesOf(options);
+        await confirmRules(context, options);
+        await change(context, name, 'rules', rules);
       }),
     );
   key

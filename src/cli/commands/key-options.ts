@@ -4,12 +4,14 @@
  * @module
  */
 
+import { BzzzError } from '../../base/errors.ts';
 import { parseRules } from '../../mpc/policy/formats/rule-text.ts';
 import { ruleWarnings } from '../../mpc/policy/formats/warnings.ts';
 import { POLICIES } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { commaList, oneOf, parseInteger } from '../terminal/input.ts';
+import { commaList, oneOf, parseInteger, readLine } from '../terminal/input.ts';
+import { visible } from '../terminal/text.ts';
 
 /** The help text of `--allow`. */
 export const ALLOW = 'Signing rule, such as openpgp or ssh-cert:max=8h (can be repeated)';
@@ -20,11 +22,47 @@ export const ruleList = (rule: string, before: readonly string[] = []): readonly
   rule,
 ];
 
-/** Warns on stderr about risky values of `--allow`. */
-export function warnAboutRules(context: Context, rules: readonly string[] = []): void {
+/** The option that skips the prompt of {@link confirmRules}. */
+export const ACCEPT_RULES = ['--yes', 'Do not ask before using a rule that has a warning'] as const;
+
+export interface RuleOptions {
+  readonly allow?: readonly string[];
+  readonly yes?: boolean;
+}
+
+/** Prints warnings on stderr. With `--json`, the result has them instead. */
+export function printRuleWarnings(context: Context, warnings: readonly string[] = []): void {
   if (context.json) return;
-  for (const warning of ruleWarnings(parseRules(rules)))
-    context.io.err.write(`warning: ${warning}\n`);
+  for (const warning of warnings) context.io.err.write(`warning: ${visible(warning)}\n`);
+}
+
+function warningsFor(rules: readonly string[]): readonly string[] {
+  try {
+    return ruleWarnings(parseRules(rules));
+  } catch (thrown) {
+    // The daemon decides which rules are valid, because it may be newer than this command.
+    if (thrown instanceof BzzzError) return [];
+    throw thrown;
+  }
+}
+
+/**
+ * Warns about risky values of `--allow`. On a terminal, it then asks whether to continue.
+ * @throws BAD_USAGE if the user declines.
+ */
+export async function confirmRules(
+  context: Context,
+  { allow = [], yes }: RuleOptions,
+): Promise<void> {
+  const warnings = warningsFor(allow);
+  printRuleWarnings(context, warnings);
+  if (warnings.length === 0 || yes === true || context.json || !context.interactive) return;
+  context.io.err.write('Use these rules anyway? [y/N] ');
+  if (/^y(?:es)?$/i.test(await readLine(context.io.stdin))) return;
+  throw new BzzzError('BAD_USAGE', 'the signing rules were not confirmed', {
+    why: 'nothing was changed',
+    hint: 'change the rules as the warning suggests, or add --yes',
+  });
 }
 
 export const NAMED_TOKENS = 'Accept requests only from API tokens that were created with --name';

@@ -17,25 +17,27 @@ import { addKeyConflicts } from './key-conflicts.ts';
 import { addKeyExchange } from './key-exchange.ts';
 import { addKeyLifecycle } from './key-lifecycle.ts';
 import {
+  ACCEPT_RULES,
   ALLOW,
   addKeyConfigOptions,
+  confirmRules,
   type KeyConfigOptions,
   keyConfigFields,
+  printRuleWarnings,
+  type RuleOptions,
   ruleList,
-  warnAboutRules,
 } from './key-options.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
 import { addKeyRecover } from './key-recover.ts';
 import { whileRunning } from './signing/session-progress.ts';
 import { keyText, memberNames, redundancyText, statusText } from './texts/keys-text.ts';
 
-interface CreateOptions extends KeyConfigOptions {
+interface CreateOptions extends KeyConfigOptions, RuleOptions {
   readonly suite: string;
   readonly threshold: string;
   readonly parties?: string;
   readonly role?: Readonly<Record<string, number>>;
   readonly participants?: readonly string[];
-  readonly allow?: readonly string[];
   readonly ephemeral?: boolean;
   readonly meta?: string;
 }
@@ -57,7 +59,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
     ...(options.meta === undefined ? {} : { meta: options.meta }),
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
-  warnAboutRules(context, options.allow);
+  await confirmRules(context, options);
   const client = await context.client({ waitForStart: true });
   const names = await memberNames(context, client);
   context.inform(`generating key ${name} with the other holders...`);
@@ -138,6 +140,7 @@ async function showKey(context: Context, name: string): Promise<void> {
     (k) => keyText(context, k, names, true),
     ({ keyId }) => [keyId],
   );
+  if (!context.quiet) printRuleWarnings(context, key.ruleWarnings);
 }
 
 export function addKeys(program: Command, act: Act): void {
@@ -165,6 +168,7 @@ export function addKeys(program: Command, act: Act): void {
     .option('--participants <hosts>', 'Hosts that will hold a share (comma-separated)', commaList);
   addKeyConfigOptions(creating)
     .option('--allow <rule>', ALLOW, ruleList)
+    .option(...ACCEPT_RULES)
     .option('--ephemeral', 'Allow fewer persistent holders than the threshold')
     .option('--meta <text>', 'Note to attach to the session, shown by `session show`')
     .addHelpText(

@@ -262,6 +262,7 @@ export interface NodeRoutes {
       peer?: string;
       address?: string;
       outcome?: 'ok' | 'refused' | 'failed';
+      contains?: string;
       limit?: string;
       after?: string;
       before?: string;

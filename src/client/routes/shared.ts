@@ -201,6 +201,7 @@ export type Key = {
   policy: 'auto' | 'approve';
   limits: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
   allow?: string[];
+  ruleWarnings?: string[];
   imported: boolean;
   taproot?: { outputKey: string; scriptPubKey: string };
 };
@@ -328,6 +329,7 @@ export type Session = {
     needs: number;
     before: KeyTerms;
     after: KeyTerms | null;
+    ruleWarnings?: string[];
     reason?: string;
   };
   events: { author: string; kind: string; time: string; message?: string; silent?: string[] }[];

@@ -54,6 +54,10 @@ const pendingChange = z.strictObject({
 });
 export type PendingChangeView = ViewOf<typeof pendingChange>;
 
+const ruleWarnings = z.array(z.string()).optional().meta({
+  description: 'Ways in which the signing rules may allow more than intended. Absent if none.',
+});
+
 const keyConfig = z.strictObject({
   threshold: count,
   parties: z.array(party),
@@ -246,6 +250,7 @@ export const key = z.strictObject({
    * Allowed message formats, in the syntax of `bzzz key create --allow`. Absent if unrestricted.
    */
   allow: z.array(z.string()).optional(),
+  ruleWarnings,
   /** The key was generated elsewhere, so someone may have had the full private key. */
   imported: z.boolean(),
   /** BIP 341 output with no script path. Only for secp256k1-tr keys that were not imported. */
@@ -376,6 +381,7 @@ const keyChange = z.strictObject({
   before: keyConfig,
   /** Null if the change retires the key. */
   after: keyConfig.nullable(),
+  ruleWarnings,
   /** Why the change was abandoned, or has not taken effect yet. */
   reason: z.string().optional(),
 });

@@ -8,6 +8,7 @@ import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
 import type { KeyChangeView, SessionResponse } from '../api/responses.ts';
 import { CONSENT_TTL_MS } from '../certificate/consents.ts';
+import { warningsField } from '../policy/formats/warnings.ts';
 import type { PendingChange, Progress } from './pending-change.ts';
 
 /** A key change, presented as a session. */
@@ -61,6 +62,7 @@ export function changeSession(
       key: name,
       before,
       after: change.terms,
+      ...warningsField(change.terms?.allow),
       answer: holder ? voteOf(self) : 'none',
       waitingFor: progress.state === 'open' ? progress.waitingFor : [],
       needs: progress.state === 'open' ? progress.needs : 0,

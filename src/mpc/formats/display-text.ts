@@ -108,14 +108,18 @@ const END_OF_TIME = Date.UTC(9999, 11, 31, 23, 59, 59);
 export const timeField = (ms: number | undefined): string | null =>
   ms === undefined || !(ms < END_OF_TIME) || ms < -END_OF_TIME ? null : new Date(ms).toISOString();
 
+const minuteText = (iso: string): string => iso.replace(/T(\d\d:\d\d).*/, ' $1');
+
 /**
  * Formats a validity period, such as `8 h, until 2026-12-24 22:10 UTC`. The end is included because
- * a period of 8 h could start next year.
+ * a period of 8 h could start next year. A period that ends before it starts is shown as two dates
+ * and never called invalid, because a verifier may ignore either date.
  */
 export function formatValidity(from: number | undefined, until: number | undefined): string {
   const end = timeField(until);
   if (until === undefined || end === null) return 'valid forever';
-  const last = `until ${end.slice(0, 16).replace('T', ' ')} UTC`;
-  if (from === undefined || from <= 0) return last;
-  return until <= from ? 'never valid' : `${formatDuration(until - from)}, ${last}`;
+  const last = `${minuteText(end)} UTC`;
+  if (from === undefined || from <= 0) return `until ${last}`;
+  if (from < until) return `${formatDuration(until - from)}, until ${last}`;
+  return `${minuteText(timeField(from) ?? '9999-12-31T23:59')} to ${last}`;
 }

@@ -9,9 +9,11 @@ import {
   formatName,
   formatValidity,
   listOrCount,
+  quote,
   sanitizeName,
   timeField,
 } from './display-text.ts';
+import { fullName } from './full-name.ts';
 import { couldHoldClaims } from './lenient-jws.ts';
 import type { MessageInput, ParsedMessage, StandardSuite } from './types.ts';
 
@@ -35,20 +37,27 @@ type Members = Readonly<Record<string, unknown>>;
 export const encodeJws = (header: string, payload: string): Uint8Array =>
   Buffer.from([header, payload].map((part) => Buffer.from(part).toString('base64url')).join('.'));
 
-/** Counts the members of the top-level object in JSON text, including duplicates. */
-function countMembers(json: string): number {
-  let [depth, count, inText] = [0, 0, false];
-  for (let i = 0; i < json.length; i++) {
-    const c = json[i];
-    if (inText) {
-      if (c === '\\') i++;
-      else if (c === '"') inText = false;
-    } else if (c === '"') inText = true;
-    else if (c === '{' || c === '[') depth++;
-    else if (c === '}' || c === ']') depth--;
-    else if (c === ':' && depth === 1) count++;
+const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
+
+/** A member of a JSON object: its name, and the tokens of its value as they were written. */
+type Member = readonly [name: string, tokens: readonly string[]];
+
+/**
+ * Lists the members of a valid JSON object. Unlike `JSON.parse`, this keeps duplicate names and the
+ * exact spelling of numbers.
+ */
+export function membersOf(json: string): readonly Member[] {
+  const members: string[][] = [[]];
+  let depth = 0;
+  for (const token of (json.match(TOKEN) ?? []).slice(1, -1)) {
+    if (token === '{' || token === '[') depth++;
+    if (token === '}' || token === ']') depth--;
+    if (token === ',' && depth === 0) members.push([]);
+    else members.at(-1)?.push(token);
   }
-  return count;
+  return members.flatMap(([name, , ...tokens]): readonly Member[] =>
+    name === undefined ? [] : [[String(JSON.parse(name)), tokens]],
+  );
 }
 
 /** Header members that change how a verifier decodes the payload (RFC 7797, RFC 7516 §4.1.3). */
@@ -75,23 +84,38 @@ const isVariant = (name: string): boolean =>
   KNOWN_MEMBERS.has(name.replace(/\0.*/s, '').toUpperCase().toLowerCase());
 
 /**
- * Parses a JSON object, or returns undefined. Rejects duplicate names as ambiguous, because some
- * parsers take the first and others the last.
+ * Checks that all parsers read the same members from a JSON value. Duplicate names are ambiguous,
+ * because some parsers take the first and others the last.
+ * @param value the result of parsing `json`.
+ * @returns the problem, such as `repeats the name "sub"`, or undefined if there is none.
  */
-export function parseObject(json: string): Members | undefined {
+export function objectProblem(value: unknown, json: string): string | undefined {
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    return 'is not a JSON object';
+  const seen = new Set<string>();
+  for (const [name] of membersOf(json)) {
+    if (seen.has(name)) return `repeats the name ${quote(sanitizeName(name), 40)}`;
+    if (isVariant(name))
+      return `has the name ${quote(sanitizeName(name), 40)}, which a verifier could mistake for a standard one`;
+    seen.add(name);
+  }
+  return undefined;
+}
+
+/** Parses an unambiguous JSON object, or returns undefined. */
+function parseObject(json: string): Members | undefined {
   let value: unknown;
   try {
     value = JSON.parse(json);
   } catch {
     return undefined; // not JSON; another format may still match
   }
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
-  const names = Object.keys(value);
-  if (names.length !== countMembers(json) || names.some(isVariant)) return undefined;
-  return value as Members;
+  return objectProblem(value, json) === undefined ? (value as Members) : undefined;
 }
 
 interface Jws {
+  readonly header: Members;
+  readonly payload: string;
   /** Undefined if the payload is not a JSON object. */
   readonly claims: Members | undefined;
 }
@@ -111,18 +135,20 @@ function decode({ message, suite = 'ed25519' }: MessageInput): Jws | undefined {
   const claims = parseObject(payload);
   // Reject a payload in which a more lenient parser could find claims that we did not check.
   if (claims === undefined && couldHoldClaims(payload)) return undefined;
-  return equalBytes(encodeJws(header, payload), message) ? { claims } : undefined;
+  return equalBytes(encodeJws(header, payload), message)
+    ? { header: members, payload, claims }
+    : undefined;
 }
 
 /** Returns a string claim, sanitized, or null for any other value. */
 const textOf = (value: unknown): string | null =>
-  typeof value === 'string' ? sanitizeName(value) : null;
+  typeof value === 'string' ? fullName(value) : null;
 
 /** Parses `aud`, which is a string or an array of strings. Returns undefined for anything else. */
 function audience(value: unknown): readonly string[] | undefined {
   const all = value === undefined ? [] : Array.isArray(value) ? value : [value];
   const texts = all.filter((one) => typeof one === 'string');
-  return texts.length === all.length ? texts.map(sanitizeName) : undefined;
+  return texts.length === all.length ? texts.map(fullName) : undefined;
 }
 
 /** Converts a NumericDate (Unix seconds) to ms. */
@@ -143,16 +169,23 @@ export function parseJws(input: MessageInput): ParsedMessage | undefined {
   const subject = sub === null ? '' : ` as ${formatName(sub, 36)}`;
   const description =
     jws.claims === undefined ? 'JWS with a non-JWT payload' : `token${subject}${subjects}${by}`;
+  const written = new Map(jws.claims === undefined ? [] : membersOf(jws.payload));
+  const jsonOf = (name: string): string | null => textOf(written.get(name)?.join(''));
   return {
     form: 'jws',
     text: `${description}, ${formatValidity(from, until)}`,
     fields: {
       iss,
       sub,
+      // Many issuers use numeric subjects. No rule matches them, but the audit log needs them.
+      ...(sub === null && written.has('sub') && { subJson: jsonOf('sub') }),
       aud: audiences,
+      jti: textOf(claims.jti) ?? jsonOf('jti'),
+      exp: jsonOf('exp'),
       from: timeField(from),
       until: timeField(until),
-      claims: jws.claims === undefined ? null : Object.keys(claims).map(sanitizeName),
+      header: Object.keys(jws.header).map(fullName),
+      claims: jws.claims === undefined ? null : Object.keys(claims).map(fullName),
     },
   };
 }

@@ -8,13 +8,14 @@
 import { plainSummary } from '../formats/ethereum/summary.ts';
 import type { ParsedMessage } from '../formats/types.ts';
 
-type Phrases = readonly (readonly [current: string, released: string])[];
+type Phrases = readonly (readonly [current: string | RegExp, released: string])[];
 
 const PHRASES: Phrases = [
   ['SSH login as', 'ssh login as'],
   [', with a different key', ', with another key'],
   [', issued by a different CA', ', of another authority'],
   ['valid forever', 'valid for ever'],
+  [/\d{4}-\d\d-\d\d \d\d:\d\d to [-\d]+ \d\d:\d\d UTC/g, 'never valid'],
   ['revocation list from ', 'revocation list of '],
   ['JWS with a non-JWT payload', 'JWS of other data than claims'],
   ['file with hash ', 'file with the hash '],

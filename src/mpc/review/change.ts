@@ -4,9 +4,10 @@
  * @module
  */
 import { counted } from '../../base/counted.ts';
-import { quoteIfOdd } from '../../base/escape.ts';
+import { escapeText, quoteIfOdd } from '../../base/escape.ts';
 import type { KeyChangeView } from '../api/responses.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
+import { ruleWarnings } from '../policy/formats/warnings.ts';
 import type { FormatRule, KeyConfig } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';
 
@@ -159,7 +160,7 @@ const COMPARISONS: Readonly<Record<keyof ConfigView | keyof KeyConfig, Compariso
   allow: rules,
 };
 
-/** Returns one row per difference. */
+/** Returns one row per difference, and then the warnings about the resulting rules. */
 export function changeDetails(
   { before, after }: Pick<KeyChangeView, 'before' | 'after'>,
   nameOf: HostNamer,
@@ -169,7 +170,8 @@ export function changeDetails(
   }
   const comparisons = [...new Set(Object.values(COMPARISONS))];
   const rows = comparisons.flatMap((compare) => compare(before, after, nameOf));
-  return rows.length > 0
-    ? rows
-    : [row('change', 'none; the holders and rules are the same, apart from their order')];
+  if (rows.length === 0)
+    return [row('change', 'none; the holders and rules are the same, apart from their order')];
+  const warnings = ruleWarnings(after.allow).map(escapeText);
+  return warnings.length === 0 ? rows : [...rows, listRow('warning', warnings)];
 }

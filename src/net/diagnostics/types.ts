@@ -161,6 +161,8 @@ export interface NodeFacts {
   /** One sentence for each host that is refused because its release is too old. */
   readonly versionRefusals?: readonly string[];
   readonly restBlockers: readonly RestBlocker[];
+  /** The keys that have warnings about their signing rules. */
+  readonly riskyKeys?: readonly { readonly name: string; readonly warnings: readonly string[] }[];
   readonly members: readonly MemberFacts[];
   readonly risks: readonly Risk[];
   /** The warnings of `bzzz status` that the other fields do not cover, each ending in a remedy. */

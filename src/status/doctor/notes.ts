@@ -15,7 +15,17 @@ export const notesOf = (node: NodeFacts): readonly Note[] => [
   ...overloadNotes(node),
   ...restNotes(node),
   ...node.risks.filter(({ id }) => id === 'refresh-backups'),
+  ...ruleNotes(node),
 ];
+
+const ruleNotes = ({ riskyKeys = [] }: NodeFacts): readonly Note[] =>
+  riskyKeys.flatMap(({ name, warnings }) =>
+    warnings.map((warning) => ({
+      id: 'risky-rule',
+      text: `key ${name}: ${warning}`,
+      remedy: `replace the rules with \`bzzz key rules ${name} --allow RULE\``,
+    })),
+  );
 
 function overloadNotes({ graceMs }: NodeFacts): readonly Note[] {
   if (graceMs === 0) return [];

@@ -56,6 +56,7 @@ describe('the diff of a rule change', () => {
     const narrow = rule('jws', ['aud', 'wiki']);
     expect(compare(allowing(narrow), allowing(narrow, rule('jws')))).toEqual({
       'may sign': ['added: jws', 'unchanged: jws:aud=wiki'],
+      warning: expect.arrayContaining([expect.stringContaining('jws:aud=wiki has no effect')]),
     });
   });
 

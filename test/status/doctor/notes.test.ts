@@ -47,6 +47,11 @@ it('reports automatic refresh without a finding, which would change the exit cod
   expect(notes({ risks })).toEqual(['refresh-backups: it is on']);
 });
 
+it('reports risky rules without a finding', () => {
+  const riskyKeys = [{ name: 'tokens', warnings: ['rule jws allows any other claim'] }];
+  expect(notes({ riskyKeys })).toEqual(['risky-rule: key tokens: rule jws allows any other claim']);
+});
+
 it('names the hosts that keep the election from resting, grouped by cause', async () => {
   const { settings, ...undisclosed } = await host(4, TIMEOUT);
   const restBlockers = blockers(await host(1, TIMEOUT), [

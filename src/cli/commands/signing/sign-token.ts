@@ -6,9 +6,10 @@
 import { randomBytes } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
+import { parseJsonText } from '../../../base/json-text.ts';
 import type { SignResponse } from '../../../mpc/api/responses.ts';
 import { jwkThumbprint } from '../../../mpc/formats/jwks.ts';
-import { encodeJws, JWS_ALGORITHMS, parseJws, parseObject } from '../../../mpc/formats/jws.ts';
+import { encodeJws, JWS_ALGORITHMS, objectProblem, parseJws } from '../../../mpc/formats/jws.ts';
 import { isStandardSuite, type SigningKey } from '../../../mpc/formats/types.ts';
 import type { Context } from '../../terminal/context.ts';
 import { durationMs } from '../../terminal/duration.ts';
@@ -58,14 +59,13 @@ function lifetimeClaims(
  * Returns the payload. The text is edited instead of re-encoded, because `JSON.parse` rounds large
  * numbers. A random `jti` keeps others from guessing the token and looking up its signature.
  */
-function payloadOf(text: string, ttl: string | undefined): string {
-  const claims = parseObject(text);
-  if (claims === undefined) {
-    throw invalidClaims(
-      'the input is not a JSON object, repeats a claim, or has a standard claim in the wrong case',
-      `specify claims such as '{"iss":"lab","sub":"ci"}'`,
-    );
-  }
+function payloadOf(text: string, { file, ttl }: TokenOptions): string {
+  const example = `specify claims such as '{"iss":"lab","sub":"ci"}'`;
+  const source = file === undefined || file === '-' ? 'the input' : file;
+  const value = parseJsonText(text, `invalid claims: ${source}`, 'BAD_USAGE', example);
+  const problem = objectProblem(value, text);
+  if (problem !== undefined) throw invalidClaims(`${source} ${problem}`, example);
+  const claims = value as Readonly<Record<string, unknown>>;
   const added = {
     ...lifetimeClaims(claims, ttl),
     ...('jti' in claims ? {} : { jti: randomBytes(16).toString('base64url') }),
@@ -104,7 +104,7 @@ export async function prepareToken(
   options: TokenOptions,
 ): Promise<PreparedSignature> {
   const input = await readMessage(options, dash, context.io.stdin);
-  const payload = payloadOf(fileText(input), options.ttl);
+  const payload = payloadOf(fileText(input), options);
   return async (view, sign) => {
     const key = signingKeyOf(view);
     const message = encodeJws(headerOf(key, options.alg), payload);

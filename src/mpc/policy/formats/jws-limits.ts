@@ -2,7 +2,7 @@
  * The limits of `jws` rules.
  * @module
  */
-import { formatList } from '../../formats/display-text.ts';
+import { formatList, truncate } from '../../formats/display-text.ts';
 import {
   ANY,
   allowList,
@@ -18,34 +18,57 @@ import {
 /** The registered claims of RFC 7519 §4.1, which grant no rights beyond what other limits cover. */
 const REGISTERED_CLAIMS = ['iss', 'sub', 'aud', 'exp', 'nbf', 'iat', 'jti'];
 
+/** The header parameters that `bzzz sign` sets. */
+const USUAL_HEADER = ['alg', 'kid', 'typ'];
+
 /** The value that allows only the registered claims. */
 const NONE = 'none';
 
+/**
+ * Lists the additional claims, and as `header:NAME` the additional header parameters, such as `jku`
+ * or `jwk`. Both are otherwise unrestricted, because ACME and other protocols need them.
+ */
 const CLAIM: Limit = {
   isValid: isName,
-  expects: `the name of a claim, ${NONE}`,
+  expects: `the name of a claim, header:NAME, ${NONE}`,
   isNew: true,
   violation({ fields, values }) {
     if (!Array.isArray(fields.claims)) return 'the rule requires a JSON object of claims';
-    const allowed = [...REGISTERED_CLAIMS, ...values.filter((value) => value !== NONE)];
-    const others = textsOf(fields.claims).filter((name) => !allowed.includes(name));
+    const header = textsOf(fields.header).filter((name) => !USUAL_HEADER.includes(name));
+    const others = [
+      ...textsOf(fields.claims).filter((name) => !REGISTERED_CLAIMS.includes(name)),
+      ...header.map((name) => `header:${name}`),
+    ].filter((name) => name === NONE || !values.includes(name));
     if (others.length === 0) return undefined;
-    return `the rule does not allow claim ${formatList(others)} (allowed: ${formatList(allowed)})`;
+    return `the rule does not allow claim ${formatList(others)} (allowed: ${formatList(values)})`;
+  },
+};
+
+/**
+ * Go programs commonly read `exp` with `json.Number.Int64` and ignore its error. A fraction or an
+ * exponent then becomes zero, which can mean "no expiry".
+ */
+const MAX: Limit = {
+  ...max,
+  violation(one) {
+    const [exp] = textsOf(one.fields.exp);
+    if (exp === undefined || /^-?\d+$/.test(exp)) return max.violation(one);
+    return `the rule requires exp to be a whole number of seconds, not ${truncate(exp, 40)}`;
   },
 };
 
 export const JWS_LIMITS = limits({
   iss: allowList({ field: 'iss', label: 'issuer', required: 'an iss claim' }),
   aud: allowList({ field: 'aud', label: 'audience', required: 'an aud claim' }),
-  max,
+  max: orAny(MAX),
   sub: allowList({ field: 'sub', label: 'subject', required: 'a sub claim' }),
   claim: orAny(CLAIM),
 });
 
+const RISK_WITHOUT: Readonly<Record<string, string>> = {
+  claim: `allows any other claim, such as "groups":["admin"]; add claim=NAME for each claim that tokens need, claim=${NONE} or claim=${ANY}`,
+  max: `allows tokens that never expire; add max=DURATION, or max=${ANY}`,
+};
+
 export const jwsWarnings: RuleWarnings = (valuesOf) =>
-  valuesOf('claim').length > 0
-    ? []
-    : [
-        'allows any other claim, such as "groups":["admin"]; ' +
-          `add claim=NAME for each claim that tokens need, claim=${NONE} or claim=${ANY}`,
-      ];
+  Object.entries(RISK_WITHOUT).flatMap(([limit, risk]) => (valuesOf(limit).length > 0 ? [] : risk));

@@ -31,6 +31,8 @@ export interface Limit {
   readonly isNew?: true | ((value: string) => boolean);
   /** Marks an upper bound. If a rule repeats it, only the largest value has an effect. */
   readonly isMaximum?: true;
+  /** Set by {@link orAny}. */
+  readonly acceptsAny?: true;
   /**
    * Returns why the message violates the limit, such as `the rule does not allow user root`, or
    * undefined if it does not.
@@ -53,6 +55,7 @@ export const orAny = (limit: Limit): Limit => ({
   ...limit,
   isValid: (value) => value === ANY || limit.isValid(value),
   expects: `${limit.expects}, or ${ANY}`,
+  acceptsAny: true,
   isNew: (value) => value === ANY || isNewValue(limit, value),
   violation: (one) => (one.values.includes(ANY) ? undefined : limit.violation(one)),
 });
@@ -115,8 +118,8 @@ function durationOf(text: string): number | undefined {
 }
 
 /**
- * Extra validity that is accepted beyond `max`. It allows for clock skew, and for a request that
- * waits for an operator.
+ * The margin on both sides of the period that `max` allows. It allows for clock skew, and for a
+ * request that waits for an operator.
  */
 const TOLERANCE_MS = 10 * 60_000;
 
@@ -125,7 +128,8 @@ const REVOCATION_LIST_MS = 7 * 86_400_000;
 
 /**
  * Maximum validity. It is measured from now, not from the message's own start time. Otherwise a
- * requester could obtain 8-hour certificates that start at any time in the future.
+ * requester could obtain 8-hour certificates that start at any time in the future. An end in the
+ * past is refused too, because some verifiers read such a value, notably zero, as "no expiry".
  */
 export const max: Limit = {
   isValid: (value) => durationOf(value) !== undefined,
@@ -133,6 +137,9 @@ export const max: Limit = {
   isMaximum: true,
   violation({ fields, values, now }) {
     const until = typeof fields.until === 'string' ? Date.parse(fields.until) : Infinity;
+    // A host without a clock battery can boot in 1970, so zero needs its own check.
+    if (until <= 0 || until < now - TOLERANCE_MS)
+      return `the requested validity ends at ${fields.until}, but the rule requires an end in the future`;
     const floor = fields.kind === 'revocation-list' ? [REVOCATION_LIST_MS] : [];
     const longest = Math.max(...values.flatMap((value) => durationOf(value) ?? []), ...floor);
     if (until <= now + longest + TOLERANCE_MS) return undefined;

@@ -15,7 +15,7 @@ const EXAMPLE = 'write a rule such as ssh-cert:principal=deploy,max=8h';
 /** Hints for the formats for which an SSH rule would be a confusing example. */
 const FORMAT_EXAMPLES: ReadonlyMap<string, string> = new Map([
   ['eth-tx', 'write a rule such as eth-tx:chain=1,value=0.5ether,fee=0.01ether'],
-  ['jws', 'write a rule such as jws:iss=lab,aud=wiki,max=1h'],
+  ['jws', 'write a rule such as jws:iss=lab,aud=wiki,max=1h,claim=none'],
   ['x509', "write a rule such as 'x509:dns=*.lab,max=90d'"],
 ]);
 
@@ -60,21 +60,26 @@ function invalidRule(message: string, why: string, hint = EXAMPLE): BzzzError {
   return new BzzzError('BAD_REQUEST', message, { why, hint });
 }
 
-function parseLimit(format: MessageFormat | 'ssh', text: string): readonly [string, string] {
+/** @param where the limit's position, as a phrase that follows it in an error message. */
+function parseLimit(
+  format: MessageFormat | 'ssh',
+  text: string,
+  where: string,
+): readonly [string, string] {
   const quotedText = quote(sanitizeText(text), 80);
   const equals = text.indexOf('=');
   const [name, value] = [text.slice(0, equals).trim(), text.slice(equals + 1).trim()];
   const example = FORMAT_EXAMPLES.get(format);
   if (equals < 0)
     throw invalidRule(
-      `invalid limit ${quotedText}`,
+      `invalid limit ${quotedText}${where}`,
       'a limit must be written as NAME=VALUE',
       example,
     );
   if (format === 'ssh') {
     const hint = 'use a specific format, such as ssh-login:user=deploy';
     throw invalidRule(
-      `the ssh rule does not accept limits such as ${quotedText}`,
+      `the ssh rule does not accept limits such as ${quotedText}${where}`,
       'ssh-login, ssh-cert and ssh-sig each have their own limits',
       hint,
     );
@@ -86,13 +91,17 @@ function parseLimit(format: MessageFormat | 'ssh', text: string): readonly [stri
       names === ''
         ? `${format} does not accept any limits`
         : `valid limits for ${format} are ${names}`;
-    throw invalidRule(`unknown limit ${quote(sanitizeText(name), 80)} for ${format}`, why, example);
+    throw invalidRule(
+      `unknown limit ${quote(sanitizeText(name), 80)} for ${format}${where}`,
+      why,
+      example,
+    );
   }
-  validateLimit(format, name, value);
+  validateLimit(format, name, value, where);
   return [name, value];
 }
 
-function validateLimit(format: string, name: string, value: string): void {
+function validateLimit(format: string, name: string, value: string, where = ''): void {
   const limit = limitOf(format, name);
   if (NAME.test(name) && isValue(value) && limit?.isValid(value) !== false) return;
   const why =
@@ -100,7 +109,7 @@ function validateLimit(format: string, name: string, value: string): void {
       ? 'a limit must be NAME=VALUE, with a lowercase name and no commas or control characters in the value'
       : `${name} must be ${limit.expects}`;
   throw invalidRule(
-    `invalid limit ${quote(sanitizeText(`${name}=${value}`), 80)}`,
+    `invalid limit ${quote(sanitizeText(`${name}=${value}`), 80)}${where}`,
     why,
     FORMAT_EXAMPLES.get(format),
   );
@@ -146,9 +155,14 @@ const sameRules = (a: readonly FormatRule[], b: readonly FormatRule[]): boolean 
 /**
  * Parses one rule.
  * @param text `FORM[:LIMIT=VALUE,…]`
+ * @param label names the rule in error messages.
  * @throws BAD_REQUEST
  */
-export function parseRule(text: string): FormatRule {
+export function parseRule(text: string, label = 'the signing rule'): FormatRule {
+  const at = (offset: number): string => {
+    const start = offset + Math.max(0, text.slice(offset).search(/\S/));
+    return ` at column ${[...text.slice(0, start)].length + 1} of ${label}`;
+  };
   const colon = text.indexOf(':');
   const format = (colon < 0 ? text : text.slice(0, colon)).trim();
   if (format !== 'ssh' && !isFormat(format)) {
@@ -156,14 +170,15 @@ export function parseRule(text: string): FormatRule {
     const hint = format.includes(',')
       ? 'use a separate --allow option for each rule'
       : ALIAS_HINTS.get(format);
-    throw invalidRule(
-      `unknown format ${quote(sanitizeText(format), 80)} in signing rule`,
-      why,
-      hint,
-    );
+    throw invalidRule(`unknown format ${quote(sanitizeText(format), 80)}${at(0)}`, why, hint);
   }
-  const limits = colon < 0 ? [] : text.slice(colon + 1).split(',');
-  return { form: format, limits: limits.map((limit) => parseLimit(format, limit)) };
+  const limits: (readonly [string, string])[] = [];
+  for (let end = colon; end >= 0; ) {
+    const start = end + 1;
+    end = text.indexOf(',', start);
+    limits.push(parseLimit(format, text.slice(start, end < 0 ? undefined : end), at(start)));
+  }
+  return { form: format, limits };
 }
 
 /**
@@ -171,7 +186,9 @@ export function parseRule(text: string): FormatRule {
  * @throws BAD_REQUEST for an invalid rule, or for formats that cannot be told apart.
  */
 export function parseRules(texts: readonly string[]): readonly FormatRule[] {
-  const rules = texts.map(parseRule);
+  const rules = texts.map((text, i) =>
+    parseRule(text, texts.length > 1 ? `signing rule ${i + 1}` : undefined),
+  );
   validateRules(rules);
   return rules;
 }

@@ -4,7 +4,8 @@
  * @module
  */
 import type { FormatRule } from '../../types.ts';
-import { FORMAT_WARNINGS, limitOf } from './limits.ts';
+import { ANY } from './limit.ts';
+import { covers, FORMAT_WARNINGS, limitOf } from './limits.ts';
 import { ruleText } from './rule-text.ts';
 
 const valuesOf = ({ limits }: FormatRule, name: string): readonly string[] =>
@@ -16,10 +17,25 @@ const repeatedLimits = (rule: FormatRule): readonly string[] =>
     (name) => new Set(valuesOf(rule, name)).size > 1,
   );
 
-const repeatedMaximums = (rule: FormatRule): readonly string[] =>
-  repeatedLimits(rule)
-    .filter((name) => limitOf(rule.form, name)?.isMaximum)
-    .map((name) => `repeats ${name}, so only the largest value applies; keep one value`);
+/** Detects values that have no effect, because another value of the same limit allows more. */
+const overriddenValues = (rule: FormatRule): readonly string[] =>
+  repeatedLimits(rule).flatMap((name) => {
+    const { isMaximum, acceptsAny } = limitOf(rule.form, name) ?? {};
+    if (acceptsAny && valuesOf(rule, name).includes(ANY))
+      return `has ${name}=${ANY}, so its other ${name} values have no effect; remove ${name}=${ANY}`;
+    return isMaximum ? `repeats ${name}, so only the largest value applies; keep one value` : [];
+  });
+
+/**
+ * Detects a rule whose limits have no effect, because another rule allows the format without any.
+ * A limit with a default can allow more than its absence does, so it always has an effect.
+ */
+function overriddenRule(rule: FormatRule, rules: readonly FormatRule[]): readonly string[] {
+  const wider = rules.find((other) => other.limits.length === 0 && covers(other, rule.form));
+  const mayWiden = rule.limits.some(([name]) => limitOf(rule.form, name)?.hasDefault);
+  if (wider === undefined || rule.limits.length === 0 || mayWiden) return [];
+  return [`has no effect, because rule ${wider.form} allows more; remove rule ${wider.form}`];
+}
 
 /** Detects alternating limits, as in `user=a,host=A,user=b,host=B`, which read like pairs. */
 function apparentPairs(rule: FormatRule): readonly string[] {
@@ -52,8 +68,17 @@ export function ruleWarnings(rules: readonly FormatRule[] = []): readonly string
   const ofRule = (rule: FormatRule): readonly string[] =>
     [
       ...(FORMAT_WARNINGS.get(rule.form)?.((name) => valuesOf(rule, name)) ?? []),
-      ...repeatedMaximums(rule),
+      ...overriddenValues(rule),
+      ...overriddenRule(rule, rules),
       ...apparentPairs(rule),
     ].map((warning) => `rule ${ruleText(rule)} ${warning}`);
   return [...new Set([...rules.flatMap(ofRule), ...mixedRaw(rules)])];
+}
+
+/** The field of an API response that has the warnings, if there are any. */
+export function warningsField(rules: readonly FormatRule[] | undefined): {
+  readonly ruleWarnings?: readonly string[];
+} {
+  const warnings = ruleWarnings(rules);
+  return warnings.length === 0 ? {} : { ruleWarnings: warnings };
 }
