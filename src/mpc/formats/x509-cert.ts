@@ -25,7 +25,6 @@ import {
 import { certificateProblem } from './x509-profile.ts';
 import { isAuthority, readPurposes, readUsages } from './x509-rights.ts';
 
-export { altNameText, MAX_NAMES } from './x509-names.ts';
 export type { Certificate };
 export { EXTENSION, ed25519PublicKey };
 

@@ -14,15 +14,16 @@ import {
   readSequence,
   TAG,
 } from '../../../mpc/formats/der.ts';
-import {
-  altNameText,
-  EXTENSION,
-  encodeCertificate,
-  MAX_NAMES,
-  readCertificate,
-} from '../../../mpc/formats/x509-cert.ts';
+import { x509KeyProblem } from '../../../mpc/formats/subject-key.ts';
+import { EXTENSION, encodeCertificate, readCertificate } from '../../../mpc/formats/x509-cert.ts';
 import { PURPOSES } from '../../../mpc/formats/x509-ids.ts';
 import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
+import {
+  altNameText,
+  isValidAltName,
+  MAX_NAMES,
+  NAME_TAGS,
+} from '../../../mpc/formats/x509-names.ts';
 import { type Extension, readName, serialText } from '../../../mpc/formats/x509-parts.ts';
 import { type ParsedRequest, readRequest } from '../../../mpc/formats/x509-request.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -38,7 +39,7 @@ import {
 } from './ca-key.ts';
 import { isCa } from './chain.ts';
 import { authorityKeyId, chooseChain, findAuthority, type IssuerOptions } from './issuer.ts';
-import { encodeAltName, isValidAltName, NAME_TAGS, parseSubject } from './names.ts';
+import { encodeAltName, parseSubject } from './names.ts';
 import { allRequestedNames, ignoredParts } from './request-contents.ts';
 import {
   DAMAGED,
@@ -61,9 +62,6 @@ export interface IssueOptions extends IssuerOptions {
 }
 
 const CSR = 'certificate signing request';
-const MIN_RSA_BITS = 2_048;
-/** OpenSSL's names of the standard curves with at least 256 bits. */
-const STRONG_CURVE = /^(?:prime256v1|secp(?:256k1|384r1|521r1)|brainpoolP(?:256|384|512)r1)$/;
 const LEAF_PURPOSES = ['server', 'client', 'code', 'email'];
 const EMPTY_SEQUENCE = der(TAG.sequence);
 
@@ -85,20 +83,13 @@ async function readCsr(context: Context, path: string): Promise<VerifiedRequest>
       hint: 'create a new request with `openssl req`',
     });
   }
-  const spki = Buffer.from(request.publicKey);
-  const key = createPublicKey({ key: spki, format: 'der', type: 'spki' });
-  const bits = key.asymmetricKeyDetails?.modulusLength ?? MIN_RSA_BITS;
-  if (bits < MIN_RSA_BITS) {
-    throw new BzzzError('BAD_USAGE', `the key in ${path} is too short: ${bits} bits`, {
-      hint: `create a request with an RSA key of at least ${MIN_RSA_BITS} bits, or with an EC key`,
+  const weakness = x509KeyProblem(request.publicKey);
+  if (weakness !== undefined) {
+    throw new BzzzError('BAD_USAGE', `the key in ${path} ${weakness}`, {
+      hint: 'create a request with a P-256 or P-384 key, or with an RSA key of at least 2048 bits',
     });
   }
-  const curve = key.asymmetricKeyDetails?.namedCurve ?? 'unnamed';
-  if (key.asymmetricKeyType === 'ec' && !STRONG_CURVE.test(curve)) {
-    throw new BzzzError('BAD_USAGE', `the key in ${path} uses a weak or unusual curve: ${curve}`, {
-      hint: 'create a request with a P-256 or P-384 key',
-    });
-  }
+  const key = createPublicKey({ key: Buffer.from(request.publicKey), format: 'der', type: 'spki' });
   return { ...request, isRsa: key.asymmetricKeyType === 'rsa' };
 }
 

@@ -10,10 +10,11 @@ import {
   readSequence,
   TAG,
 } from '../../../mpc/formats/der.ts';
-import { altNameText, type Certificate, EXTENSION } from '../../../mpc/formats/x509-cert.ts';
+import { type Certificate, EXTENSION } from '../../../mpc/formats/x509-cert.ts';
+import { altNameText, isValidAltName, NAME_TAGS } from '../../../mpc/formats/x509-names.ts';
 import { readName } from '../../../mpc/formats/x509-parts.ts';
 import { extensionOf, subjectText } from './ca-key.ts';
-import { comparableName, isValidAltName, NAME_TAGS } from './names.ts';
+import { comparableName } from './names.ts';
 
 type Name = Pick<DerValue, 'tag' | 'content'>;
 export type Named = Pick<Certificate, 'subject' | 'extensions'>;

@@ -8,7 +8,8 @@ import { domainToASCII } from 'node:url';
 import { addressBytes } from '../../../auth/listener/certificate.ts';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { context, type DerValue, der, derOid, TAG } from '../../../mpc/formats/der.ts';
+import { der, derOid, TAG } from '../../../mpc/formats/der.ts';
+import { isValidAltName, NAME_TAGS } from '../../../mpc/formats/x509-names.ts';
 import { ATTRIBUTES, readName } from '../../../mpc/formats/x509-parts.ts';
 
 /** The upper bound of a common name or an organization (RFC 5280, appendix A.1). */
@@ -70,26 +71,7 @@ export function comparableName(name: Uint8Array): string {
 export const isSameName = (a: Uint8Array, b: Uint8Array): boolean =>
   equalBytes(a, b) || comparableName(a) === comparableName(b);
 
-/** The tags of the supported kinds of GeneralName (RFC 5280 §4.2.1.6). */
-export const NAME_TAGS = {
-  email: context(1),
-  dns: context(2),
-  uri: context(6),
-  ip: context(7),
-} as const;
 type NameKind = keyof typeof NAME_TAGS;
-
-/** The last label is not a number, or clients would take the name for an IP address. */
-const DNS_NAME = /^(?=.{1,253}$)(?:\*\.)?(?:[\w-]{1,63}\.)*(?!\d+$)[\w-]{1,63}$/;
-
-/** Whether a name is of a supported kind and well-formed. */
-export function isValidAltName({ tag, content }: Pick<DerValue, 'tag' | 'content'>): boolean {
-  const text = Buffer.from(content).toString('latin1');
-  if (tag === NAME_TAGS.ip) return content.length === 4 || content.length === 16;
-  if (tag === NAME_TAGS.dns) return DNS_NAME.test(text);
-  if (tag === NAME_TAGS.email) return /^[!-?A-~]+@[\w.-]+$/.test(text);
-  return tag === NAME_TAGS.uri && /^[!-~]+$/.test(text) && URL.canParse(text);
-}
 
 function kindOf(text: string): NameKind {
   if (isIP(text) !== 0) return 'ip';

@@ -5,14 +5,15 @@
  */
 import { equalBytes } from '../../../base/bytes.ts';
 import { DerReader, type DerValue, readSequence } from '../../../mpc/formats/der.ts';
-import { altNameText, EXTENSION } from '../../../mpc/formats/x509-cert.ts';
+import { EXTENSION } from '../../../mpc/formats/x509-cert.ts';
+import { altNameText, NAME_TAGS } from '../../../mpc/formats/x509-names.ts';
 import { type Extension, readExtensions, readName } from '../../../mpc/formats/x509-parts.ts';
 import { EXTENSION_REQUEST, type ParsedRequest } from '../../../mpc/formats/x509-request.ts';
 import { readPurposes, readUsages } from '../../../mpc/formats/x509-rights.ts';
 import { extensionOf, subjectText } from './ca-key.ts';
 import { isCa } from './chain.ts';
 import type { Named } from './name-constraints.ts';
-import { encodeAltName, isSameName, NAME_TAGS } from './names.ts';
+import { encodeAltName, isSameName } from './names.ts';
 
 /** Older Windows tools list the extensions in an attribute of their own, which OpenSSL reads too. */
 const EXTENSION_ATTRIBUTES: readonly string[] = [EXTENSION_REQUEST, '1.3.6.1.4.1.311.2.1.14'];
