@@ -8,12 +8,17 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
 import { isClassified, type SessionMetadata, toAuditEvent } from '../../src/audit/event-mapping.ts';
+import { matches } from '../../src/audit/filter.ts';
 import { AUDIT_ROWS, BULK_ACTIONS, Recorder } from '../../src/audit/recorder.ts';
-import type { AuditEvent } from '../../src/audit/row.ts';
+import { type AuditEvent, decodeRow, encodeRow } from '../../src/audit/row.ts';
 import { REPORT_INTERVAL_MS } from '../../src/audit/violations.ts';
 import type { PeerId } from '../../src/base/brands.ts';
+import { encodeJws } from '../../src/mpc/formats/jws.ts';
+import { parseMessage } from '../../src/mpc/formats/parse-message.ts';
+import type { ParsedMessage } from '../../src/mpc/formats/types.ts';
 import { OWNER, runAs } from '../../src/system/limits/sender.ts';
 import { EventLog } from '../../src/system/log/events.ts';
+import { signed } from '../mpc/formats/vectors/vectors.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 import { directoryOf } from './world.ts';
 
@@ -102,6 +107,66 @@ describe('the recorder', () => {
     recorder.record({ ...event, outcome: 'ok' });
     recorder.record({ actor: 'owner', action: 'roster.leave', outcome: 'refused' });
     expect(audited).toHaveLength(102);
+  });
+
+  /** Reports signature shares, and returns the rows as they are read back from the disk. */
+  function contributions(...messages: readonly ParsedMessage[]) {
+    const { events, recorder, audited, attach } = world();
+    attach();
+    const stream = events.subscribe();
+    const messageHash = 'ab'.repeat(32);
+    const session = { sessionId: 'cd'.repeat(32), requester: BOB, key: 'k'.repeat(63) };
+    for (const what of messages)
+      events.emit('audit.contributed', { ...session, keyId: 'ef'.repeat(32), messageHash, what });
+    expect(events.subscribe(0).size + stream.size).toBe(0);
+    const details = { messageHash };
+    recorder.record({ actor: 'token ci', action: 'key.sign', outcome: 'ok', details });
+    const head = { seq: 0, hash: messageHash };
+    const rows = audited.map(({ event }) => decodeRow(encodeRow(head, event, 0).bytes));
+    return { rows: rows.slice(0, -1), request: rows.at(-1) };
+  }
+
+  it.each([
+    ['server certificate', ['serial', 'subjectKey', 'until', 'names']],
+    ['certificate for 8 h', ['serial', 'subjectKey', 'until', 'principals']],
+    ['revocation list', ['number']],
+    ['ssh login', ['what', 'messageHash']],
+  ])('records what identifies a %s', (name, fields) => {
+    const { rows } = contributions(parseMessage(signed(name)));
+    expect(rows).toMatchObject([{ actor: BOB, action: 'key.contributed' }]);
+    expect(Object.keys(rows[0]?.details ?? {})).toEqual(expect.arrayContaining(fields));
+  });
+
+  it("records a token's ID with the client, and no values of other claims", () => {
+    const message = encodeJws('{"alg":"EdDSA"}', '{"jti":"a1","sub":7,"exp":9,"pin":"hunter2"}');
+    const { rows, request } = contributions(parseMessage({ message, groupKey: new Uint8Array() }));
+    expect(rows).toMatchObject([{ details: { jti: 'a1', subJson: '7', exp: '9' } }]);
+    expect(JSON.stringify(rows)).not.toContain('hunter2');
+    expect(request).toMatchObject({ actor: 'token ci', details: { jti: 'a1' } });
+  });
+
+  const certificate = (names: readonly string[]): ParsedMessage => ({
+    form: 'x509',
+    text: '',
+    fields: { names, serial: '50AB01' },
+  });
+  const longNames = Array.from({ length: 256 }, (_, i) => `${i}.`.padEnd(253, 'a'));
+
+  it.each([
+    ['long', longNames],
+    ['short', Array.from({ length: 5_000 }, () => 'a')],
+    ['multibyte', ['€'.repeat(2_048), 'b', '€'.repeat(2_048)]],
+  ])('records all %s names, in rows that can be read', (_, names) => {
+    const { rows } = contributions(certificate(names));
+    expect(rows.flatMap(({ details }) => details?.names ?? [])).toEqual(names);
+    expect(rows.at(-1)?.details).toMatchObject({ part: rows.length, parts: rows.length });
+    expect(rows.filter((row) => matches(row, { contains: '50:ab:01' }))).toEqual([rows[0]]);
+  });
+
+  it('limits the rows for long lists, but records every serial number', () => {
+    const { rows } = contributions(...Array.from({ length: 150 }, () => certificate(longNames)));
+    expect(rows.filter(({ details }) => details?.serial !== undefined)).toHaveLength(150);
+    expect(rows).toHaveLength(150 + AUDIT_ROWS.parts);
   });
 
   it('buffers events, with their times, until the log exists', () => {

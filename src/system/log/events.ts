@@ -41,8 +41,10 @@ export class EventLog {
     this.#before = listener;
   }
 
+  /** Events named `audit.*` reach only the `beforeEach` listener, because their data can be large. */
   emit(kind: string, data: Readonly<Record<string, unknown>> = {}): void {
     this.#before(kind, data);
+    if (kind.startsWith('audit.')) return;
     const time = isoTime(this.#clock.wallMs());
     const event = { id: this.#nextId++, time, kind, data };
     this.#history.push(event);
