@@ -21,6 +21,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { z } from 'zod';
 import { BzzzError, toBzzzError } from '../src/base/errors.ts';
 import { fileText } from '../src/base/file-text.ts';
+import { parseJsonText } from '../src/base/json-text.ts';
 import type { Logger } from '../src/base/ports.ts';
 import { type BootstrapPeer, parseBootstrapPeer } from './peer-address.ts';
 
@@ -138,7 +139,7 @@ function fromLines(file: string, text: string): readonly Entry[] {
  * validated individually later, so one typo does not discard the others.
  */
 function fromJson(file: string, text: string): readonly Entry[] {
-  const result = jsonSchema.safeParse(JSON.parse(text));
+  const result = jsonSchema.safeParse(parseJsonText(text, file, 'BAD_CONFIG'));
   if (!result.success) {
     throw new BzzzError('BAD_CONFIG', `${file} does not contain a list of addresses`);
   }

@@ -15,6 +15,7 @@
  */
 import { z } from 'zod';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { jsonSyntaxError } from '../../base/json-text.ts';
 import { expectedValueText } from '../../base/schema-errors.ts';
 import { type Line, MAX_LINE_BYTES, toLine } from './lines.ts';
 import type { Tool } from './tools.ts';
@@ -206,7 +207,7 @@ function parseLine(line: string, defect: Line['defect']): unknown {
   try {
     return JSON.parse(line);
   } catch {
-    throw new RpcError(CODE.parse, 'the message is not valid JSON');
+    throw new RpcError(CODE.parse, `the message is not valid JSON: ${jsonSyntaxError(line)}`);
   }
 }
 

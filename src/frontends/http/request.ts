@@ -10,6 +10,7 @@ import type { Operation } from '../../api/core/operation.ts';
 import { clientIdentity } from '../../auth/client-identity.ts';
 import type { Grant } from '../../auth/scope.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { parseJsonBytes } from '../../base/json-text.ts';
 import type { Clock } from '../../base/ports.ts';
 import { IDEMPOTENCY_HEADER } from '../../node/schemas/idempotency-key.ts';
 import { excessOf, measureJson } from '../../system/limits/measure.ts';
@@ -135,11 +136,7 @@ export function parseJson(bytes: Uint8Array, limit: Operation['budget']['request
   const excess = bytes.length > limit.items ? excessOf(measureJson(bytes), limit) : undefined;
   if (excess !== undefined)
     throw new BzzzError('BAD_REQUEST', `request body is too large: ${excess}`);
-  try {
-    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
-  } catch {
-    throw new BzzzError('BAD_REQUEST', 'request body is not valid JSON');
-  }
+  return parseJsonBytes(bytes, 'request body');
 }
 
 /**

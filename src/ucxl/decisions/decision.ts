@@ -8,7 +8,8 @@
  */
 import { z } from 'zod';
 import { text } from '../../base/api-schemas.ts';
-import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { parseJsonBytes } from '../../base/json-text.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { expectedValueText } from '../../base/schema-errors.ts';
 import { type Source, splitBySize } from '../content.ts';
@@ -92,13 +93,4 @@ const tooLargeForDecision = (): BzzzError =>
     hint: 'store large data at a separate address, and list that address in "refs"',
   });
 
-function jsonOf(bytes: Uint8Array): unknown {
-  try {
-    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
-  } catch (thrown) {
-    throw new BzzzError('BAD_REQUEST', 'the decision record is not valid JSON', {
-      why: errorText(thrown),
-      hint: HINT,
-    });
-  }
-}
+const jsonOf = (bytes: Uint8Array): unknown => parseJsonBytes(bytes, 'the decision record', HINT);

@@ -3,6 +3,7 @@
  * mistake.
  * @module
  */
+import { jsonSyntaxError } from '../../../base/json-text.ts';
 
 /** The first match wins. */
 const KINDS: readonly (readonly [RegExp, string])[] = [
@@ -34,6 +35,8 @@ export function fileKind(text: string, size: number): string {
   if (size === 0) return 'an empty file';
   // Limit the input, because some patterns take quadratic time.
   const head = text.trimStart().slice(0, 4_096);
+  const syntaxError = head.startsWith('{') ? jsonSyntaxError(text) : undefined;
+  if (syntaxError !== undefined) return `invalid JSON (${syntaxError})`;
   const known = KINDS.find(([pattern]) => pattern.test(head))?.[1];
   return known ?? (size === 64 ? 'a raw 64-byte signature' : 'in an unrecognized format');
 }
