@@ -151,6 +151,11 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
           Clients: limits.namedTokens ? 'Only named tokens' : undefined,
           'May sign':
             verbOf(suite) === 'sign' ? (rules ?? 'Any message') : 'Nothing; it only decrypts',
+          Warnings: key.ruleWarnings?.map((warning) => (
+            <div key={warning} class="warn">
+              <Text of={warning} />
+            </div>
+          )),
           'Size limit': limits.messageBytes && counted(limits.messageBytes, 'byte'),
           'Rate limit': limits.perMinute
             ? `${limits.perMinute} per minute for each requester`

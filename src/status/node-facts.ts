@@ -53,6 +53,9 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     versionRefusals: network.versions.refusals(),
     graceMs: graceMs(deps.clock),
     restBlockers: restBlockers(node),
+    riskyKeys: node.party
+      .candidateKeys(({ allow }) => allow !== undefined)
+      .flatMap(({ name, ruleWarnings: warnings }) => (warnings ? { name, warnings } : [])),
     members,
     risks: roster.status === 'member' ? risksOf(riskFacts(node)) : [],
     warnings: [

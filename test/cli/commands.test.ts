@@ -719,10 +719,29 @@ describe('human-readable output', () => {
         expect(ran.code, ran.stderr).toBe(0);
         return ran.stderr;
       };
-      expect(await stderr('jws:aud=wiki', 'raw')).toMatch(
+      expect(await stderr('jws:max=1h,claim=none', 'raw')).toMatch(
         /^warning: these rules combine raw with jws/,
       );
-      expect([await stderr('raw'), await stderr('jws', 'x509')]).toEqual(['', '']);
+      expect([await stderr('raw'), await stderr('ssh', 'x509')]).toEqual(['', '']);
+      expect(await stderr('anything')).toBe('');
+    },
+  );
+
+  it.each([['create', '--threshold', '2'], ['rules']])(
+    'key %s asks before it uses a risky rule on a terminal',
+    async (verb, ...options) => {
+      const answer = (input: string, ...more: readonly string[]): Promise<Ran> =>
+        inProcess(['key', verb, 'release', ...options, '--allow', 'jws:max=1h', ...more], {
+          home: h.dir,
+          env: { BZZZ_CONTROL_SOCKET: h.path },
+          input,
+          terminal: true,
+        });
+      const declined = await answer('\n');
+      expect(declined.stderr).toMatch(/any other claim.*\[y\/N\].*not confirmed/s);
+      expect([declined.code, h.node.calls]).toEqual([2, []]);
+      expect((await answer('y\n')).code).toBe(0);
+      expect((await answer('', '--yes')).code).toBe(0);
     },
   );
 

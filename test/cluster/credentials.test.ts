@@ -9,7 +9,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { calculateJwkThumbprint, decodeProtectedHeader } from 'jose';
+import { calculateJwkThumbprint, decodeJwt, decodeProtectedHeader } from 'jose';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { lacksBrowser, startBrowser } from '../support/browser.ts';
 import { Cluster, projectRoot } from '../support/cluster.ts';
@@ -144,7 +144,8 @@ describe('JSON Web Tokens', () => {
   });
 
   it('jose verifies an Ed25519 token with the algorithm name EdDSA', async () => {
-    await type(`${steps('jwt:sign', { tokens: 'ed25519' }).trim()} --alg EdDSA`);
+    await type(steps('jwt:eddsa', { tokens: 'ed25519' }));
+    expect(decodeProtectedHeader(read('token.jwt')).alg).toBe('EdDSA');
     expect(await type(`'${process.execPath}' verify.mjs`)).toBe('ci\n');
   });
 
@@ -160,6 +161,37 @@ describe('JSON Web Tokens', () => {
   it('the holders refuse another audience', async () => {
     const other = steps('jwt:sign', { tokens: 'ecdsa-p256', wiki: 'bank' });
     await expect(type(other)).rejects.toThrow(refusal('does not allow audience bank'));
+  });
+
+  it("both signers' audit logs identify a token, without its signature", async () => {
+    await type(steps('jwt:sign', { tokens: 'ecdsa-p256' }));
+    const token = read('token.jwt').trim();
+    const logs = await Promise.all(
+      cluster.nodes.map((node) => {
+        const attic = node === cluster.founder ? 'self' : cluster.founder.peerId;
+        return typeOn(node, steps('audit:obtained', { tokens: 'ecdsa-p256', attic }));
+      }),
+    );
+    const { jti, exp } = decodeJwt(token);
+    const signers = logs.filter((log) => log.includes(`jti=${jti}`));
+    expect(signers.length).toBeGreaterThanOrEqual(2);
+    for (const log of signers) expect(log).toMatch(new RegExp(`exp=${exp} .*sub=ci`));
+    expect(logs.join()).not.toContain(token.split('.')[2]);
+    expect(await type(`bzzz audit --action key.sign --contains=${jti}`)).toContain('key.sign');
+  });
+
+  it.skipIf(lacks('jq'))('tokens of both keys are valid during a rotation', async () => {
+    const names = { tokens: 'ecdsa-p256' };
+    const check = () => type(`'${process.execPath}' verify.mjs`);
+    await type(`rm jwks.json; bzzz key export ecdsa-p256 --format jwks --out jwks.json`);
+    await type(`${steps('jwt:sign', names)}cp token.jwt old.jwt\n${steps('jwt:rotate')}`);
+    expect(await check()).toBe('ci\n');
+    await type(steps('jwt:sign', { tokens: 'tokens-2' }));
+    expect(await check()).toBe('ci\n');
+    await type(steps('jwt:rotated'));
+    expect(await check()).toBe('ci\n');
+    await type('cp old.jwt token.jwt');
+    await expect(check()).rejects.toThrow('no applicable key');
   });
 });
 

@@ -6,6 +6,9 @@ import { generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
+import type { TagSupport } from '../../../src/base/tags.ts';
+import { encodeJws } from '../../../src/mpc/formats/jws.ts';
 import type { KeyEntry, Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { signMessage } from '../../../src/mpc/protocols/sign/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
@@ -84,6 +87,7 @@ describe('a key restricted to SSH certificates for one user and at most eight ho
     'one for a key that anyone can use': certificate({
       key: ['ssh-ed25519-cert-v01@openssh.com', new Uint8Array(32)],
     }),
+    'one that ends in 1970': certificate({ from: 0, until: 0 }),
     'a login': login(ca, 'deploy', new Uint8Array(32).fill(9)),
     'a plain message': utf8Bytes('hello'),
   });
@@ -156,6 +160,111 @@ describe('a key restricted to SSH certificates for one user and at most eight ho
         details: { rule: 'form' },
       });
     }
+  });
+});
+
+describe('a key for tokens whose requester skips its own checks', () => {
+  let cluster: TestCluster;
+  /** The host that lacks the tag `policy/1`, and what the others know about it. */
+  let old: { readonly peer: PeerId; readonly support: 'no' | 'unknown' } | undefined;
+  const tags: TagSupport = {
+    support: (peer, tag) => (tag === 'policy/1' && peer === old?.peer ? old.support : 'yes'),
+    supports: (peer, tag) => tags.support(peer, tag) === 'yes',
+  };
+  const hosts = (...indices: readonly number[]) => indices.map((i) => cluster.node(i).peerId);
+  const createOn = (participants: readonly PeerId[], name: string, rule: string) =>
+    cluster
+      .node(1)
+      .party.createKey(
+        { name, suite: 'ed25519', threshold: 2, participants, allow: [rule] },
+        forever(),
+      );
+  const RULE = 'jws:iss=lab,max=1h,claim=scope,claim=header:cty';
+  beforeAll(async () => {
+    const patchDeps = (name: string, deps: PartyServiceDeps): PartyServiceDeps =>
+      name === 'node0' ? { ...deps, keyring: withoutFormatRules(deps.keyring) } : deps;
+    cluster = await TestCluster.start(4, { patchDeps, tags: () => tags });
+    await createOn(hosts(0, 1, 2), 'tokens', RULE);
+    await keyEverywhere(cluster);
+  });
+  afterAll(() => cluster.stop());
+
+  const exp = nowS() + 600;
+  const request = (claims: string, header = '"alg":"EdDSA"') =>
+    sign(cluster.node(0), 'tokens', encodeJws(`{${header}}`, `{"iss":"lab"${claims}}`));
+
+  it('signs the listed claims, and each signer reports its share for the audit log', async () => {
+    const header = '"alg":"Ed25519","kid":"a","typ":"JWT","cty":"b"';
+    const { signers } = await request(`,"exp":${exp},"jti":"a1","scope":"read"`, header);
+    const reporters = cluster.nodes.filter(({ events }) =>
+      events.some(({ kind }) => kind === 'audit.contributed'),
+    );
+    expect(reporters.map(({ peerId }) => peerId).sort()).toEqual([...signers].sort());
+  });
+
+  const expectRefusal = async (signing: Promise<unknown>, reason: string): Promise<void> => {
+    const error = await signing.catch((thrown: unknown) => thrown);
+    const refused = hosts(1, 2).map((peerId) =>
+      expect.objectContaining({ peerId, rule: 'form', reason: expect.stringContaining(reason) }),
+    );
+    expect(error).toBeInstanceOf(BzzzError);
+    expect(error).toMatchObject({ details: { refused: expect.arrayContaining(refused) } });
+  };
+
+  it.each([
+    ['', 'is unlimited'],
+    [',"exp":0', 'in the future'],
+    [',"exp":-1', 'in the future'],
+    [',"exp":1', 'in the future'],
+    [',"exp":-99999999999999999999', 'is unlimited'],
+    [',"exp":18446744073709551616', 'is unlimited'],
+    [`,"exp":${exp}000`, 'is unlimited'],
+    [',"exp":0.5', 'whole number'],
+    [`,"exp":${exp}.0`, 'whole number'],
+    [`,"exp":${exp}e0`, 'whole number'],
+    [`,"exp":"${exp}"`, 'whole number'],
+    [',"exp":null', 'whole number'],
+    [`,"exp":0,"exp":${exp}`, 'format raw'],
+    [`,"exp":${exp},"Exp":0`, 'format raw'],
+    [`,"exp":${exp},"aud":1`, 'format raw'],
+    [`,"exp":${exp},"groups":["admin"]`, 'claim groups'],
+    [`,"exp":${exp},"Scope":"admin"`, 'claim Scope'],
+  ])('the other holders refuse the claims iss%s', (claims, reason) =>
+    expectRefusal(request(claims), reason),
+  );
+
+  it.each([
+    ['"alg":"none"', 'format raw'],
+    ['"alg":"ES256"', 'format raw'],
+    ['"alg":"none","alg":"EdDSA"', 'format raw'],
+    ['"alg":"EdDSA","crit":["exp"]', 'format raw'],
+    ['"alg":"EdDSA","b64":false', 'format raw'],
+    ['"alg":"EdDSA","zip":"DEF"', 'format raw'],
+    ...['jku', 'jwk', 'x5u', 'x5c'].map((name) => [`"alg":"EdDSA","${name}":""`, `header:${name}`]),
+  ])('the other holders refuse the header %s', (header, reason) =>
+    expectRefusal(request(`,"exp":${exp}`, header), reason),
+  );
+
+  it('a limit that 0.3 lacks is proposed only if every holder supports it', async () => {
+    const { party } = cluster.node(1);
+    old = { peer: cluster.node(3).peerId, support: 'no' };
+    const unsupported = {
+      code: 'NOT_SUPPORTED',
+      message: expect.stringContaining('claim=scope'),
+      details: { outdated: [old.peer] },
+    };
+    await expect(createOn(hosts(1, 2, 3), 'new', RULE)).rejects.toMatchObject(unsupported);
+    const reshare = { key: 'tokens', threshold: 2, participants: hosts(1, 2, 3) };
+    await expect(party.changeKey(reshare, forever())).rejects.toMatchObject(unsupported);
+
+    const made = await createOn(hosts(1, 2, 3), 'released', 'jws:max=1h');
+    expect(made.ruleWarnings).toEqual([expect.stringContaining('any other claim')]);
+    const change = () => party.changeRules({ key: 'released', allow: [RULE] }, forever());
+    await expect(change()).rejects.toMatchObject(unsupported);
+    old = { ...old, support: 'unknown' };
+    await expect(change()).rejects.toMatchObject({ code: 'BUSY' });
+    old = undefined;
+    expect(await change()).not.toHaveProperty('ruleWarnings');
   });
 });
 

@@ -303,7 +303,7 @@ export function addSigning(program: Command, act: Act): void {
       'bzzz sign release --file app.tar.gz --out app.sig',
       'bzzz sign release --file app.tar.gz --format minisign',
       'bzzz sign release - --quiet',
-      'bzzz sign tokens --file claims.json --format jws --ttl 15m',
+      'bzzz sign tokens --file claims.json --format jws --ttl 15m --alg EdDSA',
       'bzzz sign treasury --file tx.bin --hash keccak256 --path m/0/7',
     );
   addFormats(addMessage(signing.argument('<key>', 'Key name or ID')))

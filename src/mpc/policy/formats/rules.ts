@@ -8,11 +8,7 @@
 import type { ParsedMessage } from '../../formats/types.ts';
 import type { FormatRule } from '../../types.ts';
 import { textsOf } from './limit.ts';
-import { FORMAT_LIMITS, opaqueFormats } from './limits.ts';
-
-/** `ssh` in a rule is shorthand for all three `ssh-*` formats. */
-const covers = (rule: FormatRule, format: string): boolean =>
-  rule.form === format || (rule.form === 'ssh' && format.startsWith('ssh-'));
+import { covers, FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 
 /**
  * Advice for a refused raw message. The output of `sha256sum` is never mistaken for a structured

@@ -113,6 +113,18 @@ describe('a key with rules', () => {
     );
   });
 
+  it.each([
+    ['certificate for 8 h', 'ssh-cert:max=8h'],
+    ['server certificate', 'x509:max=30d'],
+    ['revocation list', 'x509:max=1d'],
+    ['token', 'jws:max=1h'],
+  ])('refuses an expired %s, but tolerates clock skew', (name, rule) => {
+    const end = Date.parse(String(parseMessage(signed(name)).fields.until));
+    expect(why(name, [rule], end + 9 * MINUTE)).toBeUndefined();
+    expect(why(name, [rule], end + 11 * MINUTE)).toMatch(/requires an end in the future$/);
+    expect(why(name, [rule.replace(/:.*/, '')], end + 11 * MINUTE)).toBeUndefined();
+  });
+
   it("can restrict logins to one server's host key", () => {
     const { host } = parseMessage(signed('ssh login')).fields;
     expect(why('ssh login', [`ssh-login:host=${host}`])).toBeUndefined();
@@ -260,6 +272,14 @@ describe('rule syntax', () => {
       expect(() => parseRule(text)).toThrow(expect.objectContaining({ hint }));
     },
   );
+
+  it.each([
+    [['jwt'], 'column 1 of the signing rule'],
+    [['jws:iss=😀, max=1'], 'column 12 of the signing rule'],
+    [['raw', 'jws:iss=lab,,max=1h'], 'column 13 of signing rule 2'],
+  ])('names the position of the error in %j', (rules, position) => {
+    expect(() => parseRules(rules)).toThrow(position);
+  });
 
   it('allows at most one of the formats that cannot be told apart', () => {
     expect(() => parseRules(['minisign', 'raw'])).toThrow(
