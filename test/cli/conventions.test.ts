@@ -6,7 +6,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
-import type { SessionResponse } from '../../src/mpc/api/responses.ts';
+import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
 import { JOB, KEY, PEER_A, PEER_B, SESSION, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options, type Ran } from './harness.ts';
@@ -95,6 +95,37 @@ describe('a command that cannot be undone', () => {
     expect(JSON.parse((await run([...retire, '--json'])).stdout).usage).toMatchObject({
       requesters: usage.requesters,
     });
+  });
+
+  const serveKey = (view: KeyView): void => {
+    const { key } = h.node;
+    h.node.set('key', () => view);
+    onTestFinished(() => h.node.set('key', key));
+  };
+
+  it('key forget asks only if it would erase a retained share', async () => {
+    const forget = () => run(['key', 'forget', 'release'], { terminal: true, input: 'no\n' });
+    expect((await forget()).code).toBe(0);
+    const backups = { state: 'current', needed: [] } as const;
+    const counts = { state: 'healthy', verified: 1, spare: 0, holders: [], backups } as const;
+    serveKey({ ...KEY, status: 'public', redundancy: { ...counts, retainedFor: [PEER_B] } });
+    const { code, stderr } = await forget();
+    expect([code, h.node.calls.length]).toEqual([2, 1]);
+    expect(stderr).toMatch(/erase its old share[\s\S]*not confirmed by shelf/);
+  });
+
+  it('key resolve and key trust show what depends on a key that they would retire', async () => {
+    const [configHash, { threshold, parties, requesters, policy }] = ['ab'.repeat(32), KEY];
+    const localTerms = { threshold, parties, requesters, policy };
+    serveKey({ ...KEY, conflicts: [{ peerId: PEER_B, configHash, terms: null, localTerms }] });
+    for (const args of [
+      ['resolve', 'release', '--with', 'shelf'],
+      ['trust', 'release', configHash],
+    ]) {
+      expect((await run(['key', ...args], { terminal: true, input: 'no\n' })).stderr).toMatch(
+        USAGE,
+      );
+    }
   });
 
   it('key retire goes on if the report fails, and says so', async () => {

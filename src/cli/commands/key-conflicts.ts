@@ -10,7 +10,7 @@ import type { KeyView } from '../../mpc/api/responses.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
-import { confirmLoss, YES } from '../terminal/confirm.ts';
+import { confirmLoss, type Prompt, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fetchNames, nameLookup } from '../terminal/host-names.ts';
@@ -114,12 +114,30 @@ async function trust(
 interface ForgetOptions {
   readonly creator?: string;
   readonly undo?: boolean;
+  readonly yes?: string;
+}
+
+/** `--undo` restores a forgotten key, but not the shares that a former holder had retained. */
+async function forgetPrompt(
+  context: Context,
+  client: ControlClient,
+  name: string,
+): Promise<Prompt | undefined> {
+  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const unconfirmed = key.redundancy?.retainedFor;
+  if (unconfirmed === undefined || key.status !== 'public') return undefined;
+  const hosts = unconfirmed.map(await fetchNames(context, client)).join(', ');
+  const text =
+    `This host will erase its old share of key ${visible(key.name)}. This cannot be undone.\n` +
+    `The share may be needed to recover the key, because the new shares are not confirmed by ${hosts}.\n` +
+    (await fetchUsageText(client, key));
+  return { text, subject: 'key', names: [key.name, key.keyId] };
 }
 
 async function forget(
   context: Context,
   key: string | undefined,
-  { creator, undo }: ForgetOptions,
+  { creator, undo, yes }: ForgetOptions,
 ): Promise<void> {
   if ((key === undefined) === (creator === undefined)) {
     throw new BzzzError('BAD_USAGE', 'specify either a key or --creator', {
@@ -127,6 +145,9 @@ async function forget(
     });
   }
   const client = await context.client({ waitForStart: true });
+  if (key !== undefined && undo !== true) {
+    await confirmLoss(context, yes, () => forgetPrompt(context, client, key));
+  }
   const json = { key, creator, undo };
   const result = await client.invoke('POST /v1/keys/forget', { json });
   context.result(result, ({ forgotten, kept }) => {
@@ -183,6 +204,7 @@ export function addKeyConflicts(key: Command, act: Act): void {
     .argument('[name]', 'Key name or ID')
     .option('--creator <host>', 'Forget all current and future keys created by this host')
     .option('--undo', 'Stop ignoring the key ID or the creator')
+    .option(...YES)
     .addHelpText('after', '\nOn a former holder, naming a key also erases its retained shares.')
     .action(act<ForgetOptions>((context, options, [name]) => forget(context, name, options)));
 }
