@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { serveUi, type UiServer } from '../../src/cli/ui/server.ts';
+import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { href } from '../../src/page/route.ts';
 import { lacksBrowser, servePage, startBrowser } from '../support/browser.ts';
 import { Cluster, until } from '../support/cluster.ts';
@@ -183,6 +184,13 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await link('release').click();
     await card('Recent use').getByText('key.signed').first().waitFor();
     await card('Rules').getByText('Required for each request').waitFor();
+    const dependents = card('What depends on this key');
+    await dependents.getByRole('button', { name: 'Check all hosts' }).click();
+    await dependents.getByText('audit logs of n1, n2, n3').waitFor();
+    await dependents
+      .getByText(/: \d+ signatures?, last /)
+      .first()
+      .waitFor();
     await inspect('key');
     await card('Holders').getByRole('link', { name: 'n2' }).click();
     await page.getByText(cluster.node(1).peerId).waitFor();
@@ -261,6 +269,19 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await inspect('login', signer);
     await signer.goto(ui.url);
     await signer.getByText('This link has already been used').waitFor();
+  });
+
+  it('shows what depends on a key whose retirement awaits approval', async () => {
+    await cluster.node(1).json(['key', 'retire', 'backups']);
+    await go(href(''));
+    await card('Pending approvals').getByText('rare use proves nothing').waitFor();
+    await inspect('retirement');
+    await cluster.node(1).json(['key', 'start', 'backups']);
+    const waiting = await cluster.founder.get<SessionResponse[]>('/v1/sessions');
+    for (const { sessionId, change } of waiting) {
+      if (change?.state === 'open') await cluster.founder.cli(['session', 'deny', sessionId]);
+    }
+    await card('Pending approvals').waitFor({ state: 'detached' });
   });
 
   it('warns in the headline, and approves a host replacement as one item', async () => {
