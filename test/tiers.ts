@@ -66,6 +66,7 @@ export const CI: readonly string[] = [
   'mpc/protocols/sign/ecdsa/setups',
   'auth/authorization',
   'node/backup/format-v2',
+  'cli/cert',
   'cli/daemonless',
   'cli/installed',
   'cli/mistakes',
