@@ -42,6 +42,8 @@ export const LAYERS = ['default', 'file', 'env', 'flag'] as const;
 export interface Origin {
   readonly layer: (typeof LAYERS)[number];
   readonly label: string;
+  /** For a default value, the variable or file that names the setting without giving a value. */
+  readonly emptyIn?: string;
 }
 
 /** The resolved value of every setting, and where each came from. */

@@ -61,10 +61,11 @@ const WATCH_VARIABLES: ReadonlySet<string> = new Set(
  */
 export function resolveConfig(sources: ConfigSources): EffectiveConfig {
   const problems: ProblemList = [];
+  const empty = new Map<SettingKey, string>();
   const given = [
     fromFlags(sources.flags),
-    fromEnvironment(sources.env, problems),
-    fromFile(sources.file, sources.hostContext.home, problems),
+    fromEnvironment(sources.env, problems, empty),
+    fromFile(sources.file, sources.hostContext.home, problems, empty),
   ];
   const dataDir = dataDirOf(sources, given, problems);
   const hostContext: HostContext = { ...sources.hostContext, dataDir };
@@ -78,7 +79,8 @@ export function resolveConfig(sources: ConfigSources): EffectiveConfig {
       problems,
     );
     values.set(key, value);
-    origins.set(key, origin);
+    const emptyIn = origin.layer === 'default' ? empty.get(key) : undefined;
+    origins.set(key, emptyIn === undefined ? origin : { ...origin, emptyIn });
   }
   // The cast is safe: the loop has set every key to a value of its type.
   const config = Object.fromEntries(values) as unknown as Config;
@@ -146,12 +148,14 @@ function fromFlags(flags: ReadonlyMap<SettingKey, RawValue>): Map<SettingKey, So
 function fromEnvironment(
   env: ConfigSources['env'],
   problems: ProblemList,
+  empty: Map<SettingKey, string>,
 ): Map<SettingKey, SourcedValue> {
   const byName = new Map(SETTING_LIST.map(([key, s]) => [s.env, key] as const));
   const given = new Map<SettingKey, SourcedValue>();
   for (const [name, raw] of Object.entries(env)) {
-    if (raw === undefined || raw === '' || !ENV_PREFIX.test(name)) continue;
     const key = byName.get(name);
+    if (raw === '' && key !== undefined) empty.set(key, `env ${name}`);
+    if (raw === undefined || raw === '' || !ENV_PREFIX.test(name)) continue;
     if (key === undefined && (WATCH_VARIABLES.has(name) || isKubernetesVariable(name, raw)))
       continue;
     if (key === undefined) problems.push(unknownSetting(`env ${name}`, name, byName.keys()));
@@ -170,6 +174,7 @@ function fromFile(
   file: ConfigFile | undefined,
   home: string,
   problems: ProblemList,
+  empty: Map<SettingKey, string>,
 ): Map<SettingKey, SourcedValue> {
   const given = new Map<SettingKey, SourcedValue>();
   if (file === undefined || file.root === null || file.root === undefined) return given;
@@ -214,6 +219,10 @@ function fromFile(
       if (prefix === '' && inRoot === undefined && ROOTS.has(path)) walk('', path, child);
       else if (groups.has(path)) walk(path, inRoot, child);
       else if (child !== null) addValue(path, inRoot, child);
+      else {
+        const key = byPath.get(path);
+        if (key !== undefined) empty.set(key, `file ${file.path}: ${path}`);
+      }
     }
   };
   walk('', undefined, file.root);

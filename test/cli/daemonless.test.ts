@@ -218,6 +218,18 @@ describe('config check refuses what the daemon would refuse', () => {
     expect([code, stdout]).toEqual([0, expect.stringMatching(/warning: .* has no commands/)]);
   });
 
+  it('a security setting without a value, as a warning', async () => {
+    expect((await checked({ BZZZ_POLICY_PROGRAM: '' })).stdout).toContain(
+      'warning: env BZZZ_POLICY_PROGRAM is empty, so no policy program checks requests',
+    );
+    const file = join(home, 'template.yaml');
+    await writeFile(file, 'sessions:\n  key_max_age:\n', { mode: 0o600 });
+    const check = ['--config', file, 'config', 'check', '--data-dir', dir];
+    const { code, stdout } = await run(check, {});
+    expect([code, stdout]).toEqual([0, expect.stringContaining('key_max_age is empty')]);
+    expect((await run(check, { BZZZ_KEY_MAX_AGE: '90d' })).stdout).toContain('is valid');
+  });
+
   it('an empty passphrase file, an impossible socket path, and loose directory permissions', async () => {
     const path = join(home, 'empty');
     await writeFile(path, '', { mode: 0o600 });

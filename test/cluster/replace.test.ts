@@ -153,3 +153,8 @@ it('the removed host keeps its name', async () => {
   const audit = await cellar.cli(['audit', '--peer', 'n3', '--action', 'roster.removed']);
   expect(audit.stdout).toContain('n3 (removed)');
 });
+
+it('a denial fails once the keys have moved', async () => {
+  const { code, stderr } = await cellar.cli([...REPLACE, '--deny']);
+  expect([code, stderr]).toEqual([8, expect.stringContaining('did not stop the replacement')]);
+});

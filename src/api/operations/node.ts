@@ -11,6 +11,7 @@ import { compareText, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { HIDDEN } from '../../base/setting-values.ts';
 import { describeConfig } from '../../config/config.ts';
+import { emptyGuardWarnings } from '../../config/empty-guards.ts';
 import { healthStatus } from '../../dht/health.ts';
 import { backupStatus } from '../../node/backup/status.ts';
 import type { Node } from '../../node/node.ts';
@@ -93,7 +94,12 @@ async function nodeStatus(context: NodeContext): Promise<s.StatusResponse> {
     backup: backupStatus(node),
     restBlockedBy: restBlockers(node).map(({ peerId }) => peerId),
     components: healthOf(node),
-    warnings: [...warningsOf(node, config), ...programWarnings, ...logWarnings(logLosses)],
+    warnings: [
+      ...warningsOf(node, config),
+      ...programWarnings,
+      ...emptyGuardWarnings(context.settings.effective),
+      ...logWarnings(logLosses),
+    ],
   };
 }
 
