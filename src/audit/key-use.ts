@@ -5,7 +5,7 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import type { AuditReader } from './reader.ts';
-import type { AuditRow } from './row.ts';
+import { type AuditRow, CONTRIBUTED, type Detail } from './row.ts';
 
 export const USE_LIMITS = {
   /** Only this many of the key's newest rows are read. */
@@ -24,7 +24,7 @@ export interface RequesterUse {
 
 export interface Credential {
   readonly messageHash: string;
-  /** The summary of the signed message. */
+  /** Its type, serial number or ID, and subject. */
   readonly what: string;
   /** Null if the credential never expires. */
   readonly untilMs: number | null;
@@ -50,12 +50,25 @@ export const longestFirst = (credentials: readonly Credential[]): readonly Crede
     (a, b) => (b.untilMs ?? Number.MAX_VALUE) - (a.untilMs ?? Number.MAX_VALUE),
   );
 
+/** Returns undefined unless the details describe a certificate or a JSON Web Token. */
+function describeCredential(details: Readonly<Record<string, Detail>>): string | undefined {
+  const { form, kind, serial, jti, names, subject, principals, sub, claims, parts } = details;
+  const text = (type: string, id: Detail | undefined, owner: Detail | undefined): string =>
+    [type, id, owner && `for ${owner}`].filter(Boolean).join(' ').slice(0, 200).toWellFormed();
+  if (form === 'ssh-cert') return text('SSH certificate', serial, principals);
+  if (form === 'x509' && kind === 'certificate') {
+    return text('X.509 certificate', serial, names ?? subject);
+  }
+  // The list of claims may be in a later row.
+  return form === 'jws' && (claims ?? parts) !== undefined ? text('token', jti, sub) : undefined;
+}
+
 function credentialOf({ action, details = {} }: AuditRow): readonly Credential[] {
-  const { messageHash, what = '', until } = details;
-  if (action !== 'key.signed' || typeof until !== 'string') return [];
-  const untilMs = Date.parse(until);
-  const credential = { messageHash: String(messageHash), what: String(what) };
-  return [{ ...credential, untilMs: Number.isNaN(untilMs) ? null : untilMs }];
+  const { messageHash, until, part = 1 } = details;
+  const what = action === CONTRIBUTED && part === 1 ? describeCredential(details) : undefined;
+  if (what === undefined) return [];
+  const untilMs = typeof until === 'string' ? Date.parse(until) : null;
+  return [{ messageHash: String(messageHash), what, untilMs }];
 }
 
 const timeOf = ({ time }: AuditRow): number => Math.max(0, Date.parse(time));

@@ -132,7 +132,14 @@ describe.skipIf(sshIsMissing)('a login key', () => {
     await type(n1, 'bzzz key start desk');
     expect(await login()).toBe(0);
     sshd.letIn(authorized());
-    expect(await retire('desk', n1, n2)).toMatch(/used by +n1 .*1 signature/);
+    await type(
+      n1,
+      `bzzz key export desk --format ssh --out desk.pub; ssh-keygen -q -t ed25519 -N '' -f guest
+      SSH_AUTH_SOCK=${socket} ssh-keygen -q -Us desk.pub -I guest -n guest -z 7 -V +1h guest.pub`,
+    );
+    expect(await retire('desk', n1, n2)).toMatch(
+      /used by +n1 .*2 signatures.*\n +not expired +until .*: SSH certificate 7 for guest\n/,
+    );
     expect(await login()).toBe(0);
   });
 });

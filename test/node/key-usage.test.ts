@@ -1,10 +1,12 @@
 /** The report of what depends on a key, from the audit logs and tokens of several hosts. */
 import { expect, it, vi } from 'vitest';
+import { contributionEvents } from '../../src/audit/contributions.ts';
 import { readKeyUse, USE_LIMITS } from '../../src/audit/key-use.ts';
 import type { AuditEvent, AuditRow } from '../../src/audit/row.ts';
 import type { TokenInfo } from '../../src/auth/token-store.ts';
 import type { KeyId, PeerId } from '../../src/base/brands.ts';
 import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
+import type { ParsedMessage } from '../../src/mpc/formats/types.ts';
 import { KeyUsage } from '../../src/node/key-usage.ts';
 import { type UsageSources, usageReport } from '../../src/status/key-usage-report.ts';
 import { KEY, SESSION } from '../api/fake-node.ts';
@@ -94,15 +96,31 @@ it('names the hosts that it could not ask, and counts their requests from other 
 it('lists the credentials that have not expired, each once', async () => {
   const { cellar, shed, clock, report } = await start();
   const inHours = (hours: number) => new Date(clock.wallMs() + hours * HOUR_MS).toISOString();
-  const expiries = { expired: inHours(1), valid: inHours(3), endless: 'never' };
-  for (const [what, until] of Object.entries(expiries)) {
-    const details = { messageHash: what, what, until };
-    for (const host of [cellar, shed]) host.record(ada.peerId, 'key.signed', { details });
+  const signed: readonly ParsedMessage['fields'][] = [
+    { form: 'x509', kind: 'certificate', serial: '0a', names: ['dns:old'], until: inHours(1) },
+    { form: 'x509', kind: 'certificate', serial: '0b', names: ['dns:wiki'], until: inHours(3) },
+    { form: 'x509', kind: 'revocation-list', number: '1', until: inHours(3) },
+    {
+      form: 'ssh-cert',
+      serial: '7',
+      principals: Array(99).fill('x'.repeat(99)),
+      until: inHours(1),
+    },
+    { form: 'jws', jti: 'abc', sub: 'ada', claims: ['jti', 'sub'], until: null },
+    { form: 'jws', claims: null, until: null },
+  ];
+  for (const [i, fields] of signed.entries()) {
+    const what = { form: fields.form, text: '', fields } as ParsedMessage;
+    const ids = { sessionId: `${i}`, messageHash: `${i}`, keyId };
+    const events = contributionEvents({ ...ids, requester: ada.peerId, key: KEY.name, what });
+    for (const event of events) {
+      for (const host of [cellar, shed]) host.record(event.actor, event.action, event);
+    }
   }
   clock.advance(2 * HOUR_MS);
   expect((await report()).rows['not expired']).toEqual([
-    'no expiry: endless',
-    expect.stringMatching(/^until .* UTC: valid$/),
+    'no expiry: token abc for ada',
+    expect.stringMatching(/^until .* UTC: X.509 certificate 0b for dns:wiki$/),
   ]);
 });
 
