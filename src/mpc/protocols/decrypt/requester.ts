@@ -72,7 +72,7 @@ export class Requester {
       deadlineMs: clock.wallMs() + deadline - clock.now(),
     };
     const count = 'points' in input ? input.points.length : 1;
-    await this.#rates.enter(checkMayDecrypt(keyId, self, this.#services), job, count);
+    await this.#rates.enter(checkMayDecrypt(keyId, client, this.#services), job, count);
     let tally: Tally | undefined;
     const wakeup = new Wakeup();
     try {
