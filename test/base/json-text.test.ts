@@ -1,6 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { API_BUDGETS } from '../../src/base/budgets.ts';
 import { jsonSyntaxError, parseJsonText } from '../../src/base/json-text.ts';
+import { parseJson } from '../../src/frontends/http/request.ts';
+import { readKeyFile } from '../../src/mpc/formats/files/read-key.ts';
+import { readSignatureFile } from '../../src/mpc/formats/files/read-signature.ts';
+import { keyFromJson } from '../../src/mpc/keys/key-package.ts';
+import { parseDecision } from '../../src/ucxl/decisions/decision.ts';
 
 test.each([
   ['', 'line 1, column 1: unexpected end of input'],
@@ -42,5 +48,17 @@ test('finds an error exactly if JSON.parse does', () => {
       expect(jsonSyntaxError(text) === undefined).toBe(isJson(text));
     }),
     { numRuns: 2_000 },
+  );
+});
+
+test.each<readonly [string, (bytes: Buffer) => unknown]>([
+  ['a request body', (bytes) => parseJson(bytes, API_BUDGETS.work.request)],
+  ['a decision record', parseDecision],
+  ['a key package', (bytes) => keyFromJson(bytes.toString())],
+  ['a public key file', (bytes) => readKeyFile(bytes, 'F')],
+  ['a signature file', (bytes) => readSignatureFile(bytes, 'F')],
+])('the error for %s names the position', (_, read) => {
+  expect(() => read(Buffer.from('{\n  "a": b\n}'))).toThrow(
+    expect.toSatisfy(({ message, why }) => `${message} ${why}`.includes('line 2, column 8')),
   );
 });
