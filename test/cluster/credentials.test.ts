@@ -12,15 +12,15 @@ import { join } from 'node:path';
 import { calculateJwkThumbprint, decodeJwt, decodeProtectedHeader } from 'jose';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { lacksBrowser, startBrowser } from '../support/browser.ts';
-import { Cluster, projectRoot } from '../support/cluster.ts';
-import { type as typeOn } from '../support/doc-shell.ts';
+import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
+import { agree, type as typeOn } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 import { lacksParamiko, lacksSsh, Sshd } from '../support/sshd.ts';
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await Cluster.start(3);
+  cluster = await Cluster.start(3, { BZZZ_HTTP_LISTEN: '127.0.0.1:0' });
 });
 afterAll(() => cluster?.stop());
 
@@ -84,6 +84,39 @@ describe.skipIf(!hasOpenssl)('a TLS authority with a P-256 key', () => {
     await expect(type(steps('tls:check'))).rejects.toThrow('certificate revoked');
   });
 
+  it('keeps parallel revocations of one file, and of copies on other hosts', async () => {
+    const revoke = async (node: TestNode, list: string, serial: string) => {
+      const files = ['--ca-cert', file('tls.crt'), '--crl', file(list)];
+      const args = ['cert', 'revoke', '--ca', 'tls', ...files, '--serial', serial];
+      return (await node.json<{ number: string }>(args)).number;
+    };
+    await type('for n in 0 1 2 stale; do cp tls.crl $n.crl; done');
+    const numbers = await Promise.all([
+      ...cluster.nodes.map((node, i) => revoke(node, `${i}.crl`, `aa0${i}`)),
+      revoke(cluster.founder, '0.crl', 'aa03'),
+    ]);
+    expect(new Set(numbers).size).toBe(4);
+    const renew = steps('tls:renew', { 'tls.crl': 'stale.crl' });
+    const listed = await type(`${renew}openssl crl -in stale.crl -noout -text`);
+    expect(listed.match(/Serial Number: AA0\d$/gm)).toHaveLength(4);
+  });
+
+  it.skipIf(lacks('jq'))('revokes the certificates that a stolen token obtained', async () => {
+    const issue = 'cert issue --ca tls --csr wiki.csr --days 9 --out';
+    const output = await type(`
+      bzzz token create --may read,sign:tls --name ci --out ci.token
+      bzzz --token-file ci.token ${issue} stolen.crt
+      bzzz ${issue} honest.crt
+      bzzz --token-file ci.token ${steps('tls:renew').replace('bzzz ', '')}
+      ${steps('tls:stolen')}
+      ${steps('tls:check', { 'wiki.crt': 'honest.crt' })}
+    `);
+    expect(output).toMatch(/the token lacks the scope write:/);
+    expect(output).toContain('honest.crt: OK');
+    const check = steps('tls:check', { 'wiki.crt': 'stolen.crt' });
+    await expect(type(check)).rejects.toThrow('certificate revoked');
+  });
+
   it('issues as an intermediate under an RSA root', async () => {
     await type(
       'openssl req -x509 -newkey rsa:2048 -nodes -keyout root.key -subj /CN=Root -days 3650 -out root.crt',
@@ -118,6 +151,22 @@ describe.skipIf(!hasOpenssl)('a TLS authority with an Ed25519 key', () => {
   it('revokes the certificate', async () => {
     const lines = forEd(steps('tls:revoke') + steps('tls:check'));
     await expect(inFolder(lines)).rejects.toThrow('certificate revoked');
+  });
+
+  it('rotates the key, and old certificates work until their root is removed', async () => {
+    await inFolder(
+      `${steps('tls:csr')}bzzz cert issue --ca ed --csr wiki.csr --days 9 --out old.crt`,
+    );
+    const rotate = steps('tls:rotate-create') + steps('tls:rotate-issue');
+    const checkOld = 'openssl verify -CAfile roots.crt -CRLfile lists.crl -crl_check old.crt';
+    expect(await inFolder(forEd(rotate) + checkOld)).toMatch(/wiki.crt: OK.*old.crt: OK/s);
+    await type(forEd(steps('tls:rotate-retire')));
+    await agree(cluster.nodes[1] ?? cluster.founder);
+    await until('the key is retired', async () => /^ed .*retired/m.test(await type('bzzz key ls')));
+    expect(await inFolder('openssl verify -CAfile tls2.crt wiki.crt')).toContain('wiki.crt: OK');
+    await expect(inFolder('openssl verify -CAfile tls2.crt old.crt')).rejects.toThrow(
+      'local issuer',
+    );
   });
 });
 
