@@ -93,7 +93,7 @@ async function revoke(context: Context, what: string): Promise<void> {
     ({ name }) => fields([['revoked', name]]),
     ({ name }) => [name],
   );
-  context.warn(await remainingAccess(client, revoked));
+  if (!context.json) context.warn(await remainingAccess(client, revoked));
 }
 
 /** Describes what the owner of a revoked token may still be able to use. */

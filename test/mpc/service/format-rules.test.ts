@@ -202,6 +202,10 @@ describe('a key for tokens whose requester skips its own checks', () => {
     expect(reporters.map(({ peerId }) => peerId).sort()).toEqual([...signers].sort());
   });
 
+  it('the holders sign an exp with a fraction, which RFC 7519 allows', async () => {
+    await expect(request(`,"exp":${exp}.5`)).resolves.toHaveProperty('signature');
+  });
+
   const expectRefusal = async (signing: Promise<unknown>, reason: string): Promise<void> => {
     const error = await signing.catch((thrown: unknown) => thrown);
     const refused = hosts(1, 2).map((peerId) =>
@@ -219,11 +223,9 @@ describe('a key for tokens whose requester skips its own checks', () => {
     [',"exp":-99999999999999999999', 'is unlimited'],
     [',"exp":18446744073709551616', 'is unlimited'],
     [`,"exp":${exp}000`, 'is unlimited'],
-    [',"exp":0.5', 'whole number'],
-    [`,"exp":${exp}.0`, 'whole number'],
-    [`,"exp":${exp}e0`, 'whole number'],
-    [`,"exp":"${exp}"`, 'whole number'],
-    [',"exp":null', 'whole number'],
+    [',"exp":0.5', 'in the future'],
+    [`,"exp":"${exp}"`, 'is unlimited'],
+    [',"exp":null', 'is unlimited'],
     [`,"exp":0,"exp":${exp}`, 'format raw'],
     [`,"exp":${exp},"Exp":0`, 'format raw'],
     [`,"exp":${exp},"aud":1`, 'format raw'],

@@ -2,7 +2,7 @@
  * The limits of `jws` rules.
  * @module
  */
-import { formatList, truncate } from '../../formats/display-text.ts';
+import { formatList } from '../../formats/display-text.ts';
 import {
   ANY,
   allowList,
@@ -44,23 +44,10 @@ const CLAIM: Limit = {
   },
 };
 
-/**
- * Go programs commonly read `exp` with `json.Number.Int64` and ignore its error. A fraction or an
- * exponent then becomes zero, which can mean "no expiry".
- */
-const MAX: Limit = {
-  ...max,
-  violation(one) {
-    const [exp] = textsOf(one.fields.exp);
-    if (exp === undefined || /^-?\d+$/.test(exp)) return max.violation(one);
-    return `the rule requires exp to be a whole number of seconds, not ${truncate(exp, 40)}`;
-  },
-};
-
 export const JWS_LIMITS = limits({
   iss: allowList({ field: 'iss', label: 'issuer', required: 'an iss claim' }),
   aud: allowList({ field: 'aud', label: 'audience', required: 'an aud claim' }),
-  max: orAny(MAX),
+  max: orAny(max),
   sub: allowList({ field: 'sub', label: 'subject', required: 'a sub claim' }),
   claim: orAny(CLAIM),
 });
