@@ -11,6 +11,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
+import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 import { steps } from '../support/pages.ts';
@@ -460,8 +461,10 @@ describe('after a reshare to the remaining hosts', () => {
   beforeAll(async () => {
     const holders = { threshold: 2, participants: [a.peerId, b.peerId] };
     for (const { key } of installed) {
-      const reshared = a.post(`/v1/keys/${key}/reshare`, holders);
-      expect((await Promise.all([reshared, approveOn(b, key)]))[0]).toMatchObject({ epoch: 1 });
+      const { transitVersion } = await b.get<KeyView>(`/v1/keys/${key}`);
+      const reshared = a.post<KeyView>(`/v1/keys/${key}/reshare`, holders);
+      const [after] = await Promise.all([reshared, approveOn(b, key)]);
+      expect([after.epoch, after.transitVersion]).toEqual([1, transitVersion]);
     }
   });
   forEachTool('works', (tool) => tool.use());

@@ -94,6 +94,7 @@ describe('a saved ciphertext', () => {
 
   it.each([
     ['transit text', ciphertext],
+    ['text with a key version', ciphertext.replace('v1', 'v635458')],
     ['wrapped text', ciphertext.replaceAll(/.{64}/g, '$&\n')],
     ['a JSON string', JSON.stringify(ciphertext).replaceAll('/', '\\/')],
     ['a transit response', JSON.stringify({ data: { ciphertext } }, null, 2)],
