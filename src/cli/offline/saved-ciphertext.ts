@@ -16,7 +16,10 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** @throws BAD_USAGE. */
 function decodeAssociatedData(text: string): Uint8Array {
-  const digits = text.replaceAll(/\s/g, '');
+  const digits = text
+    .split(/[\r\n]/)
+    .map((line) => line.trim())
+    .join('');
   if (BASE64.test(digits) && digits.length % 4 !== 1) return Buffer.from(digits, 'base64');
   throw new BzzzError('BAD_USAGE', 'the associated data is not valid base64', {
     hint: 'specify it in base64, as in the request that encrypted the data',

@@ -112,6 +112,7 @@ describe('a saved ciphertext', () => {
     const request = Buffer.from(JSON.stringify({ ciphertext, associated_data: 'cm93' }));
     expect([isIntact(binary, 'cm93'), isIntact(binary)]).toEqual([true, false]);
     expect([isIntact(request), isIntact(request, '')]).toEqual([true, false]);
+    expect(isIntact(binary, ' cm \r\n93 \n')).toBe(true);
     expect(() => isIntact(binary, 'row 7')).toThrow('not valid base64');
   });
 
