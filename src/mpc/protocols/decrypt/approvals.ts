@@ -18,7 +18,6 @@
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
 import type { PeerId, RequestId } from '../../../base/brands.ts';
-import { taggedHashHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { Timer } from '../../../base/task.ts';
@@ -38,7 +37,7 @@ import type { ApprovalScope } from '../../sessions/approvals.ts';
 import { type Approver, DEFAULT_CALLER, isOwnRequest } from '../../sessions/approver.ts';
 import { callerOfRequest } from '../../sessions/origin.ts';
 import { tooLate } from '../../sessions/too-late.ts';
-import { type DecryptionRequest, summaryOf } from './request.ts';
+import { type DecryptionRequest, sessionIdOf, summaryOf } from './request.ts';
 
 /** A waiting request outlives a short gap in polling, such as a client's timeout and retry. */
 const LIFETIME_MS = { waiting: 30_000, approved: 24 * 3_600_000, denied: 600_000 } as const;
@@ -65,9 +64,6 @@ interface OwnRequest {
   readonly createdAtMs: number;
   readonly seenAt: number;
 }
-
-const idOf = ({ requestId, requester, key }: DecryptionRequest): string =>
-  taggedHashHex('bzzz/decrypt/1/approval', requestId, requester, key.sid);
 
 /** The store matches a denial by its nonce. Here that identifies the set of shares. */
 const scopeOf = ({ requestId, requester, key }: DecryptionRequest): ApprovalScope => ({
@@ -102,7 +98,7 @@ export class DecryptionApprovals {
    */
   isApproved(request: DecryptionRequest): boolean {
     const { sessions, clock } = this.#services.deps;
-    const entry = this.#active.get(idOf(request));
+    const entry = this.#active.get(sessionIdOf(request));
     const decision =
       entry?.approver ??
       sessions.approvals.find(scopeOf(request), clock.wallMs(), LIFETIME_MS.denied);
@@ -117,14 +113,14 @@ export class DecryptionApprovals {
 
   /** Notes that this host is sending its partial results. */
   markAnswered(request: DecryptionRequest): void {
-    const entry = this.#active.get(idOf(request));
+    const entry = this.#active.get(sessionIdOf(request));
     if (entry !== undefined) entry.isAnswered = true;
   }
 
   /** Reports the decision on a request again, in case the requester missed it between retries. */
   repeatDecision(request: DecryptionRequest): void {
     if (request.key.policy !== 'approve') return;
-    const { id = '', state, approver } = this.#active.get(idOf(request)) ?? {};
+    const { id = '', state, approver } = this.#active.get(sessionIdOf(request)) ?? {};
     if (approver === undefined || (state !== 'approved' && state !== 'denied')) return;
     this.#decisions.publish(id, { state, ...approver });
   }
@@ -134,7 +130,7 @@ export class DecryptionApprovals {
    * @returns false if the request is not waiting for the operator.
    */
   renew(request: DecryptionRequest): boolean {
-    const entry = this.#active.get(idOf(request));
+    const entry = this.#active.get(sessionIdOf(request));
     if (entry?.state !== 'waiting') return false;
     entry.request = request;
     this.#expireIn(entry, LIFETIME_MS.waiting);
@@ -157,7 +153,7 @@ export class DecryptionApprovals {
     }
     const { clock } = this.#services.deps;
     checkRate(key, requester, this.#rates, clock.now(), request.points.length);
-    const id = idOf(request);
+    const id = sessionIdOf(request);
     this.#active.get(id)?.expiry.clear();
     this.#ended.delete(id);
     const entry: Entry = {
@@ -180,7 +176,7 @@ export class DecryptionApprovals {
    */
   trackOwn(request: DecryptionRequest, isWaiting: boolean): void {
     const { clock } = this.#services.deps;
-    const id = idOf(request);
+    const id = sessionIdOf(request);
     const known = this.#own.get(id);
     const isRecent = known !== undefined && clock.now() - known.seenAt < LIFETIME_MS.waiting;
     const createdAtMs = isRecent ? known.createdAtMs : clock.wallMs();
@@ -190,7 +186,7 @@ export class DecryptionApprovals {
 
   /** Stops tracking a request that succeeded, and returns the decisions on it. */
   finishOwn(request: DecryptionRequest): readonly DecisionView[] {
-    const id = idOf(request);
+    const id = sessionIdOf(request);
     const decisions = this.#decisions.of(id);
     this.#own.delete(id);
     return decisions;
