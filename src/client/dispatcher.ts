@@ -24,7 +24,7 @@ import {
   isUnavailable,
   shouldFailOver,
 } from './retry-policy.ts';
-import { onAbort } from './signals.ts';
+import { interrupted, onAbort } from './signals.ts';
 
 export interface Call<T> extends Pick<HostRequest, 'method' | 'path' | 'body' | 'isLong'> {
   readonly kind: CallKind;
@@ -258,7 +258,7 @@ export class Dispatcher {
     const { hosts, clock, closed } = this.#deps;
     const host = hosts[index];
     if (host === undefined) return { error: noHostError(hosts) };
-    if (closed.aborted || call.signal?.aborted === true) return { error: interrupted() };
+    if (closed.aborted || call.signal?.aborted) return { error: interrupted() };
     const abort = new AbortController();
     let abortError: BzzzError | undefined;
     const end = (error: BzzzError): void => {
@@ -267,7 +267,7 @@ export class Dispatcher {
     };
     const stopListening = onAbort(() => end(interrupted()), call.signal, closed);
     const timer = clock.after(limitMs, () => end(timeoutError(host.name, limitMs)));
-    const stopWatching = call.isLong === true ? this.#watchLiveness(host, end) : undefined;
+    const stopWatching = call.isLong ? this.#watchLiveness(host, end) : undefined;
     const since = clock.now();
     this.#set(index, callStarted);
     let outcome: 'responded' | 'failed' | 'cancelled' = 'responded';
@@ -357,8 +357,6 @@ export class Dispatcher {
     this.#loads[index] = change(this.#loads[index] ?? UNKNOWN_LOAD);
   }
 }
-
-const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
 
 /** `details.silent` marks an error that the client raised itself because no host responded. */
 const timeoutError = (who: string, ms: number): BzzzError =>

@@ -1,6 +1,8 @@
 /**
- * Consumes a stream of server-sent events, and reconnects, possibly to another host, when it
- * breaks. Each host numbers its events independently, so the `Last-Event-ID` is tracked per host.
+ * The reader of server-sent events, for the client library and the command line. It reconnects,
+ * possibly to another host, when the stream breaks or its heartbeats stop. Each host numbers its
+ * events independently, so the `Last-Event-ID` is tracked per host. A stream of node events that
+ * reconnects without one yields `lagged`.
  * @module
  */
 import { BzzzError, toBzzzError } from '../base/errors.ts';
@@ -11,7 +13,7 @@ import type { Call, Dispatcher } from './dispatcher.ts';
 import type { Host, HostResponse } from './host.ts';
 import { checkStatus } from './responses.ts';
 import { isTransient } from './retry-policy.ts';
-import { onAbort } from './signals.ts';
+import { interrupted, onAbort } from './signals.ts';
 
 export interface StreamOptions {
   /** Includes the query string. */
@@ -33,6 +35,9 @@ export interface StreamEvent {
   readonly id: string | undefined;
 }
 
+/** Opens the connections. The command line has its own implementation, for one daemon. */
+export type StreamHosts = Pick<Dispatcher, 'run' | 'runOn' | 'hosts' | 'closed'>;
+
 interface Opened {
   readonly host: Host;
   readonly response: HostResponse;
@@ -47,14 +52,14 @@ const PAUSE_MS = 250;
 /** Supports a single consumer. */
 export class EventStream {
   readonly #options: StreamOptions;
-  readonly #dispatcher: Dispatcher;
+  readonly #dispatcher: StreamHosts;
   readonly #clock: Clock;
   /** The last event id from each host. */
   readonly #ids = new Map<string, string>();
   /** False until the first connection, which starts at `after`. */
   #hasConnected = false;
 
-  constructor(options: StreamOptions, dispatcher: Dispatcher, clock: Clock) {
+  constructor(options: StreamOptions, dispatcher: StreamHosts, clock: Clock) {
     this.#options = options;
     this.#dispatcher = dispatcher;
     this.#clock = clock;
@@ -70,7 +75,6 @@ export class EventStream {
     for (;;) {
       try {
         const opened = await this.#dispatcher.run(this.#call());
-        this.#hasConnected = true;
         lostAt = undefined;
         if (isPortable && after === undefined) this.#recordOtherPositions(opened.host);
         yield* this.#read(opened);
@@ -78,12 +82,12 @@ export class EventStream {
       } catch (thrown) {
         if (this.#dispatcher.closed.aborted) return;
         const error = toBzzzError(thrown);
-        const lost = this.#clock.now() - (lostAt ?? this.#clock.now());
-        if (!isTransient(error) || lost >= reconnectMs || reconnectMs === 0) throw error;
+        const now = this.#clock.now();
+        if (!isTransient(error) || now - (lostAt ?? now) >= reconnectMs) throw error;
       }
       lostAt ??= this.#clock.now();
       await pause(this.#clock, PAUSE_MS, signal);
-      if (signal?.aborted === true) throw new BzzzError('INTERRUPTED', 'interrupted');
+      if (signal?.aborted) throw interrupted();
     }
   }
 
@@ -95,17 +99,15 @@ export class EventStream {
     for (const [index, { id }] of this.#dispatcher.hosts.entries()) {
       if (id === current.id || this.#ids.has(id)) continue;
       // If the host does not respond now, its stream will start at the time of the failover.
-      void this.#recordPosition(index).catch(() => undefined);
+      void this.#dispatcher
+        .runOn(index, this.#call())
+        .then((opened) => this.#read(opened, true).next())
+        .catch(() => undefined);
     }
   }
 
-  async #recordPosition(index: number): Promise<void> {
-    const opened = await this.#dispatcher.runOn(index, this.#call());
-    for await (const _ of this.#read(opened, true));
-  }
-
   #call(): Call<Opened> {
-    const { path, signal } = this.#options;
+    const { after, isPortable, path, signal } = this.#options;
     return {
       kind: 'read',
       method: 'GET',
@@ -114,7 +116,8 @@ export class EventStream {
       isLong: true,
       signal,
       headers: (host) => {
-        const id = this.#idFor(host);
+        const id =
+          this.#ids.get(host.id) ?? (isPortable || !this.#hasConnected ? after : undefined);
         return id === undefined ? {} : { 'last-event-id': id };
       },
       read: async (response, host, close) => {
@@ -124,35 +127,37 @@ export class EventStream {
     };
   }
 
-  #idFor(host: Host): string | undefined {
-    const { after, isPortable } = this.#options;
-    return this.#ids.get(host.id) ?? (isPortable || !this.#hasConnected ? after : undefined);
-  }
-
   /** @param positionOnly stop at the first id, without yielding events. */
   async *#read(
     { host, response, close }: Opened,
     positionOnly = false,
   ): AsyncGenerator<StreamEvent> {
-    const { signal } = this.#options;
+    const { signal, isEndless, isPortable } = this.#options;
     const parser = new SseParser();
     const text = new TextDecoder();
     let timer = this.#clock.after(IDLE_TIMEOUT_MS, close);
     const stopListening = onAbort(close, signal, this.#dispatcher.closed);
     try {
+      if (this.#hasConnected && !isPortable && !this.#ids.has(host.id)) {
+        yield { id: undefined, event: 'lagged', data: {} };
+      }
+      this.#hasConnected = true;
       for await (const chunk of response.chunks) {
+        // A slow consumer is not a silent daemon.
         timer();
-        timer = this.#clock.after(IDLE_TIMEOUT_MS, close);
         for (const { id, event, data } of parser.push(text.decode(chunk, { stream: true }))) {
-          if (id !== undefined) this.#ids.set(host.id, id);
           if (!positionOnly) yield { id, event, data: JSON.parse(data) };
         }
-        if (parser.id !== undefined) this.#ids.set(host.id, parser.id);
-        if (positionOnly && parser.id !== undefined) return;
+        timer = this.#clock.after(IDLE_TIMEOUT_MS, close);
+        if (parser.id !== undefined) {
+          this.#ids.set(host.id, parser.id);
+          if (positionOnly) return;
+        }
       }
     } catch (thrown) {
-      // A broken connection leads to a reconnect, but malformed data from the daemon is an error.
-      if (thrown instanceof SyntaxError || thrown instanceof RangeError) throw thrown;
+      // The transport reports a broken connection as a BzzzError. An endless stream then reconnects
+      // as if it had ended, but a finite one must not look complete.
+      if (!isEndless || !(thrown instanceof BzzzError)) throw thrown;
     } finally {
       timer();
       stopListening();

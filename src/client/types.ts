@@ -137,7 +137,10 @@ export interface EventOptions extends WatchOptions {
   readonly role?: string;
 }
 
-/** An event from a daemon. The event `lagged` means that earlier events were lost. */
+/**
+ * An event from a daemon. The event `lagged` means that `data.missed` earlier events were lost, or,
+ * without that field, that some may have been lost.
+ */
 export interface NodeEvent {
   readonly event: string;
   readonly data: unknown;

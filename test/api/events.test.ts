@@ -77,6 +77,16 @@ describe('GET /v1/events', () => {
     s.destroy();
   });
 
+  it('gives a new subscriber a cursor before any event', async () => {
+    h.node.events.emit('x', { n: 1 });
+    const first = await subscribe();
+    first.destroy();
+    h.node.events.emit('x', { n: 2 });
+    const second = await subscribe(`Last-Event-ID: ${/^id: (\S+)$/m.exec(first.text())?.[1]}\r\n`);
+    await expect.poll(() => ns(second.events())).toEqual([2]);
+    second.destroy();
+  });
+
   it('resumes after the last event without gaps or duplicates', async () => {
     const first = await subscribe();
     for (let n = 1; n <= 20; n++) h.node.events.emit('x', { n });

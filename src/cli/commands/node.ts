@@ -127,8 +127,8 @@ interface StatusOptions {
 async function status(context: Context, { watch, ready }: StatusOptions): Promise<number> {
   // Do not wait for a daemon that is starting, because scripts poll with this command.
   const client = await context.client({ waitForStart: false });
-  for (;;) {
-    const now = await client.invoke('GET /v1/status');
+  const fetch = () => client.invoke('GET /v1/status');
+  for (let now = await fetch(); ; now = await client.refresh(fetch)) {
     const members = now.peerId === null ? [] : await membersToShow(context, client);
     const terminal = watch === true && !context.json && context.io.out.isTTY === true;
     context.result(now, (s) => (terminal ? CLEAR : '') + statusText(s, members));

@@ -42,12 +42,19 @@ async function top(context: Context, { find, every, once = false }: TopOptions):
 /** Refreshes a full-screen view until the user quits. */
 async function follow(context: Context, find: string | undefined, everyMs: number): Promise<void> {
   const screen = new Screen(context.io);
-  const signal = AbortSignal.any([context.signal, screen.signal]);
-  const client = await context.withSignal(signal).client({ waitForStart: true });
   let last: Snapshot | undefined;
+  const signal = AbortSignal.any([context.signal, screen.signal]);
+  // A warning on stderr would corrupt the screen, so it replaces the outdated view instead.
+  const write = (text: string): unknown =>
+    last === undefined ? context.io.err.write(text) : screen.show(() => [text.trimEnd()]);
+  const client = await context
+    .withSignal(signal)
+    .withErrors({ write, isTTY: context.io.err.isTTY === true })
+    .client({ waitForStart: true });
   try {
     for (;;) {
-      last = await snapshot(context, client, find, last?.decoded);
+      const fetch = (): Promise<Snapshot> => snapshot(context, client, find, last?.decoded);
+      last = await (last === undefined ? fetch() : client.refresh(fetch));
       const { overview, decoded } = last;
       screen.show((size) =>
         context.quiet ? keyNames(overview).map(visible) : overviewScreen(overview, decoded, size),

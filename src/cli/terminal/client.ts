@@ -1,7 +1,7 @@
 /**
  * The command line's HTTP client for the control API. It connects through the daemon's Unix socket
- * or to a remote endpoint, retries while the daemon is starting, resumes event streams, and
- * explains connection errors.
+ * or to a remote endpoint, retries while the daemon is starting, opens the connections of event
+ * streams, and explains connection errors.
  * @module
  */
 import { type IncomingMessage, request } from 'node:http';
@@ -10,15 +10,20 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { SseEvent } from '../../base/sse.ts';
+import type { Clock } from '../../base/ports.ts';
+import type { Call } from '../../client/dispatcher.ts';
+import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
+import { hostClock } from '../../client/host-clock.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import type { Connection } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { decodeError, parseBody, type QueryValues, queryText } from '../../client/responses.ts';
 import { checkRecipient } from '../../client/secrets.ts';
+import type { StreamEvent } from '../../client/streams.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketAddress } from '../../node/control-socket/socket.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
+import { isNetworkFailure, reconnect } from './reconnect.ts';
 import type { RouteArgs, RouteName, RouteResult } from './routes.ts';
 
 export interface ClientOptions {
@@ -38,6 +43,10 @@ export interface ClientOptions {
   readonly startHint?: string;
   /** Called on the first retry. */
   readonly onWait?: () => void;
+  /** Reports an outage that a call waits out, or a gap in a stream. */
+  readonly onWarning?: (text: string) => void;
+  /** Times streams and reconnection. */
+  readonly clock?: Clock;
   /** Aborts every call with INTERRUPTED. */
   readonly signal?: AbortSignal;
 }
@@ -64,10 +73,10 @@ const OCTETS = 'application/octet-stream';
 
 /** The delay between connection attempts. */
 const RETRY_MS = 50;
-/** The delay before reopening an event stream. */
-const RECONNECT_MS = 500;
-/** An event stream fails after this long without a daemon. A restart takes a few seconds. */
-const RECONNECT_FOR_MS = 30_000;
+/** The delay before a request is sent again after a network failure. */
+const RESEND_MS = 1_000;
+/** The least time that a daemon gets to start its response to a request for a stream. */
+const STREAM_OPEN_MS = 30_000;
 
 /**
  * The hint for a failed connection to the system service's group socket. The service may be running
@@ -130,19 +139,47 @@ export class ControlClient {
     return parseBody(await this.text(method, path, call)) as T;
   }
 
-  /** Calls a route that returns text. Throws the same errors as `call`. */
+  /**
+   * Calls a route that returns text. Throws the same errors as `call`. If the connection to a remote
+   * host goes dead, a read or a signing request is sent again until the timeout. Identical signing
+   * requests join one session.
+   */
   async text(method: Method, path: string, call: ClientCall = {}): Promise<string> {
     const limitMs = this.#limitMs(call);
     const timeout = AbortSignal.timeout(limitMs);
     const signal = AbortSignal.any([timeout, ...this.#signals()]);
-    try {
+    const explain = (thrown: unknown): BzzzError =>
+      this.#explain(thrown, timeout, `${method} ${path}`, limitMs);
+    const attempt = async (): Promise<string> => {
       const response = await this.#open(method, path, call, {}, signal);
       const text = await readText(response);
       if ((response.statusCode ?? 0) >= 400) throw decodeError(response.statusCode ?? 0, text);
       return text;
-    } catch (thrown) {
-      throw this.#explain(thrown, timeout, `${method} ${path}`, limitMs);
+    };
+    for (let wasLost = false; ; wasLost = true) {
+      try {
+        return await attempt();
+      } catch (thrown) {
+        const error = explain(thrown);
+        const isRepeatable = method === 'GET' || path === '/v1/sign';
+        // A host that was never reached fails at once.
+        const isOutage = isNetworkFailure(error) && (wasLost || error.details.sent !== false);
+        if (this.#options.endpoint === undefined || !isRepeatable || !isOutage) throw error;
+        if (!wasLost) this.#reportOutage(error);
+        await sleep(RESEND_MS, undefined, { signal }).catch((aborted: unknown) => {
+          throw explain(aborted);
+        });
+      }
     }
+  }
+
+  /**
+   * Runs one refresh of a live view that has already been shown. It waits out a network outage. Any
+   * failure of a local daemon ends the view.
+   */
+  async refresh<T>(attempt: () => Promise<T>): Promise<T> {
+    if (this.#options.endpoint === undefined) return attempt();
+    return this.#reconnect(attempt);
   }
 
   /**
@@ -192,16 +229,25 @@ export class ControlClient {
    * `undefined` gives only new events.
    * @param options.follow whether to wait for further events at the end of the history.
    * @param options.only filters the events.
-   * @throws DAEMON_UNREACHABLE or BUSY if the first connection fails, or after 30 s without one;
-   * INTERRUPTED.
+   * @throws DAEMON_UNREACHABLE or BUSY if the first connection fails, or if the daemon stays
+   * stopped (see reconnect.ts); TIMEOUT; INTERRUPTED.
    */
-  events(options: {
+  async *events(options: {
     readonly after?: string;
     readonly follow: boolean;
     readonly only?: Readonly<Record<string, string | undefined>>;
   }): AsyncGenerator<ControlEvent, void, undefined> {
     const { after, follow, only = {} } = options;
-    return this.#resuming('/v1/events', { ...only, follow: follow ? 1 : 0 }, after, follow);
+    const path = `/v1/events${queryText({ ...only, follow: follow ? 1 : 0 })}`;
+    let run: string | undefined;
+    for await (const { id, event, data } of this.#stream(path, after, follow, false)) {
+      const next = /^(\w+)\./.exec(id ?? '')?.[1] ?? run;
+      if (run !== undefined && next !== run) {
+        this.#options.onWarning?.('the daemon has restarted, so earlier events may have been lost');
+      }
+      run = next;
+      yield { event, data };
+    }
   }
 
   /**
@@ -210,69 +256,79 @@ export class ControlClient {
    * @throws the same errors as `events`, INVALID_ADDRESS or BAD_REQUEST.
    */
   async *watch(address: string, from?: string): AsyncGenerator<WatchedVersion, void, undefined> {
-    const events = this.#resuming('/v1/records/watch', { address }, from, true);
-    for await (const { data } of events) yield data as WatchedVersion;
+    const path = `/v1/records/watch${queryText({ address })}`;
+    // The initial listing does not advance the cursor, so it starts over after a reconnection.
+    const listed = new Set<string>();
+    for await (const { data } of this.#stream(path, from, true, true)) {
+      const one = data as WatchedVersion;
+      const key = `${one.address} ${one.version} ${one.pin} ${one.kind}`;
+      if (!listed.has(key)) yield one;
+      if (one.cursor === from) listed.add(key);
+      else listed.clear();
+    }
   }
 
-  async *#resuming(
+  async *#stream(
     path: string,
-    query: QueryValues,
     after: string | undefined,
-    follow: boolean,
-  ): AsyncGenerator<ControlEvent, void, undefined> {
-    const seen = { id: after };
-    let lostAt: number | undefined;
-    for (;;) {
+    isEndless: boolean,
+    isPortable: boolean,
+  ): AsyncGenerator<StreamEvent, void, undefined> {
+    // Import lazily, so that commands without a stream do not load the parser.
+    const { EventStream } = await import('../../client/streams.ts');
+    const { signal, clock = hostClock } = this.#options;
+    const host: Host = { id: '', name: this.name, send: (one) => this.#send(one), close() {} };
+    const open = async <T>({ method, headers, read }: Call<T>): Promise<T> => {
+      const limitMs = Math.max(STREAM_OPEN_MS, this.#limitMs({}));
+      const closed = new AbortController();
+      const close = (): void => closed.abort();
+      const cancel = clock.after(limitMs, close);
       try {
-        for await (const { id, event, data } of this.#eventsOnce(path, query, seen)) {
-          lostAt = undefined;
-          seen.id = id ?? seen.id;
-          yield { event, data: JSON.parse(data) };
-        }
-        if (!follow) return;
+        const request = { method, path, headers: headers?.(host) ?? {}, isRepeatable: true };
+        return await read(await host.send({ ...request, signal: closed.signal }), host, close);
       } catch (thrown) {
-        const error = this.#explain(thrown, undefined, path, 0);
-        const first = lostAt === undefined && seen.id === after;
-        const over = lostAt !== undefined && performance.now() - lostAt > RECONNECT_FOR_MS;
-        const mayReturn = error.code === 'DAEMON_UNREACHABLE' || error.code === 'BUSY';
-        if (first || over || !follow || !mayReturn) throw error;
+        throw this.#explain(thrown, closed.signal, `GET ${path}`, limitMs);
+      } finally {
+        cancel();
       }
-      lostAt ??= performance.now();
-      await sleep(RECONNECT_MS, undefined, { signal: AbortSignal.any(this.#signals()) }).catch(
-        () => {
-          throw interrupted();
-        },
-      );
-    }
+    };
+    let connections = 0;
+    yield* new EventStream(
+      // `run` does the retrying, so any error that reaches the stream is final.
+      { path, after, isEndless, isPortable, signal, reconnectMs: 0 },
+      {
+        run: (call) => (connections++ === 0 ? open(call) : this.#reconnect(() => open(call))),
+        runOn: (_, call) => open(call),
+        hosts: [host],
+        closed: new AbortController().signal,
+      },
+      clock,
+    ).events();
   }
 
-  /** @param seen is updated with the id of the latest event in the stream. */
-  async *#eventsOnce(
-    path: string,
-    query: QueryValues,
-    seen: { id: string | undefined },
-  ): AsyncGenerator<SseEvent> {
-    // Import lazily, so that commands without a stream do not load the parser.
-    const { SseParser } = await import('../../base/sse.ts');
-    const signal = AbortSignal.any(this.#signals());
-    const headers = seen.id === undefined ? {} : { 'last-event-id': seen.id };
-    const response = await this.#open('GET', path, { query }, headers, signal);
-    if (response.statusCode !== 200) {
-      throw decodeError(response.statusCode ?? 0, await readText(response));
-    }
-    const parser = new SseParser();
-    response.setEncoding('utf8');
-    try {
-      for await (const chunk of response) {
-        yield* parser.push(String(chunk));
-        seen.id = parser.id ?? seen.id;
+  async #send({ method, path, headers = {}, signal }: HostRequest): Promise<HostResponse> {
+    const either = AbortSignal.any([signal, ...this.#signals()]);
+    const response = await this.#open(method, path, {}, headers, either);
+    const explain = (thrown: unknown): BzzzError => this.#explain(thrown, undefined, path, 0);
+    async function* chunks(): AsyncGenerator<Uint8Array> {
+      try {
+        yield* response;
+      } catch (thrown) {
+        throw explain(thrown);
       }
-    } catch (thrown) {
-      // If the daemon disconnected, the caller resumes. If this client aborted, report that.
-      if (signal.aborted) throw thrown;
-    } finally {
-      response.destroy();
     }
+    const type = response.headers['content-type'] ?? '';
+    return { status: response.statusCode ?? 0, type, chunks: chunks() };
+  }
+
+  #reconnect<T>(attempt: () => Promise<T>): Promise<T> {
+    const { endpoint, signal, clock = hostClock } = this.#options;
+    const onOutage = (error: BzzzError): void => this.#reportOutage(error);
+    return reconnect(attempt, { isRemote: endpoint !== undefined, clock, signal, onOutage });
+  }
+
+  #reportOutage({ message }: BzzzError): void {
+    this.#options.onWarning?.(`${message}; reconnecting`);
   }
 
   /** Returns the timeout of a call, capped at the longest that a timer supports. */

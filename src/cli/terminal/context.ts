@@ -212,6 +212,7 @@ export class Context {
         dataDir: dataDirOfSocket(effective),
         timeoutMs,
         connectRetryMs: mayStart ? Math.min(startWaitMs, timeoutMs * 0.8) : 0,
+        onWarning: (text) => this.io.err.write(`warning: ${visible(text)}\n`),
         onWait: () => this.inform('waiting for the daemon to start...'),
         ...(options.uninterruptible === true ? {} : { signal: this.signal }),
       });
@@ -247,6 +248,9 @@ export class Context {
     const tokens = await readTokens(file);
     if (tokens.length > 0) return tokens;
     throw new BzzzError('BAD_USAGE', 'an API token is required to connect to a remote host', {
+      ...(file === undefined
+        ? {}
+        : { why: `there is no token in ${file === '-' ? 'standard input' : file}` }),
       hint: 'run `bzzz token create --may read` on the remote host, then pass the token with --token-file FILE',
     });
   }

@@ -75,7 +75,10 @@ export function eventLine(
   const fallback: Record<string, unknown> = { kind: event.event };
   const document = { ...fallback, ...(event.data as Record<string, unknown>) };
   if (options.json) return `${JSON.stringify(document)}\n`;
-  if (event.event === 'lagged') return `... ${document.missed} events were lost\n`;
+  if (event.event === 'lagged') {
+    if (document.missed === undefined) return '... events may have been lost\n';
+    return `... ${document.missed} events were lost\n`;
+  }
   const kind = String(document.kind);
   const meanings = options.quiet === true ? QUIET_MEANING : MEANING;
   const meaning = Object.hasOwn(meanings, kind) ? `(${meanings[kind]})` : '';

@@ -3,9 +3,11 @@
  * can show what it is waiting for.
  * @module
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { toBzzzError } from '../../base/errors.ts';
 import type { Context } from './context.ts';
+import { isUnanswered } from './reconnect.ts';
 
 /** The delay before the first poll. Requests that need no approval usually finish sooner. */
 const FIRST_CHECK_MS = 400;
@@ -63,15 +65,21 @@ async function checkRegularly(
   settled: AbortSignal,
 ): Promise<void> {
   let pause = FIRST_CHECK_MS;
-  try {
-    while (!settled.aborted) {
+  let isFailing = false;
+  while (!settled.aborted) {
+    try {
       await sleep(pause, undefined, { signal: settled });
       if (await check(settled)) return;
-      pause = pause === FIRST_CHECK_MS ? SLOW_MS - FIRST_CHECK_MS : CHECK_MS;
+      isFailing = false;
+    } catch (thrown) {
+      // The sleep is aborted when the request settles.
+      if (settled.aborted) return;
+      const { code, message } = toBzzzError(thrown);
+      if (!isFailing) context.inform(`cannot check the progress of ${what}: ${message}`);
+      isFailing = true;
+      // The request may outlast a lost connection.
+      if (!isUnanswered(code)) return;
     }
-  } catch (thrown) {
-    // The sleep is aborted when the request settles.
-    if (settled.aborted) return;
-    context.inform(`cannot check the progress of ${what}: ${toBzzzError(thrown).message}`);
+    pause = pause === FIRST_CHECK_MS ? SLOW_MS - FIRST_CHECK_MS : CHECK_MS;
   }
 }

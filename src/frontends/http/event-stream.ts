@@ -36,15 +36,14 @@ export type EventSelector = (event: NodeEvent) => NodeEvent | undefined;
 /** Formats events, and inserts a `lagged` event where the numbering has a gap. Pure. */
 export class EventFramer {
   readonly #run: string;
-  /**
-   * The number that the next event will have unless events are lost. Undefined until it is known.
-   */
-  #expected: number | undefined;
+  /** The number that the next event will have unless events are lost. */
+  #expected: number;
 
-  constructor(run: string, resume: ResumePoint | undefined) {
+  /** @param after the position of the client. */
+  constructor(run: string, after: ResumePoint) {
     this.#run = run;
     // A client that resumes after a restart of the daemon gets all events of the new run.
-    if (resume !== undefined) this.#expected = resume.run === run ? resume.id + 1 : 1;
+    this.#expected = after.run === run ? after.id + 1 : 1;
   }
 
   /**
@@ -52,12 +51,10 @@ export class EventFramer {
    * @returns zero, one or two frames.
    */
   next(item: QueueItem<NodeEvent>, select: EventSelector = (event) => event): string {
-    if (item.kind === 'lagged') {
-      // If the expected number is known, the gap is reported with the next event.
-      return this.#expected === undefined ? this.#lagged(item.missed) : '';
-    }
+    // The gap is reported with the next event.
+    if (item.kind === 'lagged') return '';
     const { id } = item.value;
-    const missed = this.#expected === undefined ? 0 : id - this.#expected;
+    const missed = id - this.#expected;
     this.#expected = id + 1;
     const seen = select(item.value);
     const event = seen === undefined ? '' : sseFrame(`${this.#run}.${id}`, seen.kind, seen);
@@ -66,8 +63,7 @@ export class EventFramer {
 
   /** A keep-alive frame that carries the id from which to resume. */
   heartbeat(): string {
-    const last = this.#expected === undefined ? 0 : this.#expected - 1;
-    return sseHeartbeat(last === 0 ? undefined : `${this.#run}.${last}`);
+    return sseHeartbeat(`${this.#run}.${this.#expected - 1}`);
   }
 
   #lagged(missed: number): string {
@@ -94,7 +90,7 @@ export function eventStream(
   const { run, resume, heartbeatMs, follow, signal, select } = options;
   const after = resume === undefined ? undefined : resume.run === run ? resume.id : 0;
   const queue = events.subscribe(after);
-  const framer = new EventFramer(run, resume);
+  const framer = new EventFramer(run, resume ?? { run, id: events.lastId });
   const end = (): void => events.release(queue);
   signal.addEventListener('abort', end, { once: true });
   const source: SseSource<QueueItem<NodeEvent>> = {

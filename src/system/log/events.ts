@@ -41,6 +41,11 @@ export class EventLog {
     this.#before = listener;
   }
 
+  /** The id of the latest event, or 0. */
+  get lastId(): number {
+    return this.#nextId - 1;
+  }
+
   /** Events named `audit.*` reach only the `beforeEach` listener, because their data can be large. */
   emit(kind: string, data: Readonly<Record<string, unknown>> = {}): void {
     this.#before(kind, data);
