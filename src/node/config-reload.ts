@@ -11,7 +11,7 @@ import { encode } from '../base/codec.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
-import { planChange, type SettingChange } from '../config/change.ts';
+import { type PlannedChange, planChange, type SettingChange } from '../config/change.ts';
 import {
   type Config,
   type EffectiveConfig,
@@ -22,8 +22,9 @@ import {
 } from '../config/config.ts';
 import { settingText } from '../config/format.ts';
 import type { LiveSettings } from '../config/live-settings.ts';
-import { replaceFile } from '../config/replace-file.ts';
+import { editConfigFile } from '../config/replace-file.ts';
 import { fixesTiming, sharedSettings } from '../config/shared.ts';
+import { HIDDEN } from '../config/values.ts';
 import type { HybridOptions } from '../dht/backends/hybrid-options.ts';
 import type { Announcer, SelfState } from '../net/announcer.ts';
 import type { EventLog } from '../system/log/events.ts';
@@ -102,21 +103,23 @@ export class ConfigReloader {
    */
   set(change: SettingChange): Promise<SettingChangeResponse> {
     return this.#queue.run(async () => {
-      const { key, file, text, wasInFile, before, after } = await planChange(
-        change,
-        this.#deps.load,
-      );
+      const plan = (): Promise<PlannedChange> => planChange(change, this.#deps.load);
+      let planned = await plan();
+      const { key, file } = planned;
       const { yaml, defaultText } = SETTINGS[key];
-      const wasDefault = !isGiven(before, key);
       const { value, temporary } = change;
-      if (!temporary && (value !== null || wasInFile)) {
+      if (!temporary && (value !== null || planned.wasInFile)) {
+        const shown = SETTINGS[key].type.isSecret ? HIDDEN : value;
         const what =
           value === null
             ? `remove \`${yaml}\` from the file`
-            : `set \`${yaml}: ${value}\` in the file`;
+            : `set \`${yaml}: ${shown}\` in the file`;
         const hint = `${what} as root and reload the daemon, or use --temporary`;
-        await replaceFile(file, text, hint);
+        // The first plan has located the file. The one that is written is made under its lock.
+        planned = await editConfigFile(file, plan, hint);
       }
+      const { wasInFile, before, after } = planned;
+      const wasDefault = !isGiven(before, key);
       const earlier = changesBetween(this.#effective, before).needRestart;
       const { needRestart } = this.#adopt(after, without(earlier, yaml));
       return {

@@ -3,15 +3,16 @@
  * would slow down the start of every other command.
  * @module
  */
-import { readFile } from 'node:fs/promises';
+
 import { parseDocument, stringify } from 'yaml';
-import { utf8Bytes } from '../base/bytes.ts';
-import { systemCode } from '../base/errors.ts';
+import { toBzzzError } from '../base/errors.ts';
+import { fileBytes, fileText } from '../base/file-text.ts';
 import { parseInvitation } from '../roster/invitation.ts';
 import type { Role } from '../roster/types.ts';
+import { UserFile } from '../system/user-file.ts';
 import { acceptInvitation, createCluster } from './cluster.ts';
 import { createNode } from './creation.ts';
-import { prepareDataDir, writePrivateFile } from './datadir.ts';
+import { prepareDataDir } from './datadir.ts';
 import { loadPeerId } from './identity.ts';
 
 /** Creates or completes the data directory of a cluster's first member. */
@@ -74,13 +75,15 @@ export async function joinNode(
 
 /** Writes the cluster's name to the configuration file, unless that file already has settings. */
 async function nameCluster(path: string, cluster: string): Promise<void> {
-  const text = await readFile(path, 'utf8').catch((thrown: unknown) => {
-    if (systemCode(thrown) === 'ENOENT') return undefined;
-    throw thrown;
-  });
+  const fail = (thrown: unknown): never => {
+    throw toBzzzError(thrown, 'DISK_FAILED');
+  };
+  await using file = await UserFile.lock(path, { mode: 0o600, force: true }).catch(fail);
+  const saved = await file.read().catch(fail);
+  const text = saved && fileText(saved);
   if (text !== undefined && parseDocument(text).contents !== null) return;
   // Without a newline, a trailing comment would swallow the setting.
   const before = text === undefined || text === '' || text.endsWith('\n') ? text : `${text}\n`;
   const setting = stringify({ node: { cluster } });
-  await writePrivateFile(path, utf8Bytes(`${before ?? ''}${setting}`), 'replace');
+  await file.write(fileBytes(`${before ?? ''}${setting}`, saved)).catch(fail);
 }

@@ -1,37 +1,37 @@
 /**
- * Atomic file writes (write a temporary file, fsync, rename). A crash leaves either the old content
- * or the new one.
+ * Atomic writes of private files (write a temporary file, fsync, rename). A crash leaves either the
+ * old content or the new one. This is for the data directory, and for shares, recovery keys and
+ * backups, which must be new files on disk. Users' other files are written by user-file.ts.
  * @module
  */
-import { open, rename, unlink } from 'node:fs/promises';
+import { open, unlink } from 'node:fs/promises';
 import { systemCode } from '../base/errors.ts';
-
-/** The mode of a new public key, signature or certificate. */
-export const PUBLIC_MODE = 0o644;
+import { type FileCalls, fileCalls } from './rename-without-replacing.ts';
 
 /** Keeps temporary names unique across concurrent writes to the same file. */
 let serial = 0;
 
 /**
  * Writes and fsyncs a temporary file next to `path`, and then renames it to `path`.
- * @param mode the exact mode, or `public` for {@link PUBLIC_MODE} masked by the umask.
- * @param commit renames the temporary file. The default replaces an existing file.
+ * The file has mode 0600.
+ * @param commit renames the temporary file.
  * @throws file system errors, after removing the temporary file.
  */
 export async function writeAtomically(
   path: string,
-  bytes: Uint8Array,
-  mode: number | 'public',
-  commit: (temporary: string, path: string) => Promise<void> = rename,
+  parts: AsyncIterable<Uint8Array> | readonly Uint8Array[],
+  commit: (temporary: string, path: string) => Promise<void>,
+  calls: FileCalls = fileCalls,
 ): Promise<void> {
   const temporary = `${path}.${process.pid}-${++serial}.tmp`;
   try {
     // An earlier process with the same id may have left this file behind.
     await unlink(temporary).catch(ignoreMissing);
     {
-      await using file = await open(temporary, 'wx', mode === 'public' ? PUBLIC_MODE : mode);
-      if (mode !== 'public') await file.chmod(mode);
-      await file.writeFile(bytes);
+      await using file = await open(temporary, 'wx', 0o600);
+      // This undoes the umask, so a failure, as on FAT, never leaves the file more readable.
+      await calls.chmod(file, 0o600).catch(() => {});
+      for await (const part of parts) await calls.write(file, part);
       await file.sync();
     }
     await commit(temporary, path);
@@ -49,6 +49,6 @@ export async function syncDir(dir: string): Promise<void> {
   await handle.sync();
 }
 
-function ignoreMissing(thrown: unknown): void {
+export function ignoreMissing(thrown: unknown): undefined {
   if (systemCode(thrown) !== 'ENOENT') throw thrown;
 }

@@ -4,8 +4,10 @@
  * releases it when the process ends for any reason.
  * @module
  */
+
 import { constants, type FileHandle, open, readFile, stat } from 'node:fs/promises';
 import { systemCode } from '../base/errors.ts';
+import { ignoreMissing } from './atomic-write.ts';
 import { Program } from './program.ts';
 
 export interface LockOptions {
@@ -24,10 +26,14 @@ export interface LockedFile {
   readonly isLocked: boolean;
 }
 
-/** The environment of the system's own tools, which must not depend on the user's `PATH`. */
-export const TOOL_ENV: NodeJS.ProcessEnv = {
-  PATH: `/usr/bin:/bin:${process.env.PATH ?? '/usr/local/bin'}`,
-};
+/** Runs one of the system's own tools, whatever the user's `PATH`, without input or messages. */
+export const TOOL_OPTIONS = {
+  input: '',
+  stderr: 'ignore',
+  env: { PATH: `/usr/bin:/bin:${process.env.PATH ?? '/usr/local/bin'}` },
+  isolated: true,
+  leftovers: 'keep',
+} as const;
 
 /** The exit code of `flock -n` if another process has the lock. */
 const HELD = 1;
@@ -64,10 +70,6 @@ async function isNamed(file: FileHandle, path: string): Promise<boolean> {
   return named?.dev === held.dev && named.ino === held.ino;
 }
 
-export function ignoreMissing(thrown: unknown): undefined {
-  if (systemCode(thrown) !== 'ENOENT') throw thrown;
-}
-
 /** NFS grants an exclusive lock only on a file that is open for writing. */
 async function openForLock(
   path: string,
@@ -88,18 +90,11 @@ async function openForLock(
   }
 }
 
-async function flock(file: FileHandle, { signal, onWait }: LockOptions): Promise<boolean> {
-  const run = async (...flags: readonly string[]): Promise<number | null> => {
-    signal?.throwIfAborted();
-    const program = await Program.start('flock', ['-x', ...flags, '1'], {
-      input: '',
-      stdout: file.fd,
-      stderr: 'ignore',
-      env: TOOL_ENV,
-      isolated: true,
-      leftovers: 'keep',
-      // The caller learns that there is no lock.
-    }).catch(() => undefined);
+async function flock(file: FileHandle, wait: LockOptions): Promise<boolean> {
+  const run = async (flags: readonly string[], signal?: AbortSignal): Promise<number | null> => {
+    const options = { ...TOOL_OPTIONS, stdout: file.fd };
+    // If the tool is missing, the caller learns that there is no lock.
+    const program = await Program.start('flock', ['-x', ...flags, '1'], options).catch(() => {});
     if (program === undefined) return null;
     const kill = (): void => program.kill();
     if (signal?.aborted) kill();
@@ -109,11 +104,11 @@ async function flock(file: FileHandle, { signal, onWait }: LockOptions): Promise
     signal?.throwIfAborted();
     return code;
   };
-  const code = await run('-n');
+  const code = await run(['-n']);
   if (code !== HELD) return code === 0;
   if (await isHeldByAncestor(file)) return true;
-  onWait?.();
-  return (await run()) === 0;
+  wait.onWait?.();
+  return (await run([], wait.signal)) === 0;
 }
 
 /** Recognizes `flock FILE bzzz ...`, where waiting would never end. */

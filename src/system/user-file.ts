@@ -9,6 +9,7 @@
  * and descriptors such as `/dev/stdout` are written directly.
  * @module
  */
+
 import { createHash, randomBytes } from 'node:crypto';
 import { rmSync, type Stats, write } from 'node:fs';
 import {
@@ -19,7 +20,6 @@ import {
   realpath,
   rename,
   stat,
-  writeFile,
 } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join } from 'node:path';
@@ -28,26 +28,32 @@ import { promisify } from 'node:util';
 import { equalBytes } from '../base/bytes.ts';
 import { BzzzError, systemCode } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
-import { syncDir } from './atomic-write.ts';
-import {
-  ignoreMissing,
-  type LockedFile,
-  type LockOptions,
-  lockFile,
-  TOOL_ENV,
-} from './file-lock.ts';
+import { ignoreMissing, syncDir } from './atomic-write.ts';
+import { type LockedFile, type LockOptions, lockFile, TOOL_OPTIONS } from './file-lock.ts';
 import { Program } from './program.ts';
+import { renameWithoutReplacing } from './rename-without-replacing.ts';
 
-export type Content = Uint8Array | AsyncIterable<Uint8Array> | readonly Uint8Array[];
+type Write = (part: Uint8Array) => Promise<void>;
+
+/** Bytes, parts, or a function that writes the parts. */
+export type Content =
+  | Uint8Array
+  | AsyncIterable<Uint8Array>
+  | readonly Uint8Array[]
+  | ((write: Write) => Promise<void>);
 
 export interface FileOptions extends LockOptions {
-  /** The exact mode of a new file. By default, the umask decides. */
+  /** The mode of a new file. @default 0o644, because a web server or apt must often read it */
   readonly mode?: number | undefined;
+  /** Whether the umask restricts `mode`. */
+  readonly umask?: boolean | undefined;
   /**
    * A new file gets mode 0600. So does an existing one that is open to all users, or that another
    * user has put into a shared directory. Access that was granted to a group or by an ACL stays.
    */
   readonly secret?: boolean | undefined;
+  /** Fail with EEXIST instead of replacing a file. */
+  readonly create?: boolean | undefined;
   /** Also replace a file that this user cannot write, if its directory allows it. */
   readonly force?: boolean | undefined;
   /** Registers the removal of temporary files, for a process that may end without unwinding. */
@@ -131,8 +137,11 @@ export class UserFile implements AsyncDisposable {
    */
   async write(content: Content, approve?: (temporary: string) => Promise<boolean>): Promise<void> {
     const target = this.#target;
-    if (target?.kind === 'descriptor') return writeDescriptor(target.fd, content);
-    if (target?.kind !== 'file') return writeFile(this.#path, content);
+    if (target?.kind === 'descriptor') return pour(content, target.fd);
+    if (target?.kind !== 'file') {
+      await using special = await open(this.#path, 'w');
+      return await pour(content, special.fd);
+    }
     const { path } = target;
     const old = this.#old;
     const before = await old?.file.stat();
@@ -154,7 +163,7 @@ export class UserFile implements AsyncDisposable {
     }
     staged ??= await this.#createTemporary(join(tmpdir(), 'bzzz'));
     await using file = staged.file;
-    await writeFile(file, content);
+    await pour(content, file.fd);
     await file.sync();
     if (approve !== undefined && !(await approve(staged.path))) return;
     if (refused === undefined) {
@@ -165,7 +174,7 @@ export class UserFile implements AsyncDisposable {
       if (isFaithful || old.readOnly !== undefined) {
         if (!isFaithful) await file.chmod((before?.mode ?? 0o600) & 0o777);
         await this.#checkUnchanged();
-        refused = await renameDurably(staged.path, path);
+        refused = await renameDurably(staged.path, path, this.#options.create);
         if (refused === undefined) return;
       }
     }
@@ -183,7 +192,12 @@ export class UserFile implements AsyncDisposable {
     const target = await resolveTarget(this.#path);
     this.#target = target;
     if (target.kind !== 'file') return true;
-    this.#old = await lockFile(target.path, false, this.#options);
+    if (this.#options.create && (await stat(target.path).catch(ignoreMissing)) !== undefined) {
+      throw Object.assign(new Error(`${this.#path} already exists`), { code: 'EEXIST' });
+    }
+    this.#old = this.#options.create
+      ? undefined
+      : await lockFile(target.path, false, this.#options);
     this.#lock = this.#old;
     if (this.#old !== undefined) return true;
     // A lock file stands in for a file that does not exist yet. One that a killed process has left
@@ -215,15 +229,16 @@ export class UserFile implements AsyncDisposable {
   }
 
   async #createTemporary(beside: string): Promise<{ file: FileHandle; path: string }> {
-    const { secret, mode } = this.#options;
-    const exact = secret || this.#old !== undefined ? 0o600 : mode;
+    const { secret, umask, mode: given = 0o644 } = this.#options;
+    const isPrivate = secret || this.#old !== undefined;
+    const mode = isPrivate ? 0o600 : given;
     const isLong = Buffer.byteLength(basename(beside)) > LONG_NAME_BYTES;
     const stem = isLong ? join(dirname(beside), 'bzzz') : beside;
     const path = `${stem}.${randomBytes(6).toString('hex')}.part`;
-    const file = await open(path, 'wx+', exact ?? 0o666);
+    const file = await open(path, 'wx+', mode);
     this.#temporaries.add(path);
     // This undoes the umask, so a failure, as on FAT, never leaves the file more readable.
-    if (exact !== undefined) await file.chmod(exact).catch(() => {});
+    if (isPrivate || !umask) await file.chmod(mode).catch(() => {});
     return { file, path };
   }
 
@@ -250,6 +265,7 @@ async function resolveTarget(path: string): Promise<Target> {
   if (path === '' || path.endsWith('/')) return { kind: 'special' };
   const dir = await realpath(dirname(path));
   if (/^\/proc\/\d+\/fd$/.test(dir)) {
+    // Opening a descriptor again would lose its position and append mode, and fails for a socket.
     const isOwn = found !== undefined && dir === (await realpath('/proc/self/fd'));
     return isOwn ? { kind: 'descriptor', fd: Number(basename(path)) } : { kind: 'special' };
   }
@@ -280,22 +296,14 @@ async function isOpenToOthers(path: string, file: Stats | undefined): Promise<bo
 async function copyAttributes(from: FileHandle, to: FileHandle): Promise<boolean> {
   const [{ uid, gid, mode }, own] = await Promise.all([from.stat(), to.stat()]);
   try {
-    if (uid !== own.uid || gid !== own.gid) await to.chown(uid, gid);
     const descriptors = await realpath('/proc/self/fd');
-    const files = [from, to].map(({ fd }) => `${descriptors}/${fd}`);
-    const { code } = await Program.run(
-      'cp',
-      ['--attributes-only', '--preserve=mode,xattr', ...files],
-      {
-        input: '',
-        stdout: 'ignore',
-        stderr: 'ignore',
-        env: TOOL_ENV,
-        isolated: true,
-        leftovers: 'keep',
-      },
-    );
-    if (code !== 0) return false;
+    const [source, target] = [`${descriptors}/${from.fd}`, `${descriptors}/${to.fd}`];
+    // The service's system call filter would kill the daemon if it called chown(2) itself.
+    const isOwned =
+      (uid === own.uid && gid === own.gid) || (await succeeds('chown', `${uid}:${gid}`, target));
+    if (!isOwned) return false;
+    if (!(await succeeds('cp', '--attributes-only', '--preserve=mode,xattr', source, target)))
+      return false;
     // New content does not inherit the setuid and setgid bits.
     if ((mode & 0o7000) !== 0) await to.chmod(mode & 0o777);
     await to.sync();
@@ -306,10 +314,15 @@ async function copyAttributes(from: FileHandle, to: FileHandle): Promise<boolean
   }
 }
 
+async function succeeds(tool: string, ...args: readonly string[]): Promise<boolean> {
+  const { code } = await Program.run(tool, args, { ...TOOL_OPTIONS, stdout: 'ignore' });
+  return code === 0;
+}
+
 /** Returns the error if the directory or a mount does not allow the rename. */
-async function renameDurably(temporary: string, path: string): Promise<unknown> {
+async function renameDurably(temporary: string, path: string, create = false): Promise<unknown> {
   try {
-    await rename(temporary, path);
+    await (create ? renameWithoutReplacing : rename)(temporary, path);
   } catch (thrown) {
     if (NO_RENAME.includes(systemCode(thrown))) return thrown;
     throw thrown;
@@ -366,9 +379,9 @@ async function overwriteInPlace(file: FileHandle, source: Source): Promise<void>
   await file.sync();
 }
 
-/** Opening the descriptor again would lose its position and append mode, and fails for a socket. */
-async function writeDescriptor(fd: number, content: Content): Promise<void> {
-  for await (const part of content instanceof Uint8Array ? [content] : content) {
+/** Writes at the descriptor's position, and waits while a non-blocking pipe is full. */
+async function pour(content: Content, fd: number): Promise<void> {
+  const writePart: Write = async (part) => {
     for (let at = 0; at < part.length; ) {
       try {
         at += (await promisify(write)(fd, part, at)).bytesWritten;
@@ -377,5 +390,8 @@ async function writeDescriptor(fd: number, content: Content): Promise<void> {
         await sleep(5);
       }
     }
-  }
+  };
+  if (typeof content === 'function') return content(writePart);
+  for await (const part of content instanceof Uint8Array ? [content] : content)
+    await writePart(part);
 }

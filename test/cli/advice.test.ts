@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { checkScope, checkTarget } from '../../src/auth/scope.ts';
 import { waitingText } from '../../src/cli/commands/texts/key-changes.ts';
-import { writeOutputFile } from '../../src/cli/terminal/output-file.ts';
+import { writeOutput } from '../../src/cli/terminal/output-file.ts';
 
 describe('the hint for a missing token permission', () => {
   const grant = { token: 'ci', may: [{ scope: 'sign', key: 'aa', name: 'release' }] } as never;
@@ -41,7 +41,7 @@ it('a key change without remaining approvers does not list an empty set of them'
 
 it('writing into a missing directory names the directory', async () => {
   await expect(
-    writeOutputFile('missing-directory/key.pub', new Uint8Array(), ''),
+    writeOutput({} as never, 'missing-directory/key.pub', new Uint8Array()),
   ).rejects.toMatchObject({
     code: 'DISK_FAILED',
     why: 'the directory missing-directory does not exist',

@@ -1,12 +1,14 @@
 /** `config set` and `config unset`: the changes to the file, the output, and the undo command. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { LiveSettings } from '../../src/config/live-settings.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { ConfigReloader } from '../../src/node/config-reload.ts';
 import { EventLog } from '../../src/system/log/events.ts';
 import { systemClock } from '../../src/system/system.ts';
+import { UserFile } from '../../src/system/user-file.ts';
 import { Harness } from '../api/harness.ts';
 import { quietLogger } from '../support/world.ts';
 import { inProcess, type Ran } from './harness.ts';
@@ -64,6 +66,31 @@ async function type(line: string): Promise<string> {
 const backIn = (printed: string): string => /to undo, run: bzzz (.*)\n$/.exec(printed)?.[1] ?? '';
 
 describe('config set', () => {
+  it('reads a secret from stdin, and warns if all users can read the file', async () => {
+    await daemon('');
+    chmodSync(file, 0o644);
+    const ran = await inProcess(['config', 'set', 'notify.url', '-'], {
+      home: h.dir,
+      env: { BZZZ_CONTROL_SOCKET: h.path },
+      input: '\ufeffhttp://127.0.0.1:9/hook \r\n',
+    });
+    expect(readFileSync(file, 'utf8')).toBe('notify.url: http://127.0.0.1:9/hook\n');
+    expect(ran.stderr).toContain('is readable by all users');
+  });
+
+  it('waits for the lock, and keeps the edit of its holder', async () => {
+    await daemon('');
+    let setting: Promise<string>;
+    {
+      await using locked = await UserFile.lock(file);
+      setting = type('config set log.level debug');
+      await sleep(300);
+      await locked.write(Buffer.from('# mine\n'));
+    }
+    await setting;
+    expect(readFileSync(file, 'utf8')).toBe('# mine\nlog.level: debug\n');
+  });
+
   it('can be undone to a default by removing the line', async () => {
     await daemon('# mine\n');
     const set = await type('config set log.level debug');

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { planChange, type SettingChange } from '../../src/config/change.ts';
 import { loadConfig } from '../../src/config/load.ts';
-import { replaceFile } from '../../src/config/replace-file.ts';
+import { editConfigFile } from '../../src/config/replace-file.ts';
 
 let dir: string;
 let file: string;
@@ -117,24 +117,33 @@ describe('planChange', () => {
   });
 });
 
-describe('replaceFile', () => {
+describe('editConfigFile', () => {
+  const replaceFile = (path: string, text: string) =>
+    editConfigFile(path, async () => ({ text }), '');
+
+  it('keeps UTF-16 and CRLF', async () => {
+    writeFileSync(file, Buffer.from('\ufeffa: 1\r\n', 'utf16le'));
+    await replaceFile(file, 'a: 1\r\nb: 2\n');
+    expect(readFileSync(file, 'utf16le')).toBe('\ufeffa: 1\r\nb: 2\r\n');
+  });
+
   it('replaces the file atomically and keeps its mode', async () => {
     writeFileSync(file, 'old', { mode: 0o644 });
     chmodSync(file, 0o640);
-    await replaceFile(file, 'new', '');
+    await replaceFile(file, 'new');
     expect([readFileSync(file, 'utf8'), statSync(file).mode & 0o777]).toEqual(['new', 0o640]);
     expect(readdirSync(dir)).toEqual(['config.yaml']);
   });
 
   it('creates a new file with mode 0600', async () => {
-    await replaceFile(file, 'new', '');
+    await replaceFile(file, 'new');
     expect(statSync(file).mode & 0o777).toBe(0o600);
   });
 
   it('leaves no temporary file behind on failure', async () => {
     const taken = join(dir, 'folder');
     writeFileSync(join(dir, 'x'), '');
-    await expect(replaceFile(join(taken, 'config.yaml'), 'new', '')).rejects.toMatchObject({
+    await expect(replaceFile(join(taken, 'config.yaml'), 'new')).rejects.toMatchObject({
       code: 'DISK_FAILED',
     });
     expect(readdirSync(dir)).toEqual(['x']);

@@ -12,10 +12,12 @@ import {
   randomBytes,
   X509Certificate,
 } from 'node:crypto';
-import { readFile, realpath } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { BzzzError, errorText } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
+import { checkPrivate, readSecret } from '../../client/node/secret-file.ts';
 import type { KeySource } from '../../mpc/keys/keyfile.ts';
-import { dataDirPaths, readPrivateFile, writePrivateFile } from '../../storage/datadir.ts';
+import { dataDirPaths, writePrivateFile } from '../../storage/datadir.ts';
 import { encodeHostKey, encryptedFor, readHostKey } from '../../storage/host-keys.ts';
 import { systemRandom } from '../../system/system.ts';
 import { authorityCertificate, hostCertificate, pinOf } from './certificate.ts';
@@ -97,13 +99,17 @@ function readKey(pem: Buffer, path: string): KeyObject {
 }
 
 async function operatorIdentity(certificatePath: string, keyPath: string): Promise<TlsIdentity> {
-  // Renewal tools such as certbot keep symbolic links to the latest files.
-  const file = await realpath(keyPath).catch(() => keyPath);
-  const stored = await readPrivateFile(file, FILE_BYTES);
+  const stored = await readSecret(keyPath, {
+    what: 'key file',
+    maxBytes: FILE_BYTES,
+    hint: 'specify a different file with BZZZ_HTTP_KEY',
+    check: checkPrivate,
+    isReread: true,
+  });
   if (stored === undefined) {
     throw new BzzzError('BAD_CONFIG', `key file ${keyPath} not found (BZZZ_HTTP_KEY)`);
   }
-  const key = readKey(Buffer.from(stored), keyPath);
+  const key = readKey(Buffer.from(fileText(stored)), keyPath);
   const { chain, leaf } = await readCertificate(certificatePath);
   if (!leaf.checkPrivateKey(key)) {
     throw new BzzzError(
@@ -128,7 +134,7 @@ async function operatorIdentity(certificatePath: string, keyPath: string): Promi
 /** The first certificate in the file is the leaf, and the rest are its chain. */
 async function readCertificate(path: string) {
   try {
-    const chain = await readFile(path, 'utf8');
+    const chain = fileText(await readFile(path));
     return { chain, leaf: new X509Certificate(chain) };
   } catch (thrown) {
     throw new BzzzError('BAD_CONFIG', `cannot load certificate ${path} (BZZZ_HTTP_CERT)`, {

@@ -5,10 +5,10 @@
  */
 import { resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { writePrivateFile } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
+import { writeOutput } from '../terminal/output-file.ts';
 import { fields } from '../terminal/text.ts';
 
 async function bundle(context: Context, out: string): Promise<void> {
@@ -22,7 +22,7 @@ async function bundle(context: Context, out: string): Promise<void> {
       body: data,
     })),
   );
-  await writePrivateFile(file, gzipSync(archive), 'create');
+  await writeOutput(context, file, gzipSync(archive), { secret: true, create: true });
   const parts = files.map(({ name, data }) => ({ name, bytes: data.length }));
   context.result({ file, parts, missing }, () =>
     fields([

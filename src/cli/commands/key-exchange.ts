@@ -8,17 +8,14 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import type { ExportResponse, LentShareResponse } from '../../mpc/api/responses.ts';
 import { KEY_EXPORT_FORMATS } from '../../mpc/types.ts';
-import {
-  createPublicFile,
-  readPrivateFile,
-  removePrivateFile,
-  writePrivateFile,
-} from '../../storage/datadir.ts';
+import { removePrivateFile, writePrivateFile } from '../../storage/datadir.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList, oneOf, readInput } from '../terminal/input.ts';
+import { writeOutput } from '../terminal/output-file.ts';
+import { readSecretInput, shareFile } from '../terminal/secret-input.ts';
 import { visible } from '../terminal/text.ts';
 import { addKeyConfigOptions, type KeyConfigOptions, keyConfigFields } from './key-options.ts';
 import { idsAndNames, keyText, memberNames } from './texts/keys-text.ts';
@@ -54,7 +51,7 @@ async function exportKey(context: Context, name: string, options: ExportOptions)
       () => text.trimEnd().split('\n'),
     );
   else {
-    await createPublicFile(options.out, new TextEncoder().encode(text));
+    await writeOutput(context, options.out, Buffer.from(text), { umask: true, create: true });
     context.result(
       { format: done.format, file: options.out },
       ({ file }) => `written to ${file}\n`,
@@ -193,10 +190,7 @@ function packageText(bytes: Uint8Array): string {
 
 async function importKey(context: Context, file: string, options: ImportOptions): Promise<void> {
   const times = context.sessionTimeouts(IMPORT_MS);
-  const secret = await readPrivateFile(file, PACKAGE_BYTES);
-  if (secret === undefined) {
-    throw new BzzzError('NOT_FOUND', `file ${file} not found`, { hint: 'check the path' });
-  }
+  const secret = await readSecretInput(file, shareFile(PACKAGE_BYTES));
   const tooLarge = (what: string): BzzzError =>
     new BzzzError('TOO_LARGE', `${what} is not a public key package`, {
       why: 'the file is too large',

@@ -3,10 +3,12 @@
  * and TLS keys. It works directly on the data directory, so the daemon must be stopped.
  * @module
  */
+
 import { readdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import { isStdin } from '../../client/node/secret-file.ts';
 import { checkPrivateDir, dataDirPaths, exists } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -45,7 +47,13 @@ async function passphrase(
   }
   await checkPrivateDir(paths.dir);
   const current = config.keyPassphraseFile;
-  const wanted = none ? undefined : file === undefined ? current : resolve(file);
+  const wanted = none
+    ? undefined
+    : file === undefined
+      ? current
+      : isStdin(file)
+        ? file
+        : resolve(file);
   if (identity === true && wanted === undefined) {
     throw new BzzzError('BAD_USAGE', '--identity requires a passphrase', {
       hint: 'run `bzzz key passphrase --file FILE --identity`',
@@ -64,7 +72,8 @@ async function passphrase(
   );
   context.warn(warnings);
   const setting = wanted === undefined ? 'unset' : 'set';
-  const value = wanted === undefined ? '' : `=${shellQuote(wanted)}`;
+  const isPipe = isStdin(wanted) || /^\/(?:dev|proc)\/(?:self\/)?fd\//.test(wanted ?? '');
+  const value = wanted === undefined || isPipe ? '' : `=${shellQuote(wanted)}`;
   context.inform(`next: ${setting} BZZZ_KEY_PASSPHRASE_FILE${value}, then run \`bzzz daemon\``);
 }
 

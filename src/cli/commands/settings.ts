@@ -3,9 +3,10 @@
  * @module
  */
 
+import { stat } from 'node:fs/promises';
 import { HIDDEN } from '../../base/setting-values.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
-import { SETTINGS } from '../../config/config.ts';
+import { SETTING_LIST, SETTINGS } from '../../config/config.ts';
 import { ELECTION_TIMING } from '../../config/shared.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import type { SettingChangeResponse } from '../../node/schemas/setting-schemas.ts';
@@ -13,6 +14,7 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fetchMembers, nameLookup } from '../terminal/host-names.ts';
+import { readSecretText } from '../terminal/secret-input.ts';
 import { table, visible } from '../terminal/text.ts';
 
 interface SetOptions {
@@ -20,18 +22,40 @@ interface SetOptions {
   readonly temporary?: boolean;
 }
 
-/** @param value undefined resets the setting to its default. */
+const isSecret = (key: string): boolean =>
+  SETTING_LIST.some(([, { yaml, env, type }]) => type.isSecret && [yaml, env].includes(key));
+
+/** A secret on standard input stays out of the process list and the shell's history. */
+async function readValue({ io }: Context): Promise<string> {
+  const options = { what: 'value', maxBytes: 8_192, hint: 'pass only the value', stdin: io.stdin };
+  return (await readSecretText('-', options)).trim();
+}
+
+/** @param given undefined resets the setting to its default. */
 async function set(
   context: Context,
   options: SetOptions,
   key: string,
-  value?: string,
+  given?: string,
 ): Promise<void> {
+  const value = given === '-' && isSecret(key) ? await readValue(context) : given;
   const client = await context.client({ waitForStart: true });
   const { afterRestart = false, temporary = false } = options;
   const changed = await client.invoke('POST /v1/config', {
     json: { key, value: value ?? null, afterRestart, temporary },
   });
+  if (
+    value !== undefined &&
+    isSecret(key) &&
+    changed.file !== null &&
+    !(await context.isRemote())
+  ) {
+    // A user who cannot inspect the file is not one of its readers.
+    const found = await stat(changed.file).catch(() => undefined);
+    if (found !== undefined && (found.mode & 0o004) !== 0) {
+      context.warn([`${changed.key} is secret, but ${changed.file} is readable by all users`]);
+    }
+  }
   context.result(changed, (done) => {
     const text = value === undefined ? unsetText(done) : setText(done);
     const isWritten = done.file !== null && (value !== undefined || done.wasInFile);
@@ -123,7 +147,7 @@ export function addSettings(config: Command, act: Act): void {
       'bzzz config set dht.replication 3 --after-restart',
     )
     .argument('<key>', 'Setting name, as shown by `config show`')
-    .argument('<value>', 'New value')
+    .argument('<value>', 'New value, or - to read a secret such as notify.url from stdin')
     .option('--after-restart', 'Allow changing a setting that only takes effect after a restart')
     .option('--temporary', 'Apply the change until the next restart or reload, without saving it')
     .action(

@@ -4,7 +4,6 @@
  * @module
  */
 
-import { resolve } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -12,7 +11,7 @@ import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
 import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/find-socket.ts';
 import type { InitResponse, JoinResponse } from '../../node/schemas/schemas.ts';
-import { dataDirPaths, writePrivateFile } from '../../storage/datadir.ts';
+import { dataDirPaths } from '../../storage/datadir.ts';
 import { isClientPackage } from '../../system/version.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -21,8 +20,9 @@ import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
 import { namesOrIds, nameWithId } from '../terminal/host-names.ts';
-import { parseInteger, readStdin } from '../terminal/input.ts';
-import { confirmOverwrite, type ExistingFile } from '../terminal/output-file.ts';
+import { parseInteger } from '../terminal/input.ts';
+import { confirmOverwrite, type ExistingFile, writeOutput } from '../terminal/output-file.ts';
+import { readSecretText } from '../terminal/secret-input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
@@ -97,11 +97,15 @@ async function usablePassphrase(context: Context): Promise<string | undefined> {
 const MAX_TEXT = 65_536;
 
 async function join(context: Context, given: string): Promise<void> {
-  const tooLong = (): BzzzError =>
-    new BzzzError('INVALID_INVITATION', 'the input on stdin is too long to be an invitation');
   const text =
     given === '-'
-      ? new TextDecoder().decode(await readStdin(context.io.stdin, MAX_TEXT, tooLong))
+      ? await readSecretText(given, {
+          what: 'invitation',
+          maxBytes: MAX_TEXT,
+          hint: 'pass the output of `bzzz invite`',
+          codes: { large: 'INVALID_INVITATION' },
+          stdin: context.io.stdin,
+        })
       : given;
   const daemon = text.length > MAX_TEXT ? undefined : await daemonToSetUp(context);
   const { running, ...joined } =
@@ -253,7 +257,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
       () => [invitation],
     );
   else {
-    await writePrivateFile(resolve(out), new TextEncoder().encode(`${invitation}\n`), 'replace');
+    await writeOutput(context, out, Buffer.from(`${invitation}\n`), { secret: true });
     context.result(
       { out, expiresAt },
       () => `${out}\n`,

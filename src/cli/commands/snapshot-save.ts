@@ -100,6 +100,8 @@ export async function saveSnapshot(context: Context, path: string): Promise<void
     const { clusterId } = await client.invoke('GET /v1/status');
     return storeSnapshot(path, parts, {
       clusterId,
+      signal: context.signal,
+      onWait: () => context.inform('waiting for another process that is writing the file...'),
       onExit: (cleanUp) => beforeFatalSignal(cleanUp, () => false),
     });
   });

@@ -1,18 +1,20 @@
 /**
- * Writes the result of an offline command. A file has mode 0600, and gets its name only when it is
+ * Writes the result of an offline command. A file is written as a secret, and only when the result is
  * complete, so a failure leaves an existing file as it was.
  * @module
  */
-import { randomBytes } from 'node:crypto';
+
 import { once } from 'node:events';
-import { rmSync, type Stats } from 'node:fs';
-import { access, constants, open, realpath, rename, stat, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import type { Stats } from 'node:fs';
+import { access, constants, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { Writable } from 'node:stream';
-import { BzzzError, systemCode } from '../../base/errors.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { backupVersion } from '../../node/backup/file-io.ts';
+import { isWrittenDirectly, replaceFile } from '../../system/user-file.ts';
 import type { Context } from '../terminal/context.ts';
 import { beforeFatalSignal } from '../terminal/fatal-signals.ts';
+import { failure, fileOptions } from '../terminal/output-file.ts';
 import { isSnapshotFile, type SourceOptions } from './sources.ts';
 
 type Parts = AsyncIterable<Uint8Array> | readonly Uint8Array[];
@@ -44,30 +46,23 @@ export async function prepareOutput(
   if (path === undefined || path === '-' || path === '/dev/stdout') {
     return { path: undefined, isAtomic: false, write: (parts) => writeStdout(context, parts) };
   }
-  const fail = (cause: unknown): never => {
-    if (cause instanceof BzzzError) throw cause;
-    const isMissing = systemCode(cause) === 'ENOENT';
-    const why = isMissing ? { why: `the directory ${dirname(path)} does not exist` } : {};
-    throw new BzzzError('DISK_FAILED', `cannot write ${path}`, { cause, hint: OTHER_FILE, ...why });
-  };
+  const fail = failure(path, { hint: OTHER_FILE });
   const found = await tryStat(path);
   if (found?.isDirectory() || path === '' || path.endsWith('/')) {
     throw new BzzzError('BAD_USAGE', `--out "${path}" is not a file name`, { hint: OTHER_FILE });
   }
-  if (found?.isFile() === false) {
-    return { path, isAtomic: false, write: (parts) => writeFile(path, parts).catch(fail) };
-  }
-  if (found !== undefined) {
+  const write = (parts: Parts): Promise<void> =>
+    replaceFile(path, parts, {
+      ...fileOptions(context, path, { secret: true }),
+      onExit: (cleanUp) => beforeFatalSignal(cleanUp, () => false),
+    }).catch(fail);
+  if (await isWrittenDirectly(path).catch(fail)) return { path, isAtomic: false, write };
+  if (found === undefined) await access(dirname(path), constants.W_OK).catch(fail);
+  else {
     const inputs = [...(file === undefined ? [] : [file]), ...passphraseFile, ...identity];
     await checkReplaceable(path, found, inputs).catch(fail);
   }
-  const target = found === undefined ? path : await realpath(path).catch(fail);
-  await access(dirname(target), constants.W_OK).catch(fail);
-  return {
-    path,
-    isAtomic: true,
-    write: (parts) => replaceFile(target, parts, context.signal).catch(fail),
-  };
+  return { path, isAtomic: true, write };
 }
 
 async function checkReplaceable(
@@ -84,24 +79,6 @@ async function checkReplaceable(
     if (other?.dev === dev && other.ino === ino) throw refuse('the command reads this file');
   }
   await access(path, constants.W_OK);
-}
-
-async function replaceFile(path: string, parts: Parts, signal: AbortSignal): Promise<void> {
-  const temporary = join(dirname(path), `bzzz-${randomBytes(6).toString('hex')}.part`);
-  const remove = (): void => rmSync(temporary, { force: true });
-  const release = beforeFatalSignal(remove, () => false);
-  try {
-    signal.throwIfAborted();
-    {
-      await using file = await open(temporary, 'wx', 0o600);
-      await writeFile(file, parts);
-      await file.sync();
-    }
-    await rename(temporary, path);
-  } finally {
-    release();
-    remove();
-  }
 }
 
 async function writeStdout({ io: { out }, signal }: Context, parts: Parts): Promise<void> {

@@ -3,10 +3,11 @@
  * as the file that is being signed.
  * @module
  */
+
 import { open } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { PUBLIC_MODE } from '../../system/atomic-write.ts';
+import { idleClock } from '../../client/host-clock.ts';
 import {
   type Content,
   type FileOptions,
@@ -99,19 +100,14 @@ export async function requireSafeOverwrite(
   await requireName(context, undefined, overwritePrompt(path, found));
 }
 
-export interface OutputOptions extends Pick<FileOptions, 'secret'> {
+export interface OutputOptions extends Pick<FileOptions, 'mode' | 'umask' | 'secret' | 'create'> {
   /** The hint for an error. */
   readonly hint?: string;
-  /**
-   * The mode of a new file. The default is world-readable regardless of the umask, because other
-   * users, such as a web server or apt, must read it.
-   */
-  readonly mode?: number | 'umask';
 }
 
 /**
  * Creates or replaces a file. See `src/system/user-file.ts` for the guarantees.
- * @throws DISK_FAILED; any error of `content`.
+ * @throws DISK_FAILED; CONFLICT if `create` is set and the file exists; any error of `content`.
  */
 export const writeOutput = (
   context: Context,
@@ -145,21 +141,25 @@ export async function updateOutput<T>(
   return await edit(await file.read().catch(fail), (bytes) => file.write(bytes).catch(fail));
 }
 
-export const writeOutputFile = (
-  path: string,
-  bytes: Uint8Array,
-  hint: string,
-  mode: number = PUBLIC_MODE,
-): Promise<void> => replaceFile(path, bytes, { mode }).catch(failure(path, { hint }));
+/** Ends the wait for a lock on Ctrl-C or after `--timeout`. */
+function lockSignal({ signal, timeoutMs }: Context, path: string): AbortSignal {
+  if (timeoutMs === undefined) return signal;
+  const late = new AbortController();
+  const error = new BzzzError('TIMEOUT', `timed out waiting for the lock on ${path}`, {
+    why: 'another process is changing the file',
+    hint: 'run the command again, or increase --timeout',
+  });
+  idleClock.after(timeoutMs, () => late.abort(error));
+  return AbortSignal.any([signal, late.signal]);
+}
 
 export const fileOptions = (
   context: Context,
   path: string,
-  { mode = PUBLIC_MODE, secret }: OutputOptions,
+  options: OutputOptions,
 ): FileOptions => ({
-  mode: mode === 'umask' ? undefined : mode,
-  secret,
-  signal: context.signal,
+  ...options,
+  signal: lockSignal(context, path),
   onWait: () => context.inform(`waiting for another process to release ${visible(path)}...`),
   onExit(cleanUp) {
     // The first Ctrl-C aborts the command, which may have a request to cancel before it exits.
@@ -178,8 +178,21 @@ export const failure =
   (path: string, { hint = 'check the path, or specify another file with --out' }: OutputOptions) =>
   (cause: unknown): never => {
     if (cause instanceof BzzzError || !/^E[A-Z]+$/.test(systemCode(cause))) throw cause;
+    if (systemCode(cause) === 'EEXIST') {
+      throw new BzzzError('CONFLICT', `${path} already exists`, {
+        why: 'bzzz does not overwrite existing files',
+        hint: 'specify a different file name',
+      });
+    }
     // The system's message would name the temporary file.
     const isMissing = systemCode(cause) === 'ENOENT';
     const why = isMissing ? { why: `the directory ${dirname(path)} does not exist` } : {};
     throw new BzzzError('DISK_FAILED', `cannot write ${path}`, { cause, hint, ...why });
   };
+
+export const writeOutputFile = (
+  path: string,
+  bytes: Uint8Array,
+  hint: string,
+  mode?: number,
+): Promise<void> => replaceFile(path, bytes, { mode }).catch(failure(path, { hint }));

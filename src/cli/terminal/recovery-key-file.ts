@@ -4,21 +4,16 @@
  * @module
  */
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import { sourceName } from '../../client/node/secret-file.ts';
 import { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import { writePrivateFile } from '../../storage/datadir.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';
 import type { Io } from './context.ts';
-import { readFileOrStdin } from './input.ts';
+import { readSecretText } from './secret-input.ts';
 
 const MAX_FILE_BYTES = 65_536;
 const AGE_FILE = /^\s*(?:age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE-----)/;
-
-const tooLarge = (what: string): BzzzError =>
-  new BzzzError('BAD_USAGE', `${what} is too large to be a recovery key`, {
-    hint: 'specify the file that `bzzz recovery keygen` created',
-  });
 
 /**
  * Reads a recovery key, which the caller must wipe.
@@ -29,10 +24,14 @@ export async function readRecoveryKeyFile(
   path: string,
   stdin: Io['stdin'] = process.stdin,
 ): Promise<RecoveryKey> {
-  const source = path === '-' ? 'standard input' : path;
-  const bytes = await readFileOrStdin(path, stdin, MAX_FILE_BYTES, tooLarge);
-  const text = fileText(bytes);
-  bytes.fill(0);
+  const source = sourceName(path);
+  const text = await readSecretText(path, {
+    what: 'recovery key',
+    maxBytes: MAX_FILE_BYTES,
+    hint: 'specify the file that `bzzz recovery keygen` created',
+    codes: { directory: 'BAD_USAGE', large: 'BAD_USAGE' },
+    stdin,
+  });
   if (!AGE_FILE.test(text)) return RecoveryKey.parse(text, source);
   throw new BzzzError('BAD_USAGE', `${source} is encrypted with age`, {
     hint: `pipe the output of \`age -d -i IDENTITY ${shellQuote(path)}\` into this command, and specify \`-i -\``,

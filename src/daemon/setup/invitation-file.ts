@@ -3,10 +3,12 @@
  * joins with it. This is for container replicas, which start before the invitation exists.
  * @module
  */
-import { open } from 'node:fs/promises';
+
 import { setTimeout as sleep } from 'node:timers/promises';
-import { systemCode, toBzzzError } from '../../base/errors.ts';
+import { toBzzzError } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
 import type { Logger } from '../../base/ports.ts';
+import { readSecret } from '../../client/node/secret-file.ts';
 
 const POLL_MS = 1_000;
 /** Larger than any invitation. */
@@ -36,7 +38,7 @@ export async function joinFromFile(
   while (!signal.aborted) {
     let text = '';
     try {
-      text = isNeeded() ? await readText(path) : '';
+      text = isNeeded() ? await readText(path, signal) : '';
       if (text !== '' && text !== done) {
         await join(text);
         done = text;
@@ -44,6 +46,7 @@ export async function joinFromFile(
         log.info({ path }, 'joining the cluster with the invitation file');
       }
     } catch (thrown) {
+      if (signal.aborted) return;
       const { code, message, why, hint } = toBzzzError(thrown);
       if (code === 'INVALID_INVITATION') done = text;
       if (message !== lastError)
@@ -56,13 +59,13 @@ export async function joinFromFile(
 }
 
 /** Returns `''` if the file does not exist. */
-async function readText(path: string): Promise<string> {
-  try {
-    await using file = await open(path, 'r');
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(MAX_BYTES), 0, MAX_BYTES, 0);
-    return buffer.toString('latin1', 0, bytesRead).trim();
-  } catch (thrown) {
-    if (systemCode(thrown) === 'ENOENT') return '';
-    throw thrown;
-  }
+async function readText(path: string, signal: AbortSignal): Promise<string> {
+  const bytes = await readSecret(path, {
+    what: 'invitation file',
+    maxBytes: MAX_BYTES,
+    hint: 'specify a file that contains the output of `bzzz invite`',
+    isReread: true,
+    signal,
+  });
+  return bytes === undefined ? '' : fileText(bytes).trim();
 }

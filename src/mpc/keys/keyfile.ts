@@ -7,12 +7,14 @@
  * been encrypted under it yet.
  * @module
  */
+
 import type { KeyObject } from 'node:crypto';
 import { constants, type Stats } from 'node:fs';
-import { type FileHandle, open, rename } from 'node:fs/promises';
+import { open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { BzzzError, systemCode } from '../../base/errors.ts';
+import { BzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
+import { readSecret } from '../../client/node/secret-file.ts';
 import type { KdfParameters } from './kdf.ts';
 import { passphraseCandidates } from './passphrase.ts';
 import { KEY_BYTES, wipe } from './sharefile.ts';
@@ -43,13 +45,13 @@ export interface KeySource {
 }
 
 /**
- * Reads a passphrase file of at most 4,096 bytes.
+ * Reads a passphrase file or pipe of at most 4,096 bytes.
  * @returns the possible encodings of the passphrase ({@link passphraseCandidates}), which the
  * caller wipes.
  * @throws KEYSTORE_LOCKED if the file is missing, empty or unusable; LOOSE_PERMISSIONS.
  */
 export async function readPassphrase(path: string): Promise<readonly Uint8Array[]> {
-  const bytes = await readPrivate(path, MAX_PASSPHRASE_BYTES);
+  const bytes = await readPrivate(path, 'passphrase file', MAX_PASSPHRASE_BYTES);
   if (bytes === undefined) {
     throw new BzzzError('KEYSTORE_LOCKED', `passphrase file ${path} not found`, {
       why: 'the passphrase is required for decryption',
@@ -82,7 +84,7 @@ export function keyFile(path: string, random: Random): KeySource {
     kind: 'file',
     path,
     async read(create) {
-      const found = await readPrivate(path, KEY_BYTES);
+      const found = await readPrivate(path, 'key file', KEY_BYTES);
       if (found?.length === KEY_BYTES) return [found];
       // The first release could leave an empty file if the power failed during its first startup.
       const isEmpty = found?.length === 0;
@@ -109,41 +111,29 @@ export function keyFile(path: string, random: Random): KeySource {
  * Reads a file that only its owner may access.
  * @returns undefined if it does not exist.
  */
-async function readPrivate(path: string, maxBytes: number): Promise<Uint8Array | undefined> {
-  let file: FileHandle;
-  try {
-    file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
-  } catch (cause) {
-    if (systemCode(cause) === 'ENOENT') return undefined;
-    throw new BzzzError('KEYSTORE_LOCKED', `cannot read ${path}`, { cause });
-  }
-  try {
-    const stat = await file.stat();
-    if (!stat.isFile())
-      throw new BzzzError('KEYSTORE_LOCKED', `${path} is not a regular file`, {
-        hint: 'specify the path of a regular file',
-      });
-    if ((stat.mode & 0o077) !== 0 && !isCredential(stat)) {
-      const mode = (stat.mode & 0o777).toString(8).padStart(4, '0');
-      throw new BzzzError('LOOSE_PERMISSIONS', `${path} is accessible by other users`, {
-        why: `the file mode is ${mode}`,
-        hint: 'set the file mode to 600, or use a separate file if other programs need this one',
-      });
-    }
-    if (stat.size > maxBytes) {
-      throw new BzzzError(
-        'KEYSTORE_LOCKED',
-        `${path} is too large to be a passphrase or key file`,
-        {
-          why: `the limit is ${maxBytes} bytes`,
-          hint: 'check that the path points to the correct file',
-        },
-      );
-    }
-    return new Uint8Array(await file.readFile());
-  } finally {
-    await file.close();
-  }
+function readPrivate(
+  path: string,
+  what: string,
+  maxBytes: number,
+): Promise<Uint8Array | undefined> {
+  const code = 'KEYSTORE_LOCKED';
+  return readSecret(path, {
+    what,
+    maxBytes,
+    hint: 'check that the path points to the correct file',
+    codes: { directory: code, large: code, unreadable: code },
+    check: checkMode,
+    isReread: true,
+  });
+}
+
+function checkMode(path: string, stat: Stats): void {
+  if ((stat.mode & 0o077) === 0 || isCredential(stat)) return;
+  const mode = (stat.mode & 0o777).toString(8).padStart(4, '0');
+  throw new BzzzError('LOOSE_PERMISSIONS', `${path} is accessible by other users`, {
+    why: `the file mode is ${mode}`,
+    hint: 'set the file mode to 600, or use a separate file if other programs need this one',
+  });
 }
 
 /**

@@ -4,11 +4,11 @@
  * file system, including FAT and exFAT, which have no hard links or file modes.
  * @module
  */
-import { type FileHandle, open, stat, unlink } from 'node:fs/promises';
+import { type FileHandle, open, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
-import { syncDir } from '../../system/atomic-write.ts';
+import { syncDir, writeAtomically } from '../../system/atomic-write.ts';
 import {
   type FileCalls,
   fileCalls,
@@ -35,23 +35,17 @@ export async function writeBackup<T>(
   { path, parts, check }: WriteOptions<T>,
   calls: FileCalls = fileCalls,
 ): Promise<T> {
-  const temporary = `${path}.${process.pid}.part`;
-  let file: FileHandle | undefined;
-  try {
-    file = await open(temporary, 'wx', 0o600);
-    // Undo the umask. Failure is fine on a file system without modes, since the file is encrypted.
-    await calls.chmod(file, 0o600).catch(() => {});
-    for await (const part of parts) await calls.write(file, part);
-    await file.sync();
-    await file.close();
-    const verified = await check(fileSource(temporary));
+  let verified: T | undefined;
+  const commit = async (temporary: string): Promise<void> => {
+    verified = await check(fileSource(temporary));
     await renameWithoutReplacing(temporary, path, calls);
+  };
+  try {
+    await writeAtomically(path, parts, commit, calls);
     // Some file systems cannot fsync a directory. The file itself is already synced.
     await syncDir(dirname(path)).catch(() => {});
-    return verified;
+    return verified as T;
   } catch (thrown) {
-    await file?.close();
-    if (file !== undefined) await unlink(temporary).catch(() => {});
     throw diskError(thrown, path);
   }
 }

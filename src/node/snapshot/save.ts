@@ -3,14 +3,13 @@
  * complete snapshot that has been verified and synced gets the requested name.
  * @module
  */
-import { randomBytes } from 'node:crypto';
-import { rmSync } from 'node:fs';
-import { open, realpath, rename, stat } from 'node:fs/promises';
+
+import { realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import type { Cancel } from '../../base/ports.ts';
 import { syncDir } from '../../system/atomic-write.ts';
 import { renameWithoutReplacing } from '../../system/rename-without-replacing.ts';
+import { type FileOptions, isWrittenDirectly, UserFile } from '../../system/user-file.ts';
 import { DISK_FULL_CODES, fileSource } from '../backup/file-io.ts';
 import { ArchiveReader, type Head, type Manifest } from './format.ts';
 
@@ -20,11 +19,9 @@ export interface SavedSnapshot extends Manifest {
   readonly isComplete: boolean;
 }
 
-export interface StoreOptions {
+export interface StoreOptions extends Pick<FileOptions, 'onExit' | 'onWait' | 'signal'> {
   /** The cluster whose snapshots may be replaced, if any. */
   readonly clusterId: string | null;
-  /** Registers the removal of the temporary file, for a process that may end without unwinding. */
-  readonly onExit?: (cleanUp: () => void) => Cancel;
 }
 
 /** Passes a snapshot to `write`, and checks its structure and signature on the way. */
@@ -54,29 +51,28 @@ export async function copySnapshot(
 export async function storeSnapshot(
   path: string,
   parts: AsyncIterable<Uint8Array>,
-  { clusterId, onExit }: StoreOptions,
+  { clusterId, ...options }: StoreOptions,
 ): Promise<SavedSnapshot> {
   try {
-    const target = await replaceable(path, clusterId);
-    const temporary = `${target}.${randomBytes(6).toString('hex')}.part`;
-    const file = await open(temporary, 'wx', 0o600);
-    const remove = (): void => rmSync(temporary, { force: true });
-    const release = onExit?.(remove);
-    try {
-      const saved = await copySnapshot(path, parts, (part) => file.writeFile(part));
-      await file.sync();
-      await file.close();
-      // Check again, because the file may have appeared during the transfer.
-      if (saved.isComplete) await rename(temporary, await replaceable(target, clusterId));
-      const name = saved.isComplete ? path : await keepIncomplete(temporary, target);
-      // Some file systems cannot fsync a directory. The file itself is already synced.
-      await syncDir(dirname(target)).catch(() => {});
-      return { ...saved, file: name };
-    } finally {
-      release?.();
-      remove();
-      await file.close();
-    }
+    await checkReplaceable(path, clusterId);
+    await using file = await UserFile.lock(path, { ...options, secret: true, force: true });
+    let saved: SavedSnapshot | undefined;
+    let name = path;
+    await file.write(
+      async (write) => {
+        saved = await copySnapshot(path, parts, write);
+      },
+      async (temporary) => {
+        if (saved?.isComplete !== true) {
+          name = await keepIncomplete(temporary, await realpath(path).catch(() => path));
+          return false;
+        }
+        // Check again, because the file may have appeared during the transfer.
+        await checkReplaceable(path, clusterId);
+        return true;
+      },
+    );
+    return { ...(saved as SavedSnapshot), file: name };
   } catch (thrown) {
     throw writeError(thrown, path);
   }
@@ -88,6 +84,8 @@ async function keepIncomplete(temporary: string, path: string): Promise<string> 
     const name = `${path}.incomplete${n === 1 ? '' : `-${n}`}`;
     try {
       await renameWithoutReplacing(temporary, name);
+      // Some file systems cannot fsync a directory. The file itself is already synced.
+      await syncDir(dirname(name)).catch(() => {});
       return name;
     } catch (thrown) {
       if (systemCode(thrown) !== 'EEXIST') throw thrown;
@@ -95,21 +93,20 @@ async function keepIncomplete(temporary: string, path: string): Promise<string> 
   }
 }
 
-/** Returns the file to replace, which is the target if `path` is a symbolic link. */
-async function replaceable(path: string, clusterId: string | null): Promise<string> {
+async function checkReplaceable(path: string, clusterId: string | null): Promise<void> {
   const found = await stat(path).catch((thrown: unknown) => {
     if (systemCode(thrown) !== 'ENOENT') throw thrown;
   });
-  if (found === undefined) return path;
+  if (found === undefined) return;
   const refuse = (why: string): BzzzError =>
     new BzzzError('CONFLICT', `refusing to overwrite ${path}`, {
       why,
       hint: 'specify another file name, or - for standard output',
     });
-  if (!found.isFile()) throw refuse('it is not a regular file');
+  if (await isWrittenDirectly(path)) throw refuse('it is not a regular file');
   const head = await peekSnapshot(path);
   if (head === undefined) throw refuse('it is not a snapshot that this version of bzzz can read');
-  if (head.clusterId === clusterId) return realpath(path);
+  if (head.clusterId === clusterId) return;
   throw refuse(`it is a snapshot of another cluster: ${head.clusterName} (${head.clusterId})`);
 }
 

@@ -40,7 +40,7 @@ describe('writeBackup', () => {
     'writes to %s, verifies the file before renaming it, and never overwrites',
     async (_, calls) => {
       const seen = async () => {
-        expect(await readdir(dir)).toEqual([expect.stringMatching(/^b\..*\.part$/)]);
+        expect(await readdir(dir)).toEqual([expect.stringMatching(/^b\..*\.tmp$/)]);
         return 'fine';
       };
       expect(await write(calls, seen)).toBe('fine');
