@@ -122,6 +122,7 @@ export const EXTENDED: readonly string[] = [
   'daemons/faults',
   'daemons/requests',
   'lan/containers',
+  'lan/dead-connection',
   'lan/doctor',
   'lan/mdns',
   'lan/package',
