@@ -10,7 +10,7 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
-import { type } from '../support/doc-shell.ts';
+import { agree, type } from '../support/doc-shell.ts';
 import { freePort } from '../support/free-port.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
@@ -168,6 +168,18 @@ it.skipIf(lacks('cosign'))('cosign', async () => {
   expect(await sh(steps('cosign:verify', { 'cosign.pub': 'cosign-2.pub' }))).toContain(
     'Verified OK',
   );
+});
+
+it('a request counts as pending only while it waits for approval', async () => {
+  const shape = { threshold: 2, parties: 3, policy: 'approve' };
+  await a.post('/v1/keys', { name: 'gate', suite: 'ed25519', ...shape });
+  const report = (): Promise<string> => type(b, 'bzzz key retire gate --dry-run');
+  const signed = a.post('/v1/sign', { key: 'gate', message: '00' });
+  await until('it is pending', async () => /pending +\w{16} from n3/.test(await report()));
+  await agree(c);
+  await signed;
+  await until('it is not pending', async () => !(await report()).includes('pending'));
+  expect(await report()).toMatch(/used by +n3 .*: 1 signature,/);
 });
 
 it.skipIf(lacks('age'))('age reaches a later identity without holders or a daemon', async () => {
