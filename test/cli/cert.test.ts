@@ -390,7 +390,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
 
   describe('chains', () => {
     const IS_CA = 'basicConstraints=critical,CA:TRUE';
-    const CHAIN = `${ISSUE} --ca-cert @chain.crt --out @leaf.crt`;
+    const CHAIN = 'cert issue --ca p256 --ca-cert @chain.crt --csr @csr --days 30 --out @leaf.crt';
 
     /** Has the CA `by` certify the key of `name`, which is `own` for the threshold key. */
     function certify(out: string, name: string, by: string, extensions = IS_CA, days = 99): void {

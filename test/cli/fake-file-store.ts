@@ -1,5 +1,6 @@
 /** An in-memory file store for a fake node, with conditional writes and conflicting versions. */
 import { BzzzError } from '../../src/base/errors.ts';
+import { collectChunks } from '../../src/cli/commands/content/read.ts';
 import { streamOf } from '../../src/ucxl/content.ts';
 import { type FakeNode, VERSION } from '../api/fake-node.ts';
 
@@ -30,13 +31,13 @@ export class FakeFileStore {
     node.set('history', async (address) =>
       this.#all
         .filter((one) => one.address === address)
-        .map((one) => ({ ...VERSION, ...view(one), id: one.pin, parents: [] })),
+        .map((one) => ({ ...VERSION, ...view(one), siblings: [] })),
     );
     node.set('read', async (address) =>
       streamOf(this.#all.find(({ pin }) => address.includes(pin))?.bytes ?? new Uint8Array()),
     );
     node.set('put', async (address, source, { ifVersion, replaces }) => {
-      const parts = await Array.fromAsync(source instanceof Uint8Array ? streamOf(source) : source);
+      const parts = source instanceof Uint8Array ? [source] : await collectChunks(source);
       if (this.refusal === 'UNAUTHORISED' || (this.refusal && ifVersion !== undefined)) {
         throw new BzzzError(this.refusal, `cannot write to ${address}`);
       }
