@@ -18,14 +18,26 @@ import { sha256, toHex } from '../../src/base/bytes.ts';
 import type { BzzzError } from '../../src/base/errors.ts';
 import type { KeyView, SignResponse } from '../../src/mpc/api/responses.ts';
 import { openResult } from '../../src/mpc/protocols/sign/machine/result.ts';
+import { members, typedMessage } from '../mpc/formats/ethereum-requests.ts';
 import { withApprovals } from '../support/approvals.ts';
 import { Cluster, projectRoot, run, type TestNode, until } from '../support/cluster.ts';
 import { agree, type } from '../support/doc-shell.ts';
+import { freePort } from '../support/free-port.ts';
 import { loseShare } from '../support/lost-share.ts';
 import { steps } from '../support/pages.ts';
 import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
 
 const RECIPIENT = viem.getAddress(`0x${'ab'.repeat(20)}`);
+const CONTRACT = viem.getAddress(`0x${'ef'.repeat(20)}`);
+const STRANGER = viem.getAddress(`0x${'cd'.repeat(20)}`);
+const tokenCall = (to: viem.Hex, amount: bigint): viem.Hex =>
+  viem.encodeFunctionData({ abi: viem.erc20Abi, functionName: 'transfer', args: [to, amount] });
+const payment = (change: object = {}): viem.Hex =>
+  viem.serializeTransaction({
+    ...{ chainId: 1, to: RECIPIENT, value: viem.parseEther('0.5'), gas: 21_000n },
+    ...{ maxFeePerGas: 100n, ...change },
+  });
+const tokenPayment = (data: string): viem.Hex => payment({ to: CONTRACT, value: 0n, data });
 const suite = 'ecdsa-secp256k1';
 let cluster: Cluster;
 let a: TestNode;
@@ -63,16 +75,17 @@ const exported = async (key: string, query: string): Promise<string> =>
   (await a.get<{ text: string }>(`/v1/keys/${key}/export?${query}`)).text.trim();
 
 /** Runs a program that imports the client library, viem and the adapter from the guide. */
-async function runProgram(source: string): Promise<string> {
+async function runProgram(source: string, ...args: string[]): Promise<string> {
   writeFileSync(join(a.home, 'program.js'), source);
-  const ran = await run(process.execPath, ['program.js'], { env: a.env, cwd: a.home });
+  const ran = await run(process.execPath, ['program.js', ...args], { env: a.env, cwd: a.home });
   expect(ran.code, ran.stderr).toBe(0);
   return ran.stdout.trim();
 }
 
 beforeAll(async () => {
   const launch = await patchedLaunchOptions();
-  cluster = await Cluster.start(3, {}, (i) => (i === 3 ? launch : undefined));
+  const listening = { prefix: ['env', `BZZZ_HTTP_LISTEN=127.0.0.1:${await freePort()}`] };
+  cluster = await Cluster.start(3, {}, (i) => (i === 0 ? listening : i === 3 ? launch : undefined));
   [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   mkdirSync(join(a.home, 'node_modules'));
   symlinkSync(projectRoot, join(a.home, 'node_modules/bzzz'));
@@ -158,24 +171,101 @@ it('an EVM executes the approved payment of docs/how-to/ethereum-wallet.md', asy
   }
 });
 
+it('the guide finds the nonce of a stolen token, cancels it and moves the funds', async () => {
+  const from = createAddressFromString(await exported('treasury', 'format=ethereum&path=m/0/7'));
+  const unsigned = payment({ nonce: 1 });
+  await type(a, 'bzzz token create --name payments --may read,sign:treasury --out payments.token');
+  const stealing = type(
+    a,
+    `bzzz --token-file payments.token sign treasury -q --hash keccak256 --path m/0/7 --hex ${unsigned}`,
+  );
+  await agree(b);
+  const signature = viem.parseSignature(`0x${/^\w{130}$/m.exec(await stealing)?.[0]}`);
+  const stolen = viem.serializeTransaction(viem.parseTransaction(unsigned), signature);
+
+  await type(a, steps('wallet:revoke'));
+  const listed = await type(b, steps('wallet:nonces'));
+  const entry = listed.split('\n').find((line) => line.includes('nonce=1'));
+  for (const detail of [
+    'chain=1',
+    'path=m/0/7',
+    `account=${viem.getAddress(`${from}`)}`,
+    `to=${RECIPIENT}`,
+  ])
+    expect(entry).toContain(detail);
+
+  const created = await type(a, steps('wallet:new-key', { RECIPIENT }));
+  const NEW_ADDRESS = /^0x\w{40}$/m.exec(created)?.[0] ?? '';
+  const [changed] = await Promise.all([
+    type(a, steps('wallet:redirect', { NEW_ADDRESS, CONTRACT })),
+    agree(b),
+  ]);
+  expect(changed).not.toContain('warning: rule');
+  const moving = runProgram(steps('wallet:move', { NEW_ADDRESS }), '1', '0.9979');
+  await agree(b);
+
+  const vm = await createVM();
+  const balance = viem.parseEther('1');
+  await vm.stateManager.putAccount(from, createAccount({ balance, nonce: 1n }));
+  const execute = (raw: string) =>
+    runTx(vm, { tx: createTxFromRLP(viem.toBytes(raw)), skipHardForkValidation: true });
+  await execute(await moving);
+  const moved = await vm.stateManager.getAccount(createAddressFromString(NEW_ADDRESS));
+  expect(moved?.balance).toBe(viem.parseEther('0.9979'));
+  await vm.stateManager.putAccount(from, createAccount({ balance, nonce: 2n }));
+  await expect(execute(stolen)).rejects.toThrow('nonce');
+  expect(await type(a, steps('wallet:retire'))).toContain('nothing was changed');
+});
+
+it('pasted hex is signed as a transaction, and a near miss names its option', async () => {
+  const created = await type(a, steps('wallet:tokens', { CONTRACT, RECIPIENT }));
+  expect(created).not.toContain('warning: rule');
+  await hasStatus([a, b, c], 'payroll', 0);
+  const tx = tokenPayment(tokenCall(RECIPIENT, 250_000_000n));
+  const file = join(a.home, 'tx.hex');
+  writeFileSync(file, `\ufeff${tx}\r\n`, 'utf16le');
+  expect(await type(a, steps('wallet:hex'))).toContain(viem.keccak256(tx).slice(2));
+
+  const asText = ['--hash', 'keccak256', '--file', file];
+  for (const [args, code, advice] of [
+    [['payroll', ...asText], 2, 'with --hex'],
+    [['payroll', '--hex', `${tx} \r`], 7, 'use --hash keccak256'],
+    [['wallet', ...asText, '--json'], 0, 'with --hex'],
+    [['wallet', '--hex', tx], 0, 'use --hash keccak256'],
+  ] as const) {
+    expect(await a.cli(['sign', ...args])).toMatchObject({
+      code,
+      stderr: expect.stringContaining(advice),
+    });
+  }
+});
+
 it('the viem account signs legacy transactions, messages and typed data under rules', async () => {
-  await create('dapp', { allow: ['eth-tx:chain=1', 'eth-message', 'eth-typed:chain=1,type=Note'] });
+  await create('dapp', { allow: ['eth-tx:chain=1', 'eth-message', 'eth-typed:chain=any'] });
   const printed = await runProgram(`
     import { connect } from 'bzzz/client';
     import * as viem from 'viem';
     import { bzzzAccount } from './account.js';
     const bzzz = connect();
     const account = await bzzzAccount(bzzz, 'dapp', 'm/1');
-    const types = { Note: [{ name: 'amount', type: 'uint256' }] };
-    const typed = { domain: { chainId: 1 }, types, primaryType: 'Note', message: { amount: 2n ** 70n } };
+    const member = (type, name) => ({ type, name });
+    const types = {
+      'Dex:Order': [member('uint256', 'amount'), member('Item[][1]', 'items')],
+      Item: [member('uint64', 'time'), member('bytes', 'note')],
+    };
+    const items = [[{ time: 2 ** 60, note: Uint8Array.of(1), unsigned: 0.5 }]];
+    const message = { amount: 2n ** 70n, items, itemCount: 1 };
+    const typed = { domain: { name: 'Dex', chainId: 1 }, types, primaryType: 'Dex:Order', message };
+    const noChain = { ...typed, types: { ...types, EIP712Domain: [member('string', 'name')] } };
     const text = { message: 'hello' };
     const legacy = { chainId: 1, to: account.address, gas: 21000n, gasPrice: 1n };
     console.log(await viem.recoverTransactionAddress({ serializedTransaction: await account.signTransaction(legacy) }));
     console.log(await viem.recoverMessageAddress({ ...text, signature: await account.signMessage(text) }));
-    console.log(await viem.recoverTypedDataAddress({ ...typed, signature: await account.signTypedData(typed) }));
+    for (const data of [typed, noChain, { ...typed, primaryType: 'EIP712Domain' }])
+      console.log(await viem.recoverTypedDataAddress({ ...data, signature: await account.signTypedData(data) }));
     await bzzz.close();`);
   const address = await exported('dapp', 'format=ethereum&path=m/1');
-  expect(printed.split('\n')).toEqual([address, address, address]);
+  expect(printed.split('\n')).toEqual(Array(5).fill(address));
 });
 
 it('a Bitcoin script interpreter accepts a P2WPKH spend from a key derived from the xpub', async () => {
@@ -248,37 +338,99 @@ it('S6: an equal request gets the same result on another host and at its address
 describe('with a fourth host that ignores signing rules', () => {
   beforeAll(async () => {
     modified = await addPatchedDaemon(cluster, 'faulty/unchecked-requester.ts');
-    const allow = [`eth-tx:chain=1,to=${RECIPIENT},value=0.5ether`];
+    const allow = [
+      `eth-tx:chain=1,to=${RECIPIENT},value=0.5ether,fee=0.01ether`,
+      'eth-typed:chain=1',
+    ];
+    const tokens = `eth-tx:call=0xa9059cbb,token-to=${RECIPIENT},token-amount=100`;
     // That host has a share, so a single honest holder that agreed would complete the signature.
     await create('limited', { allow }, [a, b, c, modified]);
+    await create('tokens', { allow: [tokens] }, [a, b, c, modified]);
   });
 
   const hash = 'keccak256';
-  const payment = (change: object = {}): viem.Hex =>
-    viem.serializeTransaction({
-      ...{ chainId: 1, to: RECIPIENT, value: viem.parseEther('0.5'), gas: 21_000n },
-      ...{ maxFeePerGas: 100n, ...change },
+
+  /** @param code the error of an honest host, which checks a request before it asks the holders. */
+  async function expectRefusal(
+    key: string,
+    message: viem.Hex,
+    options: object,
+    why: string,
+    code = 'REFUSED_BY_POLICY',
+  ): Promise<void> {
+    const reason = expect.stringContaining(why);
+    await expect(sign(a, key, message, options)).rejects.toMatchObject({ code, message: reason });
+    const error = await sign(modified, key, message, options).catch((one: BzzzError) => one);
+    const refusals = ids([a, b, c]).map((peerId) => expect.objectContaining({ peerId, reason }));
+    expect(error).toMatchObject({
+      code: 'REFUSED_BY_POLICY',
+      details: { refused: expect.arrayContaining(refusals) },
     });
+  }
 
   it('the allowed payment is signed', async () => {
     expect((await sign(modified, 'limited', payment(), { hash })).signers).toHaveLength(2);
   });
 
   it.each([
-    ['another recipient', payment({ to: `0x${'cd'.repeat(20)}` }), hash, 'allow recipient'],
+    ['another recipient', payment({ to: STRANGER }), hash, 'allow recipient'],
     ['a larger amount', payment({ value: viem.parseEther('0.5') + 1n }), hash, 'the value is'],
     ['call data', payment({ data: '0xa9059cbb' }), hash, 'allow call data'],
     ['another chain', payment({ chainId: 10 }), hash, 'allow chain 10'],
+    ['a high fee', payment({ maxFeePerGas: 10n ** 15n }), hash, 'the maximum fee is'],
     ['a bare digest', viem.keccak256(payment({ nonce: 1 })), 'none', 'never signs a bare digest'],
-  ])('every honest holder refuses %s', async (_, message, hash, why) => {
-    await expect(sign(a, 'limited', message, { hash })).rejects.toThrow(why);
-    const error = await sign(modified, 'limited', message, { hash }).catch((one: BzzzError) => one);
-    const reason = expect.stringContaining(why);
-    const refusals = ids([a, b, c]).map((peerId) => expect.objectContaining({ peerId, reason }));
-    expect(error).toMatchObject({
-      code: 'REFUSED_BY_POLICY',
-      details: { refused: expect.arrayContaining(refusals) },
-    });
+  ])('every honest holder refuses %s', (_, message, hash, why) =>
+    expectRefusal('limited', message, { hash }, why),
+  );
+
+  it.each([
+    ['another recipient', tokenCall(STRANGER, 1n), 'token recipient'],
+    ['a larger amount and an extra byte', `${tokenCall(RECIPIENT, 101n)}00`, 'amount is 101'],
+    ['short call data', tokenCall(RECIPIENT, 0n).slice(0, -2), 'call is malformed'],
+  ])('every honest holder refuses a token transfer with %s', (_, data, why) =>
+    expectRefusal('tokens', tokenPayment(data), { hash }, why),
+  );
+
+  const note = {
+    domain: { chainId: 1 },
+    types: { Note: members('uint8 n') },
+    primaryType: 'Note',
+    message: { n: 1 },
+  };
+  const json = JSON.stringify(note);
+
+  it.each([
+    [
+      'a malformed transaction',
+      viem.concat([payment(), '0x00']),
+      '',
+      'BAD_REQUEST',
+      'unexpected bytes',
+    ],
+    [
+      'typed data that is not JSON',
+      typedMessage(note),
+      json.slice(1),
+      'BAD_REQUEST',
+      'line 1, column 9',
+    ],
+    [
+      'other typed data',
+      typedMessage(note),
+      json.replace('"n":1', '"n":2'),
+      'REFUSED_BY_POLICY',
+      'does not match',
+    ],
+    [
+      'an unsigned member',
+      typedMessage(note),
+      json.replace('"n":1', '"n":1,"m":1'),
+      'REFUSED_BY_POLICY',
+      'not in its type',
+    ],
+  ])('every honest holder refuses to decode %s', async (_, message, shown, code, why) => {
+    const options = { hash, ...(shown && { shown: toHex(Buffer.from(shown)) }) };
+    await expectRefusal('limited', message, options, why, code);
   });
 
   it('a derived address signs after a refresh, a reshare, a repair and a restore', async () => {
