@@ -15,8 +15,9 @@ import {
   verifyAsSigner,
 } from '../../api/operations/transit.ts';
 import type { Operations } from '../../api/routes.ts';
-import type { Grant } from '../../auth/scope.ts';
+import { allows, type Grant, maySign } from '../../auth/scope.ts';
 import { toBase64 } from '../../base/base64.ts';
+import type { KeyId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
@@ -186,22 +187,27 @@ export const VERIFY = verb({
 });
 
 /** The suites `ed25519` and `ecdsa-p256` have the same names as Vault's key types. */
-function keyData(key: KeyView): object {
+function keyData(key: KeyView, grant: Grant): object {
   const { name, suite, transitVersion: latest = 1 } = key;
   const bytes = Buffer.from(key.publicKey, 'hex');
   const publicKey = isEcdsaSuite(suite) ? publicPem(suite, bytes) : toBase64(bytes);
   // Only the hosts that took part know when the key was created.
   const created = new Date(key.createdAt ?? 0);
   const encrypts = suite === 'tdh2';
-  const version = encrypts
-    ? Math.floor(created.getTime() / 1_000)
-    : {
-        name: suite === 'ecdsa-p256' ? 'P-256' : suite,
-        public_key: publicKey,
-        creation_time: created.toISOString(),
-        certificate_chain: '',
-        hybrid_public_key: '',
-      };
+  // Vault describes the version of an encryption key by a timestamp. Clients that could read the key
+  // from bzzz 0.3 keep getting the object, because they may depend on its fields.
+  const couldRead =
+    typeof grant === 'string' || allows(grant, 'read') || maySign(grant, key.keyId as KeyId);
+  const version =
+    encrypts && !couldRead
+      ? Math.floor(created.getTime() / 1_000)
+      : {
+          name: suite === 'ecdsa-p256' ? 'P-256' : suite,
+          public_key: publicKey,
+          creation_time: created.toISOString(),
+          certificate_chain: '',
+          hybrid_public_key: '',
+        };
   return {
     name,
     type: suite,
@@ -227,5 +233,5 @@ function keyData(key: KeyView): object {
 export const READ_KEY = verb({
   name: 'GET /v1/keys/:name',
   operation: ({ grant }) => readKey(grant),
-  translate: () => ({ toData: keyData }),
+  translate: (_fields, { grant }) => ({ toData: (key) => keyData(key, grant) }),
 });
