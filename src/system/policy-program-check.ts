@@ -54,6 +54,9 @@ export async function policyProgramWarnings(path: string | undefined): Promise<r
 const ELF_MAGIC = '\x7fELF';
 /** A script that is longer than this is assumed to contain commands. */
 const HEAD_BYTES = 65_536;
+/** The `#!` line of a language in which an empty script succeeds. */
+const SCRIPT_INTERPRETER =
+  /^#![ \t]*(?:\S*\/)?(?:env|busybox|[a-z]*sh|python|pypy|perl|ruby|node(?:js)?|php|lua(?:jit)?|[gm]?awk)[\d.]*(?:[\s\0]|$)/;
 /** A blank line or a comment. A crash can leave a file filled with zero bytes. */
 const NO_COMMAND = /^[\s\0]*(?:$|#|\/\/)/;
 
@@ -68,6 +71,8 @@ function scriptDefect(head: string): string | undefined {
   }
   if (/^\s+#!/.test(head)) return 'has a blank line or a space before its #! line';
   if (!/^#![ \t]*[^\s\0]/.test(head)) return 'has no #! line; add one, such as #!/bin/sh';
+  // Any other interpreter can be the real program, as in `#!/usr/local/bin/check --strict`.
+  if (!SCRIPT_INTERPRETER.test(head)) return undefined;
   const isBlank = head.length < HEAD_BYTES && head.split('\n').every((one) => NO_COMMAND.test(one));
   return isBlank ? 'has no commands after its #! line' : undefined;
 }

@@ -191,6 +191,18 @@ describe('an external policy program', () => {
     expect(await policyProgramWarnings(path)).toEqual([]);
   });
 
+  it('that is only a #! line is run if the interpreter itself decides', async () => {
+    const path = await program('');
+    for (const [interpreter, ok] of [
+      ['/bin/true', true],
+      ['/bin/false', false],
+    ] as const) {
+      await writeFile(path, `#!${interpreter}\n`);
+      expect(await policyProgramWarnings(path)).toEqual([]);
+      expect(await policyProgram(path, deps)(question)).toMatchObject({ ok });
+    }
+  });
+
   it.each([
     ['', 'is empty'],
     ['\0\0\0\0', 'is empty'],
