@@ -188,6 +188,52 @@ describe.skipIf(sshIsMissing)('an SSH certificate authority', () => {
     corrupt(n1, '.ssh/id_ed25519-cert.pub');
     await expect(enter(again)).rejects.toThrow('Permission denied');
   });
+
+  const asAdmin = (lines: string): Promise<string> => typeWith('admin', lines);
+  const onServer = () => ({ root: sshd.user, '/etc/ssh': sshd.dir });
+  const enterWith = (key: string): Promise<string> => typeWith(key, `ssh ${sshd.user}@web1`);
+  /** Creates a key with a certificate, and logs in with it. */
+  async function certify(key: string, options = ''): Promise<void> {
+    await type(
+      n1,
+      `ssh-keygen -q -t ed25519 -N '' -f ${key}; eval "$(bzzz agent)"
+      ssh-keygen -Us lab_ca.pub -I ${key} -n ${sshd.user} -V +8h ${options} ${key}.pub`,
+    );
+    await enterWith(key);
+  }
+
+  it('revokes certificates that are known only from the audit logs', async () => {
+    await certify('numbered', '-z 4711');
+    await certify('unnumbered');
+    await certify('honest');
+    const logs = await Promise.all(
+      cluster.nodes.map((node) => type(node, steps('authority:issued'))),
+    );
+    const logged = (id: string, field: string): string => {
+      const entries = logs.join('').split('key.contributed');
+      const entry = entries.find((one) => new RegExp(`\\b${id}\\b`).test(one)) ?? '';
+      return new RegExp(`\\b${field}\\W+([\\w:+/]+)`).exec(entry)?.[1] ?? `no ${field} in ${logs}`;
+    };
+    const found = {
+      SERIAL: logged('numbered', 'serial'),
+      SUBJECT_KEY: logged('unnumbered', 'subjectKey'),
+    };
+    await asAdmin(steps('authority:revoke-stolen', { ...onServer(), ...found }));
+    await expect(enterWith('numbered')).rejects.toThrow('Permission denied');
+    await expect(enterWith('unnumbered')).rejects.toThrow('Permission denied');
+    await enterWith('honest');
+  });
+
+  it('is replaced without losing access', async () => {
+    await asAdmin(steps('authority:new-key', { ...onServer(), deploy: sshd.user }));
+    await type(n1, steps('authority:switch'));
+    await certify('renewed');
+    await retire('ca', n1, n2);
+    await enterWith('honest');
+    await asAdmin(steps('authority:drop-old', onServer()));
+    await expect(enterWith('honest')).rejects.toThrow('Permission denied');
+    await enterWith('renewed');
+  });
 });
 
 describe('signed releases', () => {
