@@ -11,7 +11,7 @@ import type { ToolKind } from '../mcp/tools.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { commaList } from '../terminal/input.ts';
+import { checkOneStdin, commaList } from '../terminal/input.ts';
 
 const KINDS: readonly string[] = ['read', 'sign', 'write'] satisfies readonly ToolKind[];
 
@@ -19,6 +19,7 @@ const UNRESTRICTED =
   'warning: without --may, the assistant can sign and write files; use `--may read` to prevent this, or `--may read,sign,write` to hide this warning\n';
 
 async function serve(context: Context, given: readonly string[] | undefined): Promise<void> {
+  checkOneStdin(['-', context.options.tokenFile]);
   const may = given ?? KINDS;
   if (given === undefined) context.io.err.write(UNRESTRICTED);
   const unknown = may.find((kind) => !KINDS.includes(kind));

@@ -4,8 +4,7 @@
  * @module
  */
 
-import { writeFile } from 'node:fs/promises';
-import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
+import { toBzzzError } from '../../base/errors.ts';
 import type { DecisionView, SessionResponse } from '../../mpc/api/responses.ts';
 import type { Detail } from '../../mpc/review/detail.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -14,6 +13,7 @@ import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
 import { type Command, pathOf } from '../terminal/examples.ts';
 import { fetchNames, type NameLookup, streamNames } from '../terminal/host-names.ts';
+import { writeOutput } from '../terminal/output-file.ts';
 import { visible } from '../terminal/text.ts';
 import { confirmApproval } from './approval.ts';
 import {
@@ -79,25 +79,12 @@ async function writeMessage(
   const { message, shown } = await client.invoke('GET /v1/sessions/:id/message', {
     params: { id: sessionId },
   });
-  await writeNew(out, Buffer.from(message, 'hex'));
+  const options = { secret: true, create: true };
+  await writeOutput(context, out, Buffer.from(message, 'hex'), options);
   context.inform(`wrote the message to ${visible(out)}`);
   if (shown === null) return;
-  await writeNew(`${out}.shown`, Buffer.from(shown, 'hex'));
+  await writeOutput(context, `${out}.shown`, Buffer.from(shown, 'hex'), options);
   context.inform(`wrote the data that was hashed for the message to ${visible(out)}.shown`);
-}
-
-/** @throws CONFLICT if the file exists, or DISK_FAILED. */
-async function writeNew(path: string, bytes: Uint8Array): Promise<void> {
-  try {
-    await writeFile(path, bytes, { flag: 'wx', mode: 0o600 });
-  } catch (cause) {
-    if (systemCode(cause) === 'EEXIST') {
-      throw new BzzzError('CONFLICT', `${path} already exists`, {
-        hint: 'specify a different file name',
-      });
-    }
-    throw new BzzzError('DISK_FAILED', `cannot write ${path}`, { cause, hint: 'check the path' });
-  }
 }
 
 async function cancel(context: Context, id: string): Promise<void> {

@@ -257,7 +257,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
       () => [invitation],
     );
   else {
-    await writeOutput(context, out, Buffer.from(`${invitation}\n`), { secret: true });
+    await writeOutput(context, out, Buffer.from(`${invitation}\n`), { secret: true, force: true });
     context.result(
       { out, expiresAt },
       () => `${out}\n`,

@@ -3,16 +3,15 @@
  * scoped access to this host's API over HTTPS.
  * @module
  */
-import { writeFile } from 'node:fs/promises';
 import { parseToken } from '../../base/token-text.ts';
 import type { TokenView } from '../../node/schemas/token-schemas.ts';
-import { writePrivateFile } from '../../storage/datadir.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
+import { writeOutput } from '../terminal/output-file.ts';
 import { fields, table } from '../terminal/text.ts';
 
 interface CreateOptions {
@@ -30,7 +29,10 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
   const created = await client.invoke('POST /v1/tokens', { json });
   if (out !== undefined) {
     try {
-      await writePrivateFile(out, Buffer.from(`${created.token}\n`), 'create');
+      await writeOutput(context, out, Buffer.from(`${created.token}\n`), {
+        secret: true,
+        create: true,
+      });
     } catch (thrown) {
       // The token could not be saved, so revoke it. Otherwise an unusable token would keep the name
       // taken.
@@ -116,7 +118,8 @@ async function remainingAccess(client: ControlClient, token: TokenView): Promise
 async function certificate(context: Context, out: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const found = await client.invoke('GET /v1/certificate');
-  if (out !== undefined) await writeFile(out, found.certificate);
+  if (out !== undefined)
+    await writeOutput(context, out, Buffer.from(found.certificate), { mode: 0o666, umask: true });
   context.result(
     found,
     (c) => (out === undefined ? c.certificate : fields([['written to', out]])),

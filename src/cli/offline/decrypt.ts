@@ -3,11 +3,13 @@
  * the daemon's, its errors name the cause, because the user already has the shares.
  * @module
  */
+
 import { createReadStream } from 'node:fs';
 import { equalBytes } from '../../base/bytes.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
+import { checkUnread } from '../../client/node/secret-file.ts';
 import { pointOf, unwrapStanza } from '../../mpc/protocols/decrypt/age.ts';
 import { EDWARDS, RISTRETTO } from '../../mpc/protocols/decrypt/groups.ts';
 import {
@@ -38,6 +40,7 @@ export interface OfflineDecryptOptions extends SourceOptions {
 const HELD_BYTES = 16 * 1_048_576;
 
 async function* partsOf(context: Context, path: string | undefined): AsyncGenerator<Uint8Array> {
+  checkUnread(path ?? '-');
   try {
     for await (const part of path === undefined ? context.io.stdin : createReadStream(path)) {
       yield typeof part === 'string' ? Buffer.from(part) : part;

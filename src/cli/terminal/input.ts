@@ -3,12 +3,14 @@
  * option values such as numbers and durations. Errors name the option or file.
  * @module
  */
+
 import { open } from 'node:fs/promises';
 import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parsePastedHex } from '../../base/pasted-hex.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import { checkUnread, isStdin } from '../../client/node/secret-file.ts';
 import { parseDuration } from '../../config/values.ts';
 
 /** The sources of a message. Exactly one must be given. */
@@ -135,6 +137,7 @@ async function withFile<T>(
   tooLarge: (what: string) => BzzzError,
   read: (stream: AsyncIterable<string | Buffer>) => Promise<T>,
 ): Promise<T> {
+  checkUnread(path);
   try {
     await using file = await open(path, 'r');
     const info = await file.stat();
@@ -304,7 +307,7 @@ export function composition(
 
 /** @throws BAD_USAGE if several of a command's inputs are `-`. */
 export function checkOneStdin(inputs: readonly (string | undefined)[]): void {
-  if (inputs.filter((input) => input === '-').length <= 1) return;
+  if (inputs.filter(isStdin).length <= 1) return;
   throw new BzzzError('BAD_USAGE', 'only one input can come from stdin', {
     hint: 'specify the others as files, or with process substitution: <(COMMAND)',
   });

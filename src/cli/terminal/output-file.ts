@@ -100,7 +100,8 @@ export async function requireSafeOverwrite(
   await requireName(context, undefined, overwritePrompt(path, found));
 }
 
-export interface OutputOptions extends Pick<FileOptions, 'mode' | 'umask' | 'secret' | 'create'> {
+export interface OutputOptions
+  extends Pick<FileOptions, 'mode' | 'umask' | 'secret' | 'create' | 'force'> {
   /** The hint for an error. */
   readonly hint?: string;
 }
@@ -189,10 +190,3 @@ export const failure =
     const why = isMissing ? { why: `the directory ${dirname(path)} does not exist` } : {};
     throw new BzzzError('DISK_FAILED', `cannot write ${path}`, { cause, hint, ...why });
   };
-
-export const writeOutputFile = (
-  path: string,
-  bytes: Uint8Array,
-  hint: string,
-  mode?: number,
-): Promise<void> => replaceFile(path, bytes, { mode }).catch(failure(path, { hint }));

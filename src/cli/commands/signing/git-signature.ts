@@ -7,7 +7,7 @@
 
 import { createHash } from 'node:crypto';
 import { openSync, writeSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
 import { toBase64 } from '../../../base/base64.ts';
 import { toHex } from '../../../base/bytes.ts';
@@ -22,6 +22,7 @@ import { findSocket } from '../../../node/control-socket/find-socket.ts';
 import { Program } from '../../../system/program.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
+import { writeOutput } from '../../terminal/output-file.ts';
 import { whileApproving } from './session-progress.ts';
 
 /** The time that operators have to approve. The daemon's ssh-agent uses the same timeout. */
@@ -139,6 +140,11 @@ export async function gitSign(context: Context, argv: readonly string[]): Promis
   const { signature } = await whileApproving(atTerminal(context), client, message, request);
   const publicKey = Buffer.from(key.publicKey, 'hex');
   const bytes = Buffer.from(signature, 'hex');
-  await writeFile(`${file}.sig`, sshSignatureText(publicKey, namespace, bytes));
+  const armored = Buffer.from(sshSignatureText(publicKey, namespace, bytes));
+  await writeOutput(context, `${file}.sig`, armored, {
+    mode: 0o666,
+    umask: true,
+    hint: 'check the path',
+  });
   return 0;
 }

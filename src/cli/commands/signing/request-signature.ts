@@ -8,9 +8,9 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { SignResponse } from '../../../mpc/api/responses.ts';
 import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
-import { readPrivateFile } from '../../../storage/datadir.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
+import { readSecretText, shareFile } from '../../terminal/secret-input.ts';
 import { retryAcrossRestarts, whileApproving } from './session-progress.ts';
 
 /** The size limit for a share file, which is a key package in JSON. */
@@ -108,12 +108,4 @@ export async function requestSignature(
 /**
  * Reads a share file. The share is sent in the request body, because URLs must not contain secrets.
  */
-async function readShare(file: string): Promise<string> {
-  const secret = await readPrivateFile(file, SHARE_BYTES);
-  if (secret === undefined) {
-    throw new BzzzError('NOT_FOUND', `file ${file} not found`, { hint: 'check the path' });
-  }
-  const share = new TextDecoder().decode(secret);
-  secret.fill(0);
-  return share;
-}
+const readShare = (file: string): Promise<string> => readSecretText(file, shareFile(SHARE_BYTES));

@@ -32,7 +32,7 @@ import { forEachChunk, type MessageOptions } from '../../terminal/input.ts';
 import {
   type ExistingFile,
   requireSafeOverwrite,
-  writeOutputFile,
+  writeOutput,
 } from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
 import { requestSignature, type SignRequest, signTimeouts } from './request-signature.ts';
@@ -230,7 +230,7 @@ export async function signFile(
     if (!context.json) return context.data(file);
     return context.result({ ...response, format: options.format, text: file.toString() }, () => '');
   }
-  await writeOutputFile(out, file, 'check the path, or specify another file with --out');
+  await writeOutput(context, out, file);
   context.result(
     { ...response, format: options.format, file: out },
     ({ file }) => `written to ${visible(file)}\n`,

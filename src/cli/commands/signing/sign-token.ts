@@ -3,7 +3,9 @@
  * 7519) in the compact serialization.
  * @module
  */
+
 import { randomBytes } from 'node:crypto';
+import { stat } from 'node:fs/promises';
 import { BzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
 import { parseJsonText } from '../../../base/json-text.ts';
@@ -14,7 +16,7 @@ import { isStandardSuite, type SigningKey } from '../../../mpc/formats/types.ts'
 import type { Context } from '../../terminal/context.ts';
 import { durationMs } from '../../terminal/duration.ts';
 import { type MessageOptions, readMessage } from '../../terminal/input.ts';
-import { requireSafeOverwrite, writeOutputFile } from '../../terminal/output-file.ts';
+import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';
 import { visible } from '../../terminal/text.ts';
 import { requestSignature, type SignRequest, signTimeouts } from './request-signature.ts';
 import {
@@ -148,8 +150,12 @@ export async function signToken(
       () => [token],
     );
   }
-  const hint = 'check the path, or specify another file with --out';
-  await writeOutputFile(out, line, hint, TOKEN_MODE);
+  await writeOutput(context, out, line, { mode: TOKEN_MODE });
+  // An existing file keeps its mode, because a service may depend on it.
+  const written = await stat(out);
+  if (written.isFile() && (written.mode & 0o004) !== 0) {
+    context.warn([`the token in ${out} is readable by all users`]);
+  }
   context.result(
     { ...response, format: 'jws', file: out },
     ({ file }) => `written to ${visible(file)}\n`,

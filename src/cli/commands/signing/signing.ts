@@ -3,7 +3,6 @@
  * formats of other tools to sign-file.ts and verify-file.ts.
  * @module
  */
-import { writeFile } from 'node:fs/promises';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
@@ -25,7 +24,7 @@ import {
   readMessage,
   tooLargeToSign,
 } from '../../terminal/input.ts';
-import { confirmOverwrite, type ExistingFile } from '../../terminal/output-file.ts';
+import { confirmOverwrite, type ExistingFile, writeOutput } from '../../terminal/output-file.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
 import { warnOfNearMiss } from './near-miss-warning.ts';
@@ -87,7 +86,13 @@ async function sign(
   const encode = format === 'der' ? await derEncoder(client, key) : (raw: string) => raw;
   const signed = await requestSignature(context, client, { ...signer, hash, path }, octets, shown);
   const done = { ...signed, signature: encode(signed.signature) };
-  if (options.out !== undefined) await writeOut(options.out, hexBytes('signature', done.signature));
+  if (options.out !== undefined) {
+    await writeOutput(context, options.out, hexBytes('signature', done.signature), {
+      mode: 0o666,
+      umask: true,
+      hint: 'check the path and run the command again; it will return the same signature',
+    });
+  }
   const nameOf = await namesOrIds(context, client);
   const warnings = await warnOfNearMiss(context, signed, octets, shown);
   context.result(
@@ -124,17 +129,6 @@ async function derEncoder(client: ControlClient, key: string): Promise<(raw: str
   // Import lazily, so that other commands start faster.
   const { signatureToDer } = await import('../../../mpc/suites/ecdsa-encoding.ts');
   return (raw) => Buffer.from(signatureToDer(Buffer.from(raw, 'hex'))).toString('hex');
-}
-
-async function writeOut(path: string, bytes: Uint8Array): Promise<void> {
-  try {
-    await writeFile(path, bytes);
-  } catch (cause) {
-    throw new BzzzError('DISK_FAILED', `cannot write ${path}`, {
-      cause,
-      hint: 'check the path and run the command again; it will return the same signature',
-    });
-  }
 }
 
 interface VerifyOptions extends CheckOptions {
