@@ -29,9 +29,12 @@ export const IDENTIFYING_FIELDS: Readonly<Record<MessageFormat, IdentifyingField
   jws: { ids: ['jti'], more: ['exp', 'until', 'sub', 'subJson', 'iss', 'aud', 'claims'] },
   openpgp: undefined,
   minisign: undefined,
-  'eth-tx': { ids: ['chain', 'nonce'], more: ['to', 'value', 'fee', 'call', ...TOKEN_CALL] },
+  'eth-tx': {
+    ids: ['chain', 'nonce'],
+    more: ['account', 'to', 'value', 'fee', 'call', ...TOKEN_CALL],
+  },
   'eth-message': undefined,
-  'eth-typed': { ids: ['chain', 'contract'], more: ['type', ...TOKEN_CALL, 'values'] },
+  'eth-typed': { ids: ['chain', 'contract'], more: ['account', 'type', ...TOKEN_CALL, 'values'] },
   digest: undefined,
   raw: undefined,
 };
