@@ -14,7 +14,7 @@ export const USE_LIMITS = {
   listed: 10,
 } as const;
 
-export interface RequesterUse {
+interface RequesterUse {
   readonly peerId: PeerId;
   readonly count: number;
   readonly lastMs: number;

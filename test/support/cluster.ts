@@ -84,8 +84,8 @@ export async function until<T>(
 export interface LaunchOptions {
   /** A command prefix, such as `ip netns exec NAME`. */
   readonly prefix: readonly string[];
-  /** The multiaddr to listen on. */
-  readonly listen: string;
+  /** The multiaddr to listen on. The default is the port of the node on loopback. */
+  readonly listen?: string;
 }
 
 export class TestNode {
@@ -110,7 +110,7 @@ export class TestNode {
     home: string,
     port: number,
     env: NodeJS.ProcessEnv,
-    launch: LaunchOptions = { prefix: [], listen: `/ip4/127.0.0.1/tcp/${port}` },
+    launch: LaunchOptions = { prefix: [] },
   ) {
     this.#launch = launch;
     this.name = name;
@@ -125,7 +125,7 @@ export class TestNode {
     return {
       HOME: this.home,
       BZZZ_DATA_DIR: this.dataDir,
-      BZZZ_LISTEN: this.#launch.listen,
+      BZZZ_LISTEN: this.#launch.listen ?? `/ip4/127.0.0.1/tcp/${this.port}`,
       BZZZ_MDNS_ENABLED: 'false',
       BZZZ_NODE_NAME: this.name,
       ...this.#env,

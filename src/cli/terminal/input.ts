@@ -154,7 +154,7 @@ async function withFile<T>(
 }
 
 /** Reads stdin, at most `max` bytes. */
-export const readStdin = (
+const readStdin = (
   stdin: AsyncIterable<string | Buffer>,
   max: number,
   tooLarge: (what: string) => BzzzError,

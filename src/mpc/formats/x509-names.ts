@@ -3,7 +3,7 @@
  * names (RFC 5280 §4.2.1.6), and the subject attributes that servers use to grant access.
  * @module
  */
-import { isIP } from 'node:net';
+import { z } from 'zod';
 import { toHex } from '../../base/bytes.ts';
 import { context, contextConstructed, type DerValue, readSequence } from './der.ts';
 import { fullName } from './full-name.ts';
@@ -67,13 +67,15 @@ function typedAltName({ tag, content }: AltName): string {
 export const altNameText = (tag: number, content: Uint8Array): string =>
   typedAltName({ tag, content }).replace(/^(?:dns|ip):/, '');
 
+const IP_ADDRESS = z.union([z.ipv4(), z.ipv6()]);
+
 /**
  * TLS clients may read a common name as a host name, which is case-insensitive. Servers read it as a
  * user name, which is not. A name without a dot counts as a host only if it cannot be a user's.
  * @param purposes the certificate's extended key usages.
  */
 function typedCommonName(name: string, purposes: readonly string[]): string {
-  if (isIP(name) !== 0) return `ip:${name.toLowerCase()}`;
+  if (IP_ADDRESS.safeParse(name).success) return `ip:${name.toLowerCase()}`;
   const isServerOnly = purposes.length > 0 && purposes.every((one) => one === 'server');
   const mayBeServer = purposes.length === 0 || purposes.some((one) => /^(?:server|any)$/.test(one));
   const isHost = isHostName(name) && (name.includes('.') ? mayBeServer : isServerOnly);
