@@ -36,12 +36,28 @@ export async function checkPolicyProgram(path: string): Promise<string | undefin
       refuse(path, component, found);
     }
   }
+  const defect = await contentDefect(path);
+  return defect && `policy program ${path} ${defect}`;
+}
+
+/** Linux follows at most this many `#!` lines. */
+const MAX_SCRIPTS = 5;
+
+/**
+ * Checks a file and its interpreters. If an interpreter is damaged, /bin/sh runs the script instead.
+ * @throws the errors of {@link checkInterpreter}.
+ */
+async function contentDefect(path: string, depth = 0): Promise<string | undefined> {
   const head = await headOf(path);
   // A binary need not be readable. A script that is not readable fails in its interpreter.
   if (head === undefined || head.startsWith(ELF_MAGIC)) return undefined;
-  await checkInterpreter(path, head.slice(0, FIRST_LINE_BYTES).split('\n', 1)[0] ?? '');
+  if (depth === MAX_SCRIPTS) return 'has too many nested interpreters';
+  const line = head.slice(0, FIRST_LINE_BYTES).split('\n', 1)[0] ?? '';
+  const interpreter = await checkInterpreter(path, line);
   const defect = scriptDefect(head);
-  return defect && `policy program ${path} ${defect}`;
+  if (defect !== undefined || interpreter === undefined) return defect;
+  const inner = await contentDefect(interpreter, depth + 1);
+  return inner && `has the interpreter ${interpreter}, which ${inner}`;
 }
 
 /** Returns a warning if a policy program is configured and fails {@link checkPolicyProgram}. */
@@ -95,11 +111,12 @@ const PATH_OF_ENV = ['/bin', '/usr/bin'];
 /**
  * Checks a script's `#!` line. If the interpreter is missing, the kernel misleadingly reports that
  * the script itself is missing.
+ * @returns the path of the interpreter, if the line names one.
  * @throws BAD_CONFIG.
  */
-async function checkInterpreter(path: string, line: string): Promise<void> {
+async function checkInterpreter(path: string, line: string): Promise<string | undefined> {
   const [, interpreter, argument = ''] = /^#![ \t]*([^ \t\r]+)[ \t]*([^ \t\r]*)/.exec(line) ?? [];
-  if (interpreter === undefined) return;
+  if (interpreter === undefined) return undefined;
   if (line.endsWith('\r')) {
     throw new BzzzError('BAD_CONFIG', `policy program ${path} has Windows line endings (CRLF)`, {
       why: `the carriage return is treated as part of the interpreter name: ${interpreter}\\r`,
@@ -112,14 +129,15 @@ async function checkInterpreter(path: string, line: string): Promise<void> {
       hint: 'install the interpreter, or specify the absolute path of an installed one',
     });
   // A relative interpreter path starts at `/`, because the policy program runs there.
-  if (!(await isExecutable(resolve('/', interpreter)))) {
+  const direct = resolve('/', interpreter);
+  if (!(await isExecutable(direct))) {
     throw missing(interpreter, 'that path is not an executable file');
   }
-  if (basename(interpreter) !== 'env' || !/^[^-=/][^=/]*$/.test(argument)) return;
-  const found = await Promise.all(PATH_OF_ENV.map((dir) => isExecutable(join(dir, argument))));
-  if (!found.includes(true)) {
-    throw missing(argument, `PATH is not set, so env searches only ${PATH_OF_ENV.join(' and ')}`);
+  if (basename(interpreter) !== 'env' || !/^[^-=/][^=/]*$/.test(argument)) return direct;
+  for (const dir of PATH_OF_ENV) {
+    if (await isExecutable(join(dir, argument))) return join(dir, argument);
   }
+  throw missing(argument, `PATH is not set, so env searches only ${PATH_OF_ENV.join(' and ')}`);
 }
 
 /** Returns the start of the file, one character per byte, or undefined if it is unreadable. */

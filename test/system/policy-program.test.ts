@@ -191,6 +191,26 @@ describe('an external policy program', () => {
     expect(await policyProgramWarnings(path)).toEqual([]);
   });
 
+  it.each([
+    ['', 'is empty'],
+    ['exit 1\n', 'has no #! line'],
+    ['#!/bin/sh\n', 'has no commands'],
+  ])('is refused if its interpreter has become %j', async (text, cause) => {
+    const [interpreter, path] = [await program('exit 0'), await program('')];
+    await writeFile(path, `#!${interpreter} --strict\n`);
+    const hook = policyProgram(path, deps);
+    expect(await hook(question)).toEqual({ ok: true });
+    await writeFile(interpreter, text);
+    const reason = expect.stringContaining(`${interpreter}, which ${cause}`);
+    expect(await hook(question)).toEqual({ ok: false, reason });
+  });
+
+  it('that is its own interpreter is refused', async () => {
+    const path = await program('');
+    await writeFile(path, `#!${path}\n`);
+    expect(await checkPolicyProgram(path)).toContain('too many nested interpreters');
+  });
+
   it('that is only a #! line is run if the interpreter itself decides', async () => {
     const path = await program('');
     for (const [interpreter, ok] of [
