@@ -6,6 +6,7 @@
  * A row has a size limit, so long lists continue in further rows of the same session.
  * @module
  */
+import { truncate } from '../mpc/formats/display-text.ts';
 import type { ParsedMessage } from '../mpc/formats/types.ts';
 import { IDENTIFYING_FIELDS } from '../mpc/policy/identifying-fields.ts';
 import { redactText } from '../system/log/redact.ts';
@@ -45,12 +46,33 @@ export const identifiersOf = ({ form, fields }: ParsedMessage): Details =>
     ]),
   );
 
+/** A value up to this size is always complete in the first row. */
+const SHORT_BYTES = 512;
+
+/**
+ * Orders details by priority. Only the first row is exempt from rate limits, so it starts with every
+ * single value, truncated if necessary. The complete long values follow, and then the lists.
+ */
+function prioritize(details: Details): readonly (readonly [string, Detail])[] {
+  const entries = Object.entries(details);
+  const isLong = (value: Detail): value is string =>
+    typeof value === 'string' && Buffer.byteLength(value) > SHORT_BYTES;
+  const shorten = (value: Detail): Detail =>
+    isLong(value) ? truncate(redactText(value), SHORT_BYTES / 4) : value;
+  const singles = entries.filter(([, value]) => typeof value !== 'object');
+  return [
+    ...singles.map(([name, value]) => [name, shorten(value)] as const),
+    ...singles.filter(([, value]) => isLong(value)),
+    ...entries.filter(([, value]) => typeof value === 'object'),
+  ];
+}
+
 /** Distributes details over rows. A list can span several rows, under the same name. */
 function split(details: Details): readonly Details[] {
   let part: Record<string, string | number | boolean | string[]> = {};
   const parts = [part];
   let room = PART_BYTES;
-  for (const [name, value] of Object.entries(details)) {
+  for (const [name, value] of prioritize(details)) {
     for (const raw of typeof value === 'object' ? value : [value]) {
       const item = typeof raw === 'string' ? redactText(raw) : raw;
       const size = Buffer.byteLength(String(item)) + HEADER_BYTES;
