@@ -27,6 +27,9 @@
  *
  * Rows are stored as DAG-CBOR under `a/<request id>/<requester>`. Older releases reject unknown
  * fields, so the approver's name has its own row, under the same key with the prefix `n/`.
+ *
+ * A denial in advance is stored under `a/<request id>/<request tag>/<requester>`. This host cannot
+ * check that such a request exists, so the row never replaces or evicts the denial of a real one.
  * @module
  */
 
@@ -41,7 +44,10 @@ import { requestTagOf } from '../proposal.ts';
 import type { KeyInfo, SignProposal } from '../types.ts';
 import { type Approver, callerSchema } from './approver.ts';
 
-/** Beyond this limit the oldest decisions are evicted, and the operator is asked for them again. */
+/**
+ * Beyond this limit the oldest decisions are evicted, and the operator is asked for them again.
+ * Denials in advance are counted separately.
+ */
 const MAX_DECISIONS = 1_024;
 const ROW_BYTES = 2_048;
 
@@ -88,6 +94,8 @@ export interface RequestIdentity {
 
 /** Stands for every request tag in a denial. */
 const ANY_TAG = '*';
+/** Such a denial also blocks retries and cannot be withdrawn, so it expires as a decryption's does. */
+const ANY_TAG_MS = 600_000;
 
 export class ApprovalStore {
   readonly #kv: KeyValue;
@@ -144,11 +152,20 @@ export class ApprovalStore {
     wallMs: number,
     lifetimeMs: number = LIMITS.signRequestMs,
   ): ApprovalDecision | undefined {
-    const row = this.#rows.get(keyOf(proposal));
-    if (row === undefined || wallMs - row.atMs >= lifetimeMs) return undefined;
-    const isSameRequest = row.asking === requestTagOf(proposal);
+    const unexpired = (key: string, ms = lifetimeMs): Row | undefined => {
+      const found = this.#rows.get(key);
+      return found !== undefined && wallMs - found.atMs < ms ? found : undefined;
+    };
+    const tag = requestTagOf(proposal);
+    const inAdvance =
+      unexpired(advanceKeyOf(proposal, tag)) ??
+      unexpired(advanceKeyOf(proposal, ANY_TAG), ANY_TAG_MS);
+    if (inAdvance !== undefined) return inAdvance;
+    const row = unexpired(keyOf(proposal));
+    if (row === undefined) return undefined;
+    const isSameRequest = row.asking === tag;
     // A denial covers one client request only, so the requester can talk to the operator and retry.
-    if (row.answer === 'no') return isSameRequest || row.asking === ANY_TAG ? row : undefined;
+    if (row.answer === 'no') return isSameRequest ? row : undefined;
     const isInScope = row.keyEpoch === proposal.keyEpoch && row.fresh === proposal.fresh;
     // A timestamp in the future means that the clock was set back, so the age is unknown.
     return isInScope && wallMs >= row.atMs && (isSameRequest || !row.fresh) ? row : undefined;
@@ -170,7 +187,8 @@ export class ApprovalStore {
   }
 
   /**
-   * Stores the denial of a request that has no running session on this host.
+   * Stores the denial of a request that has no running session on this host, and deletes any
+   * approval of the same message.
    * @throws DISK_FAILED.
    */
   denyInAdvance(
@@ -179,13 +197,22 @@ export class ApprovalStore {
     atMs: number,
   ): Promise<void> {
     const row: Row = { v: 1, keyId, asking, keyEpoch: 0, fresh: false, answer: 'no', reason, atMs };
-    return this.#write(keyOf({ requestId, proposer: requester }), row, by);
+    const request = { requestId, proposer: requester };
+    const revoked = this.#rows.get(keyOf(request))?.answer === 'yes' ? [keyOf(request)] : [];
+    return this.#write(advanceKeyOf(request, asking), row, by, revoked);
   }
 
-  async #write(key: string, row: Row, by: string | undefined): Promise<void> {
+  /** @param revoked the keys of rows to delete in the same batch. */
+  async #write(
+    key: string,
+    row: Row,
+    by: string | undefined,
+    revoked: readonly string[] = [],
+  ): Promise<void> {
     this.#rows.delete(key);
     this.#rows.set(key, { ...row, by });
-    const evicted = [...this.#rows.keys()].slice(0, Math.max(0, this.#rows.size - MAX_DECISIONS));
+    const alike = [...this.#rows.keys()].filter((one) => isAdvanceKey(one) === isAdvanceKey(key));
+    const evicted = [...revoked, ...alike.slice(0, -MAX_DECISIONS)];
     for (const old of evicted) this.#rows.delete(old);
     await this.#kv.batch(
       [
@@ -224,10 +251,11 @@ export const isSameApprovalScope = (a: SignProposal, b: SignProposal): boolean =
   a.fresh === b.fresh &&
   (!a.fresh || requestTagOf(a) === requestTagOf(b));
 
-const keyOf = ({
-  requestId,
-  proposer,
-}: {
-  readonly requestId: RequestId;
-  readonly proposer: PeerId;
-}): string => `a/${requestId}/${proposer}`;
+type RequestKey = Pick<SignProposal, 'requestId' | 'proposer'>;
+
+const keyOf = ({ requestId, proposer }: RequestKey): string => `a/${requestId}/${proposer}`;
+
+const advanceKeyOf = ({ requestId, proposer }: RequestKey, tag: string): string =>
+  `a/${requestId}/${tag}/${proposer}`;
+
+const isAdvanceKey = (key: string): boolean => key.lastIndexOf('/') > key.indexOf('/', 'a/'.length);

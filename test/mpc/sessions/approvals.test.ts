@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { KeyId, PeerId, RequestId } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
+import { requestTagOf } from '../../../src/mpc/proposal.ts';
 import { ApprovalStore } from '../../../src/mpc/sessions/approvals.ts';
 import type { SignProposal } from '../../../src/mpc/types.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
@@ -84,5 +85,52 @@ describe('an approval decision', () => {
     }
     const first = { ...proposal, requestId: '0'.repeat(64) as RequestId };
     expect([disk.size, approvals.find(first, NOW + 1_024)]).toEqual([1_024, undefined]);
+  });
+});
+
+describe('a denial in advance', () => {
+  const { keyId, requestId, proposer: requester } = proposal;
+  const request = { keyId, requestId, requester, askId: requestTagOf(proposal) };
+  const mallory = { by: 'token mallory', reason: '' };
+
+  it('revokes an approval of the same message, also on disk', async () => {
+    const disk = new Map<string, Uint8Array>();
+    const approvals = await open(disk);
+    await approvals.put(proposal, { answer: 'yes', reason: '' }, NOW);
+    await approvals.denyInAdvance(request, mallory, NOW);
+    for (const store of [approvals, await open(disk)]) {
+      expect(store.find(proposal, NOW)).toMatchObject({ answer: 'no', by: mallory.by });
+      expect(store.find({ ...proposal, nonce: nonce(2) }, NOW)).toBeUndefined();
+    }
+    await approvals.deleteForRequest(requestId);
+    expect(disk.size).toBe(0);
+  });
+
+  it('does not replace the denial of another request for the same message', async () => {
+    const approvals = await open(new Map());
+    const second = { ...proposal, nonce: nonce(2) };
+    await approvals.put(second, { answer: 'no', reason: '' }, NOW);
+    await approvals.denyInAdvance(request, mallory, NOW);
+    await approvals.denyInAdvance({ ...request, askId: '0' }, mallory, NOW);
+    expect([proposal, second].map((one) => approvals.find(one, NOW)?.answer)).toEqual(['no', 'no']);
+  });
+
+  it('evicts only other denials in advance', async () => {
+    const disk = new Map<string, Uint8Array>();
+    const approvals = await open(disk);
+    await approvals.put(proposal, { answer: 'no', reason: '' }, NOW);
+    for (let i = 0; i < 1_100; i++) {
+      const other = i.toString(16).padStart(64, '0') as RequestId;
+      await approvals.denyInAdvance({ ...request, requestId: other }, mallory, NOW);
+    }
+    expect(approvals.find(proposal, NOW)?.answer).toBe('no');
+    expect([...disk.keys()].filter((key) => key.startsWith('a/'))).toHaveLength(1 + 1_024);
+  });
+
+  it('blocks every request for a message for only ten minutes', async () => {
+    const approvals = await open(new Map());
+    await approvals.denyInAdvance({ ...request, askId: undefined }, mallory, NOW);
+    const answers = [599_999, 600_000].map((ms) => approvals.find(proposal, NOW + ms)?.answer);
+    expect(answers).toEqual(['no', undefined]);
   });
 });
