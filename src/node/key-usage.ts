@@ -15,6 +15,7 @@ import type { Clock, Direct } from '../base/ports.ts';
 import { messageCodec, rpc } from '../base/rpc.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import type { TagSupport } from '../base/tags.ts';
+import { type Rate, TokenBuckets } from '../base/token-buckets.ts';
 
 export interface HostUsage extends KeyUse {
   /** The host's API tokens whose scopes name the key. */
@@ -59,6 +60,12 @@ export const keyUsageRpc = rpc<{ readonly keyId: KeyId }, HostUsage>(
 /** A host that takes longer is reported as unchecked, so that it cannot delay a retirement. */
 const RESPONSE_MS = 10_000;
 
+/**
+ * A token bucket of milliseconds: each peer can use 30 s of searching, and then a tenth of the time.
+ * Any member can create a key, and a search may read the whole log.
+ */
+const SEARCH_TIME: Rate = { burst: 30_000, everyMs: 10 };
+
 interface KeyHosts {
   readonly keyId: string;
   readonly parties: readonly { readonly peerId: string }[];
@@ -82,11 +89,13 @@ export class KeyUsage {
   /** The log is searched for one key at a time, and requests for the same key share the search. */
   readonly #queue = new SerialQueue();
   readonly #searches = new Map<KeyId, Promise<KeyUse>>();
+  readonly #searchTime = new TokenBuckets(LIMITS.rosterMembers);
 
   constructor(deps: KeyUsageDeps) {
     this.#deps = deps;
     keyUsageRpc.handle(deps.direct, (from, { keyId }) => {
-      if (deps.key(keyId).parties.some(({ peerId }) => peerId === from)) return this.#own(keyId);
+      if (deps.key(keyId).parties.some(({ peerId }) => peerId === from))
+        return this.#own(keyId, from);
       throw new BzzzError('UNAUTHORISED', 'only holders of a key may ask about its use', {
         hint: 'run the command on a holder',
       });
@@ -114,7 +123,7 @@ export class KeyUsage {
     if (support === 'no') return { peerId, problem: 'runs bzzz 0.3' };
     try {
       const usage = await (peerId === self
-        ? this.#own(keyId)
+        ? this.#own(keyId, self)
         : keyUsageRpc.call(direct, peerId, { keyId }, RESPONSE_MS));
       return { peerId, usage };
     } catch (thrown) {
@@ -122,13 +131,25 @@ export class KeyUsage {
     }
   }
 
-  async #own(keyId: KeyId): Promise<HostUsage> {
-    const { reader, tokens, self, clock } = this.#deps;
+  /** @throws BUSY if the peer has used up its time. */
+  async #search(keyId: KeyId, from: PeerId): Promise<KeyUse> {
+    const { reader, self, clock } = this.#deps;
+    const startedAt = clock.now();
+    if (from !== self && this.#searchTime.take(from, SEARCH_TIME, startedAt) > 0) {
+      throw new BzzzError('BUSY', 'too many searches of the audit log', {
+        hint: 'try again in a minute',
+      });
+    }
+    const use = await readKeyUse(reader, keyId, self, clock.wallMs());
+    this.#searchTime.spend(from, SEARCH_TIME, clock.now(), clock.now() - startedAt);
+    return use;
+  }
+
+  async #own(keyId: KeyId, from: PeerId): Promise<HostUsage> {
+    const { tokens } = this.#deps;
     const search =
       this.#searches.get(keyId) ??
-      this.#queue
-        .run(() => readKeyUse(reader, keyId, self, clock.wallMs()))
-        .finally(() => this.#searches.delete(keyId));
+      this.#queue.run(() => this.#search(keyId, from)).finally(() => this.#searches.delete(keyId));
     this.#searches.set(keyId, search);
     const use = await search;
     const naming = tokens

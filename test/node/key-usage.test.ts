@@ -162,6 +162,21 @@ it('is reported only to holders, and concurrent requests share one search', asyn
   expect(page.mock.calls.filter(([query]) => query.key !== undefined)).toHaveLength(1);
 });
 
+it('limits the time for which one member can keep another searching', async () => {
+  const { attic, cellar, shed, clock, report } = await start();
+  const page = attic.reader.page.bind(attic.reader);
+  vi.spyOn(attic.reader, 'page').mockImplementation((query) => {
+    if (query.key !== undefined) clock.advance(5_000);
+    return page(query);
+  });
+  const unchecked = async (from: typeof attic) => (await report({}, from)).rows['not checked'];
+  for (let i = 0; i < 8; i++) await unchecked(shed);
+  expect(await unchecked(shed)).toEqual([expect.stringMatching(/^attic: too many searches/)]);
+  expect([await unchecked(cellar), await unchecked(attic)]).toEqual([undefined, undefined]);
+  clock.advance(60_000);
+  expect(await unchecked(shed)).toBeUndefined();
+});
+
 it('says from when it searched, if the key has too many entries', async () => {
   const row = { time: new Date(HOUR_MS).toISOString(), actor: 'owner', action: 'key.sign' };
   const rows = Array<AuditRow>(USE_LIMITS.rows).fill(row as AuditRow);
