@@ -41,6 +41,7 @@ describe('the diff of a rule change', () => {
         'ssh-cert removes max=1h: NO max limit remains',
         'ssh-cert adds principal="ops,max=1h"',
       ],
+      warning: [expect.stringContaining('never expire')],
     });
   });
 

@@ -23,6 +23,8 @@ const USUAL_HEADER = ['alg', 'kid', 'typ'];
 
 /** The value that allows only the registered claims. */
 const NONE = 'none';
+/** The prefix of a value that names a header parameter. */
+const HEADER = 'header:';
 
 /**
  * Lists the additional claims, and as `header:NAME` the additional header parameters, such as `jku`
@@ -35,10 +37,12 @@ const CLAIM: Limit = {
   violation({ fields, values }) {
     if (!Array.isArray(fields.claims)) return 'the rule requires a JSON object of claims';
     const header = textsOf(fields.header).filter((name) => !USUAL_HEADER.includes(name));
+    const listed = values.filter((value) => value !== NONE && !value.startsWith(HEADER));
+    const allowed = [...REGISTERED_CLAIMS, ...listed];
     const others = [
-      ...textsOf(fields.claims).filter((name) => !REGISTERED_CLAIMS.includes(name)),
-      ...header.map((name) => `header:${name}`),
-    ].filter((name) => name === NONE || !values.includes(name));
+      ...textsOf(fields.claims).filter((name) => !allowed.includes(name)),
+      ...header.map((name) => HEADER + name).filter((name) => !values.includes(name)),
+    ];
     if (others.length === 0) return undefined;
     return `the rule does not allow claim ${formatList(others)} (allowed: ${formatList(values)})`;
   },

@@ -148,6 +148,18 @@ export const max: Limit = {
   },
 };
 
+/**
+ * Warns about a rule that lacks `max`. A rule without any limits gets no warning, because it does not
+ * appear to restrict anything.
+ * @param what the signed messages, such as `certificates`.
+ */
+export const expiryWarnings =
+  (known: ReadonlyMap<string, Limit>, what: string): RuleWarnings =>
+  (valuesOf) =>
+    valuesOf('max').length === 0 && [...known.keys()].some((name) => valuesOf(name).length > 0)
+      ? [`allows ${what} that never expire; add max=DURATION, or max=${ANY}`]
+      : [];
+
 /** Returns the name of each `name=value` in a field. */
 const namesIn = (field: ParsedMessage['fields'][string] | undefined): readonly string[] =>
   textsOf(field).map((text) => text.replace(/=.*/s, ''));

@@ -3,7 +3,16 @@
  * @module
  */
 import type { ParsedMessage } from '../../formats/types.ts';
-import { allowList, extensions, type Limit, limits, max, textsOf } from './limit.ts';
+import {
+  allowList,
+  expiryWarnings,
+  extensions,
+  type Limit,
+  limits,
+  max,
+  orAny,
+  textsOf,
+} from './limit.ts';
 
 const KIND: Limit = {
   ...allowList({ field: 'kind', label: 'certificate type', required: 'a certificate type' }),
@@ -45,11 +54,13 @@ export const SSH_LOGIN_LIMITS = limits({
 export const SSH_CERT_LIMITS = limits({
   kind: KIND,
   principal: allowList({ field: 'principals', label: 'principal', required: 'a principal' }),
-  max,
+  max: orAny(max),
   command: COMMAND,
   source: SOURCE,
   extension: extensions([]),
 });
+
+export const sshCertWarnings = expiryWarnings(SSH_CERT_LIMITS, 'certificates');
 
 export const SSH_SIG_LIMITS = limits({
   namespace: allowList({ field: 'namespace', label: 'namespace', required: 'a namespace' }),

@@ -6,12 +6,14 @@ import { formatList } from '../../formats/display-text.ts';
 import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from '../../formats/x509-ids.ts';
 import {
   allowList,
+  expiryWarnings,
   extensions,
   isName,
   type Limit,
   type LimitInput,
   limits,
   max,
+  orAny,
   type RuleWarnings,
   textsOf,
 } from './limit.ts';
@@ -98,7 +100,7 @@ const X509_EXTENSION: Limit = {
 export const X509_LIMITS = limits({
   dns: except(DNS, isOwnAuthority, isRequest, isRevocationList),
   wildcard: except(WILDCARD, isOwnAuthority),
-  max: except(max, isOwnAuthority, isRequest),
+  max: except(orAny(max), isOwnAuthority, isRequest),
   purpose: except(PURPOSE, isOwnAuthority, isRequest, isRevocationList),
   extension: except(X509_EXTENSION, isOwnAuthority, isRequest, isRevocationList),
 });
@@ -117,6 +119,7 @@ export const x509Warnings: RuleWarnings = (valuesOf) => {
           `also allows a wildcard certificate for ${pattern}, which is valid for all of these ` +
             'hosts; add wildcard=no or wildcard=yes',
         ]),
+    ...expiryWarnings(X509_LIMITS, 'certificates and CRLs')(valuesOf),
     ...prefixed.map(
       (name) => `takes ${name} literally; write dns=${name.replace(NEEDLESS_PREFIX, '')}`,
     ),

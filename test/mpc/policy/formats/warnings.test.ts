@@ -22,7 +22,9 @@ it.each([
   ['jws:max=1h,claim=scope,claim=any', 'its other claim values have no effect'],
   ['ssh-cert:principal=a,max=1h,max=8h', 'repeats max'],
   ['x509:dns=a.lab,max=1d,max=90d', 'repeats max'],
-  ['ssh-cert:principal=a,command=ls,principal=b,command=sh', 'its principal and command values'],
+  ['ssh-cert:principal=a', 'allows certificates that never expire'],
+  ['x509:dns=a.lab', 'allows certificates and CRLs that never expire'],
+  ['ssh-cert:principal=a,command=ls,principal=b,command=sh,max=1h', 'its principal and command'],
   ['jws:iss=a,aud=x,iss=b,aud=y,max=1h,claim=none', 'every combination of its iss and aud'],
   ['ssh ssh-login:user=deploy', 'has no effect, because rule ssh allows more'],
   ['ssh raw', 'combine raw with ssh'],
@@ -33,14 +35,21 @@ it.each([
 it.each([
   'jws:max=any,claim=any',
   'jws:max=1h,max=1h,claim=none',
-  'ssh-cert:principal=a,principal=b,command=ls,command=sh',
+  'ssh-cert:principal=a,principal=b,command=ls,command=sh,max=any',
+  'ssh-cert',
   'ssh-cert:principal=a,max=1h,principal=b',
   'ssh-cert:principal=a,max=1h ssh-cert:principal=b,max=8h',
-  'x509 x509:purpose=code',
+  'x509 x509:purpose=code,max=any',
 ])('does not warn about %s', (rules) => expect(ruleWarnings(rulesOf(rules))).toEqual([]));
 
 it.each(['jws', 'jws:max=any,claim=any'])('%s allows any claim, header and lifetime', (rule) => {
   expect(whyNotAllowed(rulesOf(rule), token({ groups: ['admin'], exp: 0 }), 0)).toBeUndefined();
+});
+
+it('does not take a claim for the header parameter that a rule lists', () => {
+  const rules = rulesOf('jws:claim=header:jku');
+  expect(whyNotAllowed(rules, token({}), 0)).toBeUndefined();
+  expect(whyNotAllowed(rules, token({ 'header:jku': 1 }), 0)).toContain('does not allow claim');
 });
 
 it('refuses exp 0 even on a host whose clock says 1970', () => {

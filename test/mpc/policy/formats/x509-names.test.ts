@@ -80,7 +80,7 @@ describe('the limit dns', () => {
   });
 
   it.each(['DNS:wiki.lab', 'IP:10.0.0.7', 'CN=ada'])('warns about the prefix in %s', (value) => {
-    expect(ruleWarnings(parseRules([`x509:dns=${value}`]))).toEqual([
+    expect(ruleWarnings(parseRules([`x509:dns=${value},max=1d`]))).toEqual([
       expect.stringMatching(/literally; write dns=[\w.]+$/),
     ]);
   });
@@ -103,7 +103,7 @@ describe('the limit wildcard', () => {
   });
 
   it('is recommended for a rule with a pattern, and needs upgraded holders', () => {
-    const warnings = (limits: string) => ruleWarnings(parseRules([`x509:${limits}`]));
+    const warnings = (limits: string) => ruleWarnings(parseRules([`x509:${limits},max=1d`]));
     expect(warnings('dns=*.lab')).toEqual([expect.stringContaining('add wildcard=no')]);
     expect(['dns=wiki.lab', 'dns=*.lab,wildcard=yes'].flatMap(warnings)).toEqual([]);
     expect(newLimits(parseRules(['x509:dns=*.lab,wildcard=no']))).toEqual(['wildcard=no']);
