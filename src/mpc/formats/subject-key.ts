@@ -11,7 +11,9 @@ import { equalBytes, toHex } from '../../base/bytes.ts';
 import { DerReader, derInteger, derOid, oidText, readSequence, TAG } from './der.ts';
 
 const MALFORMED = 'is malformed';
-const MIN_RSA_BITS = 2_048;
+const MIN_MODULUS_BITS = 2_048;
+/** The size of a coordinate on a curve of 256 bits. */
+const MIN_COORDINATE_BYTES = 32;
 
 /** Whether the content of a DER integer or an SSH mpint is non-negative and has no padding. */
 const isMinimal = (content: Uint8Array): boolean =>
@@ -19,11 +21,17 @@ const isMinimal = (content: Uint8Array): boolean =>
 
 const isOdd = (content: Uint8Array): boolean => (content.at(-1) ?? 0) % 2 === 1;
 
+function sizeProblem(algorithm: string, modulus: Uint8Array): string | undefined {
+  const bits = 8 * (modulus.length - 1) + 32 - Math.clz32(modulus[0] ?? 0);
+  if (bits >= MIN_MODULUS_BITS) return undefined;
+  return `is too short: ${bits} bits (${algorithm} needs ${MIN_MODULUS_BITS})`;
+}
+
 function rsaProblem(modulus: Uint8Array, exponent: Uint8Array): string | undefined {
   // OpenSSH strips padding, so a padded key could not be revoked by its logged fingerprint.
   if (!isMinimal(modulus) || !isMinimal(exponent)) return MALFORMED;
-  const bits = 8 * (modulus.length - 1) + 32 - Math.clz32(modulus[0] ?? 0);
-  if (bits < MIN_RSA_BITS) return `is too short: ${bits} bits (RSA needs ${MIN_RSA_BITS})`;
+  const tooShort = sizeProblem('RSA', modulus);
+  if (tooShort !== undefined) return tooShort;
   if (!isOdd(modulus)) return 'has an even RSA modulus';
   // With the exponent 1, every message is its own signature.
   const isOne = exponent.length === 1 && exponent[0] === 1;
@@ -74,7 +82,7 @@ function edwardsProblem(
 
 const DSA = 'uses the obsolete algorithm DSA';
 
-/** OpenSSL's names of the standard curves with at least 256 bits, keyed by OID. */
+/** OpenSSL's names of the common curves with at least 256 bits, keyed by OID. */
 const CURVES: ReadonlyMap<string, string> = new Map([
   ['1.2.840.10045.3.1.7', 'prime256v1'],
   ['1.3.132.0.10', 'secp256k1'],
@@ -117,32 +125,33 @@ const x509Ec: X509KeyCheck = (key, parameters, info) => {
   const id = oidText(new DerReader(parameters).content(TAG.oid));
   const curve = CURVES.get(id);
   if (curve !== undefined) return pointProblem(curve, key);
+  // Any other curve, such as SM2, is judged by the size of its points.
+  const coordinates = key[0] === 2 || key[0] === 3 ? 1 : 2;
+  if (key.length > coordinates * MIN_COORDINATE_BYTES) return undefined;
   return `uses a weak or unusual curve: ${curveName(info) ?? id}`;
 };
 
-/** For algorithms that have no weak key size. */
-const anyKey: X509KeyCheck = () => undefined;
-
-const numbered = (prefix: string, first: number, last: number): readonly string[] =>
-  Array.from({ length: last - first + 1 }, (_, i) => `${prefix}.${first + i}`);
+/** The prime comes first in the parameters (RFC 3279 §2.3.3). */
+const x509Dh: X509KeyCheck = (_key, parameters) => {
+  const [prime] = readSequence(parameters, 5) ?? [];
+  if (prime?.tag !== TAG.integer || !isMinimal(prime.content)) return MALFORMED;
+  return sizeProblem('Diffie-Hellman', prime.content);
+};
 
 /**
- * The known algorithms, keyed by OID. This must be an allow-list, because verifiers know further
- * OIDs for RSA and DSA.
+ * The algorithms that can have weak keys, by OID. Verifiers know several OIDs for most of them, so
+ * whole arcs are listed. All other algorithms are allowed, such as ML-DSA, X25519 and GOST.
  */
-const X509_ALGORITHMS: ReadonlyMap<string, X509KeyCheck> = new Map<string, X509KeyCheck>([
-  ['1.2.840.113549.1.1.1', x509Rsa],
-  ['1.2.840.113549.1.1.10', x509Rsa], // RSASSA-PSS
-  ['1.2.840.10045.2.1', x509Ec],
-  ['1.2.840.10040.4.1', () => DSA],
-  ['1.3.101.112', (key) => edwardsProblem(ED25519, key)],
-  ['1.3.101.113', (key) => edwardsProblem(ED448, key)],
-  ...[
-    ...numbered('1.3.101', 110, 111), // X25519, X448
-    ...numbered('2.16.840.1.101.3.4.3', 17, 31), // ML-DSA, SLH-DSA
-    ...numbered('2.16.840.1.101.3.4.4', 1, 3), // ML-KEM
-  ].map((id) => [id, anyKey] as const),
-]);
+const X509_ALGORITHMS: readonly (readonly [id: RegExp, check: X509KeyCheck])[] = [
+  [/^(?:1\.2\.840\.113549\.1\.1|2\.5\.8\.1)\./, x509Rsa],
+  // ANSI X9.62, SEC 1 and SM2.
+  [/^(?:1\.2\.840\.10045\.|1\.3\.132\.|1\.2\.156\.10197\.1\.301$)/, x509Ec],
+  [/^1\.2\.840\.(?:113549\.1\.3|10046)\./, x509Dh],
+  [/^1\.2\.840\.10040\./, () => DSA],
+  [/^1\.3\.14\./, () => 'uses an obsolete identifier for DSA, RSA or ElGamal'],
+  [/^1\.3\.101\.112$/, (key) => edwardsProblem(ED25519, key)],
+  [/^1\.3\.101\.113$/, (key) => edwardsProblem(ED448, key)],
+];
 
 /** @param publicKey a SubjectPublicKeyInfo. */
 export function x509KeyProblem(publicKey: Uint8Array): string | undefined {
@@ -150,10 +159,9 @@ export function x509KeyProblem(publicKey: Uint8Array): string | undefined {
   const [oid, parameters] = (algorithm && readSequence(algorithm.encoded, 2)) ?? [];
   if (oid === undefined || bits?.tag !== TAG.bitString || bits.content[0] !== 0) return MALFORMED;
   const id = oidText(oid.content);
-  const check = X509_ALGORITHMS.get(id);
-  if (check === undefined) return `uses the unsupported algorithm ${id}`;
   if (!equalBytes(derOid(id), oid.encoded)) return MALFORMED;
-  return check(bits.content.subarray(1), parameters?.encoded ?? new Uint8Array(), publicKey);
+  const [, check] = X509_ALGORITHMS.find(([pattern]) => pattern.test(id)) ?? [];
+  return check?.(bits.content.subarray(1), parameters?.encoded ?? new Uint8Array(), publicKey);
 }
 
 /** OpenSSL's names of the curves that SSH uses (RFC 5656 §10.1). */

@@ -69,13 +69,15 @@ export const altNameText = (tag: number, content: Uint8Array): string =>
 
 const IP_ADDRESS = z.union([z.ipv4(), z.ipv6()]);
 
+export const isIpAddress = (text: string): boolean => IP_ADDRESS.safeParse(text).success;
+
 /**
  * TLS clients may read a common name as a host name, which is case-insensitive. Servers read it as a
  * user name, which is not. A name without a dot counts as a host only if it cannot be a user's.
  * @param purposes the certificate's extended key usages.
  */
 function typedCommonName(name: string, purposes: readonly string[]): string {
-  if (IP_ADDRESS.safeParse(name).success) return `ip:${name.toLowerCase()}`;
+  if (isIpAddress(name)) return `ip:${name.toLowerCase()}`;
   const isServerOnly = purposes.length > 0 && purposes.every((one) => one === 'server');
   const mayBeServer = purposes.length === 0 || purposes.some((one) => /^(?:server|any)$/.test(one));
   const isHost = isHostName(name) && (name.includes('.') ? mayBeServer : isServerOnly);

@@ -8,12 +8,13 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
-import { contextConstructed, DerReader, der, readSequence, TAG } from './der.ts';
+import { contextConstructed, DerReader, type DerValue, der, readSequence, TAG } from './der.ts';
 import { quote } from './display-text.ts';
 import { x509KeyProblem } from './subject-key.ts';
 import { EXTENSION } from './x509-ids.ts';
 import {
   altNameText,
+  isIpAddress,
   isValidAltName,
   NAME_TAGS,
   OTHER_NAME_TAGS,
@@ -61,6 +62,10 @@ function keyProblem({ publicKey }: Certificate): string | undefined {
 /** C programs end a name at a NUL, and line-based programs at a line break. */
 const hasControl = (text: string): boolean => /[^ -\uffff]/.test(text);
 
+/** Certificates repeat an IP address as a DNS name, for clients that read only DNS names. */
+const isAddressAsDnsName = ({ tag, content }: DerValue): boolean =>
+  tag === NAME_TAGS.dns && isIpAddress(Buffer.from(content).toString('latin1'));
+
 function namesProblem({ subject, extensions }: Certificate): string | undefined {
   const attributes = attributesOf(subject);
   const [type] = attributes.find(([, text]) => hasControl(text)) ?? [];
@@ -71,7 +76,9 @@ function namesProblem({ subject, extensions }: Certificate): string | undefined 
   }
   const names = readAltNames(value) ?? [];
   if (names.length === 0) return 'the list of alternative names is empty or malformed';
-  const invalid = names.find((one) => !OTHER_NAME_TAGS.includes(one.tag) && !isValidAltName(one));
+  const invalid = names.find(
+    (one) => !OTHER_NAME_TAGS.includes(one.tag) && !isValidAltName(one) && !isAddressAsDnsName(one),
+  );
   if (invalid === undefined) return undefined;
   const text = quote(altNameText(invalid.tag, invalid.content), 80);
   return `the alternative name ${text} is not a valid DNS name, IP address, email address or URI`;

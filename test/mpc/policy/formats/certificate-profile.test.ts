@@ -41,6 +41,10 @@ const modulus = (bits: number): Buffer =>
   Buffer.concat([Uint8Array.of(2 ** (bits % 8) - 1), Buffer.alloc(bits >> 3, 0xff)]);
 const rsa = (n: Uint8Array, e = '010001', id = '1.2.840.113549.1.1.1'): Uint8Array =>
   keyInfo(id, sequence(der(TAG.integer, n), der(TAG.integer, hex(e))));
+const dh = (bits: number): Uint8Array => {
+  const [prime, two] = [derInteger(modulus(bits)), derInteger(hex('02'))];
+  return keyInfo('1.2.840.113549.1.3.1', two, sequence(prime, two));
+};
 const withLastBitFlipped = (bytes: Uint8Array): Uint8Array =>
   Uint8Array.from(bytes).with(-1, (bytes.at(-1) ?? 0) ^ 1);
 
@@ -56,6 +60,10 @@ describe('the subject key of an X.509 certificate', () => {
     ['X25519', spki(generateKeyPairSync('x25519'))],
     ['ML-DSA', spki(generateKeyPairSync('ml-dsa-44'))],
     ['ML-KEM', spki(generateKeyPairSync('ml-kem-1024'))],
+    ...['SM2', 'brainpoolP320r1', 'sect283k1'].map((name) => [name, ec(name)] as const),
+    ['GOST R 34.10-2012', keyInfo('1.2.643.7.1.1.1.1', der(TAG.octetString, Buffer.alloc(64, 7)))],
+    ['RSA under its old OID', rsa(modulus(2_048), '03', '2.5.8.1.1')],
+    ['Diffie-Hellman', dh(2_048)],
   ])('may be %s', (_, publicKey) => expect(whyLeaf({ publicKey })).toBeUndefined());
 
   const explicit = generateKeyPairSync('ec', { namedCurve: 'P-256', paramEncoding: 'explicit' });
@@ -63,7 +71,15 @@ describe('the subject key of an X.509 certificate', () => {
   it.each([
     ['a short RSA key', rsa(modulus(2_047)), 'is too short: 2047 bits'],
     ['a short RSA-PSS key', rsa(modulus(512), '03', '1.2.840.113549.1.1.10'), 'is too short'],
-    ['a short RSA key under its old OID', rsa(modulus(512), '03', '2.5.8.1.1'), 'unsupported'],
+    ['a short RSA key under its old OID', rsa(modulus(512), '03', '2.5.8.1.1'), 'too short'],
+    [
+      'a short RSA key under a signature OID',
+      rsa(modulus(512), '03', '1.2.840.113549.1.1.11'),
+      'too short',
+    ],
+    ['a short Diffie-Hellman key', dh(1_024), 'too short: 1024 bits'],
+    ['DSA under its old OID', keyInfo('1.3.14.3.2.12', derInteger(hex('05'))), 'obsolete'],
+    ['a curve of 239 bits', ec('prime239v1'), 'weak or unusual curve: prime239v1'],
     ['a padded short RSA key', rsa(Buffer.concat([Buffer.alloc(256), modulus(512)])), 'malformed'],
     ['an even RSA modulus', rsa(withLastBitFlipped(modulus(2_048))), 'even RSA modulus'],
     ['the RSA exponent 1', rsa(modulus(2_048), '01'), 'exponent'],
@@ -120,6 +136,7 @@ describe('an X.509 certificate', () => {
     ['several CRL URIs', points([fullName(uri, uri)], [fullName(uri)])],
     ["its issuer's name and a key usage", { ...subject('Lab CA'), extensions: [keyUsage] }],
     ['only alternative names', { subject: sequence(), ...named(NAME_TAGS.dns, '_sip.a-b.lab') }],
+    ['an IP address as a DNS name, for old clients', named(NAME_TAGS.dns, '10.0.0.7')],
     ['an alternative name of another kind', named(0xa0, 'anything')],
     ['a subject that is not ASCII', subject('Zoë 🙂')],
   ])('may have %s', (_, changes) => expect(whyLeaf(changes)).toBeUndefined());
@@ -152,7 +169,13 @@ describe('an X.509 certificate', () => {
 
   it.each<readonly [number, string]>([
     ...['', '-x.lab', 'x-.lab', 'a..lab', 'a.lab.', 'a.*.lab', 'w*.lab', '*', 'a b.lab']
-      .concat('bank.example\0.lab', `${'a'.repeat(64)}.lab`, '10.0.0.7', 'email:root@a.lab')
+      .concat(
+        'bank.example\0.lab',
+        `${'a'.repeat(64)}.lab`,
+        '10.0.7',
+        '*.0.0.7',
+        'email:root@a.lab',
+      )
       .map((name) => [NAME_TAGS.dns, name] as const),
     [NAME_TAGS.email, 'root@bank.example@a.lab'],
     [NAME_TAGS.uri, 'no-scheme'],
