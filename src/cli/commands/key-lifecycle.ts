@@ -16,7 +16,6 @@ import {
   ALLOW,
   confirmRules,
   NAMED_TOKENS,
-  printRuleWarnings,
   type RuleOptions,
   ruleList,
 } from './key-options.ts';
@@ -49,7 +48,7 @@ async function change(
   if (key.unconfirmedBy !== undefined && !context.json)
     context.io.err.write(unconfirmedText(key.unconfirmedBy, await fetchNames(context, client)));
   // New rules have had their warnings before the request.
-  if (verb === 'rules' && !('allow' in body)) printRuleWarnings(context, key.ruleWarnings);
+  if (verb === 'rules' && !('allow' in body)) context.warn(key.ruleWarnings ?? []);
   if (verb === 'rules') await reportConfirmation(context, client, key);
   await printKey(context, client, key);
 }

@@ -11,7 +11,6 @@ import { POLICIES } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList, oneOf, parseInteger, readLine } from '../terminal/input.ts';
-import { visible } from '../terminal/text.ts';
 
 /** The help text of `--allow`. */
 export const ALLOW = 'Signing rule, such as openpgp or ssh-cert:max=8h (can be repeated)';
@@ -23,17 +22,14 @@ export const ruleList = (rule: string, before: readonly string[] = []): readonly
 ];
 
 /** The option that skips the prompt of {@link confirmRules}. */
-export const ACCEPT_RULES = ['--yes', 'Do not ask before using a rule that has a warning'] as const;
+export const ACCEPT_RULES = [
+  '--yes',
+  'Do not ask before using an eth-tx rule that has a warning',
+] as const;
 
 export interface RuleOptions {
   readonly allow?: readonly string[];
   readonly yes?: boolean;
-}
-
-/** Prints warnings on stderr. With `--json`, the result has them instead. */
-export function printRuleWarnings(context: Context, warnings: readonly string[] = []): void {
-  if (context.json) return;
-  for (const warning of warnings) context.io.err.write(`warning: ${visible(warning)}\n`);
 }
 
 function warningsFor(rules: readonly string[]): readonly string[] {
@@ -47,16 +43,17 @@ function warningsFor(rules: readonly string[]): readonly string[] {
 }
 
 /**
- * Warns about risky values of `--allow`. On a terminal, it then asks whether to continue.
+ * Warns about risky values of `--allow`. A prompt would stall a script that is run from a terminal,
+ * so it appears only for `eth-tx` rules, where the risk is an irreversible loss of funds.
  * @throws BAD_USAGE if the user declines.
  */
 export async function confirmRules(
   context: Context,
   { allow = [], yes }: RuleOptions,
 ): Promise<void> {
-  const warnings = warningsFor(allow);
-  printRuleWarnings(context, warnings);
-  if (warnings.length === 0 || yes === true || context.json || !context.interactive) return;
+  context.warn(warningsFor(allow));
+  if (yes === true || context.json || !context.interactive) return;
+  if (warningsFor(allow.filter((rule) => rule.trim().startsWith('eth-tx'))).length === 0) return;
   context.io.err.write('Use these rules anyway? [y/N] ');
   if (/^y(?:es)?$/i.test(await readLine(context.io.stdin))) return;
   throw new BzzzError('BAD_USAGE', 'the signing rules were not confirmed', {

@@ -23,7 +23,6 @@ import {
   confirmRules,
   type KeyConfigOptions,
   keyConfigFields,
-  printRuleWarnings,
   type RuleOptions,
   ruleList,
 } from './key-options.ts';
@@ -140,7 +139,7 @@ async function showKey(context: Context, name: string): Promise<void> {
     (k) => keyText(context, k, names, true),
     ({ keyId }) => [keyId],
   );
-  if (!context.quiet) printRuleWarnings(context, key.ruleWarnings);
+  if (!context.quiet) context.warn(key.ruleWarnings ?? []);
 }
 
 export function addKeys(program: Command, act: Act): void {
