@@ -19,6 +19,7 @@ import type { Connection } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { decodeError, parseBody, type QueryValues, queryText } from '../../client/responses.ts';
 import { checkRecipient } from '../../client/secrets.ts';
+import { interrupted } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketAddress } from '../../node/control-socket/socket.ts';
@@ -161,10 +162,10 @@ export class ControlClient {
         return await attempt();
       } catch (thrown) {
         const error = explain(thrown);
-        const isRepeatable = method === 'GET' || path === '/v1/sign';
         // A host that was never reached fails at once.
         const isOutage = isNetworkFailure(error) && (wasLost || error.details.sent !== false);
-        if (this.#options.endpoint === undefined || !isRepeatable || !isOutage) throw error;
+        if (this.#options.endpoint === undefined || !isRepeatable(method, path) || !isOutage)
+          throw error;
         if (!wasLost) this.#reportOutage(error);
         await sleep(RESEND_MS, undefined, { signal }).catch((aborted: unknown) => {
           throw explain(aborted);
@@ -354,7 +355,10 @@ export class ControlClient {
       checkRecipient(call.json, endpoint.bearers.size);
       // Import lazily: TLS is slow to load, and most commands use the local socket.
       const { dial } = await import('../../client/node/dial.ts');
-      return send(await dial(endpoint, { signal }), method, path, call, headers, signal);
+      const connection = await dial(endpoint, { signal });
+      // Keepalive also ends a connection that would recover, which is harmless only with a retry.
+      if (!isRepeatable(method, path)) connection.socket.setKeepAlive(false);
+      return send(connection, method, path, call, headers, signal);
     }
     const end = performance.now() + connectRetryMs;
     let failure: unknown;
@@ -440,7 +444,8 @@ export class ControlClient {
 const isNotListening = (thrown: unknown): boolean =>
   ['ENOENT', 'ECONNREFUSED'].includes(systemCode(thrown));
 
-const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
+const isRepeatable = (method: Method, path: string): boolean =>
+  method === 'GET' || path === '/v1/sign';
 
 const connectTo = (path: string): Connection => ({
   socket: connect(path),
