@@ -1,15 +1,18 @@
 /**
  * Rolling upgrade from the previous release, and downgrade of one host. The tests are consecutive
- * stages of one cluster. They use only the control API, so they do not depend on how either version
- * stores or exchanges the state of a key.
+ * stages of one cluster. They use only the APIs and the command line, so they do not depend on how
+ * either version stores or exchanges the state of a key.
  */
+import { spawn } from 'node:child_process';
 import { createPublicKey, verify } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import type { KeyView } from '../../src/mpc/api/responses.ts';
-import { withApprovals } from '../support/approvals.ts';
-import { bzzzPath, Cluster, type TestNode } from '../support/cluster.ts';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { KeyView, SessionResponse } from '../../src/mpc/api/responses.ts';
+import { awaitPendingChange, changesOf, withApprovals } from '../support/approvals.ts';
+import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
+import { freePort } from '../support/free-port.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS } from '../support/records.ts';
 
@@ -142,8 +145,14 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
   }
 
   /** Creates a 2-of-3 key, and waits until every host can use it. */
-  async function createOn(node: TestNode, name: string, suite: string): Promise<KeyView> {
-    const key = await post<KeyView>(node, '/v1/keys', { name, suite, threshold: 2, parties: 3 });
+  async function createOn(
+    node: TestNode,
+    name: string,
+    suite: string,
+    options: object = {},
+  ): Promise<KeyView> {
+    const request = { name, suite, threshold: 2, parties: 3, ...options };
+    const key = await post<KeyView>(node, '/v1/keys', request);
     await vi.waitFor(async () => {
       for (const holder of cluster.nodes) {
         expect(await holder.get(`/v1/keys/${name}`)).toMatchObject({ status: 'active' });
@@ -198,9 +207,31 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     await works();
   }
 
+  /** Runs the command line under test, whichever version the host's daemon has. */
+  const newCli = (node: TestNode, ...args: readonly string[]) =>
+    run(bzzzPath, args, { env: node.env, cwd: node.home });
+
+  async function succeeds(node: TestNode, ...args: readonly string[]): Promise<string> {
+    const { code, stdout, stderr } = await newCli(node, ...args);
+    expect(code, `bzzz ${args.join(' ')}: ${stderr}`).toBe(0);
+    return stdout + stderr;
+  }
+
+  const pendingOn = (node: TestNode): Promise<SessionResponse> =>
+    until(
+      `a request on ${node.name}`,
+      async () => {
+        const all = await node.get<SessionResponse[]>('/v1/sessions');
+        return all.find(({ approval, endedAt }) => approval?.state === 'waiting' && !endedAt);
+      },
+      TIMEOUT_MS,
+    );
+
   beforeAll(async () => {
     old = openOldRelease();
-    cluster = await Cluster.start(3, LONG_TIMEOUTS, undefined, old.program);
+    const ports = [await freePort(), await freePort(), await freePort()];
+    const withHttp = (i: number) => ({ prefix: ['env', `BZZZ_HTTP_LISTEN=127.0.0.1:${ports[i]}`] });
+    cluster = await Cluster.start(3, LONG_TIMEOUTS, withHttp, old.program);
     [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
 
     // 2-of-3, with a history that ends in a rule change. It signs while any host is down.
@@ -231,9 +262,114 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     await createDecryptionKey(a, 'by-new');
     await createDecryptionKey(b, 'by-old');
     for (const name of ['by-new', 'by-old']) {
-      expect(await a.get(`/v1/keys/${name}`)).toMatchObject({ commitmentRound: false });
+      const key = await a.get(`/v1/keys/${name}`);
+      expect(key).toMatchObject({ commitmentRound: false });
+      // The old hosts accept only transit ciphertexts of version 1.
+      expect(key).not.toHaveProperty('transitVersion');
     }
     await works();
+  });
+
+  it.each([
+    ['--allow', 'jws:max=1h,claim=none', 'the limit claim'],
+    ['--named-tokens', '--yes', '--named-tokens'],
+  ])('refuses %s %s while a holder runs the old version', async (option, value, feature) => {
+    for (const command of ['create strict --threshold 2 --parties 3', 'rules two']) {
+      const { code, stderr } = await newCli(a, 'key', ...command.split(' '), option, value);
+      expect(stderr).toMatch(new RegExp(`${feature}.* is not supported by n[23], n[23]`));
+      expect(stderr).toContain('upgrade bzzz on');
+      expect(code).not.toBe(0);
+    }
+    expect(await changesOf(a, 'two')).not.toContainEqual(
+      expect.objectContaining({ state: 'open' }),
+    );
+  });
+
+  it('signs and decrypts with approval, whichever version asks', async () => {
+    // Each request needs both versions.
+    const options = { policy: 'approve', threshold: 3 };
+    await createOn(a, 'asks', 'ed25519', options);
+    await createOn(a, 'vault', 'tdh2', options);
+    for (const node of [a, b]) {
+      const plaintext = btoa(node.name);
+      const { ciphertext } = await node.post<{ ciphertext: string }>('/v1/keys/vault/encrypt', {
+        plaintext,
+      });
+      for (const [path, request, result] of [
+        ['/v1/sign', newRequest('asks', 9), { signature: expect.any(String) }],
+        ['/v1/decrypt', { ciphertext }, { plaintext }],
+      ] as const) {
+        const response = post(node, path, request);
+        for (const holder of cluster.nodes.filter((one) => one !== node)) {
+          const { sessionId, requestedBy } = await pendingOn(holder);
+          // A holder that cannot read the origin does not know who asked.
+          expect(requestedBy, `${path} from ${node.name} on ${holder.name}`).toBeDefined();
+          await succeeds(holder, 'session', 'approve', sessionId);
+        }
+        expect(await response).toMatchObject(result);
+      }
+    }
+  });
+
+  it('denies a request on hosts of both versions', async () => {
+    const tokens = cluster.nodes.map(async (node) => {
+      const request = { name: 'reviewer', may: ['read', 'approve'] };
+      return (await node.post<{ token: string }>('/v1/tokens', request)).token;
+    });
+    const file = join(cluster.home, 'reviewer.token');
+    await writeFile(file, (await Promise.all(tokens)).join('\n'), { mode: 0o600 });
+    for (const node of [a, b]) {
+      // With a threshold of 2, one denial does not end the request before the other arrives.
+      const key = `denied-${node.name}`;
+      await createOn(node, key, 'ed25519', { policy: 'approve' });
+      const signing = post(node, '/v1/sign', newRequest(key, 9)).catch(({ code }) => code);
+      const others = cluster.nodes.filter((one) => one !== node);
+      const [pending] = await Promise.all(others.map(pendingOn));
+      await succeeds(c, '--token-file', file, 'session', 'deny', pending!.sessionId);
+      expect(await signing).toBe('REFUSED_BY_POLICY');
+    }
+  });
+
+  it('says which hosts it could not ask about the use of a key', async () => {
+    const report = await succeeds(a, 'key', 'retire', 'two', '--dry-run');
+    expect(report).toMatch(/not checked.*n[23]/);
+    expect(await succeeds(b, 'key', 'retire', 'two', '--dry-run')).toContain('not checked');
+    await converged();
+  });
+
+  it('retires a key and revokes a token with the new command line and an old daemon', async () => {
+    await succeeds(b, 'key', 'retire', 'asks');
+    for (const node of [a, c]) {
+      const { sessionId } = await awaitPendingChange(node, 'asks');
+      await succeeds(node, 'session', 'approve', sessionId);
+    }
+    await expect.poll(() => c.get('/v1/keys/asks'), POLL).toMatchObject({ status: 'retired' });
+    await succeeds(b, 'token', 'revoke', 'reviewer');
+    expect(await b.get('/v1/tokens')).toEqual([]);
+  });
+
+  it('keeps revocations with the new command line and an old daemon', async () => {
+    await createOn(b, 'tls', 'ed25519', { allow: ['x509:max=90d'] });
+    await succeeds(b, 'cert', 'ca', 'tls', '--subject', 'Lab CA');
+    const revoke = ['cert', 'revoke', '--ca', 'tls', '--create'];
+    await succeeds(b, ...revoke, '--crl', 'first.crl', '--serial', '0xabcdef');
+    await succeeds(b, ...revoke, '--crl', 'second.crl');
+    const { stdout } = await run('openssl', ['crl', '-text', '-in', join(b.home, 'second.crl')]);
+    expect(stdout).toContain('Serial Number: ABCDEF');
+  });
+
+  it('watches a file with the new command line and an old daemon', async () => {
+    const address = 'ucxl://shared:notes@lab:handbook/watched.md';
+    const put = (bytes: string) => b.post('/v1/records/put', { address, bytes, encoding: 'hex' });
+    await put('01');
+    const env = { ...process.env, ...b.env };
+    const watch = spawn(bzzzPath, ['watch', address, '--from', '0.0'], { env });
+    onTestFinished(() => void watch.kill());
+    let text = '';
+    for (const stream of [watch.stdout, watch.stderr]) stream.on('data', (part) => (text += part));
+    await expect.poll(() => text, POLL).toMatch(/^put +1 .*\n$/);
+    await put('02');
+    await expect.poll(() => text, POLL).toMatch(/^put +1 .*\nput +2 .*\n$/);
   });
 
   it('applies changes requested on either version to all hosts', async () => {
@@ -274,8 +410,15 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
   it('signs and decrypts with all hosts upgraded', () => restart(c, bzzzPath));
 
   it('creates a decryption key with the commitment round after the upgrade', async () => {
-    expect(await createDecryptionKey(b, 'after')).toMatchObject({ commitmentRound: true });
+    const key = await createDecryptionKey(b, 'after');
+    expect(key).toMatchObject({ commitmentRound: true });
+    expect(key.transitVersion).toBeGreaterThan(1);
     await works();
+  });
+
+  it('accepts a new limit and named tokens after the upgrade', async () => {
+    await createOn(a, 'strict', 'ed25519', { allow: ['jws:max=1h,claim=none'] });
+    await createOn(a, 'named', 'ed25519', { limits: { namedTokens: true } });
   });
 
   it('creates, reshares and refreshes keys and changes rules after the upgrade', async () => {
@@ -306,10 +449,23 @@ describe.skipIf(missing !== undefined)('a cluster of the previous release', () =
     await works();
   });
 
+  it('signs nothing on the downgraded host under rules that it cannot enforce', async () => {
+    const parts = [{ alg: 'EdDSA' }, { exp: Math.floor(Date.now() / 1_000) + 60, admin: true }];
+    const message = parts
+      .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
+      .join('.');
+    const sign = (key: string) => post(c, '/v1/sign', { key, message, encoding: 'utf8' });
+    await expect(sign('strict')).rejects.toThrow('does not support the limit claim');
+    await expect(sign('named')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  });
+
   it('keeps the changes made on the downgraded host when it is upgraded again', async () => {
     await limit(c, 'two', 500);
     await refresh(c, 'three');
     await restart(c, bzzzPath);
+    for (const name of ['strict', 'named']) {
+      expect(await c.get(`/v1/keys/${name}`)).toMatchObject({ status: 'active' });
+    }
   });
 
   it('has rejected no message between its hosts', async () => {
