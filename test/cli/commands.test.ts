@@ -728,20 +728,23 @@ describe('human-readable output', () => {
   );
 
   it.each([['create', '--threshold', '2'], ['rules']])(
-    'key %s asks before it uses a risky rule on a terminal',
+    'key %s asks on a terminal only before it uses a risky eth-tx rule',
     async (verb, ...options) => {
       const answer = (input: string, ...more: readonly string[]): Promise<Ran> =>
-        inProcess(['key', verb, 'release', ...options, '--allow', 'jws:max=1h', ...more], {
+        inProcess(['key', verb, 'release', ...options, '--allow', ...more], {
           home: h.dir,
           env: { BZZZ_CONTROL_SOCKET: h.path },
           input,
           terminal: true,
         });
-      const declined = await answer('\n');
-      expect(declined.stderr).toMatch(/any other claim.*\[y\/N\].*not confirmed/s);
+      const rule = 'eth-tx:chain=1,value=1ether';
+      const declined = await answer('\n', rule);
+      expect(declined.stderr).toMatch(/whole balance on fees.*\[y\/N\].*not confirmed/s);
       expect([declined.code, h.node.calls]).toEqual([2, []]);
-      expect((await answer('y\n')).code).toBe(0);
-      expect((await answer('', '--yes')).code).toBe(0);
+      expect((await answer('y\n', rule)).code).toBe(0);
+      expect((await answer('', rule, '--yes')).code).toBe(0);
+      const warned = await answer('', 'jws:max=1h');
+      expect([warned.code, warned.stderr]).toEqual([0, expect.stringContaining('any other claim')]);
     },
   );
 
