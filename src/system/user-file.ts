@@ -14,6 +14,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { rmSync, type Stats, write } from 'node:fs';
 import {
   type FileHandle,
+  lstat,
   open,
   readFile,
   readlink,
@@ -43,7 +44,10 @@ export type Content =
   | ((write: Write) => Promise<void>);
 
 export interface FileOptions extends LockOptions {
-  /** The mode of a new file. @default 0o644, because a web server or apt must often read it */
+  /**
+   * The mode of a new file. With 0o600, another user's file in a shared directory counts as new.
+   * @default 0o644, because a web server or apt must often read it
+   */
   readonly mode?: number | undefined;
   /** Whether the umask restricts `mode`. */
   readonly umask?: boolean | undefined;
@@ -52,7 +56,7 @@ export interface FileOptions extends LockOptions {
    * user has put into a shared directory. Access that was granted to a group or by an ACL stays.
    */
   readonly secret?: boolean | undefined;
-  /** Fail with EEXIST instead of replacing a file. */
+  /** Fail with EEXIST instead of replacing a file, or of following a link to a missing one. */
   readonly create?: boolean | undefined;
   /** Also replace a file that this user cannot write, if its directory allows it. */
   readonly force?: boolean | undefined;
@@ -69,7 +73,8 @@ const CHUNK_BYTES = 1 << 20;
 const UNDO_BYTES = 64 << 20;
 /** A longer name leaves no room for a suffix on some file systems. */
 const LONG_NAME_BYTES = 120;
-const STICKY = 0o1000;
+/** The mode bits of a directory such as /tmp: sticky, and writable by the group or by all users. */
+const SHARED = { group: 0o1020, all: 0o1002 } as const;
 
 /**
  * Replaces a file's content, or creates the file.
@@ -145,7 +150,7 @@ export class UserFile implements AsyncDisposable {
     const { path } = target;
     const old = this.#old;
     const before = await old?.file.stat();
-    const isExposed = this.#options.secret === true && (await isOpenToOthers(path, before));
+    const isExposed = before !== undefined && (await wouldExpose(path, before, this.#options));
     const overwrite = async (source: Source, refused?: unknown): Promise<void> => {
       if (old === undefined || old.readOnly !== undefined) throw refused;
       if (isExposed) await old.file.chmod(0o600);
@@ -192,7 +197,7 @@ export class UserFile implements AsyncDisposable {
     const target = await resolveTarget(this.#path);
     this.#target = target;
     if (target.kind !== 'file') return true;
-    if (this.#options.create && (await stat(target.path).catch(ignoreMissing)) !== undefined) {
+    if (this.#options.create && (await lstat(this.#path).catch(ignoreMissing)) !== undefined) {
       throw Object.assign(new Error(`${this.#path} already exists`), { code: 'EEXIST' });
     }
     this.#old = this.#options.create
@@ -258,7 +263,11 @@ type Target =
   | { readonly kind: 'descriptor'; readonly fd: number }
   | { readonly kind: 'special' };
 
-/** Follows symbolic links, including one whose target does not exist yet. */
+/**
+ * Follows symbolic links, including one whose target does not exist yet. The kernel's
+ * `fs.protected_symlinks` cannot cover a link that is resolved here, so its rule is repeated.
+ * @throws DISK_FAILED for another user's link or pipe in a directory such as /tmp.
+ */
 async function resolveTarget(path: string): Promise<Target> {
   // This also fails on a loop of links, and on links that the kernel refuses to follow.
   const found = await stat(path).catch(ignoreMissing);
@@ -270,23 +279,37 @@ async function resolveTarget(path: string): Promise<Target> {
     return isOwn ? { kind: 'descriptor', fd: Number(basename(path)) } : { kind: 'special' };
   }
   const real = join(dir, basename(path));
-  const link = await readlink(real).catch((thrown: unknown) =>
-    systemCode(thrown) === 'EINVAL' ? undefined : ignoreMissing(thrown),
-  );
+  const entry = await lstat(real).catch(ignoreMissing);
+  if (entry === undefined || entry.isFile()) return { kind: 'file', path: real };
+  if (entry.isCharacterDevice() || entry.isBlockDevice()) return { kind: 'special' };
+  if (await isForeign(real, entry, [SHARED.all])) {
+    throw new BzzzError('DISK_FAILED', `cannot write ${real}: it belongs to another user`, {
+      why: 'a link or pipe in a shared directory could redirect the content',
+      hint: 'specify another path',
+    });
+  }
+  if (!entry.isSymbolicLink()) return { kind: 'special' };
+  const link = await readlink(real);
   // `join` would drop a `..` that follows a link to a directory.
-  if (link !== undefined) return resolveTarget(isAbsolute(link) ? link : `${dir}/${link}`);
-  return found === undefined || found.isFile() ? { kind: 'file', path: real } : { kind: 'special' };
+  return resolveTarget(isAbsolute(link) ? link : `${dir}/${link}`);
 }
 
 /** Whether a path names a device, a pipe or an open descriptor, where a write cannot be undone. */
 export const isWrittenDirectly = async (path: string): Promise<boolean> =>
   (await resolveTarget(path)).kind !== 'file';
 
-async function isOpenToOthers(path: string, file: Stats | undefined): Promise<boolean> {
-  if (file === undefined) return false;
-  if ((file.mode & 0o007) !== 0) return true;
+/** Whether another user has put an entry into a shared directory that has one of these modes. */
+async function isForeign(path: string, { uid }: Stats, modes: readonly number[]): Promise<boolean> {
   const dir = await stat(dirname(path));
-  return (dir.mode & STICKY) !== 0 && file.uid !== dir.uid && file.uid !== process.geteuid?.();
+  const isShared = modes.some((bits) => (dir.mode & bits) === bits);
+  return isShared && uid !== dir.uid && uid !== process.geteuid?.();
+}
+
+/** Whether keeping the old file's owner and mode would disclose private content. */
+async function wouldExpose(path: string, old: Stats, options: FileOptions): Promise<boolean> {
+  const { secret = false, mode } = options;
+  if (secret && (old.mode & 0o007) !== 0) return true;
+  return (secret || mode === 0o600) && isForeign(path, old, Object.values(SHARED));
 }
 
 /**

@@ -4,6 +4,7 @@ import {
   chmodSync,
   chownSync,
   closeSync,
+  lchownSync,
   linkSync,
   lstatSync,
   mkdirSync,
@@ -163,6 +164,39 @@ describe('replacing a file', () => {
     );
     expect([text(), statSync(file).uid, text(join(dir, 'locked'))]).toEqual(['new', 0, 'old\n']);
   });
+});
+
+describe.skipIf(!isRoot)("another user's entry in a shared directory", () => {
+  beforeEach(() => chmodSync(dir, 0o1777));
+
+  it('is not followed if it is a symbolic link', async () => {
+    create(0o600);
+    const link = join(dir, 'link');
+    symlinkSync(file, link);
+    lchownSync(link, 1234, 1234);
+    await expect(replaceFile(link, NEW)).rejects.toThrow();
+    expect(text()).toBe('the old content');
+  });
+
+  it('gets no data if it is a named pipe', async () => {
+    sh('mkfifo file; chown 1234 file');
+    const reader = openSync(file, 'r+');
+    const written = replaceFile(file, NEW, { secret: true }).finally(() => closeSync(reader));
+    await expect(written).rejects.toThrow('belongs to another user');
+  });
+
+  it('does not become the owner of private content', async () => {
+    create(0o600);
+    chownSync(file, 1234, 1234);
+    await replaceFile(file, NEW, { mode: 0o600 });
+    expect([statSync(file).uid, modeOf()]).toEqual([0, 0o600]);
+  });
+});
+
+it('does not create a new file through a dangling symbolic link', async () => {
+  symlinkSync('target', file);
+  await expect(replaceFile(file, NEW, { create: true })).rejects.toMatchObject({ code: 'EEXIST' });
+  expect(readdirSync(dir)).toEqual(['file']);
 });
 
 describe('the lock', () => {
