@@ -15,6 +15,7 @@ import { withByteProgress } from '../terminal/byte-progress.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context, Io } from '../terminal/context.ts';
 import { beforeFatalSignal } from '../terminal/fatal-signals.ts';
+import { fileOptions } from '../terminal/output-file.ts';
 import { fields } from '../terminal/text.ts';
 import { COMPLETE_IT, manifestJson, manifestRows, sizeText } from './texts/snapshot-text.ts';
 
@@ -99,9 +100,8 @@ export async function saveSnapshot(context: Context, path: string): Promise<void
     }
     const { clusterId } = await client.invoke('GET /v1/status');
     return storeSnapshot(path, parts, {
+      ...fileOptions(context, path, {}),
       clusterId,
-      signal: context.signal,
-      onWait: () => context.inform('waiting for another process that is writing the file...'),
       onExit: (cleanUp) => beforeFatalSignal(cleanUp, () => false),
     });
   });

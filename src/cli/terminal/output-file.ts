@@ -110,13 +110,18 @@ export interface OutputOptions
  * Creates or replaces a file. See `src/system/user-file.ts` for the guarantees.
  * @throws DISK_FAILED; CONFLICT if `create` is set and the file exists; any error of `content`.
  */
-export const writeOutput = (
+export async function writeOutput(
   context: Context,
   path: string,
   content: Content,
   options: OutputOptions = {},
-): Promise<void> =>
-  replaceFile(path, content, fileOptions(context, path, options)).catch(failure(path, options));
+): Promise<void> {
+  await replaceFile(path, content, fileOptions(context, path, options)).catch(
+    failure(path, options),
+  );
+  // Commands that treat `-` as standard output do not get here.
+  if (path === '-') context.warn(['wrote a file named "-"; for standard output, use /dev/stdout']);
+}
 
 /**
  * Read-modify-write. Waits for the file's lock, and holds it until `edit` returns. `edit` gets the
@@ -142,13 +147,15 @@ export async function updateOutput<T>(
   return await edit(await file.read().catch(fail), (bytes) => file.write(bytes).catch(fail));
 }
 
-/** Ends the wait for a lock on Ctrl-C or after `--timeout`. */
-function lockSignal({ signal, timeoutMs }: Context, path: string): AbortSignal {
-  if (timeoutMs === undefined) return signal;
+/** Any user who can read a file can lock it, so the wait must end even without `--timeout`. */
+const LOCK_WAIT_MS = 600_000;
+
+/** Ends the wait for a lock on Ctrl-C or after the timeout. */
+function lockSignal({ signal, timeoutMs = LOCK_WAIT_MS }: Context, path: string): AbortSignal {
   const late = new AbortController();
   const error = new BzzzError('TIMEOUT', `timed out waiting for the lock on ${path}`, {
-    why: 'another process is changing the file',
-    hint: 'run the command again, or increase --timeout',
+    why: 'another process has locked the file',
+    hint: 'find the process with `lslocks`, or increase --timeout',
   });
   idleClock.after(timeoutMs, () => late.abort(error));
   return AbortSignal.any([signal, late.signal]);

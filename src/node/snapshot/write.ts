@@ -69,7 +69,8 @@ export class SnapshotMaker {
 
   /** Writes a new snapshot to a file, as {@link storeSnapshot} does, and records it if complete. */
   async save(path: string, signal?: AbortSignal): Promise<SavedSnapshot> {
-    const saved = await storeSnapshot(path, this.stream(signal), this.#deps.roster.view);
+    const { clusterId } = this.#deps.roster.view;
+    const saved = await storeSnapshot(path, this.stream(signal), { clusterId, signal });
     if (saved.isComplete) await this.confirm(saved.digest);
     return saved;
   }
