@@ -69,6 +69,16 @@ it('waits for the writer of a named pipe, and keeps a passphrase that a caller w
   await expect(readTokens(pipe)).rejects.toMatchObject({ code: 'BAD_USAGE' });
 });
 
+it.skipIf(process.getuid?.() !== 0)('refuses a named pipe that another user owns', () => {
+  const command = 'mkfifo theirs; chown 1234 theirs; exec 5<>theirs; yes >&5 2>&- & tokens theirs';
+  expect(shell(`${command}; kill $!`)).toBe('LOOSE_PERMISSIONS');
+});
+
+it('does not print a token that was given in place of its file', async () => {
+  const error = await readTokens('bzzz-token1.abab.secret').catch((thrown: Error) => thrown);
+  expect(error).toMatchObject({ code: 'BAD_CONFIG', message: expect.not.stringContaining('abab') });
+});
+
 it('follows a symbolic link to a share, and checks the target', async () => {
   symlinkSync(file('share', 'text'), join(dir, 'link'));
   expect(await readSecretText(join(dir, 'link'), shareFile(4))).toBe('text');

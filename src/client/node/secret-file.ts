@@ -20,7 +20,7 @@ export interface SecretOptions {
   readonly maxBytes: number;
   /** What to do if the path is wrong. */
   readonly hint: string;
-  /** Checks the owner and mode of a regular file. */
+  /** Checks the owner and mode of a regular file. A named pipe gets only {@link checkOwner}. */
   readonly check?: (path: string, info: Stats, hint: string) => void;
   /** Replaces the default error codes: DISK_FAILED, and TOO_LARGE for `large`. */
   readonly codes?: Readonly<Partial<Record<'directory' | 'large' | 'unreadable', ErrorCode>>>;
@@ -77,20 +77,24 @@ export function checkUnread(path: string): void {
  * @throws LOOSE_PERMISSIONS.
  */
 export function checkPrivate(path: string, info: Stats, hint: string): void {
-  const uid = process.getuid?.() ?? info.uid;
-  const isOwn = info.uid === uid;
-  if (!isOwn && info.uid !== 0) {
-    throw new BzzzError('LOOSE_PERMISSIONS', `${path} is owned by another user`, {
-      why: `the file is owned by uid ${info.uid}, but this process runs as uid ${uid}`,
-      hint: `change the owner to this user or root, or ${hint}`,
-    });
-  }
+  checkOwner(path, info, hint);
+  const isOwn = info.uid === (process.getuid?.() ?? info.uid);
   if ((info.mode & (isOwn ? 0o077 : 0o037)) !== 0) {
     throw new BzzzError('LOOSE_PERMISSIONS', `${path} is accessible by other users`, {
       why: `the file has mode ${(info.mode & 0o777).toString(8)}`,
       hint: `if only bzzz uses the file, set its mode to ${isOwn ? 600 : 640}; otherwise, ${hint}`,
     });
   }
+}
+
+/** @throws LOOSE_PERMISSIONS unless this user or root owns the file. */
+function checkOwner(path: string, info: Stats, hint: string): void {
+  const uid = process.getuid?.() ?? info.uid;
+  if (info.uid === uid || info.uid === 0) return;
+  throw new BzzzError('LOOSE_PERMISSIONS', `${path} is owned by another user`, {
+    why: `the file is owned by uid ${info.uid}, but this process runs as uid ${uid}`,
+    hint: `change the owner to this user or root, or ${hint}`,
+  });
 }
 
 const alreadyRead = (path: string, what: string): BzzzError =>
@@ -127,19 +131,33 @@ async function readPath(path: string, options: SecretOptions): Promise<Uint8Arra
       // Opening an inherited pipe again would fail after `sudo -u`. Unlike a blocking read, a
       // socket lets the process exit while it waits for the writer.
       const flags = constants.O_RDONLY | constants.O_NONBLOCK;
-      const fd = inherited === undefined ? await promisify(open)(path, flags) : Number(inherited);
+      const fd =
+        inherited === undefined
+          ? await openChecked(path, flags, (info) => check && checkOwner(path, info, hint))
+          : Number(inherited);
       return collect(new Socket({ fd, writable: false }), path, options);
     });
   }
-  const fd = await promisify(open)(path, 'r');
+  const fd = await openChecked(path, constants.O_RDONLY, (info) => {
+    if (!info.isCharacterDevice()) check?.(path, info, hint);
+  });
+  return collect(createReadStream(path, { fd }), path, options);
+}
+
+/** Checks the open file, because the path may name another one by now. */
+async function openChecked(
+  path: string,
+  flags: number,
+  check: (info: Stats) => void,
+): Promise<number> {
+  const fd = await promisify(open)(path, flags);
   try {
-    const info = fstatSync(fd);
-    if (info.isFile()) check?.(path, info, hint);
+    check(fstatSync(fd));
+    return fd;
   } catch (thrown) {
     closeSync(fd);
     throw thrown;
   }
-  return collect(createReadStream(path, { fd }), path, options);
 }
 
 async function once(

@@ -24,8 +24,10 @@ export async function readTokens(path: string | undefined): Promise<readonly str
     isReread: true,
   });
   if (bytes === undefined) {
-    throw new BzzzError('BAD_CONFIG', `token file ${path} not found`, {
-      why: 'no such file or directory',
+    // The message may end up in a log, so it must not repeat a token.
+    const isToken = /bzzz-token1\.[0-9a-f]+\./.test(path);
+    throw new BzzzError('BAD_CONFIG', `token file ${isToken ? '' : `${path} `}not found`, {
+      why: isToken ? 'the value is a token, not the path of a file' : 'no such file or directory',
       hint: `save the output of \`bzzz token create\` to this file with mode 600, or ${NAME_ANOTHER}`,
     });
   }
