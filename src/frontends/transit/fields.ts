@@ -78,7 +78,9 @@ function setFields(what: string, value: unknown): Fields {
 export function parseFields<S extends z.ZodObject>(schema: S, fields: Fields): z.output<S> {
   const unknown = Object.keys(fields).filter((name) => !Object.hasOwn(schema.shape, name));
   if (unknown.length === 0) return validate('body', schema, fields) as z.output<S>;
-  throw new BzzzError('BAD_REQUEST', `invalid body: unknown field ${unknown.join(', ')}`, {
+  // A batch repeats this error for every item, which would multiply a long name.
+  const names = unknown.join(', ').slice(0, 200);
+  throw new BzzzError('BAD_REQUEST', `invalid body: unknown field ${names}`, {
     why: 'bzzz does not support this field, and ignoring it could drop a protection',
     hint: 'omit the field; to bind a ciphertext to its context, use associated_data',
   });
