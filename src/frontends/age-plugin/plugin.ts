@@ -47,7 +47,7 @@ const WAITING = "waiting for the key's holders; `bzzz session ls` on a holder sh
 const ENCODED_32_BYTES = /^[A-Za-z0-9+/]{43}$/;
 /** Errors that depend on the host or its token. */
 const HOST_ERRORS: readonly ErrorCode[] = [
-  ...(['DAEMON_UNREACHABLE', 'DRAINING', 'BUSY', 'NOT_INITIALISED', 'NOT_A_MEMBER'] as const),
+  ...(['DRAINING', 'BUSY', 'NOT_INITIALISED', 'NOT_A_MEMBER'] as const),
   ...(['NO_TOKEN', 'UNAUTHORISED', 'NOT_FOUND', 'REFUSED_BY_POLICY'] as const),
 ];
 
@@ -94,8 +94,13 @@ async function withNotice<T>(channel: Channel, request: Promise<T>): Promise<T> 
  * Whether a host failed before it asked the holders. Their verdict is final: the next host would wait
  * for them again, and its own request would count as its operator's approval.
  */
-const mayFailOver = ({ code, details }: BzzzError): boolean =>
-  HOST_ERRORS.includes(code) && details.waitingFor === undefined && details.rule !== 'retired';
+function mayFailOver({ code, details }: BzzzError): boolean {
+  // A connection can also break while the request waits for approval.
+  if (code === 'DAEMON_UNREACHABLE') return details.sent === false;
+  return (
+    HOST_ERRORS.includes(code) && details.waitingFor === undefined && details.rule !== 'retired'
+  );
+}
 
 /** Tries the hosts in order. Reports each failure to the user, and throws only if age has exited. */
 async function unwrapWith(

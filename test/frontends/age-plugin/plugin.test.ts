@@ -82,7 +82,8 @@ it.each([
   ['REFUSED_BY_POLICY', { rule: 'requester' }, true],
   ['NOT_FOUND', {}, true],
   ['UNAUTHORISED', {}, true],
-  ['DAEMON_UNREACHABLE', {}, true],
+  ['DAEMON_UNREACHABLE', { sent: false }, true],
+  ['DAEMON_UNREACHABLE', {}, false],
 ] as const)('goes on after %s %j (to the next host: %s)', async (code, details, failsOver) => {
   const [fail, succeed] = [failing(code, details), async () => Buffer.from('key')];
   const one = identity() + stanza(0) + DONE;
