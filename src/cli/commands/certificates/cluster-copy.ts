@@ -47,7 +47,8 @@ export class ClusterCopy {
   /**
    * @param verify returns undefined unless the bytes are a list that the CA signed.
    * @throws the daemon's error if a copy exists and cannot be read, because it may have entries
-   * that the caller lacks.
+   * that the caller lacks. Deleting the copy overrides this, so that lost content cannot block
+   * revocations forever.
    */
   async read<List>(verify: (bytes: Uint8Array) => List | undefined): Promise<CopyState<List>> {
     const load = async (version: Version): Promise<List | undefined> => {
@@ -61,11 +62,19 @@ export class ClusterCopy {
       if (list !== undefined) lists.push(list);
     }
     if (lists.length === heads.length) return { heads, lists, warnings: [] };
+    const isDeleted = heads.every(({ pin }) => pin === null);
+    let hasGap = false;
     for (const version of await this.#history(HISTORY_DEPTH)) {
-      const list = await load(version);
-      if (list !== undefined) lists.push(list);
+      try {
+        const list = await load(version);
+        if (list !== undefined) lists.push(list);
+      } catch (thrown) {
+        if (!isDeleted || toBzzzError(thrown).code === 'INTERRUPTED') throw thrown;
+        hasGap = true;
+      }
     }
-    const outcome = lists.length > 0 ? 'earlier versions were used' : 'revocations may be missing';
+    const outcome =
+      lists.length > 0 && !hasGap ? 'earlier versions were used' : 'revocations may be missing';
     const warning = `the cluster's copy of the list at ${this.#address} was deleted or overwritten; ${outcome}`;
     return { heads, lists, warnings: [warning] };
   }
@@ -136,7 +145,7 @@ export class ClusterCopy {
       if (code === 'INTERRUPTED') throw cause;
       throw new BzzzError(code, `cannot read the cluster's copy of the list at ${this.#address}`, {
         why: message,
-        hint: 'start the hosts that store it, and run the command again',
+        hint: `start the hosts that store it; if it is lost, run \`bzzz rm ${this.#address}\` and use the newest file`,
         cause,
       });
     }

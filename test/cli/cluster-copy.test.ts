@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
+import { ClusterCopy } from '../../src/cli/commands/certificates/cluster-copy.ts';
+import type { ControlClient } from '../../src/cli/terminal/client.ts';
+
+const LOST = { version: 1, pin: `bafkrei${'a'.repeat(52)}`, size: 500_000 };
+const DELETION = { version: 2, pin: null, size: 0 };
+const EMPTY_NAME = Uint8Array.of(0x30, 0);
+
+/** Reads a copy whose content no host can supply. */
+function readLostCopy(isDeleted: boolean): Promise<unknown> {
+  const client = {
+    async invoke(route: string, { query }: { query: { limit?: number } }) {
+      if (route.endsWith('/history')) return [LOST, DELETION].slice(-(query.limit ?? 0));
+      if (isDeleted) throw new BzzzError('GONE', 'deleted');
+      return LOST;
+    },
+    octets() {
+      throw new BzzzError('TIMEOUT', 'no host has the content');
+    },
+  } as unknown as ControlClient;
+  return new ClusterCopy(client, new Uint8Array(32), EMPTY_NAME).read((bytes) => bytes);
+}
+
+it('an unreadable copy of a revocation list blocks revocations only until it is deleted', async () => {
+  await expect(readLostCopy(false)).rejects.toMatchObject({
+    hint: expect.stringContaining('bzzz rm'),
+  });
+  expect(await readLostCopy(true)).toMatchObject({
+    heads: [DELETION],
+    warnings: [expect.stringContaining('revocations may be missing')],
+  });
+});
