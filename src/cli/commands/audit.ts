@@ -20,6 +20,7 @@ import {
   namesOrIds,
   streamNames,
 } from '../terminal/host-names.ts';
+import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { auditNotices, DEFAULT_LIMIT, type Filters } from './audit-notices.ts';
@@ -150,6 +151,7 @@ async function verify(
     found = await client.invoke('GET /v1/audit/verify', { query, timeoutMs });
     members = await membersToShow(context, client);
   } else {
+    warnIgnored(context, { since }, 'for an archive');
     const { checkReadable, fileSource } = await import('../../node/backup/file-io.ts');
     const { verifyArchive } = await import('../../audit/archive.ts');
     await checkReadable(file);

@@ -8,6 +8,7 @@ import { shellQuote } from '../../base/shell-quote.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
+import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
 
@@ -40,7 +41,10 @@ export function addDemo(program: Command, act: Act): void {
     .option('--end <dir>', 'Stop and delete a cluster that was started with --keep')
     .action(
       act<{ nodes: string; keep?: boolean; end?: string }>(async (context, options) => {
-        if (options.end !== undefined) return endDemo(context, options.end);
+        if (options.end !== undefined) {
+          warnIgnored(context, { keep: options.keep }, 'with --end');
+          return endDemo(context, options.end);
+        }
         const nodes = parseInteger('--nodes', options.nodes);
         // The progress lines are the command's output, except with `--json`.
         const print = (line: string): void =>

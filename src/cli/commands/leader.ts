@@ -8,6 +8,7 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { idWithName, membersToShow, nameLookup, namesOrIds } from '../terminal/host-names.ts';
+import { warnIgnored } from '../terminal/ignored-options.ts';
 import { fields, table } from '../terminal/text.ts';
 
 async function leader(context: Context): Promise<void> {
@@ -76,15 +77,27 @@ export function addLeader(program: Command, act: Act): void {
         options.history === true ? history(context) : leader(context),
       ),
     );
+  const warnOfHistory = (context: Context): void =>
+    warnIgnored(context, { history: command.opts().history }, 'with a subcommand');
   command
     .command('transfer')
     .description('Transfer leadership to another voter')
     .examples('bzzz leader transfer', 'bzzz leader transfer cellar')
     .argument('[host]', 'Host name or peer ID (default: the most suitable voter)')
-    .action(act((context, _options, [peer]) => transfer(context, peer)));
+    .action(
+      act((context, _options, [peer]) => {
+        warnOfHistory(context);
+        return transfer(context, peer);
+      }),
+    );
   command
     .command('step-down')
     .description('Make the leader step down; it has the lowest priority in the next election')
     .examples('bzzz leader step-down')
-    .action(act((context) => stepDown(context)));
+    .action(
+      act((context) => {
+        warnOfHistory(context);
+        return stepDown(context);
+      }),
+    );
 }

@@ -14,6 +14,12 @@ import {
 } from '../../node/control-socket/find-socket.ts';
 import { exists } from '../../storage/datadir.ts';
 import type { Context } from '../terminal/context.ts';
+import { warnIgnored } from '../terminal/ignored-options.ts';
+
+function warnIfRemote(context: Context): void {
+  const { endpoint, tokenFile } = context.options;
+  warnIgnored(context, { endpoint, tokenFile }, 'because the command changes the local host');
+}
 
 /**
  * Returns the settings of this user's node.
@@ -22,6 +28,7 @@ import type { Context } from '../terminal/context.ts';
  * node. The command would otherwise create a useless second node in the user's home directory.
  */
 export async function ownSettings(context: Context, command: string): Promise<EffectiveConfig> {
+  warnIfRemote(context);
   const effective = await context.settings();
   if (isGiven(effective, 'dataDir') || (await hasIdentity(effective.config.dataDir))) {
     return effective;
@@ -49,6 +56,7 @@ export async function restoreTarget(context: Context, command: string): Promise<
   const shown = process.getuid?.() === 0 ? await settingsToShow(context) : undefined;
   if (!shown?.isOfService || !(await exists(SYSTEM.dataDir)))
     return { config: (await ownSettings(context, command)).config, becomeOwner() {} };
+  warnIfRemote(context);
   const { uid, gid } = await stat(SYSTEM.dataDir);
   const becomeOwner = (): void => {
     process.setgroups?.([gid]);

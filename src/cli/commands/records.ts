@@ -18,6 +18,7 @@ import {
   withPath,
 } from '../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
+import { warnIgnored } from '../terminal/ignored-options.ts';
 import { fields, mebibytes, table } from '../terminal/text.ts';
 import { whileSlow } from '../terminal/while-waiting.ts';
 import { addressAt, VERSION_FORMS } from './content/find-version.ts';
@@ -101,7 +102,9 @@ async function remove(
     });
   }
   const client = await context.client({ waitForStart: true });
+  const { ack, ifVersion, request } = options;
   if (what === undefined) {
+    warnIgnored(context, { ack, ifVersion, request }, 'with --list');
     const all = await client.invoke('GET /v1/records/contents');
     const nameOf = await namesOrIds(context, client);
     context.result(
@@ -125,6 +128,7 @@ async function remove(
   }
   const address = await addressArgument(client, what);
   if (!HAS_PIN.test(address)) return removeVersion(context, address, options);
+  warnIgnored(context, { ack, ifVersion, request }, 'for a content hash');
   await confirm(context, options.yes, () => unpinPrompt(client, address));
   const json = { content: address };
   const done = await client.invoke('POST /v1/records/rm', { json });

@@ -9,6 +9,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { RecoveryResponse, RosterResponse } from '../../node/schemas/schemas.ts';
 import { type Prompt, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { cutMiddle, fields, visible } from '../terminal/text.ts';
 import { cancelRollback, type RollbackOptions, rollBack } from './roster-history.ts';
@@ -24,7 +25,11 @@ export async function recover(context: Context, options: RecoverOptions): Promis
   if (options.cancel && dryRun) {
     throw new BzzzError('BAD_USAGE', '--cancel cannot be combined with --dry-run');
   }
-  if (options.cancel) return cancelRollback(context);
+  if (options.cancel) {
+    const unused = { voters: options.voters, fromEpoch: options.fromEpoch, without, readmit };
+    warnIgnored(context, unused, 'with --cancel');
+    return cancelRollback(context);
+  }
   if (voters.length === 0) {
     throw new BzzzError('BAD_USAGE', 'no voters specified with --voters', {
       hint: 'specify --voters HOST,...',

@@ -1,9 +1,10 @@
 /**
- * Warns about option values that the parser discards. They are not errors, because scripts override
+ * Warns about options that have no effect. They are not errors, because scripts override
  * an option by repeating it, and pass empty variables to get the default.
  * @module
  */
 import type { Command, Option } from 'commander';
+import type { Context, SharedOptions } from './context.ts';
 
 /**
  * @param warn is called before the command runs. Its text has no values, since they may be secret.
@@ -26,7 +27,22 @@ export function watchIgnoredOptions(program: Command, warn: (text: string) => vo
     for (const child of command.commands) visit(child);
   };
   visit(program);
-  program.hook('preAction', () => {
+  program.hook('preAction', (_, command) => {
+    const { socket, endpoint, tokenFile } = command.optsWithGlobals<SharedOptions>();
+    if (socket !== undefined && (endpoint ?? tokenFile) !== undefined)
+      warnings.add('--socket is ignored with --endpoint or --token-file');
     for (const text of warnings) warn(text);
   });
+}
+
+/**
+ * Warns about options that the command does not use in this combination, also with `--json`.
+ * @param options maps attribute names, such as `ifVersion`, to their values. Undefined ones are skipped.
+ * @param when completes the sentence, as in `with --list`.
+ */
+export function warnIgnored({ io }: Context, options: object, when: string): void {
+  for (const [name, value] of Object.entries(options)) {
+    const flag = name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+    if (value !== undefined) io.err.write(`warning: --${flag} is ignored ${when}\n`);
+  }
 }

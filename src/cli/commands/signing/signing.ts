@@ -16,6 +16,7 @@ import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { namesOrIds } from '../../terminal/host-names.ts';
+import { warnIgnored } from '../../terminal/ignored-options.ts';
 import {
   hexBytes,
   type MessageOptions,
@@ -203,6 +204,7 @@ async function verify(
     const known = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
     return verifyNamed(context, known, given, dash, options);
   }
+  warnIgnored(context, { namespace: options.namespace }, 'because only ssh signatures have one');
   const signature = Buffer.from(given).toString('hex');
   const octets = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
   const client = await context.client(KEY_LOOKUP);

@@ -17,6 +17,7 @@ import type { KeyFile, SignatureFile, VerifyResult } from '../../../mpc/formats/
 import { isSshSuite } from '../../../mpc/formats/types.ts';
 import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
 import type { Context } from '../../terminal/context.ts';
+import { warnIgnored } from '../../terminal/ignored-options.ts';
 import {
   forEachChunk,
   hexBytes,
@@ -93,6 +94,7 @@ export async function verifyFile(
     const path = options.signatureFile ?? '--signature';
     return verifyOther(readKeyFile(file, keyFile), readSignatureFile(signature, path));
   }
+  warnIgnored(context, { namespace: options.namespace }, 'because only ssh signatures have one');
   // Import lazily, because no other kind of key needs the curve libraries.
   const { verifyAnyEncoding } = await import('../../../mpc/policy/ecdsa-request.ts');
   const message = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
@@ -159,6 +161,8 @@ async function verifyWith(
       },
     );
   }
+  if (signature.form !== 'ssh')
+    warnIgnored(context, { namespace: options.namespace }, 'because only ssh signatures have one');
   const expected = { namespace: options.namespace ?? NAMESPACE, now: Date.now() };
   const text = 'text' in signature ? signature.text : undefined;
   const isAlone = [options.file, options.message, options.hex, dash].every(
