@@ -53,7 +53,9 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ],
   [
     'caller',
-    () => 'create a token with `bzzz token create --name PERSON`, and use it with --token-file',
+    (key) =>
+      `run \`bzzz token create --name PERSON --may read,sign:${key}\` (or decrypt:${key} to decrypt), ` +
+      'and pass the token with --token-file',
   ],
   ['stopped', (key) => `run \`bzzz key start ${key}\` on those hosts to enable the key again`],
   [

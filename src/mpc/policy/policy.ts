@@ -201,7 +201,8 @@ export function checkMessage(
   const { name, allow } = key;
   const why = allow && whyNotAllowed(allow, parsed(), wallMs, userIdOf(name, clusterName));
   // Put the reason in the error message, which is the only part that remote requesters receive.
-  if (why !== undefined) refuse(`key ${name} cannot sign "${parsed().text}": ${why}`, 'form');
+  if (why !== undefined)
+    refuse(`key ${name} cannot sign "${parsed().text}": ${why}`, 'form', { key: name });
   checkSize(key, message.length);
 }
 
@@ -219,7 +220,9 @@ export function checkLarge(key: KeyInfo): void {
   checkSize(key, LIMITS.signMessageBytes + 1);
   const { name, allow } = key;
   if (allow === undefined || allow.some(({ form }) => form === 'raw')) return;
-  refuse(`message is too large to check against the signing rules of key ${name}`, 'form');
+  refuse(`message is too large to check against the signing rules of key ${name}`, 'form', {
+    key: name,
+  });
 }
 
 /** @throws REFUSED_BY_POLICY unless `peer` is one of the key's requesters. */
@@ -242,5 +245,7 @@ export function checkRequester(
 export function checkCaller({ name, limits }: KeyInfo, caller: string | undefined): void {
   if (limits?.namedTokens !== true || isNamedToken(caller ?? '', name)) return;
   const who = caller ?? 'an unidentified client';
-  refuse(`key ${name} accepts requests only from named tokens, not from ${who}`, 'caller');
+  refuse(`key ${name} accepts requests only from named tokens, not from ${who}`, 'caller', {
+    key: name,
+  });
 }

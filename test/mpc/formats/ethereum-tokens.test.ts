@@ -185,7 +185,10 @@ describe('warnings', () => {
     ['eth-tx:value=1ether,fee=any,chain=any', []],
     [`${safe},value=1ether,value=2ether`, ['repeats value']],
     [`${safe},call=0xA9059CBB`, ['transfer of any amount to anyone']],
-    [`${safe},call=0x095ea7b3,token-to=${OTHER}`, ['approve of any amount; add token-amount']],
+    [
+      `${safe},call=0x095ea7b3,token-to=${OTHER}`,
+      ['approve of any amount; add token-amount=AMOUNT, or token-amount=any'],
+    ],
     [`${safe},call=0xa9059cbb,${limited}`, []],
     [`${safe},call=0xa9059cbb,call=0xa22cb465,${unlimited}`, []],
     [`${safe},call=0xa9059cbb,call=0xa22cb465,${limited}`, ['never allows setApprovalForAll']],

@@ -161,6 +161,10 @@ it('a key for named tokens refuses all other callers, even if the signature exis
   await sign(a, 'token ci');
   for (const caller of ['owner', 'group', 'mcp', 'user alice', 'token sign-pay', 'token read-2'])
     await expect(sign(a, caller)).rejects.toMatchObject(NOT_NAMED);
+  // `token create` fails without --may.
+  await expect(sign(a, 'owner')).rejects.toMatchObject({
+    hint: expect.stringContaining('`bzzz token create --name PERSON --may read,sign:pay`'),
+  });
 });
 
 it('holders enforce named tokens if the origin is missing or names another caller', async () => {

@@ -8,6 +8,7 @@
 import { constants, createPublicKey, verify } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { BzzzError } from '../../../base/errors.ts';
+import { sourceName } from '../../../client/node/secret-file.ts';
 import {
   contextConstructed,
   DerReader,
@@ -102,7 +103,7 @@ function readObjects(bytes: Uint8Array | undefined, kind: Kind): readonly Signed
 }
 
 export const invalidFile = (path: string, kind: Kind, why: string): BzzzError =>
-  new BzzzError('BAD_USAGE', `${path} is not a valid ${kind}`, {
+  new BzzzError('BAD_USAGE', `${sourceName(path)} is not a valid ${kind}`, {
     why,
     hint: `specify a ${kind} in PEM or DER format`,
   });

@@ -171,10 +171,12 @@ function tokenWarnings(
   const isLimited = hasTokenLimits(valuesOf);
   const [checked, unchecked] = [decoded, undecoded].map((all) => [...new Set(all)].join(', '));
   const what = missing.map((name) => (name === 'token-to' ? 'to anyone' : 'of any amount'));
+  const limited = missing.map((name) => `${name}=${name === 'token-to' ? 'ADDRESS' : 'AMOUNT'}`);
+  const unlimited = missing.map((name) => `${name}=${ANY}`);
   return [
     ...warnIf(
       checked !== '' && missing.length > 0,
-      `allows token ${checked} ${what.toReversed().join(' ')}; add ${missing.join(' and ')} with a value, or with any`,
+      `allows token ${checked} ${what.toReversed().join(' ')}; add ${limited.join(',')}, or ${unlimited.join(',')}`,
     ),
     ...warnIf(
       unchecked !== '' && !isLimited && missing.length > 0,
