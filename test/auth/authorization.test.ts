@@ -9,6 +9,7 @@ import type { Permission, Scope } from '../../src/auth/scope.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { PAGE_PATHS } from '../../src/frontends/http/page-files.ts';
+import { SYSTEM_ROUTES } from '../../src/frontends/transit/system.ts';
 import { NetworkHarness } from './harness.ts';
 
 const KEY = 'cd'.repeat(32) as KeyId;
@@ -197,7 +198,8 @@ describe('unauthenticated clients', () => {
     );
     const [sentence = ''] = /Without a token, a client can request.*?\)/s.exec(manual) ?? [];
     const listed = [...sentence.matchAll(/`(\/[^`]*)`/g)].map(([, path]) => `GET ${path}`);
-    const routes = [...ALL.map(([route]) => route), ...PAGE_PATHS.map((path) => `GET ${path}`)];
+    const others = [...PAGE_PATHS, ...SYSTEM_ROUTES.keys()].map((path) => `GET ${path}`);
+    const routes = [...ALL.map(([route]) => route), ...others];
     const open: string[] = [];
     for (const route of routes) {
       if ((await h.call(lineOf(route), undefined)).status !== 401) open.push(route);

@@ -308,12 +308,17 @@ describe('usage', () => {
     [['roster', 'promote'], /missing required argument 'host'/],
     [['session', 'join'], /missing required argument 'token'/],
     [['roster', 'recover'], /--voters/],
-    [['roster', 'recover', '--voters', ','], /no voters specified/],
     [['leader', 'transfer', 'a', 'b'], /too many arguments/],
     [['job', 'submit', 'refresh'], /missing required argument 'subject'/],
     [['completion', 'cmd'], /completion is not available for cmd/],
   ])('%o is refused with 2', async (args, message) => {
     expectFailure(await run(args), 2, message, 'BAD_USAGE');
+  });
+
+  it('an empty list that is required is refused with 2, after its warning', async () => {
+    const { code, stderr } = await run(['roster', 'recover', '--voters', ',']);
+    expect(code).toBe(2);
+    expect(stderr).toMatch(/^warning: an empty value of --voters .*\nerror: no voters specified/);
   });
 
   it.each([
