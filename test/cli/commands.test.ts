@@ -299,6 +299,20 @@ describe('a command that does less than the user may expect says so', () => {
     });
   });
 
+  it.each([
+    [`verify release --message a --signature ${'00'.repeat(64)} --namespace git`, '--namespace'],
+    ['rm --list --if-version 3', '--if-version'],
+    ['audit verify /dev/null --since 2h', '--since'],
+    ['demo --end nowhere --keep', '--keep'],
+    ['leader --history step-down', '--history'],
+    ['roster recover --cancel --from-epoch 3', '--from-epoch'],
+    ['top --once --every 5s', '--every'],
+    ['key passphrase --none --token-file none', '--token-file'],
+    ['key ls --socket none --token-file none', '--socket'],
+  ])('%s', async (line, option) => {
+    expect((await run(line.split(' '))).stderr).toContain(`warning: ${option} is ignored`);
+  });
+
   it('key stop, if the other holders can still sign', async () => {
     expect((await run(['key', 'stop', 'release'])).stderr).toBe('');
     const parties = [...KEY.parties, { peerId: PEER_B, index: 3, role: 'persistent' } as const];
