@@ -53,7 +53,7 @@ export async function prepareOutput(
   }
   const write = (parts: Parts): Promise<void> =>
     replaceFile(path, parts, {
-      ...fileOptions(context, path, { secret: true }),
+      ...fileOptions(context, path, { secret: true, force: true }),
       onExit: (cleanUp) => beforeFatalSignal(cleanUp, () => false),
     }).catch(fail);
   if (await isWrittenDirectly(path).catch(fail)) return { path, isAtomic: false, write };
