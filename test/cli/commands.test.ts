@@ -288,10 +288,7 @@ describe('a command that does less than the user may expect says so', () => {
     [`roster remove ${PEER_B}`, 'shares of the removed host stay valid'],
     ['key rules release --policy approve --policy auto', '--policy is repeated'],
     ['--timeout 20s key ls --timeout 30s --json', '--timeout is repeated'],
-    [
-      `key rules release --requester= --requester ${PEER_A}`,
-      'an empty value of --requester is ignored',
-    ],
+    [`key rules release --requester= --requester ${PEER_A}`, '--requester has an empty value'],
   ])('%s', async (line, warning) => {
     expect(await run(line.split(' '))).toMatchObject({
       code: 0,

@@ -318,7 +318,7 @@ describe('usage', () => {
   it('an empty list that is required is refused with 2, after its warning', async () => {
     const { code, stderr } = await run(['roster', 'recover', '--voters', ',']);
     expect(code).toBe(2);
-    expect(stderr).toMatch(/^warning: an empty value of --voters .*\nerror: no voters specified/);
+    expect(stderr).toMatch(/^warning: --voters has an empty value.*\nerror: no voters specified/);
   });
 
   it.each([

@@ -19,7 +19,7 @@ export function watchIgnoredOptions(program: Command, warn: (text: string) => vo
       if (typeof value !== 'object' && values.add(text).size > 1)
         warnings.add(`${option.long} is repeated, and only its last value is used`);
       if (Array.isArray(value) && /^[\s,]*$/.test(text))
-        warnings.add(`an empty value of ${option.long} is ignored`);
+        warnings.add(`${option.long} has an empty value`);
     });
   };
   const visit = (command: Command): void => {
