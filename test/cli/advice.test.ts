@@ -41,7 +41,11 @@ it('a key change without remaining approvers does not list an empty set of them'
 
 it('writing into a missing directory names the directory', async () => {
   await expect(
-    writeOutput({} as never, 'missing-directory/key.pub', new Uint8Array()),
+    writeOutput(
+      { signal: new AbortController().signal } as never,
+      'missing-directory/key.pub',
+      new Uint8Array(),
+    ),
   ).rejects.toMatchObject({
     code: 'DISK_FAILED',
     why: 'the directory missing-directory does not exist',

@@ -66,6 +66,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/base/backend-metrics.ts',
     'src/client/',
     'src/cli/mcp/',
+    'src/frontends/transit/',
     'src/dht/health.ts',
     'src/election/jobs/types.ts jobViewSchema',
     'src/mpc/api/',

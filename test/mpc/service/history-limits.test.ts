@@ -129,7 +129,10 @@ it('a failed reshare is shown as undecided, with its recipients, until another c
   await fixture.withheldLink(faulty, () => a.party.changeKey({ key, participants }, forever()));
   const id = a.party.key(key).changes![0]!.sessionId;
   for (const { party, deps } of [a, b]) {
-    await party.sessions.deny(id, 'called off');
+    // The denial is recorded, but only the cancellation stops a reshare that has begun.
+    await party.sessions
+      .deny(id, 'called off')
+      .catch(({ details }) => expect(details.tooLate).toBe(true));
     await party.sessions
       .cancel(deps.keyring.reshares.get(entryAt(a).key.keyId)!.sid)
       .catch(({ code }) =>
