@@ -39,7 +39,7 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   const socketPath = async (): Promise<string> => (await findSocket(effective)).path;
   const upstream = (await context.remoteEndpoint(effective)) ?? socketPath;
   const [first, ...others] = await context.clients({ waitForStart: true });
-  if (others.length > 0) {
+  if (others.length > 0 && !context.quiet) {
     context.io.err.write(
       `warning: the web UI decides only on ${first.name}; to deny a request on all hosts of the token file, use \`bzzz session deny\`\n`,
     );
