@@ -167,9 +167,8 @@ describe('the leader record', () => {
     // Negative controls: an altered byte, and a chain that does not match the votes.
     const altered = after.certificate.slice();
     altered[altered.length - 1] = (altered.at(-1) ?? 0) ^ 1;
-    expect(() => verifyLeaderCertificate(altered, chain)).toThrow(
-      /the leader certificate of|invalid leader certificate: \S+ was not a voter/,
-    );
+    // The byte is part of a random peer ID, so it may fail either the decoding or the verification.
+    expect(() => verifyLeaderCertificate(altered, chain)).toThrow(/leader certificate/);
     const bare = createChain(chain.genesis);
     expect(() => verifyLeaderCertificate(after.certificate, bare)).toThrow(
       /is from roster epoch \d+, but this host is at epoch 0/,
