@@ -184,29 +184,41 @@ export const duration = (min: number, max: number): ValueType<number> => ({
   },
 });
 
-const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
-  ['', 1],
-  ['b', 1],
-  ['kb', 1_000],
-  ['mb', 1_000_000],
-  ['gb', 1_000_000_000],
-  ['kib', 1_024],
-  ['mib', 1_048_576],
-  ['gib', 1_073_741_824],
-]);
+/** The prefixes of the size units, by exponent. */
+const SIZE_PREFIXES = ['', 'K', 'M', 'G', 'T'];
 
-const MIB = 1_048_576;
+/**
+ * Parses a size such as `10GB`, `10 GiB` or `1.5T` into bytes. As in GNU coreutils, GB is decimal,
+ * and G and GiB are binary.
+ */
+function parseSize(raw: RawValue): number | undefined {
+  const given = text(raw)?.toUpperCase() ?? '';
+  const match = /^(\d{1,16})\s*B?$|^(\d{1,15}(?:\.\d{1,6})?)\s*([KMGT])(I?B?)$/.exec(given);
+  if (match === null) return undefined;
+  const [, bytes, count, prefix = '', suffix] = match;
+  const unit = (suffix === 'B' ? 1_000 : 1_024) ** SIZE_PREFIXES.indexOf(prefix);
+  return Math.round(Number(bytes ?? count) * unit);
+}
 
-/** A size in bytes, with an optional unit: B, KB, MB, GB, KiB, MiB or GiB. */
-export const size = (max: number): ValueType<number> => ({
-  format: (bytes) => (bytes > 0 && bytes % MIB === 0 ? `${bytes / MIB}MiB` : `${bytes}`),
-  expects: `a size of at most ${max} bytes (such as 64MiB, or a number of bytes)`,
+/** Formats a size in the largest unit that divides it exactly. */
+function formatSize(bytes: number): string {
+  for (let exponent = SIZE_PREFIXES.length - 1; exponent > 0 && bytes > 0; exponent--) {
+    const prefix = SIZE_PREFIXES[exponent];
+    if (bytes % 1_024 ** exponent === 0) return `${bytes / 1_024 ** exponent}${prefix}iB`;
+    if (bytes % 1_000 ** exponent === 0) return `${bytes / 1_000 ** exponent}${prefix}B`;
+  }
+  return `${bytes}`;
+}
+
+/** A size from `min` to `max` bytes, inclusive. */
+export const size = (min: number, max: number): ValueType<number> => ({
+  format: formatSize,
+  expects:
+    `a size from ${formatSize(min)} to ${formatSize(max)}` +
+    ' (such as 64MiB, 10GB, or a number of bytes)',
   parse(raw) {
-    const match = /^(\d{1,15}) ?([a-z]*)$/.exec(text(raw)?.toLowerCase() ?? '');
-    const unit = SIZE_UNITS.get(match?.[2] ?? '?');
-    if (match === null || unit === undefined) return undefined;
-    const bytes = Number(match[1]) * unit;
-    return bytes <= max ? bytes : undefined;
+    const bytes = parseSize(raw);
+    return bytes !== undefined && bytes >= min && bytes <= max ? bytes : undefined;
   },
 });
 

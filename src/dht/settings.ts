@@ -1,11 +1,13 @@
 /**
- * The settings `dht.*`. The options of the backends and of the block store include them.
+ * The settings `dht.*` and `storage.capacity`. The options of the backends and of the block store include them.
  * @module
  */
+
 import type { Backend } from '../base/backend-names.ts';
 import { LIMITS } from '../base/limits.ts';
 import { D, defaultsOf, defineSetting, H, optional, S, type ValuesOf } from '../base/setting.ts';
 import * as is from '../base/setting-values.ts';
+import { DEFAULT_CAPACITY } from './capacity.ts';
 
 export const DHT_SETTINGS = {
   dhtBackend: defineSetting<Backend>(
@@ -79,6 +81,14 @@ export const DHT_SETTINGS = {
     H,
     'Interval at which records are republished',
     { defaultText: '1h' },
+  ),
+  storageCapacity: defineSetting(
+    'storage.capacity',
+    'BZZZ_STORAGE_CAPACITY',
+    is.size(2 ** 20, 2 ** 50),
+    DEFAULT_CAPACITY,
+    'Disk space for stored files on this host, from which all their quotas are derived',
+    { defaultText: '32GiB', live: true },
   ),
 } as const;
 

@@ -59,7 +59,7 @@ export const UCXL_SETTINGS = {
   cacheMaxBytes: defineSetting(
     'resolver.cache_max_bytes',
     'BZZZ_CACHE_MAX_BYTES',
-    is.size(16 * 1_073_741_824),
+    is.size(0, 16 * 1_073_741_824),
     64 * 1_048_576,
     'Maximum size of the record cache',
     { defaultText: '64MiB', live: true },

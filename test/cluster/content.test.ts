@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
-import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
 
 interface Put {
   address: string;
@@ -101,13 +100,12 @@ it('rm deletes content everywhere after every host that stored it has unpinned i
 });
 
 it('a host that exceeds its quota on other hosts gets an error and can free space', async () => {
-  const launch = await patchedLaunchOptions();
-  const two = await Cluster.start(1, {}, (i) => (i === 1 ? launch : undefined));
+  const two = await Cluster.start(2);
   try {
-    await addPatchedDaemon(two, 'small-block-quota.ts');
+    await two.node(1).json(['config', 'set', 'storage.capacity', '1MiB']);
     const put = async (name: string) => {
       const part = join(folder, name);
-      await writeFile(part, Buffer.alloc(60_000, name));
+      await writeFile(part, Buffer.alloc(200_000, name));
       return two.founder.cli(['put', `ucxl://self:a@lab:b/${name}`, '--file', part]);
     };
     expect(await put('first')).toMatchObject({ code: 0, stderr: '' });

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { LIMITS } from '../../src/base/limits.ts';
+import { DEFAULT_QUOTAS } from '../../src/dht/capacity.ts';
 import type { ReplacementKeyView } from '../../src/mpc/api/replacements.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import {
@@ -81,7 +81,7 @@ it('warns when the space for versions is 80 % full, and names the largest author
     `host ada has used 82% (41 MiB) of its quota for small content, ${remedy}`,
   ]);
 });
-const share = { bytes: 0.8 * LIMITS.blockShareBytes, contents: 7 };
+const share = { bytes: 0.8 * 512 * 1_048_576, contents: 7 };
 
 it('warns when the space for large content is 80 % full, here or on another host', () => {
   const full = { part: 0.8, largest: { owner: bob, ...share } };
@@ -90,7 +90,7 @@ it('warns when the space for large content is 80 % full, here or on another host
     contentWarnings(ada, {
       usage: { ...full, part },
       own: {
-        largestShare: () => ({ at: bob, ...share, bytes: taken * LIMITS.blockShareBytes }),
+        largestShare: () => ({ at: bob, ...share, bytes: taken * DEFAULT_QUOTAS.largeShare }),
         listOrphaned: () => [{ ...left, size: leftBytes }],
       },
     });

@@ -22,12 +22,14 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
+import { DEFAULT_QUOTAS } from '../capacity.ts';
 import { type BlockList, chunkSize, decodeBlockList, rootOf } from './list.ts';
 
+/** The byte quotas are read on every use, so they can be getters of a live setting. */
 export interface BlockStoreOptions {
-  /** @default LIMITS.blockStoreBytes */
+  /** @default DEFAULT_QUOTAS.large */
   readonly maxBytes?: number;
-  /** The quota of each other member. @default LIMITS.blockShareBytes */
+  /** The quota of each other member. @default DEFAULT_QUOTAS.largeShare */
   readonly shareBytes?: number;
   /**
    * Maximum number of pins. Another member can take at most half of the free slots. @default
@@ -93,8 +95,7 @@ const PIN_BYTES = LIMITS.contentBytes + 256;
 
 /** Call `open` first. */
 export class BlockStore {
-  readonly #maxBytes: number;
-  readonly #shareBytes: number;
+  readonly #options: BlockStoreOptions;
   readonly #maxPins: number;
   readonly #deps: BlockStoreDeps;
   readonly #entries = new Map<string, Entry>();
@@ -103,10 +104,17 @@ export class BlockStore {
   #damaged = 0;
 
   constructor(options: BlockStoreOptions, deps: BlockStoreDeps) {
-    this.#maxBytes = options.maxBytes ?? LIMITS.blockStoreBytes;
-    this.#shareBytes = options.shareBytes ?? LIMITS.blockShareBytes;
+    this.#options = options;
     this.#maxPins = options.maxPins ?? LIMITS.blockPins;
     this.#deps = deps;
+  }
+
+  get #maxBytes(): number {
+    return this.#options.maxBytes ?? DEFAULT_QUOTAS.large;
+  }
+
+  get #shareBytes(): number {
+    return this.#options.shareBytes ?? DEFAULT_QUOTAS.largeShare;
   }
 
   /** Sum of the sizes of all blocks. */

@@ -4,10 +4,13 @@
  * database, member list and network.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import { type Backend, mainBackend } from '../../base/switch.ts';
+import type { LiveSettings } from '../../config/live-settings.ts';
 import type { Blocks } from '../../dht/blocks/blocks.ts';
+import { quotasOf } from '../../dht/capacity.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
@@ -39,17 +42,26 @@ export async function openVersionStorage(
   kv: KeyValue,
   roster: RosterService,
   random: Random,
+  settings: LiveSettings,
 ): Promise<VersionStorage> {
+  const quotas = () => quotasOf(settings.current.storageCapacity);
   const store = await VersionStore.open({
     kv,
     random,
     nextTurn,
     clusterId: roster.view.clusterId,
+    get maxBytes() {
+      return quotas().records;
+    },
     memberCount: () => roster.view.members.size,
     mayWrite: (author, { agent }) =>
       roster.view.statusOf(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
   });
-  const contents = await ContentStore.open(kv);
+  const contents = await ContentStore.open(kv, {
+    get maxBytes() {
+      return quotas().small;
+    },
+  });
   return { kv, store, contents, wantList: await WantList.open({ kv, store, contents }) };
 }
 

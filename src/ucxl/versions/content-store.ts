@@ -16,6 +16,7 @@
  * | `l/<pin>` | empty; marks a large content that this host stored only for versions |
  * @module
  */
+
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin, decode, encode, field } from '../../base/codec.ts';
@@ -23,11 +24,12 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { DEFAULT_QUOTAS } from '../../dht/capacity.ts';
 import { authorsToEvict, fits, type QuotaUsage, quotaUsage } from './quota.ts';
 import { readNumber, readUsage } from './rows.ts';
 
 export interface ContentStoreOptions {
-  /** @default LIMITS.versionContentBytes */
+  /** Read on every use. @default DEFAULT_QUOTAS.small */
   readonly maxBytes?: number;
 }
 
@@ -67,7 +69,7 @@ const keys = {
 /** Stores small contents within a per-author quota. */
 export class ContentStore {
   readonly #kv: KeyValue;
-  readonly #maxBytes: number;
+  readonly #options: ContentStoreOptions;
   readonly #queue = new SerialQueue();
   /** Bytes used per author. */
   #used: Map<PeerId, number>;
@@ -78,9 +80,9 @@ export class ContentStore {
    */
   #needsReload = false;
 
-  private constructor(kv: KeyValue, maxBytes: number, used: Map<PeerId, number>) {
+  private constructor(kv: KeyValue, options: ContentStoreOptions, used: Map<PeerId, number>) {
     this.#kv = kv;
-    this.#maxBytes = maxBytes;
+    this.#options = options;
     this.#used = used;
   }
 
@@ -88,8 +90,8 @@ export class ContentStore {
    * @param kv shared with the version store, which uses other key prefixes.
    * @throws DISK_FAILED.
    */
-  static async open(kv: KeyValue, { maxBytes }: ContentStoreOptions = {}): Promise<ContentStore> {
-    return new ContentStore(kv, maxBytes ?? LIMITS.versionContentBytes, await readUsage(kv, 'b/'));
+  static async open(kv: KeyValue, options: ContentStoreOptions = {}): Promise<ContentStore> {
+    return new ContentStore(kv, options, await readUsage(kv, 'b/'));
   }
 
   /** @throws DISK_FAILED. */
@@ -138,6 +140,10 @@ export class ContentStore {
     // Only clearing the flag needs an fsync. If that write were lost, content that must stay could
     // be pruned.
     await (value ? this.#kv.put(key, new Uint8Array()) : this.#kv.del(key, { sync: true }));
+  }
+
+  get #maxBytes(): number {
+    return this.#options.maxBytes ?? DEFAULT_QUOTAS.small;
   }
 
   get usage(): QuotaUsage {
@@ -326,7 +332,7 @@ export class ContentStore {
         : 'the small content store on this host is full';
     return new BzzzError('BUSY', message, {
       why: `${this.usage.largest?.author ?? author} uses the most space`,
-      hint: 'run `bzzz config set versions.keep 100` to prune the content of old versions on this host',
+      hint: 'raise storage.capacity, or run `bzzz config set versions.keep 100` to prune the content of old versions on this host',
     });
   }
 }

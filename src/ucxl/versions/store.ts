@@ -14,10 +14,10 @@ import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
 import { WriteBatch } from '../../base/write-batch.ts';
+import { DEFAULT_QUOTAS } from '../../dht/capacity.ts';
 import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
 import {
@@ -77,7 +77,7 @@ export interface VersionStoreDeps {
   readonly memberCount: () => number;
   /** Yields to the event loop. */
   readonly nextTurn: () => Promise<void>;
-  /** @default LIMITS.versionStoreBytes */
+  /** Read on every use. @default DEFAULT_QUOTAS.records */
   readonly maxBytes?: number;
 }
 
@@ -181,7 +181,7 @@ export class VersionStore {
   }
 
   get usage(): QuotaUsage {
-    return quotaUsage(this.#used, this.#deps.maxBytes ?? LIMITS.versionStoreBytes);
+    return quotaUsage(this.#used, this.#limits.maxBytes);
   }
 
   /** Returns the error that a local write by `author` would get if its quota is used up. */
@@ -190,7 +190,7 @@ export class VersionStore {
   }
 
   get #limits(): RecordLimits {
-    const { maxBytes = LIMITS.versionStoreBytes, memberCount } = this.#deps;
+    const { maxBytes = DEFAULT_QUOTAS.records, memberCount } = this.#deps;
     return { maxBytes, members: memberCount() };
   }
 
