@@ -190,8 +190,12 @@ export const LIMITS = {
   contentBytes: 32_768,
   /** Larger content is split into blocks of this size. */
   chunkBytes: 262_144,
+  /** The part of a content that has blocks of `chunkBytes`. It is the size limit of release 0.3. */
+  smallChunksBytes: 64 * 1_048_576,
+  /** The size of the blocks after that part. */
+  largeChunkBytes: 2 * 1_048_576,
   /** Content that is stored as blocks. Its block list must fit into `contentBytes`. */
-  chunkedBytes: 64 * 1_048_576,
+  chunkedBytes: 1_024 * 1_048_576,
   /** All blocks on one node's disk. Any single other member may use `blockShareBytes` of this. */
   blockStoreBytes: 2 * 1_024 * 1_048_576,
   blockShareBytes: 512 * 1_048_576,

@@ -1,6 +1,6 @@
 /** Multi-megabyte content on real daemons: replication, size limits, quotas and unpinning. */
 import { createHash } from 'node:crypto';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -79,10 +79,11 @@ it('content that is too large for JSON or for storage gets a clear error', async
     error: { code: 'TOO_LARGE' },
   });
   const huge = join(folder, 'huge.bin');
-  await writeFile(huge, Buffer.alloc(65 * 1_048_576));
+  await writeFile(huge, '');
+  await truncate(huge, 2 ** 30 + 1);
   const refused = await node.cli(['put', 'ucxl://self:a@lab:b/d', '--file', huge]);
   expect(refused).toMatchObject({ code: 2 });
-  expect(refused.stderr).toContain('67108864');
+  expect(refused.stderr).toContain('1073741824');
 });
 
 it('rm deletes content everywhere after every host that stored it has unpinned it', async () => {

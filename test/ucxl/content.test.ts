@@ -8,7 +8,9 @@ import { contentCid } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import {
   asBlockList,
+  chunkSize,
   decodeBlockList,
+  decodeMessageList,
   encodeBlockList,
   splitIntoBlocks,
 } from '../../src/dht/blocks/list.ts';
@@ -221,7 +223,27 @@ describe('content stored through the resolver', () => {
 });
 
 describe('a block list', () => {
+  const MIB = 1_048_576;
   const cid = contentCid(bytesOf(3)).toString();
+  const links = (length: number): string[] => Array.from({ length }, () => cid);
+
+  it.each([
+    [64 * MIB, []],
+    [64 * MIB + 1, [1]],
+    [65 * MIB, [MIB]],
+    [68 * MIB + 5, [2 * MIB, 2 * MIB, 5]],
+  ])('of %d bytes has large blocks only after 64 MiB', async (size, large) => {
+    const sizes: number[] = [];
+    for await (const block of splitIntoBlocks([new Uint8Array(size)])) sizes.push(block.length);
+    expect(sizes).toEqual([...links(256).map(() => LIMITS.chunkBytes), ...large]);
+    const list = decodeBlockList(encodeBlockList({ size, chunks: links(sizes.length) }));
+    expect(sizes.map((_, i) => chunkSize(list, i))).toEqual(sizes);
+  });
+
+  it('of a message has only small blocks', () => {
+    const list = decodeMessageList(encodeBlockList({ size: 66 * MIB - 1, chunks: links(264) }));
+    expect([256, 263].map((i) => chunkSize(list, i))).toEqual([262_144, 262_143]);
+  });
 
   it('has exactly one raw SHA-256 link per block', () => {
     const forms = [
@@ -229,14 +251,15 @@ describe('a block list', () => {
       { size: 5, chunks: [cid, cid] },
       { size: 0, chunks: [cid] },
       { size: 5, chunks: ['bafyreigbtj4x7ip5legnfznufuopl4sg4knzc2cof6duas4b3q2fy6swua'] },
-      { size: LIMITS.chunkedBytes + 1, chunks: Array.from({ length: 257 }, () => cid) },
+      { size: LIMITS.chunkedBytes + 1, chunks: links(737) },
+      { size: 66 * MIB, chunks: links(264) },
     ];
     for (const form of forms) expect(asBlockList(encodeBlockList(form))).toBeUndefined();
     expect(asBlockList(encodeBlockList({ size: 5, chunks: [cid] }))).toBeDefined();
   });
 
   it('fits into one record even for the largest content', () => {
-    const chunks = Array.from({ length: LIMITS.chunkedBytes / LIMITS.chunkBytes }, () => cid);
+    const chunks = links(736);
     const list = encodeBlockList({ size: LIMITS.chunkedBytes, chunks });
     expect(list.length).toBeLessThanOrEqual(LIMITS.contentBytes);
     expect(decodeBlockList(list).chunks).toEqual(chunks);

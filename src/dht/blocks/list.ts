@@ -7,8 +7,9 @@
  * {v: 1, list: "bzzz/blocks", size, chunks: [CID]}      DAG-CBOR, links are CIDv1 raw sha2-256
  * ```
  *
- * Every block except the last has exactly `LIMITS.chunkBytes`, so equal content always has the same
- * list.
+ * The first 64 MiB are split into blocks of 256 KiB, and the rest into blocks of 2 MiB. The list of
+ * the largest content thus fits into one record, and a stream can be split before its size is known.
+ * Equal content always has the same list. A message to sign has only blocks of 256 KiB.
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -40,22 +41,33 @@ export const blockLink = z.custom<CID>(
   { message: 'expected a CIDv1 with the raw codec and a sha2-256 hash' },
 );
 
-const schemaUpTo = (maxBytes: number) =>
+/** The number of small blocks before the first large one. */
+const SMALL_BLOCKS = LIMITS.smallChunksBytes / LIMITS.chunkBytes;
+
+/** The size of a content's block at `index`, unless it is the last. */
+export const blockCapacity = (index: number): number =>
+  index < SMALL_BLOCKS ? LIMITS.chunkBytes : LIMITS.largeChunkBytes;
+
+const messageBlockCount = (size: number): number => Math.ceil(size / LIMITS.chunkBytes);
+
+const contentBlockCount = (size: number): number =>
+  size <= LIMITS.smallChunksBytes
+    ? messageBlockCount(size)
+    : SMALL_BLOCKS + Math.ceil((size - LIMITS.smallChunksBytes) / LIMITS.largeChunkBytes);
+
+const schemaUpTo = (maxBytes: number, blockCount: (size: number) => number) =>
   z
     .strictObject({
       v: z.literal(1),
       list: z.literal(LIST_TYPE),
       size: z.int().min(1).max(maxBytes),
-      chunks: z
-        .array(blockLink)
-        .min(1)
-        .max(maxBytes / LIMITS.chunkBytes),
+      chunks: z.array(blockLink).min(1).max(blockCount(maxBytes)),
     })
-    .refine(({ size, chunks }) => chunks.length === Math.ceil(size / LIMITS.chunkBytes), {
+    .refine(({ size, chunks }) => chunks.length === blockCount(size), {
       message: 'the number of blocks does not match the content size',
     });
-const contentSchema = schemaUpTo(LIMITS.chunkedBytes);
-const messageSchema = schemaUpTo(LIMITS.largeMessageBytes);
+const contentSchema = schemaUpTo(LIMITS.chunkedBytes, contentBlockCount);
+const messageSchema = schemaUpTo(LIMITS.largeMessageBytes, messageBlockCount);
 
 /**
  * @param list describes blocks that {@link splitIntoBlocks} produced.
@@ -73,10 +85,7 @@ export function encodeBlockList({ size, chunks }: BlockList): Uint8Array {
 /** @throws BAD_MESSAGE. */
 export const decodeBlockList = (bytes: Uint8Array): BlockList => read(contentSchema, bytes);
 
-/**
- * Decodes the block list of a large message that the cluster is to sign. Such a message may exceed
- * the size limit for stored content.
- */
+/** Decodes the block list of a large message that the cluster is to sign. */
 export const decodeMessageList = (bytes: Uint8Array): BlockList => read(messageSchema, bytes);
 
 function read(schema: typeof contentSchema, bytes: Uint8Array): BlockList {
@@ -109,28 +118,37 @@ export function requireList(root: string, list: Uint8Array | undefined): Uint8Ar
   throw new BzzzError('BAD_MESSAGE', `the block list does not match content hash ${root}`);
 }
 
+/** The number of bytes before the block at `index`. */
+export function blockOffset({ size, chunks }: BlockList, index: number): number {
+  const hasLargeBlocks = chunks.length < messageBlockCount(size);
+  const large = hasLargeBlocks ? Math.max(0, index - SMALL_BLOCKS) : 0;
+  return Math.min(size, (index - large) * LIMITS.chunkBytes + large * LIMITS.largeChunkBytes);
+}
+
 /** Size of the block at `index` in bytes. */
-export const chunkSize = ({ size }: BlockList, index: number): number =>
-  Math.min(LIMITS.chunkBytes, size - index * LIMITS.chunkBytes);
+export const chunkSize = (list: BlockList, index: number): number =>
+  blockOffset(list, index + 1) - blockOffset(list, index);
 
 /** Returns the CID of an encoded block list. */
 export const rootOf = (list: Uint8Array): string => contentPin(list);
 
-/** Splits a stream into fixed-size blocks. Each block has its own buffer. */
+/** Splits a stream into blocks. Each block has its own buffer. */
 export async function* splitIntoBlocks(
   source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  capacity = blockCapacity,
 ): AsyncGenerator<Uint8Array> {
-  let chunk = new Uint8Array(LIMITS.chunkBytes);
+  let index = 0;
+  let chunk = new Uint8Array(capacity(index));
   let filled = 0;
   for await (const part of source) {
     for (let at = 0; at < part.length; ) {
-      const taken = part.subarray(at, at + LIMITS.chunkBytes - filled);
+      const taken = part.subarray(at, at + chunk.length - filled);
       chunk.set(taken, filled);
       filled += taken.length;
       at += taken.length;
-      if (filled < LIMITS.chunkBytes) continue;
+      if (filled < chunk.length) continue;
       yield chunk;
-      chunk = new Uint8Array(LIMITS.chunkBytes);
+      chunk = new Uint8Array(capacity(++index));
       filled = 0;
     }
   }

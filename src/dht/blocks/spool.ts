@@ -107,7 +107,7 @@ export class Spool {
     return this.#fill(mayRead, async (entry) => {
       let size = 0;
       const chunks: string[] = [];
-      for await (const block of splitIntoBlocks(source)) {
+      for await (const block of splitIntoBlocks(source, () => LIMITS.chunkBytes)) {
         size += block.length;
         if (size > LIMITS.largeMessageBytes) throw tooLarge();
         this.#reserve(entry, block.length);

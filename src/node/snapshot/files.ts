@@ -75,7 +75,8 @@ export const invalidFiles = (problem: string): BzzzError =>
 /** @throws BAD_MESSAGE. */
 export function itemsOf({ name, bytes }: FileEntry): readonly FileItem[] {
   if (name.endsWith('.pack')) return decode(name, packSchema, bytes, FILE_ENTRY_BYTES);
-  if (name.endsWith('.block') && bytes.length <= LIMITS.chunkBytes) return [{ t: 'block', bytes }];
+  if (name.endsWith('.block') && bytes.length <= LIMITS.largeChunkBytes)
+    return [{ t: 'block', bytes }];
   throw invalidFiles(`unexpected entry ${name}`);
 }
 

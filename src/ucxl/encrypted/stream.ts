@@ -21,6 +21,13 @@ const {
 
 const CHUNK_BYTES = 65_536;
 
+/** The number of bytes that {@link encrypt} yields for a plaintext of `size` bytes. */
+export const encryptedBytes = ({ preamble }: EncryptionKey, size: number): number =>
+  preamble.length +
+  HEADER_BYTES +
+  size +
+  OVERHEAD_BYTES * Math.max(1, Math.ceil(size / CHUNK_BYTES));
+
 /** The largest plaintext whose ciphertext still fits the size limit for content. */
 export function maxPlaintextBytes({ preamble }: EncryptionKey): number {
   const capacity = LIMITS.chunkedBytes - preamble.length - HEADER_BYTES;

@@ -11,7 +11,12 @@ import { ChunkReader } from '../../../src/base/chunk-reader.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { type KeyUnwrapper, newEncryptionKey } from '../../../src/ucxl/encrypted/keys.ts';
 import { encodeCovered, readPreamble } from '../../../src/ucxl/encrypted/preamble.ts';
-import { decrypt, encrypt, maxPlaintextBytes } from '../../../src/ucxl/encrypted/stream.ts';
+import {
+  decrypt,
+  encrypt,
+  encryptedBytes,
+  maxPlaintextBytes,
+} from '../../../src/ucxl/encrypted/stream.ts';
 import {
   CLUSTER,
   concatenated,
@@ -197,10 +202,11 @@ it('never mistakes arbitrary bytes for valid encrypted content', async () => {
   );
 });
 
-it('streams content of the maximum size in bounded memory', async () => {
+it('streams content in bounded memory', async () => {
   const encryptionKey = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
-  const size = maxPlaintextBytes(encryptionKey);
-  expect(LIMITS.chunkedBytes - size).toBeLessThan(20_000);
+  const max = maxPlaintextBytes(encryptionKey);
+  expect(encryptedBytes(encryptionKey, max)).toBe(LIMITS.chunkedBytes);
+  const size = 32 * 1_048_576;
   const PART = 100_000;
   const part = bytes(PART);
   const plain = async function* () {
@@ -234,8 +240,7 @@ it('streams content of the maximum size in bounded memory', async () => {
     if (given % (8 * 1_048_576) < one.length) most = Math.max(most, (await live()) - before);
   }
   expect(given).toBe(size);
-  expect(length).toBeLessThanOrEqual(LIMITS.chunkedBytes);
-  expect(length).toBeGreaterThan(LIMITS.chunkedBytes - 100);
+  expect(length).toBe(encryptedBytes(encryptionKey, size));
   expect(most).toBeLessThan(2 * 1_048_576);
 });
 
