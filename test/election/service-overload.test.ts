@@ -1,7 +1,8 @@
 /** Tests which hosts extend their election timeout, in virtual time. */
 import { afterEach, expect, it } from 'vitest';
+import { fay, gus, hal } from '../roster/support.ts';
 import { overloadedClock } from '../support/overloaded-clock.ts';
-import { ElectionLab, now, TIMING, until } from './service-lab.ts';
+import { admit, ElectionLab, now, sleep, TIMING, until } from './service-lab.ts';
 
 let lab: ElectionLab;
 afterEach(() => lab.stop());
@@ -20,6 +21,17 @@ it.each([true, false])('overload extends the timeout only by default: %s', async
   lab = new ElectionLab(3, 3, overloadedClock(110));
   await lab.start(3, { mayRest: isDefault });
   expect((await silence()) > 4).toBe(isDefault);
+});
+
+it('a join in a large cluster keeps a silent leader in office, but only for a while', async () => {
+  lab = new ElectionLab(3, 5);
+  await lab.start(3);
+  const leader = await lab.leader();
+  for (const signer of [fay, gus, hal]) await leader.election.propose(admit(signer));
+  await lab.agreed();
+  expect(await silence()).toBeGreaterThan(3.5);
+  await sleep(30 * TIMING.timeoutMs);
+  expect(await silence()).toBeLessThan(2.5);
 });
 
 it.each([true, false])('lost leaders extend the timeout only by default: %s', async (isDefault) => {
