@@ -3,7 +3,7 @@
  * unresponsive peers. A killed process closes its sockets, but an unplugged host does not.
  *
  * It replaces libp2p's monitor, which opens a stream for each ping. Negotiating that stream and
- * updating the peer store would be most of an idle node's work. Here a ping is a five-byte
+ * updating the peer store would be most of an idle node's work. Here a ping is a small
  * best-effort message on the direct stream, the long-lived stream that carries all point-to-point
  * messages between two members. Any frame on that stream proves liveness, so hosts that exchange
  * other messages ping only to measure the round-trip time. On a quiet stream, the host with the
@@ -13,6 +13,7 @@
  * | --- | --- | --- |
  * | sent a frame in the last two rounds | every `everyMs` | ping only if the round-trip time is stale |
  * | has not | every `everyMs` | ping |
+ * | has an outdated payload, and got no ping or pong in two rounds | every `everyMs` | ping |
  * | is silent, and has ignored two pings | after `deadMs` | disconnect |
  * | is connected without a direct stream | after `noStreamMs` | disconnect |
  *
@@ -38,7 +39,16 @@ export interface ConnectionMonitorOptions {
   readonly measureMs: number;
 }
 
+/** State that travels with every ping and pong. */
+export interface Piggyback {
+  /** The bytes to append, which may be empty. Returns the same array until they change. */
+  payloadFor(peer: PeerId): Uint8Array;
+  /** Handles a payload that is not empty. */
+  receive(peer: PeerId, payload: Uint8Array): void;
+}
+
 export interface ConnectionMonitorDeps extends NetEnv {
+  readonly piggyback?: Piggyback;
   readonly self: PeerId;
   readonly direct: Pick<DirectService, 'note' | 'onNote' | 'connected' | 'onPeer' | 'lastFrameAt'>;
   /** The members with a libp2p connection, with or without a direct stream. */
@@ -59,11 +69,14 @@ interface PeerState {
   rtts: readonly number[];
   /** When the newest round-trip time was measured. */
   measuredAt: number;
+  /** The payload of the last ping or pong to the peer, and when it was sent. */
+  sent?: { readonly payload: Uint8Array | undefined; readonly at: number };
 }
 
 const TOPIC = 'pulse';
 const PING = 0;
 const PONG = 1;
+const HEADER_BYTES = 5;
 const RTT_SAMPLES = 5;
 /**
  * The silence, in rounds, after which a host pings. The host with the smaller peer ID thus pings in
@@ -71,7 +84,10 @@ const RTT_SAMPLES = 5;
  */
 const QUIET_ROUNDS = { smallerId: 1.25, largerId: 2.25 };
 
-/** Wire format: one byte for ping or pong, then a 32-bit sequence number. The topic is `pulse`. */
+/**
+ * Wire format: one byte for ping or pong, a 32-bit sequence number, and the optional payload. The
+ * topic is `pulse`.
+ */
 export class ConnectionMonitor {
   readonly #options: ConnectionMonitorOptions;
   readonly #deps: ConnectionMonitorDeps;
@@ -187,12 +203,17 @@ export class ConnectionMonitor {
     const { everyMs, measureMs } = this.#options;
     const rounds = this.#deps.self < peer ? QUIET_ROUNDS.smallerId : QUIET_ROUNDS.largerId;
     const isQuiet = now - this.#lastSeenAt(peer, state) > rounds * everyMs;
-    return isQuiet || state.rtts.length < RTT_SAMPLES || now - state.measuredAt > measureMs;
+    if (isQuiet || state.rtts.length < RTT_SAMPLES || now - state.measuredAt > measureMs)
+      return true;
+    // On a quiet stream, the next regular ping or pong delivers a new payload soon enough.
+    const { payload, at = now } = state.sent ?? {};
+    const isOverdue = now - at > QUIET_ROUNDS.largerId * everyMs;
+    return isOverdue && payload !== this.#deps.piggyback?.payloadFor(peer);
   }
 
   #ping(peer: PeerId, now: number): void {
     const known = this.#peers.get(peer);
-    const state = known ?? {
+    const state: PeerState = known ?? {
       watchedSince: now,
       pingedAt: [],
       pending: new Map(),
@@ -206,17 +227,26 @@ export class ConnectionMonitor {
     }
     state.pending.set(this.#seq, now);
     state.pingedAt = [now, ...state.pingedAt].slice(0, 2);
-    this.#deps.direct.note(peer, TOPIC, frame(PING, this.#seq));
+    this.#send(peer, PING, this.#seq, now);
+  }
+
+  #send(peer: PeerId, kind: number, seq: number, now: number): void {
+    const payload = this.#deps.piggyback?.payloadFor(peer);
+    const state = this.#peers.get(peer);
+    const isSent = this.#deps.direct.note(peer, TOPIC, frame(kind, seq, payload));
+    if (isSent && state !== undefined) state.sent = { payload, at: now };
   }
 
   #receive(from: PeerId, body: Uint8Array): void {
-    if (body.length !== 5) {
+    if (body.length < HEADER_BYTES) {
       throw new BzzzError('BAD_MESSAGE', `${from} sent a ping of ${body.length} bytes, expected 5`);
     }
+    if (body.length > HEADER_BYTES)
+      this.#deps.piggyback?.receive(from, body.subarray(HEADER_BYTES));
     const seq = Buffer.from(body).readUInt32BE(1);
     const state = this.#peers.get(from);
     const now = this.#deps.clock.now();
-    if (body[0] === PING) this.#deps.direct.note(from, TOPIC, frame(PONG, seq));
+    if (body[0] === PING) this.#send(from, PONG, seq, now);
     else if (state !== undefined) recordPong(state, seq, now);
   }
 }
@@ -233,8 +263,9 @@ function recordPong(state: PeerState, seq: number, now: number): void {
   state.measuredAt = now;
 }
 
-function frame(kind: number, seq: number): Uint8Array {
-  const bytes = Buffer.alloc(5);
+function frame(kind: number, seq: number, payload: Uint8Array = new Uint8Array()): Uint8Array {
+  const bytes = Buffer.alloc(HEADER_BYTES + payload.length);
+  bytes.set(payload, HEADER_BYTES);
   bytes[0] = kind;
   bytes.writeUInt32BE(seq, 1);
   return new Uint8Array(bytes);

@@ -7,6 +7,7 @@
 import type { PeerId } from '../base/brands.ts';
 import type { Announcement } from './announcement.ts';
 import type { Source } from './peering/address-book.ts';
+import type { Position } from './positions.ts';
 
 export interface PeerStatus {
   readonly peerId: PeerId;
@@ -23,6 +24,8 @@ export interface PeerStatus {
   readonly silentMs: number | null;
   readonly sources: readonly Source[];
   readonly announcement: Announcement | undefined;
+  /** The member's roster epoch and term. Those in the announcement may be older. */
+  readonly position: Position | undefined;
   /** Whether the announcement was known to be current within the last 30 s. */
   readonly fresh: boolean;
   /** How far the member's clock is ahead of the majority's, in ms; 0 if the skew is tolerable. */

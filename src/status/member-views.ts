@@ -52,16 +52,16 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
   const peers = network.peers();
   const newest = Math.max(
     roster.view.epoch,
-    ...peers.flatMap(({ announcement }) => announcement?.rosterEpoch ?? []),
+    ...peers.flatMap(({ position }) => position?.rosterEpoch ?? []),
   );
   return peers.flatMap((peer) => {
     const member = roster.view.members.get(peer.peerId);
     if (member === undefined) return [];
-    const { announcement, connected, name } = peer;
-    // A voter reports its epoch and term both in acknowledgements to the leader and in the status
-    // that it gossips (its announcement). The acknowledgements are more recent.
+    const { announcement, position, connected, name } = peer;
+    // A voter reports its epoch and term both in acknowledgements to the leader and in its pings
+    // and announcements. The acknowledgements are more recent.
     const acked = isEnabled ? leadership.election.positionOf(peer.peerId) : undefined;
-    const epoch = Math.max(acked?.epoch ?? -1, announcement?.rosterEpoch ?? -1);
+    const epoch = Math.max(acked?.epoch ?? -1, position?.rosterEpoch ?? -1);
     return {
       peerId: peer.peerId,
       ...(name === undefined ? {} : { name }),
@@ -73,7 +73,7 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
       rttMs: peer.rttMs,
       version: announcement?.version ?? null,
       epoch: epoch < 0 ? null : epoch,
-      term: acked?.term ?? announcement?.term ?? null,
+      term: acked?.term ?? position?.term ?? null,
       lag: epoch < 0 ? null : Math.max(0, newest - epoch),
       capabilities: capabilitiesOf(announcement),
       sources: peer.sources,

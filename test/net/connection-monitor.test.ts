@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { NoteHandler } from '../../src/base/ports.ts';
-import { ConnectionMonitor } from '../../src/net/connection-monitor.ts';
+import { ConnectionMonitor, type Piggyback } from '../../src/net/connection-monitor.ts';
 import { overloadedClock } from '../support/overloaded-clock.ts';
 import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
@@ -13,7 +13,7 @@ const A = 'a' as PeerId;
 const B = 'b' as PeerId;
 
 /** Two monitors joined by a link that has a one-way delay of `travelMs` and can be cut. */
-function pair(travelMs = 4, clock = testClock()) {
+function pair(travelMs = 4, clock = testClock(), piggyback?: Piggyback) {
   const state = { cut: false, streams: true };
   const cuts: string[] = [];
   const sent: PeerId[] = [];
@@ -26,6 +26,7 @@ function pair(travelMs = 4, clock = testClock()) {
   const side = (self: PeerId, other: PeerId): ConnectionMonitor =>
     new ConnectionMonitor(OPTIONS, {
       self,
+      ...(piggyback && { piggyback }),
       clock,
       log: quietLogger,
       settings: testSettings(),
@@ -90,6 +91,29 @@ describe('ConnectionMonitor', () => {
     }
     expect(sent.length).toBeLessThanOrEqual(2 * 2 * 6);
     expect(cuts).toEqual([]);
+  });
+
+  it.each([
+    ['quiet', 0],
+    ['busy', 4],
+  ])('delivers a new payload on a %s stream within 4 s', (kind, moreMessages) => {
+    const run = (next: Uint8Array | undefined) => {
+      let payload: Uint8Array = Uint8Array.of(1);
+      const received = new Map<PeerId, number | undefined>();
+      const { clock, sent, lastFrames } = pair(4, testClock(), {
+        payloadFor: () => payload,
+        receive: (peer, bytes) => void received.set(peer, bytes[0]),
+      });
+      for (let second = 0; second < 22; second++) {
+        if (second === 18) payload = next ?? payload;
+        if (kind === 'busy') for (const host of [A, B]) lastFrames.set(host, clock.now());
+        clock.advance(1_000);
+      }
+      return { messages: sent.length, received: [...received.values()] };
+    };
+    const changed = run(Uint8Array.of(2));
+    expect(changed.received).toEqual([2, 2]);
+    expect(changed.messages - run(undefined).messages).toBeLessThanOrEqual(moreMessages);
   });
 
   it('measures round trips that are longer than the ping interval', () => {

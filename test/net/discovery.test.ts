@@ -1,5 +1,6 @@
 /** Tests peer discovery with each source and backend, using a fake clock and DHT. */
 
+import { setImmediate } from 'node:timers/promises';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
 import { describe, expect, it } from 'vitest';
@@ -20,13 +21,13 @@ const [ada, ben, cyd] = (await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf)))
 const at = (n: number): string => `/ip4/10.0.0.${n}/tcp/4750`;
 
 /**
- * Ada's discovery with a three-member roster, a fake clock and a fake DHT that contains `inDht`.
+ * Ada's discovery with a roster of three and the `others`, a fake clock and a fake DHT that contains `inDht`.
  */
-function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
+function world(inDht: ReadonlyMap<PeerId, string> = new Map(), others: readonly PeerId[] = []) {
   const clock: TestClock = testClock();
   const found: [PeerId, boolean][] = [];
   const requested: string[] = [];
-  const members = new Map([ada, ben, cyd].map((peerId) => [peerId, { peerId }]));
+  const members = new Map([ada, ben, cyd, ...others].map((peerId) => [peerId, { peerId }]));
   const view = {
     clusterId: 'ab'.repeat(32),
     members,
@@ -34,6 +35,7 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
     statusOf: (peer: PeerId) => (members.has(peer) ? 'member' : 'stranger'),
   } as unknown as RosterView;
   const store = memoryKeyValue();
+  const provided: number[] = [];
   const finder: Finder = {
     size: () => inDht.size,
     async findPeer(peer) {
@@ -42,7 +44,7 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
       if (addr === undefined) throw new Error('not found');
       return { id: peer, multiaddrs: [multiaddr(addr)] };
     },
-    provide: async () => undefined,
+    provide: async () => void provided.push(clock.now()),
     async *findProviders() {
       for (const [peer, addr] of inDht) {
         yield { id: peerIdFromString(peer), multiaddrs: [multiaddr(addr)] };
@@ -64,11 +66,17 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
       onPeerFound: (peer, fresh) => void found.push([peer, fresh]),
       changed: (change) => void changes.push(change),
     });
-  return { clock, found, asked: requested, store, connected, changes, make };
+  const advance = async (ms: number): Promise<void> => {
+    for (let passed = 0; passed < ms; passed += 1_500) {
+      clock.advance(1_500);
+      await setImmediate();
+    }
+  };
+  return { clock, advance, provided, found, asked: requested, store, connected, changes, make };
 }
 
 describe('discovery', () => {
-  it('searches the DHT for missing members shortly after the start and at every refresh', async () => {
+  it('searches the DHT for missing members shortly after the start and at the next refresh', async () => {
     const w = world(new Map([[ben, at(2)]]));
     w.connected.add(cyd);
     const discovery = w.make();
@@ -147,6 +155,53 @@ describe('discovery', () => {
     expect(discovery.addressBook.peers()).toEqual([]);
     expect(w.found).toEqual([]);
   });
+});
+
+describe('an offline member', () => {
+  const HOUR = 3_600_000;
+
+  it('is looked up with back-off, which another missing member resets', async () => {
+    const w = world(new Map([[cyd, at(3)]]));
+    w.connected.add(cyd);
+    const discovery = w.make();
+    await discovery.start();
+    await w.advance(HOUR);
+    // After 0, 0.5, 1.5, 3.5 and 7.5 minutes, and then every 8 minutes.
+    expect(w.asked).toHaveLength(11);
+    expect(discovery.failure).toBeUndefined();
+    w.connected.clear();
+    await w.advance(30_000);
+    expect(w.asked.slice(11)).toEqual([ben, cyd]);
+    await discovery.stop();
+  });
+
+  it('is looked up in a large cluster only by a host without a majority', async () => {
+    const others = await Promise.all(['dov', 'eve', 'fay', 'gus'].map(peerIdOf));
+    const w = world(new Map([[cyd, at(3)]]), others);
+    for (const peer of others.slice(1)) w.connected.add(peer);
+    const discovery = w.make();
+    await discovery.start();
+    await w.advance(HOUR);
+    expect([w.asked, discovery.failure]).toEqual([[], undefined]);
+    w.connected.delete(others[1]!);
+    await w.advance(30_000);
+    expect(w.asked).toHaveLength(4);
+    await discovery.stop();
+  });
+});
+
+it('a host of a large cluster publishes its provider record after a burst of joins', async () => {
+  const w = world(new Map([[cyd, at(3)]]), await Promise.all(['dov', 'eve', 'fay'].map(peerIdOf)));
+  const discovery = w.make();
+  await discovery.start();
+  for (let join = 0; join < 5; join++) {
+    await w.advance(15_000);
+    discovery.searchSoon();
+  }
+  expect(w.provided).toHaveLength(0);
+  await w.advance(120_000);
+  expect(w.provided).toHaveLength(1);
+  await discovery.stop();
 });
 
 const set = (discovery: Discovery, backend: Backend) =>

@@ -59,6 +59,15 @@ it('adds a member whose identify left no address in the peer store', async () =>
   await until('the DHT knows ben', () => finderOf(dht).size() === 1, 30_000);
 });
 
+it('a removed member leaves the routing table', async () => {
+  const ada = await lab.start('ada', chain);
+  const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
+  const finder = finderOf(ada.network.host.services.dht);
+  await until('the DHT knows ben', () => finder.size() === 1);
+  await ada.roster.propose({ kind: 'remove', peer: ben.peerId, reason: 'removed' });
+  await until('the DHT forgets ben', () => finder.size() === 0, 30_000);
+});
+
 it('adds a member that is missing from a table of more than 20 contacts', async () => {
   const [known, missing] = await Promise.all([peerIdOf('ben'), peerIdOf('cyd')]);
   const contacts = Array.from({ length: 40 }, () => ({ peerId: peerIdFromString(known) }));

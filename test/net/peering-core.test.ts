@@ -29,13 +29,15 @@ class World {
   #wake = Number.POSITIVE_INFINITY;
   readonly #jitter: () => number;
   most = 0;
+  isWellConnected = false;
 
   constructor(jitter: () => number = () => 0.5) {
     this.#jitter = jitter;
   }
 
   input(event: Event): void {
-    const deps = { jitter: this.#jitter, first: (key: string) => key < 'm' };
+    const { isWellConnected } = this;
+    const deps = { jitter: this.#jitter, isWellConnected, first: (key: string) => key < 'm' };
     const input = { ...event, now: this.now } as PeeringInput;
     const { state, effects } = stepPeering(this.state, input, deps);
     this.state = state;
@@ -98,8 +100,17 @@ describe('stepPeering', () => {
     expect(world.evicted.length).toBeGreaterThanOrEqual(world.dials.length - 1);
   });
 
+  it('redials about once a minute while it is connected to the majority of a large cluster', () => {
+    const world = new World(() => 0.999);
+    world.isWellConnected = true;
+    world.input({ type: 'want', keys: ['a'] });
+    world.run(3_600_000);
+    expect(world.dials.length).toBe(65);
+  });
+
   it('dials a new address at once, even during a long back-off', () => {
     const world = new World();
+    world.isWellConnected = true;
     world.input({ type: 'want', keys: ['a'] });
     world.run(120_000);
     const before = world.dials.length;

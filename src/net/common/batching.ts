@@ -10,6 +10,15 @@ const SMALL_CLUSTER = 5;
 const MS_PER_MEMBER = 200;
 const MAX_MS = 10_000;
 
+export const isLargeCluster = (members: number): boolean => members > SMALL_CLUSTER;
+
+/**
+ * Whether a host of a large cluster is connected to a majority. Such a host need not look for the
+ * other members: when one of them reaches any host, announcements spread its address.
+ */
+export const isWellConnected = (members: number, missing: number): boolean =>
+  isLargeCluster(members) && 2 * missing < members;
+
 /**
  * How long to collect events before reacting to them: 0 in a small cluster, 1 s with 10 members,
  * and 9 s with 50. The messages that a host receives per second then do not grow with the cluster.

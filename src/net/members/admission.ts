@@ -25,7 +25,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { graceMs } from '../../base/overload.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
-import type { MemberStatus } from '../../roster/types.ts';
+import type { MemberStatus, RosterView } from '../../roster/types.ts';
 import { batchingMs } from '../common/batching.ts';
 import { idOf, openConnections, type ProtocolHost } from '../common/connections.ts';
 import type { NetEnv } from '../common/env.ts';
@@ -95,6 +95,16 @@ const DIALLER_MS = 2_000;
 /** Connection limit per peer. A well-behaved peer needs at most two. */
 const MAX_CONNECTIONS_PER_PEER = 8;
 
+/**
+ * The members to which a voter pushes in a large cluster: the other voters, and its share of the
+ * rest. Every member is thus compared with a voter, which reveals a fork.
+ */
+function shareOf(voter: PeerId, { members, voters }: RosterView): readonly PeerId[] {
+  const rest = [...members.keys()].filter((peer) => !voters.includes(peer));
+  const share = rest.filter((_, index) => voters[index % voters.length] === voter);
+  return [...voters.filter((peer) => peer !== voter), ...share];
+}
+
 export class Admission implements MembershipCheck {
   readonly #options: Required<AdmissionOptions>;
   readonly #deps: AdmissionDeps;
@@ -110,6 +120,7 @@ export class Admission implements MembershipCheck {
   #unsubscribe: (() => void) | undefined;
   readonly #push: Timer;
   #pushAt = 0;
+  #isPushToAll = false;
   /** The members before the latest roster change. */
   #members: readonly PeerId[] = [];
   #stopped = false;
@@ -393,7 +404,8 @@ export class Admission implements MembershipCheck {
 
   /**
    * Every host pushes a removal at once. In a large cluster, only the voters push other changes, in
-   * batches. A host that no voter reaches fetches them when a member announces a later epoch.
+   * batches. The leader sends its entries to all members anyway, and a host that still misses one
+   * fetches it when a member reports a later epoch.
    */
   #schedulePush(): void {
     const { members, voters } = this.#deps.roster.view();
@@ -401,14 +413,15 @@ export class Admission implements MembershipCheck {
     this.#members = [...members.keys()];
     const delayMs = isRemoval ? 0 : batchingMs(members.size);
     if (delayMs > 0 && !voters.includes(this.#options.self)) return;
+    this.#isPushToAll ||= delayMs === 0;
     const dueAt = this.#deps.clock.now() + PUSH_MS + delayMs;
     if (this.#push.isPending && this.#pushAt <= dueAt) return;
     this.#pushAt = dueAt;
     this.#push.set(PUSH_MS + delayMs, () => {
-      for (const state of this.#peers.values()) {
-        const status = this.#deps.roster.view().statusOf(state.peer);
-        if (status === 'member') void this.exchange(state.peer);
-      }
+      const view = this.#deps.roster.view();
+      const targets = this.#isPushToAll ? view.members.keys() : shareOf(this.#options.self, view);
+      this.#isPushToAll = false;
+      for (const peer of targets) void this.exchange(peer);
     });
   }
 

@@ -13,6 +13,10 @@
  *
  * When the live sources fail, `hybrid` dials all known addresses at once, and keeps trying the live
  * sources until one recovers.
+ *
+ * A DHT lookup queries up to twenty hosts, and every host misses the same offline member. Lookups are
+ * therefore repeated with exponential back-off, and a host that is connected to the majority of a
+ * large cluster makes none.
  * @module
  */
 
@@ -25,6 +29,7 @@ import {
   type FallbackChange,
   type ServingBackend,
 } from '../../base/backend-meter.ts';
+import { backoff } from '../../base/backoff.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
@@ -35,7 +40,7 @@ import type { Cancel, KeyValue } from '../../base/ports.ts';
 import { type Backend, mainBackend, Switch } from '../../base/switch.ts';
 import { Timer } from '../../base/task.ts';
 import type { RosterView } from '../../roster/types.ts';
-import { batchingMs } from '../common/batching.ts';
+import { batchingMs, isLargeCluster, isWellConnected } from '../common/batching.ts';
 import type { NetEnv } from '../common/env.ts';
 import { rendezvousCid } from '../wire/protocols.ts';
 import { AddressBook, isClaim, type Source } from './address-book.ts';
@@ -81,6 +86,8 @@ const SAVE_MS = 1_000;
 const FIRST_SEARCH_MS = 1_500;
 const LOOKUP_MS = 3_000;
 const CONCURRENT_LOOKUPS = 4;
+/** The longest interval between lookups of the same members, in multiples of `discovery.refresh`. */
+const MAX_LOOKUP_INTERVALS = 16;
 /** Delay before the next search after a backend switch. */
 const SWITCHED_MS = 50;
 /** Maximum interval between searches while the live sources are failing. */
@@ -96,6 +103,15 @@ const storedSchema = z
   )
   .max(LIMITS.rosterMembers);
 
+/** The last round of DHT lookups. */
+interface Lookups {
+  readonly peers: ReadonlySet<PeerId>;
+  /** The number of earlier rounds in a row that included these members. */
+  readonly repeats: number;
+  readonly startedAt: number;
+  answered: boolean;
+}
+
 /** Accepts addresses from construction on. Searching begins at `start`. */
 export class Discovery {
   readonly addressBook = new AddressBook();
@@ -108,6 +124,9 @@ export class Discovery {
   readonly #save: Timer;
   #saving: Promise<void> = Promise.resolve();
   #isSearching = false;
+  #lookups: Lookups | undefined;
+  /** When this host started or the membership last changed. */
+  #changedAt: number;
   #provided = false;
   #loaded = false;
   #stopped = false;
@@ -115,6 +134,7 @@ export class Discovery {
 
   constructor(deps: DiscoveryDeps) {
     this.#deps = deps;
+    this.#changedAt = deps.clock.now();
     this.#save = new Timer(deps.clock);
     this.#searchTimer = new Timer(deps.clock);
     const { settings } = deps;
@@ -182,6 +202,7 @@ export class Discovery {
 
   /** Schedules an early search. Call when the membership changes. */
   searchSoon(): void {
+    this.#changedAt = this.#deps.clock.now();
     const delayMs = FIRST_SEARCH_MS + batchingMs(this.#deps.roster().members.size);
     if (!this.#isSearching) this.#scheduleSearch(delayMs);
   }
@@ -240,8 +261,7 @@ export class Discovery {
       if (finder.size() > 0) {
         // A lookup that times out would be repeated in every search.
         if (graceMs(clock) === 0 || missing.length === 0) await this.#provide();
-        // A lookup queries up to twenty hosts, and cannot improve on a member's own announcement.
-        answered = await this.#searchMissing(missing.filter((peer) => !this.#isAnnounced(peer)));
+        answered = await this.#searchIfDue(this.#wanted(missing));
       }
     } catch (thrown) {
       // The other sources still work, and the next search retries the DHT.
@@ -254,6 +274,36 @@ export class Discovery {
     this.meter.add('real', ms, this.live.errors === errors);
   }
 
+  /** The missing members that are worth a lookup. None can improve on a fresh announcement. */
+  #wanted(missing: readonly PeerId[]): readonly PeerId[] {
+    if (isWellConnected(this.#deps.roster().members.size, missing.length)) return [];
+    return missing.filter((peer) => !this.#isAnnounced(peer));
+  }
+
+  /**
+   * Looks up the members, unless all of them were looked up recently.
+   * @returns whether the DHT returned any address in the last round.
+   */
+  async #searchIfDue(peers: readonly PeerId[]): Promise<boolean> {
+    if (peers.length === 0) {
+      this.#lookups = undefined;
+      return true;
+    }
+    const startedAt = this.#deps.clock.now();
+    const { discoveryRefresh: refreshMs } = this.#deps.settings.current;
+    const last = this.#lookups;
+    const isRepeat = last !== undefined && peers.every((peer) => last.peers.has(peer));
+    if (isRepeat) {
+      const waitMs = backoff(last.repeats, refreshMs, MAX_LOOKUP_INTERVALS * refreshMs);
+      if (startedAt - last.startedAt < waitMs) return last.answered;
+    }
+    const repeats = isRepeat ? last.repeats + 1 : 0;
+    const lookups: Lookups = { peers: new Set(peers), repeats, startedAt, answered: false };
+    this.#lookups = lookups;
+    lookups.answered = await this.#searchMissing(peers);
+    return lookups.answered;
+  }
+
   #changed(change: FallbackChange | undefined): void {
     if (change === undefined || this.#backend !== 'hybrid') return;
 
@@ -264,6 +314,7 @@ export class Discovery {
   }
 
   #switched(): void {
+    this.#lookups = undefined;
     if (this.#backend !== 'real') {
       this.#load().catch((thrown: unknown) => {
         this.#deps.log.warn(
@@ -276,7 +327,11 @@ export class Discovery {
   }
 
   async #provide(): Promise<void> {
-    if (this.#provided || !this.#isMember(this.#deps.self)) return;
+    const { self, roster, clock, settings } = this.#deps;
+    if (this.#provided || !this.#isMember(self)) return;
+    // This takes up to forty requests and is not urgent, so it waits until a burst of joins is over.
+    const isSettled = clock.now() - this.#changedAt >= settings.current.discoveryRefresh;
+    if (isLargeCluster(roster().members.size) && !isSettled) return;
     const cid = rendezvousCid(this.#deps.roster().clusterId);
     await this.#deps.finder.provide(cid, { signal: AbortSignal.timeout(LOOKUP_MS) });
     this.#provided = true;
@@ -287,7 +342,6 @@ export class Discovery {
    * @returns whether the DHT returned any address.
    */
   async #searchMissing(missing: readonly PeerId[]): Promise<boolean> {
-    if (missing.length === 0) return true;
     let answered = false;
     for (let at = 0; at < missing.length; at += CONCURRENT_LOOKUPS) {
       const some = missing.slice(at, at + CONCURRENT_LOOKUPS);

@@ -42,6 +42,20 @@ export function addMissingContacts(dht: KadDHT, members: readonly PeerId[]): voi
   }
 }
 
+/**
+ * Removes the contacts that are not members. kad-dht keeps a contact after it has disconnected, and
+ * adds any peer that is named in a response and answers a ping, so call this periodically.
+ */
+export async function retainContacts(
+  dht: KadDHT,
+  isMember: (peer: PeerId) => boolean,
+): Promise<void> {
+  const table = routingTableOf(dht);
+  for (const { peerId } of [...table.kb.toIterable()]) {
+    if (!isMember(idOf(peerId))) await table.remove(peerId);
+  }
+}
+
 export function finderOf(dht: KadDHT): Finder {
   return {
     size: () => routingTableOf(dht).size,

@@ -7,7 +7,7 @@
  * | --- | --- | --- |
  * | new | want | dial after a short jitter, the smaller peer id first |
  * | due | tick, with a free dial slot | dial |
- * | dialling | failed | evict from the DHT; back off from 0.5 s up to 15 s |
+ * | dialling | failed | evict from the DHT; back off from 0.5 s up to 15 s, or 60 s |
  * | dialling | connected | none |
  * | waiting | hint | dial at once, but at most every 0.5 s |
  * | connected | lost | dial after a short pause |
@@ -70,11 +70,16 @@ export interface PeeringDeps {
   readonly first: (key: TargetKey) => boolean;
   /** How much longer the other side's dial may take because of overload. @default 0 */
   readonly graceMs?: number;
+  /**
+   * Whether this host is connected to the majority of a large cluster. Many hosts then dial each
+   * offline member, so each of them can do so less often. @default false
+   */
+  readonly isWellConnected?: boolean;
 }
 
 export type PeeringStep = Step<PeeringState, PeeringEffect>;
 
-export const BACKOFF_MS = { first: 500, longest: 15_000 } as const;
+export const BACKOFF_MS = { first: 500, longest: 15_000, wellConnected: 60_000 } as const;
 /** Timeout for connecting to one address. */
 export const DIAL_TIMEOUT_MS = { first: 1_000, longest: 10_000 } as const;
 /** The timeout of a whole dial, including the handshake, once the address has accepted it. */
@@ -193,6 +198,7 @@ const initialDelay = (key: TargetKey, deps: PeeringDeps): number =>
 
 /** Back-off with equal jitter, so that hosts that start together do not dial in waves. */
 function retryDelay(attempts: number, deps: PeeringDeps): number {
-  const full = backoff(attempts, BACKOFF_MS.first, BACKOFF_MS.longest);
+  const longest = deps.isWellConnected === true ? BACKOFF_MS.wellConnected : BACKOFF_MS.longest;
+  const full = backoff(attempts, BACKOFF_MS.first, longest);
   return full / 2 + (deps.jitter() * full) / 2;
 }

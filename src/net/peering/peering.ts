@@ -15,6 +15,7 @@ import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import { graceMs } from '../../base/overload.ts';
 import { Timer } from '../../base/task.ts';
 import type { MemberStatus, RosterView } from '../../roster/types.ts';
+import { isWellConnected } from '../common/batching.ts';
 import { idOf, openConnections } from '../common/connections.ts';
 import type { NetEnv } from '../common/env.ts';
 import type { Addresses } from './address-book.ts';
@@ -157,6 +158,14 @@ export class Peering {
     return status === 'member' ? [...view.members.keys()].some(isMissing) : status === 'stranger';
   }
 
+  #isWellConnected(): boolean {
+    const members = [...this.#deps.roster().members.keys()];
+    const missing = members.filter(
+      (peer) => peer !== this.#options.self && !this.isConnected(peer),
+    );
+    return isWellConnected(members.length, missing.length);
+  }
+
   #ownStatus(view: RosterView): MemberStatus {
     const status = view.statusOf(this.#options.self);
     return status === 'removed' && this.#deps.isJoining() ? 'stranger' : status;
@@ -272,6 +281,7 @@ export class Peering {
       jitter,
       first,
       graceMs: graceMs(clock),
+      isWellConnected: event.type === 'failed' && this.#isWellConnected(),
     });
     this.#state = state;
     for (const effect of effects) this.#run(effect);

@@ -64,6 +64,7 @@ export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): Le
         roster.onChange(onEvent),
         network.direct.onPeer(onEvent),
         network.announcer.onChange(onEvent),
+        network.positions.onChange(onEvent),
       ];
       const sleep = (ms: number): Promise<void> => sleepInTask(clock, ms, signal, progress);
       try {
@@ -107,7 +108,7 @@ function nextChange({ roster, network }: VotersTaskDeps): Change | undefined {
     voters: view.voters,
     members: [...view.members.values()].filter(({ peerId }) => isEligible(peerId)),
     connected: new Set(connected.map(({ peerId }) => peerId)),
-    epochOf: (peer) => peers.get(peer)?.announcement?.rosterEpoch,
+    epochOf: (peer) => peers.get(peer)?.position?.rosterEpoch,
     epoch: view.epoch,
     absentMs: (peer) => network.presence.absentMs(peer),
     maxVoters: chain.genesis.policy.maxVoters,

@@ -98,7 +98,7 @@ describe('the voters task', () => {
    */
   const task = (propose: Propose, announced?: { restored: string }) => (clock: Clock) => {
     const members = new Map([A, B, C].map((peerId) => [peerId, { peerId, role: 'persistent' }]));
-    const announcement = { rosterEpoch: 2, ...announced };
+    const status = { position: { rosterEpoch: 2 }, announcement: { ...announced } };
     const deps = {
       clock,
       log: quietLogger,
@@ -113,9 +113,9 @@ describe('the voters task', () => {
         onChange: () => () => {},
       },
       network: {
-        peers: () =>
-          [B, C].map((peerId) => ({ peerId, connected: true, fresh: true, announcement })),
+        peers: () => [B, C].map((peerId) => ({ peerId, connected: true, fresh: true, ...status })),
         announcer: { isReady: () => true, onChange: () => () => {} },
+        positions: { onChange: () => () => {} },
         direct: { onPeer: () => () => {} },
         presence: { absentMs: () => 0 },
       },
