@@ -14,7 +14,8 @@ for (const [program = '', ...options] of [
   ['failover.ts', '--only', 'kill,stop,term,etcd', '--kills', '15'],
   ['failover-at-rest.ts'],
   ['records.ts', '--nodes', '5'],
-  ['files.ts'],
+  ['peers.ts'],
+  ['backends.ts'],
   ['agent.ts'],
 ]) {
   const args = [join(import.meta.dirname, program), ...options];

@@ -1,6 +1,6 @@
 /**
- * Runs an etcd cluster on loopback as the baseline for the idle, failover and file benchmarks. Uses
- * the `etcd` on the PATH, such as Debian's etcd-server, through its HTTP gateway (v3 JSON).
+ * Runs an etcd cluster on loopback as the baseline for the benchmarks. Uses the
+ * `etcd` on the PATH, such as Debian's etcd-server, through its HTTP gateway (v3 JSON).
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../test/support/cluster.ts';
 import { freePort } from '../test/support/free-port.ts';
-import { call } from './http.ts';
+import { bodyOf, call, type ServerAddress } from './http.ts';
 
 export interface EtcdTiming {
   readonly heartbeatMs: number;
@@ -109,30 +109,28 @@ class EtcdNode {
     return Number(header.raft_term) >= minTerm ? response.at : undefined;
   }
 
-  /**
-   * @param value base64-encoded.
-   * @returns the `performance.now()` of the acknowledgement.
-   */
-  async set(key: string, value: string): Promise<number> {
-    const response = await this.#post('/v3/kv/put', { key: base64(key), value }, REQUEST_MS);
-    if (response.status !== 200) throw new Error(JSON.stringify(response.body));
-    return response.at;
+  /** @param value base64-encoded. */
+  async set(key: string, value: string): Promise<void> {
+    await bodyOf(this.#address, '/v3/kv/put', { key: base64(key), value });
   }
 
-  /**
-   * @param serializable read from this node's replica, which may be stale.
-   * @returns the base64-encoded value and the time of the response.
-   */
-  async get(key: string, serializable: boolean): Promise<{ value: string; at: number }> {
-    const json = { key: base64(key), serializable };
-    const { at, status, body } = await this.#post('/v3/kv/range', json, REQUEST_MS);
-    const [found] = (body as { kvs?: readonly { value: string }[] }).kvs ?? [];
-    if (found === undefined) throw new Error(`${status}: ${JSON.stringify(body)}`);
-    return { value: found.value, at };
+  /** Reads a base64-encoded value from this node's replica, which may be stale. */
+  async get(key: string): Promise<string | undefined> {
+    const json = { key: base64(key), serializable: true };
+    const { kvs } = await bodyOf<{ kvs?: { value: string }[] }>(
+      this.#address,
+      '/v3/kv/range',
+      json,
+    );
+    return kvs?.[0]?.value;
+  }
+
+  get #address(): ServerAddress {
+    return { host: '127.0.0.1', port: this.clientPort };
   }
 
   #post(path: string, json: unknown, timeoutMs: number) {
-    return call({ host: '127.0.0.1', port: this.clientPort }, 'POST', path, json, timeoutMs);
+    return call(this.#address, 'POST', path, json, timeoutMs);
   }
 }
 
@@ -146,8 +144,6 @@ const PUT_EVERY_MS = 5;
 /** Timeout of a put. Without it, a put forwarded to the dead leader would hang much longer. */
 const PUT_MS = 250;
 const GIVE_UP_MS = 30_000;
-/** Timeout of a request to a healthy cluster. */
-const REQUEST_MS = 15_000;
 
 export class EtcdCluster {
   readonly #home = mkdtempSync(join(tmpdir(), 'etcd-bench-'));
@@ -175,7 +171,7 @@ export class EtcdCluster {
     }
     this.#nodes = nodes;
     for (const node of nodes) this.#run(node);
-    await this.#settled();
+    await this.settled();
   }
 
   #run(node: EtcdNode): void {
@@ -187,7 +183,7 @@ export class EtcdCluster {
    * @returns the ms from the signal until a survivor acknowledges a put in a newer term.
    */
   async fail(signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP'): Promise<number> {
-    const leader = await this.#settled();
+    const leader = await this.settled();
     const term = (await leader.status()).raftTerm;
     const survivors = this.#nodes.filter((node) => node !== leader);
     // Warm up the connections with one put before timing starts.
@@ -202,7 +198,7 @@ export class EtcdCluster {
   }
 
   /** Waits until all nodes agree on the leader and the log index, and returns the leader. */
-  #settled(): Promise<EtcdNode> {
+  settled(): Promise<EtcdNode> {
     return until(
       'etcd has settled',
       async () => {

@@ -1,10 +1,10 @@
 /** A keep-alive HTTP client for benchmarks, over Unix sockets and loopback ports. */
 import { Agent, request } from 'node:http';
 
-/** A server's address. */
+/** A server's address, and the bearer token for it. */
 export type ServerAddress =
   | { readonly socketPath: string }
-  | { readonly host: string; readonly port: number };
+  | { readonly host: string; readonly port: number; readonly token?: string };
 
 export interface HttpResponse {
   /** The HTTP status code. */
@@ -39,7 +39,10 @@ export function call(
         path,
         method,
         signal: AbortSignal.timeout(timeoutMs),
-        headers: body === undefined ? {} : { 'content-type': 'application/json' },
+        headers: {
+          ...(body !== undefined && { 'content-type': 'application/json' }),
+          ...('token' in server && { authorization: `Bearer ${server.token}` }),
+        },
       },
       (response) => {
         let text = '';
@@ -60,4 +63,15 @@ export function call(
     });
     outgoing.end(body);
   });
+}
+
+/**
+ * Like `call`, but returns only the body. Sends a POST if there is `json`, and otherwise a GET.
+ * @throws for an error status.
+ */
+export async function bodyOf<T>(server: ServerAddress, path: string, json?: unknown): Promise<T> {
+  const method = json === undefined ? 'GET' : 'POST';
+  const { status, body } = await call(server, method, path, json, 60_000);
+  if (status >= 300) throw new Error(`${path}: ${status}: ${JSON.stringify(body)}`);
+  return body as T;
 }
