@@ -239,7 +239,10 @@ export class ConnectionMonitor {
 
   #receive(from: PeerId, body: Uint8Array): void {
     if (body.length < HEADER_BYTES) {
-      throw new BzzzError('BAD_MESSAGE', `${from} sent a ping of ${body.length} bytes, expected 5`);
+      throw new BzzzError(
+        'BAD_MESSAGE',
+        `${from} sent a ping of ${body.length} bytes, expected at least 5`,
+      );
     }
     if (body.length > HEADER_BYTES)
       this.#deps.piggyback?.receive(from, body.subarray(HEADER_BYTES));

@@ -20,6 +20,7 @@ import {
 } from '../../../src/net/connection-monitor.ts';
 import * as dialBack from '../../../src/net/diagnostics/dial-back.ts';
 import { decodeDirectFrame, encodeDirectFrame } from '../../../src/net/direct/wire.ts';
+import { type Position, Positions } from '../../../src/net/positions.ts';
 import { headerSchema } from '../../../src/net/relay.ts';
 import { encodeFrame, FrameDecoder } from '../../../src/net/wire/frames.ts';
 import { protocolNames } from '../../../src/net/wire/protocols.ts';
@@ -87,13 +88,14 @@ function readClockNote(note: Uint8Array): number | undefined {
 }
 
 /** A host that has just sent its first ping. */
-function pinging() {
+function pinging(piggyback?: Positions) {
   const link = noteLink();
   const clock = testClock();
   const monitor = new ConnectionMonitor(
     { everyMs: 1_000, deadMs: 5_000, noStreamMs: 5_000, measureMs: 5_000 },
     {
       self: peer,
+      ...(piggyback && { piggyback }),
       direct: link.direct,
       clock,
       log: quietLogger,
@@ -112,6 +114,21 @@ function replyTo(note: Uint8Array): Uint8Array {
   const { receive, sent } = pinging();
   receive(note);
   return sent[1]!;
+}
+
+const positionsAt = (own: Position) =>
+  new Positions({
+    clock: testClock(),
+    own: () => own,
+    isSupported: () => true,
+    announced: () => undefined,
+    exchange: async () => {},
+  });
+
+function positionIn(note: Uint8Array): Position | undefined {
+  const positions = positionsAt({ rosterEpoch: epoch });
+  pinging(positions).receive(note);
+  return positions.of(peer);
 }
 
 function roundTripMs(reply: Uint8Array): number | null {
@@ -191,6 +208,11 @@ export const topics: Record<string, Samples> = {
   pulse: {
     request: sample(Uint8Array.of(1, 0, 0, 0, 1), ping, replyTo),
     response: sample(40, () => replyTo(ping()), roundTripMs),
+    'request, position': sample(
+      { rosterEpoch: epoch, term },
+      (position) => pinging(positionsAt(position)).sent[0]!,
+      positionIn,
+    ),
   },
   'dial/back': {
     request: plain(dialBack.requestSchema, { v: 1 }),
