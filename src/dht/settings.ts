@@ -1,5 +1,6 @@
 /**
- * The settings `dht.*` and `storage.capacity`. The options of the backends and of the block store include them.
+ * The settings `dht.*` and `storage.*`. The options of the backends and of the block store include
+ * them.
  * @module
  */
 
@@ -89,6 +90,13 @@ export const DHT_SETTINGS = {
     DEFAULT_CAPACITY,
     'Disk space for stored files on this host, from which all their quotas are derived',
     { defaultText: '32GiB', live: true },
+  ),
+  storageBlockFiles: defineSetting(
+    'storage.block_files',
+    'BZZZ_STORAGE_BLOCK_FILES',
+    is.bool,
+    true,
+    'Store content over 1 MiB in files; false moves it into the database, where release 0.3 can read it',
   ),
 } as const;
 

@@ -12,8 +12,8 @@
  * the row. If the counter is higher than that, a release that knows only format 1 has run since
  * then, so the data is treated as format 1 again.
  *
- * Format 3 needs no migration. A directory has it only while it uses an opt-in feature that older
- * releases would mishandle, so other hosts can still be downgraded.
+ * Format 3 needs no migration. A directory has it only while it uses a feature that older releases
+ * would mishandle. Each such feature can be turned off, which allows a downgrade again.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -22,6 +22,7 @@ import { z } from 'zod';
 import { utf8Bytes } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
+import { KeyQueue } from '../base/key-queue.ts';
 import type { KeyValue, KeyValueOp } from '../base/ports.ts';
 import { corruptData } from './corrupt-data.ts';
 import { writePrivateFile } from './datadir.ts';
@@ -41,8 +42,11 @@ type FormatRow = z.infer<typeof rowSchema>;
 /** The newest format that this release opens. */
 export const NEWEST_FORMAT = 3;
 
-/** The opt-in features that need format 3: an encrypted identity key, and a recovery list. */
-type Feature = 'identity' | 'recovery';
+/** The features that need format 3: an encrypted identity key, a recovery list, and block files. */
+type Feature = 'identity' | 'recovery' | 'blocks';
+
+/** Serializes the changes of features, by format file. */
+const featureChanges = new KeyQueue();
 
 const formatFor = (features: readonly string[]): number =>
   features.length > 0 ? NEWEST_FORMAT : DATA_FORMAT;
@@ -134,17 +138,19 @@ export const encodeFormatRow = (boot: number, features: readonly string[]): Uint
  * Makes older releases refuse the directory. Call it before storing the feature's data. Idempotent.
  * @throws SCHEMA_TOO_NEW, BAD_MESSAGE, DISK_FAILED.
  */
-export async function raiseFormat(root: KeyValue, file: string, feature: Feature): Promise<void> {
-  const { boot, features } = await readRow(root);
-  await setFeatures(root, file, boot, [...new Set([...features, feature])]);
-}
+export const raiseFormat = (root: KeyValue, file: string, feature: Feature): Promise<void> =>
+  featureChanges.run(file, async () => {
+    const { boot, features } = await readRow(root);
+    await setFeatures(root, file, boot, [...new Set([...features, feature])]);
+  });
 
 /** Reverses {@link raiseFormat}. Call it after the feature's data is gone. */
-export async function lowerFormat(root: KeyValue, file: string, feature: Feature): Promise<void> {
-  const { boot, features } = await readRow(root);
-  const rest = features.filter((other) => other !== feature);
-  if (features.includes(feature)) await setFeatures(root, file, boot, rest);
-}
+export const lowerFormat = (root: KeyValue, file: string, feature: Feature): Promise<void> =>
+  featureChanges.run(file, async () => {
+    const { boot, features } = await readRow(root);
+    const rest = features.filter((other) => other !== feature);
+    if (features.includes(feature)) await setFeatures(root, file, boot, rest);
+  });
 
 /** The row is written last, so that a repeated call sees that an interrupted one did not finish. */
 async function setFeatures(

@@ -40,5 +40,5 @@ export const MIGRATIONS: readonly Migration[] = [
   },
 ];
 
-/** The format that this release writes, unless an opt-in feature raises it. See format.ts. */
+/** The format that this release writes, unless a feature raises it. See format.ts. */
 export const DATA_FORMAT = Math.max(...MIGRATIONS.map(({ to }) => to));

@@ -10,6 +10,8 @@ import { readdir } from 'node:fs/promises';
 import { LevelDatastore } from 'datastore-level';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import type { KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
+import type { BlockFiles } from '../dht/blocks/block-disk.ts';
+import { blockFiles } from './block-files.ts';
 import { formatFile, readFormat } from './format.ts';
 import { commitInGroups } from './group-commit.ts';
 import { KeyFilter, type KeyFilterOptions } from './key-filter.ts';
@@ -28,6 +30,7 @@ export const prefixOf = (namespace: string): string => `${namespace}!`;
 export interface Store {
   readonly db: Database;
   readonly root: KeyValue;
+  readonly blockFiles: BlockFiles;
   /**
    * Compacts a namespace, which purges its deleted and overwritten rows from the files. Safe to
    * call at any time.
@@ -114,9 +117,11 @@ export async function openStore(
   const written = commitInGroups(db);
   iterateInPages(db, settled);
   const sweeps = sweeper(db, settled);
+  const root = keyValueOf(db, '');
   return {
     db,
-    root: keyValueOf(db, ''),
+    root,
+    blockFiles: blockFiles(path, root),
     sweep: (namespace) => sweeps.run(prefixOf(namespace)),
     writeError,
     filterKeys: (options) => filter.enable(options),

@@ -9,6 +9,7 @@ import { LocalRemovals } from '../../src/dht/blocks/local-removals.ts';
 import { Retention } from '../../src/dht/blocks/retention.ts';
 import { StatementStore } from '../../src/dht/blocks/statement-store.ts';
 import { BlockStore } from '../../src/dht/blocks/store.ts';
+import { blockFiles } from '../../src/storage/block-files.ts';
 import { memoryKeyValue, quietLogger, testClock, testSigner } from '../support/world.ts';
 import { CLUSTER_ID } from './blocks-support.ts';
 
@@ -17,7 +18,7 @@ it("limits the statements of former and fake members to one member's quota", asy
   const { peerId: member } = await testSigner('member');
   const kept = new Map<string, Uint8Array>();
   const common = { self: signer.peerId, disk: memoryKeyValue(kept), log: quietLogger };
-  const store = new BlockStore({}, common);
+  const store = new BlockStore({}, { ...common, files: blockFiles('unused', common.disk) });
   const statements = new StatementStore({
     ...common,
     clusterId: CLUSTER_ID,

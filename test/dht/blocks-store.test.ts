@@ -13,6 +13,7 @@ import {
   splitIntoBlocks,
 } from '../../src/dht/blocks/list.ts';
 import { BlockStore } from '../../src/dht/blocks/store.ts';
+import { blockFiles } from '../../src/storage/block-files.ts';
 import { quietLogger } from '../support/world.ts';
 import { randomContent } from './blocks-support.ts';
 import { openDisk } from './support.ts';
@@ -36,11 +37,16 @@ async function opened(at: KeyValue, maxBytes?: number): Promise<BlockStore> {
   const store = new BlockStore(maxBytes === undefined ? {} : { maxBytes }, {
     self,
     disk: at,
+    files: blockFiles('unused', at),
     log: quietLogger,
   });
   await store.open();
   return store;
 }
+
+/** Stores a block in the database. */
+const put = (store: BlockStore, cid: string, bytes: Uint8Array): Promise<void> =>
+  store.put([{ cid, bytes }], bytes.length);
 
 interface Content {
   readonly list: Uint8Array;
@@ -67,12 +73,12 @@ describe('after a restart, the block store', () => {
     const { list, pieces: blockData } = await content('half', 3 * LIMITS.chunkBytes);
     const { root } = await before.pin(list, other);
     const [first = ''] = blockData.keys();
-    await before.put(first, blockData.get(first)!);
+    await put(before, first, blockData.get(first)!);
     // Simulate a writer that was killed after storing a block but before pinning it.
     const lost = randomContent('lost', 1_000);
     const cid = contentCid(lost).toString();
     before.reserve(cid, lost.length);
-    await before.put(cid, lost);
+    await put(before, cid, lost);
     expect(await keysOf(at, 'b/')).toBe(2);
 
     const after = await opened(at);
@@ -82,7 +88,7 @@ describe('after a restart, the block store', () => {
     expect([after.has(first), after.has(cid)]).toEqual([true, false]);
     expect(after.usedBytes).toBe(LIMITS.chunkBytes);
     expect([await keysOf(at, 'b/'), await keysOf(at, 'h/')]).toEqual([1, 1]);
-    for (const [name, block] of blockData) await after.put(name, block);
+    for (const [name, block] of blockData) await put(after, name, block);
     expect(after.complete(root)).toBe(true);
     await after.unpin(root);
     expect(after.usedBytes).toBe(0);
@@ -107,23 +113,20 @@ describe('a stored block', () => {
     const { list, pieces: blockData } = await content('damage', 1_000);
     const pin = await store.pin(list, self);
     const [[cid, block] = ['', new Uint8Array()]] = blockData;
-    await store.put(cid, block);
+    await put(store, cid, block);
     await at.put(`b/${cid}`, new Uint8Array(1_000));
     expect(await store.get(cid)).toBeUndefined();
     expect([store.damaged, store.usedBytes]).toEqual([1, 0]);
     expect(store.missing(pin)).toEqual([0]);
-    await store.put(cid, block);
+    await put(store, cid, block);
     expect(new Uint8Array((await store.get(cid))!)).toEqual(block);
   });
 
-  it('is rejected if it does not match its CID or if nothing refers to it', async () => {
+  it('is rejected if nothing refers to it', async () => {
     const store = await opened(await disk());
-    const { list, pieces: blockData } = await content('names', 10);
+    const { pieces: blockData } = await content('names', 10);
     const [[cid, block] = ['', new Uint8Array()]] = blockData;
-    await expect(store.put(cid, block)).rejects.toMatchObject({ code: 'INTERNAL' });
-    await store.pin(list, self);
-    const wrong = store.put(cid, Uint8Array.of(1));
-    await expect(wrong).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+    await expect(put(store, cid, block)).rejects.toMatchObject({ code: 'INTERNAL' });
     expect(store.has(cid)).toBe(false);
   });
 
@@ -137,11 +140,11 @@ describe('a stored block', () => {
       await gate;
       await at.batch(ops, options);
     };
-    const store = await opened({ ...at, batch });
     const { list, pieces: blockData } = await content('slow', 500);
-    await store.pin(list, self);
+    await (await opened(at)).pin(list, self);
+    const store = await opened({ ...at, batch });
     const [[cid, block] = ['', new Uint8Array()]] = blockData;
-    const puts = [store.put(cid, block), store.put(cid, block)];
+    const puts = [put(store, cid, block), put(store, cid, block)];
     expect(store.has(cid)).toBe(false);
     const read = store.get(cid);
     release();
@@ -170,10 +173,10 @@ describe('P5: with a failing or full disk', () => {
     full = false;
     const { root } = await store.pin(list, self);
     full = true;
-    await expect(store.put(cid, block)).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    await expect(put(store, cid, block)).rejects.toMatchObject({ code: 'DISK_FAILED' });
     expect([store.has(cid), store.usedBytes]).toEqual([false, 0]);
     full = false;
-    await store.put(cid, block);
+    await put(store, cid, block);
     expect(store.complete(root)).toBe(true);
   });
 

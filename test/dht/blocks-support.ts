@@ -37,6 +37,8 @@ export interface BlockNode extends Node {
 
 export interface BlockClusterOptions extends BlocksOptions {
   readonly stepMs?: number;
+  /** Whether the nodes announce `mesh/1`. If not, they use the messages of release 0.3. */
+  readonly isMesh?: boolean;
   /** Nodes that count as removed from the roster. */
   readonly removed?: ReadonlySet<PeerId>;
   /** Whether a node's journal shows that it stored content for which it has no statement. */
@@ -56,7 +58,7 @@ export async function blockCluster(
   const nodes = await cluster(n);
   const members = nodes.map(({ id }) => id);
   const { stepMs = 60_000, stored = () => false, ...rest } = options;
-  const { removed = new Set(), ...own } = rest;
+  const { removed = new Set(), isMesh = true, ...own } = rest;
   const all: BlockNode[] = [];
   for (const node of nodes) {
     const streams = new BlockStreams(
@@ -78,6 +80,8 @@ export async function blockCluster(
           random: systemRandom,
           log: quietLogger,
           disk,
+          files: level.blockFiles,
+          tags: { supports: () => isMesh },
           signer: node.signer,
           clusterId: CLUSTER_ID,
           loadFor: (peer, cid) => blockNode.spool.load(peer, cid),

@@ -25,6 +25,8 @@ async function contentOf(node: Node, members: readonly Node[]): Promise<Content>
       members: () => members.map(({ id }) => id),
       streams: { host: node.libp2p, gate: { guard: (handler) => handler } },
       disk: node.level.root.sub('blocks'),
+      files: node.level.blockFiles,
+      tags: { supports: () => true },
       signer: node.signer,
       clusterId: CLUSTER_ID,
       wasStoredHere: async () => false,

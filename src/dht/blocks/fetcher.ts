@@ -10,6 +10,7 @@ import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Random } from '../../base/ports.ts';
 import { Task } from '../../base/task.ts';
 import { RequestLimiter } from '../kad/request-limiter.ts';
+import { BlockWriter } from './block-writer.ts';
 import type { BlockClient } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { holderOrder } from './holder-order.ts';
@@ -130,13 +131,16 @@ export class ContentFetcher {
     const missing = store.missing(pin);
     if (missing.length === 0) return;
     const transfer = this.transfer(pin.root, pin.list, signal, first);
+    const writer = new BlockWriter((blocks) => store.put(blocks, pin.size));
     try {
       let next = 0;
       for await (const bytes of transfer.fetch(missing, signal)) {
-        await store.put(pin.chunks[missing[next++] ?? 0] ?? '', bytes);
+        await writer.add({ cid: pin.chunks[missing[next++] ?? 0] ?? '', bytes });
       }
     } finally {
       await transfer.end();
+      // After a failure too, so that the next attempt need not fetch these blocks again.
+      await writer.flush();
     }
   }
 

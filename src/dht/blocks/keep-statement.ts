@@ -22,7 +22,7 @@ import { CID } from 'multiformats/cid';
 import { z } from 'zod';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { openEnvelope } from '../../base/envelope.ts';
+import { type OpenedEnvelope, openEnvelope, readStoredEnvelope } from '../../base/envelope.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
 import { blockLink } from './list.ts';
@@ -60,8 +60,17 @@ export function signStatement(
 }
 
 /** @throws BAD_MESSAGE. */
-export function openStatement(clusterId: ClusterId, bytes: Uint8Array): KeepStatement {
-  const { signer: by, payload } = openEnvelope(domain(clusterId), bytes);
+export const openStatement = (clusterId: ClusterId, bytes: Uint8Array): KeepStatement =>
+  statementOf(bytes, openEnvelope(domain(clusterId), bytes));
+
+/**
+ * Parses a statement from this node's own store, where it was put after it had been verified.
+ * @throws BAD_MESSAGE.
+ */
+export const readStoredStatement = (clusterId: ClusterId, bytes: Uint8Array): KeepStatement =>
+  statementOf(bytes, readStoredEnvelope(domain(clusterId), bytes));
+
+function statementOf(bytes: Uint8Array, { signer: by, payload }: OpenedEnvelope): KeepStatement {
   const { root, keep, at } = decode(
     'retention statement',
     schema,

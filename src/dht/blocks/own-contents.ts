@@ -13,8 +13,9 @@ import type { Clock } from '../../base/ports.ts';
 import type { BlockClient } from './client.ts';
 import { holderOrder } from './holder-order.ts';
 import type { Retention } from './retention.ts';
+import type { Share } from './shares.ts';
 import type { StatementStore } from './statement-store.ts';
-import type { BlockStore, Pin, Share } from './store.ts';
+import type { BlockStore, Pin } from './store.ts';
 import { notifyMembers, type UnpinResult } from './unpin.ts';
 
 /** Content that this node may unpin. */

@@ -108,7 +108,8 @@ export class Retention {
       // If a peer has a newer statement by this node than this node does, this node must have lost
       // its disk. If this node still wants the content, it signs a new statement to supersede that
       // one. Restored content does not count, because it may have been deleted after the snapshot.
-      if (statement.by === self && isWanted) await statements.add(root, true, statement.at);
+      if (statement.by === self && isWanted)
+        await statements.add(root, true, { above: statement.at });
       else if (this.#accepts(statement, size)) await statements.addForeign(statement);
     }
   }

@@ -15,10 +15,11 @@
  */
 
 import type { ClusterId, PeerId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
-import { type KeepStatement, openStatement, signStatement } from './keep-statement.ts';
+import { type KeepStatement, readStoredStatement, signStatement } from './keep-statement.ts';
 
 export interface StatementStoreDeps {
   /** Shared with the block store, which uses other keys. */
@@ -27,7 +28,12 @@ export interface StatementStoreDeps {
   readonly signer: Signer;
   readonly clock: Clock;
   readonly log: Logger;
+  /** Called whenever the statements about a content have changed. */
+  readonly onChange?: (root: string) => void;
 }
+
+/** Queues one commit of the rows before it returns, so that rows reach the disk in call order. */
+type Commit = (rows: readonly KeyValueOp[]) => Promise<unknown>;
 
 const keyOf = ({ root, by }: Pick<KeepStatement, 'root' | 'by'>): string => `w/${root}/${by}`;
 
@@ -57,13 +63,16 @@ export class StatementStore {
     this.#deps = deps;
   }
 
-  /** Reads the stored statements. @throws DISK_FAILED. */
+  /** Reads the stored statements, without verifying their signatures again. @throws DISK_FAILED. */
   async open(): Promise<void> {
     const { disk, clusterId, log } = this.#deps;
     const found: KeepStatement[] = [];
     for await (const [key, bytes] of disk.entries('w/')) {
       try {
-        found.push(openStatement(clusterId, new Uint8Array(bytes)));
+        const statement = readStoredStatement(clusterId, new Uint8Array(bytes));
+        if (keyOf(statement) !== key)
+          throw new BzzzError('BAD_MESSAGE', 'the statement is stored under the wrong key');
+        found.push(statement);
       } catch (err) {
         // The statement will arrive again with the next request about the content.
         log.warn(
@@ -90,7 +99,7 @@ export class StatementStore {
   async addMissing(root: string): Promise<void> {
     const { clusterId, signer } = this.#deps;
     if (!this.isRestored(root)) await this.add(root, true);
-    else await this.#write(signStatement(clusterId, signer, { root, keep: true, at: 0 }), false);
+    else await this.#write(signStatement(clusterId, signer, { root, keep: true, at: 0 }));
   }
 
   /** Returns each member's newest statement about the content. */
@@ -109,16 +118,29 @@ export class StatementStore {
    * Signs and stores a statement of this node.
    * @param above a timestamp that the new statement must exceed. It is used to supersede an earlier
    * statement that this node has lost but other members still have.
-   * @throws DISK_FAILED.
+   * @param commit syncs the rows together with the caller's own. It is called exactly once.
+   * @throws DISK_FAILED; any error of `commit`.
    */
-  async add(root: string, keep: boolean, above = 0): Promise<KeepStatement> {
-    const { clusterId, signer, clock } = this.#deps;
+  async add(
+    root: string,
+    keep: boolean,
+    { above = 0, commit }: { readonly above?: number; readonly commit?: Commit } = {},
+  ): Promise<KeepStatement> {
+    const { clusterId, signer, clock, disk } = this.#deps;
     const last = this.#about.get(root)?.get(signer.peerId);
-    if (last?.keep === keep && last.at > above && !this.isRestored(root)) return last;
+    if (last?.keep === keep && last.at > above && !this.isRestored(root)) {
+      await commit?.([]);
+      return last;
+    }
     const at = Math.max(clock.wallMs(), (last?.at ?? 0) + 1, above + 1);
     const statement = signStatement(clusterId, signer, { root, keep, at });
-    if (this.#restored.delete(root)) await this.#deps.disk.del(restoredRow(root).key);
-    await this.#write(statement, true);
+    const sync: Commit = commit ?? ((rows) => disk.batch(rows, { sync: true }));
+    const wasRestored = this.#restored.delete(root);
+    const more: KeyValueOp[] = wasRestored ? [{ type: 'del', key: restoredRow(root).key }] : [];
+    await this.#write(statement, (rows) => sync([...rows, ...more])).catch((thrown: unknown) => {
+      if (wasRestored) this.#restored.add(root);
+      throw thrown;
+    });
     return statement;
   }
 
@@ -132,7 +154,7 @@ export class StatementStore {
    * @throws DISK_FAILED.
    */
   async addForeign(statement: KeepStatement): Promise<void> {
-    if (this.isNew(statement)) await this.#write(statement, false);
+    if (this.isNew(statement)) await this.#write(statement);
   }
 
   /**
@@ -143,14 +165,17 @@ export class StatementStore {
     for (const statement of this.about(root)) if (statement.keep) await this.#forget(statement);
   }
 
-  async #write(statement: KeepStatement, sync: boolean): Promise<void> {
+  async #write(
+    statement: KeepStatement,
+    commit: Commit = (rows) => this.#deps.disk.batch(rows),
+  ): Promise<void> {
     const { root, by } = statement;
     const last = this.#about.get(root)?.get(by);
     // Update memory first, so that a concurrent call cannot overwrite this statement with an older
     // one.
     this.#adopt(statement);
     try {
-      await this.#deps.disk.put(keyOf(statement), statement.bytes, { sync });
+      await commit([statementRow(statement)]);
     } catch (thrown) {
       if (last === undefined) this.#erase(statement);
       else this.#adopt(last);
@@ -169,6 +194,7 @@ export class StatementStore {
     removed.delete(root);
     if (!keep) removed.add(root);
     this.#removals.set(by, removed);
+    this.#deps.onChange?.(root);
   }
 
   #erase({ root, by }: Pick<KeepStatement, 'root' | 'by'>): void {
@@ -176,6 +202,7 @@ export class StatementStore {
     statements?.delete(by);
     if (statements?.size === 0) this.#about.delete(root);
     this.#removals.get(by)?.delete(root);
+    this.#deps.onChange?.(root);
   }
 
   async #forget(statement: Pick<KeepStatement, 'root' | 'by'>): Promise<void> {

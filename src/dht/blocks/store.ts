@@ -5,25 +5,25 @@
  * The store enforces a total quota and a quota (*share*) per member.
  *
  * ```
- * b/<cid>      the bytes of a block
- * h/<cid>      its size, 32-bit big-endian; these rows form the index
  * p/<root>     {owner, list}: a pin
  * ```
  *
- * A block and its index row are written in one synced batch. On startup the store reads only the
- * index and the pins, and deletes unreferenced blocks left by a crash during a write.
+ * block-disk.ts stores the blocks. On startup the store reads only the pins and the index of the
+ * blocks, and deletes unreferenced blocks left by a crash during a write.
  * @module
  */
 
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
-import { contentPin, decode, encode, field } from '../../base/codec.ts';
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { decode, encode, field } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import { DEFAULT_QUOTAS } from '../capacity.ts';
+import { type Block, BlockDisk, type BlockFiles } from './block-disk.ts';
 import { type BlockList, chunkSize, decodeBlockList, rootOf } from './list.ts';
+import { type Share, Shares } from './shares.ts';
 
 /** The byte quotas are read on every use, so they can be getters of a live setting. */
 export interface BlockStoreOptions {
@@ -36,16 +36,19 @@ export interface BlockStoreOptions {
    * LIMITS.blockPins
    */
   readonly maxPins?: number;
+  /** Whether to store the blocks of large contents in files. @default true */
+  readonly usesFiles?: boolean;
 }
 
 export interface BlockStoreDeps {
   readonly self: PeerId;
   /** A namespace that nothing else uses. */
   readonly disk: KeyValue;
+  readonly files: BlockFiles;
   readonly log: Logger;
   /**
    * Returns the members for which content is held. Its full size counts against the quota of each
-   * of them. @default the pin's `owner`
+   * of them. Call `recharge` when the result changes. @default the pin's `owner`
    */
   readonly heldFor?: (pin: Pick<Pin, 'root' | 'owner'>) => readonly PeerId[];
   /**
@@ -54,12 +57,6 @@ export interface BlockStoreDeps {
    * of the members that forward its content.
    */
   readonly isRelayed?: (pin: Pick<Pin, 'root' | 'owner'>) => boolean;
-}
-
-/** The space that one member uses on this node. */
-export interface Share {
-  readonly bytes: number;
-  readonly contents: number;
 }
 
 /** How full the block store is. */
@@ -78,14 +75,15 @@ export interface Pin extends BlockList {
   readonly owner: PeerId;
 }
 
-interface Entry {
-  /** 0 while this node does not have the block. */
-  size: number;
-  /** Number of pins and reservations that refer to the block. */
-  refs: number;
-  /** Set while the block is being written. Its size already counts, but it cannot be read yet. */
-  writing?: Promise<void>;
+/** What to commit together with a pin. */
+interface WithPin {
+  /** They are stored in the database. */
+  readonly blocks?: readonly Block[];
+  readonly rows?: readonly KeyValueOp[];
 }
+
+/** The blocks of larger content are stored in files. */
+export const DATABASE_CONTENT_BYTES = 1_048_576;
 
 const pinSchema = z.strictObject({
   owner: field.peerId,
@@ -98,15 +96,25 @@ export class BlockStore {
   readonly #options: BlockStoreOptions;
   readonly #maxPins: number;
   readonly #deps: BlockStoreDeps;
-  readonly #entries = new Map<string, Entry>();
+  readonly #blocks: BlockDisk;
+  /** The number of pins and reservations that refer to each block. */
+  readonly #refs = new Map<string, number>();
   readonly #pins = new Map<string, Pin>();
-  #usedBytes = 0;
+  /** Includes every pin with missing blocks. `#isComplete` removes the others. */
+  readonly #unfinished = new Set<Pin>();
+  readonly #shares = new Shares();
   #damaged = 0;
 
   constructor(options: BlockStoreOptions, deps: BlockStoreDeps) {
     this.#options = options;
     this.#maxPins = options.maxPins ?? LIMITS.blockPins;
     this.#deps = deps;
+    const onCorrupt = (cid: string): void => {
+      this.#damaged++;
+      for (const pin of this.#pins.values())
+        if (pin.chunks.includes(cid)) this.#unfinished.add(pin);
+    };
+    this.#blocks = new BlockDisk(options.usesFiles ?? true, { ...deps, onCorrupt });
   }
 
   get #maxBytes(): number {
@@ -119,7 +127,7 @@ export class BlockStore {
 
   /** Sum of the sizes of all blocks. */
   get usedBytes(): number {
-    return this.#usedBytes;
+    return this.#blocks.usedBytes;
   }
 
   /** Number of blocks found corrupt since the start. They are fetched again. */
@@ -127,12 +135,17 @@ export class BlockStore {
     return this.#damaged;
   }
 
+  /** Number of pins. */
+  get contents(): number {
+    return this.#pins.size;
+  }
+
   get usage(): BlockUsage {
     let largest: BlockUsage['largest'];
-    for (const [owner, share] of this.#shares()) {
+    for (const [owner, share] of this.#shares.byPeer) {
       if (share.bytes > (largest?.bytes ?? 0)) largest = { owner, ...share };
     }
-    const part = Math.max(this.#usedBytes / this.#maxBytes, this.#pins.size / this.#maxPins);
+    const part = Math.max(this.usedBytes / this.#maxBytes, this.#pins.size / this.#maxPins);
     return { part, largest };
   }
 
@@ -142,6 +155,7 @@ export class BlockStore {
    */
   async open(): Promise<void> {
     const { disk, log } = this.#deps;
+    let isInDoubt = false;
     for await (const [key, value] of disk.entries('p/')) {
       try {
         this.#adopt(pinOf(key.slice(2), value));
@@ -149,17 +163,11 @@ export class BlockStore {
         // Other members still have the content and will ask this node to hold it again.
         log.warn({ err, key, hint: CHECK_DISK }, 'dropped corrupt metadata for large content');
         await disk.del(key);
+        isInDoubt = true;
       }
     }
-    for await (const [key, value] of disk.entries('h/')) {
-      const cid = key.slice(2);
-      const entry = this.#entries.get(cid);
-      if (entry === undefined) await this.#delete(cid);
-      else {
-        entry.size = new DataView(value.buffer, value.byteOffset, value.byteLength).getUint32(0);
-        this.#usedBytes += entry.size;
-      }
-    }
+    // The blocks of a corrupt pin stay until the next start, so that pinning it again finds them.
+    await this.#blocks.open((cid) => isInDoubt || this.#refs.has(cid));
   }
 
   /** Returns all pins, including incomplete ones. */
@@ -172,17 +180,17 @@ export class BlockStore {
   }
 
   has(cid: string): boolean {
-    const entry = this.#entries.get(cid);
-    return entry !== undefined && entry.size > 0 && entry.writing === undefined;
+    return this.#blocks.sizeOf(cid) !== undefined;
   }
 
   /**
    * Returns the indexes of the missing blocks in ascending order. A repeated block is listed once.
+   * A block for which the list states a false size is always missing.
    */
-  missing({ chunks }: BlockList): readonly number[] {
+  missing(list: BlockList): readonly number[] {
     const first = new Map<string, number>();
-    for (const [i, cid] of chunks.entries()) {
-      if (!first.has(cid) && !this.has(cid)) first.set(cid, i);
+    for (const [i, cid] of list.chunks.entries()) {
+      if (!first.has(cid) && this.#blocks.sizeOf(cid) !== chunkSize(list, i)) first.set(cid, i);
     }
     return [...first.values()];
   }
@@ -190,23 +198,36 @@ export class BlockStore {
   /** Whether the content is pinned and no block is missing. */
   complete(root: string): boolean {
     const pin = this.#pins.get(root);
-    return pin !== undefined && this.missing(pin).length === 0;
+    return pin !== undefined && this.#isComplete(pin);
+  }
+
+  /** Returns the pins with missing blocks. */
+  incomplete(): readonly Pin[] {
+    return [...this.#unfinished].filter((pin) => !this.#isComplete(pin));
   }
 
   /**
-   * Pins content, unless it is already pinned. Add its blocks with `put`.
+   * Pins content, unless it is already pinned. Add its other blocks with `put`. The one synced
+   * commit is queued before this returns.
    * @throws BAD_MESSAGE; TOO_LARGE if the store or the owner's quota is full; DISK_FAILED.
    */
-  async pin(list: Uint8Array, owner: PeerId): Promise<Pin> {
+  async pin(
+    list: Uint8Array,
+    owner: PeerId,
+    { blocks = [], rows = [] }: WithPin = {},
+  ): Promise<Pin> {
     const root = rootOf(list);
     const known = this.#pins.get(root);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      await this.#write(blocks, 'database', rows);
+      return known;
+    }
     const pin: Pin = { root, list, owner, ...decodeBlockList(list) };
+    this.#requireTrueSizes(pin);
     this.#requireCapacity(pin);
     this.#adopt(pin);
     try {
-      const { key, value } = pinRow(list, owner);
-      await this.#deps.disk.put(key, value, { sync: true });
+      await this.#write(blocks, 'database', [pinRow(list, owner), ...rows]);
     } catch (thrown) {
       await this.unpin(root);
       throw thrown;
@@ -222,52 +243,28 @@ export class BlockStore {
     const pin = this.#pins.get(root);
     if (pin === undefined) return;
     this.#pins.delete(root);
+    this.#unfinished.delete(pin);
+    this.recharge(root);
     await this.#deps.disk.del(`p/${root}`, { sync: true });
     await this.release(pin.chunks);
   }
 
   /**
-   * Stores and syncs a block that a pin or a reservation refers to.
-   * @throws BAD_MESSAGE if the bytes do not match `cid`; INTERNAL if nothing refers to the block;
-   * DISK_FAILED.
+   * Durably stores blocks that a pin or a reservation refers to.
+   * @param contentBytes the size of their content, or as much of it as is known.
+   * @throws INTERNAL if nothing refers to a block; DISK_FAILED.
    */
-  async put(cid: string, bytes: Uint8Array): Promise<void> {
-    if (contentPin(bytes) !== cid) {
-      throw new BzzzError('BAD_MESSAGE', `received block does not match hash ${cid}`);
-    }
-    const entry = this.#entries.get(cid);
-    if (entry === undefined)
-      throw new BzzzError('INTERNAL', `block ${cid} is not referenced by any content`);
-    if (entry.size > 0) return entry.writing;
-    // Set before the first await, so that concurrent writes of one block count it only once.
-    entry.size = bytes.length;
-    this.#usedBytes += bytes.length;
-    entry.writing = this.#write(cid, bytes);
-    try {
-      await entry.writing;
-    } catch (thrown) {
-      this.#forget(entry);
-      throw toBzzzError(thrown, 'DISK_FAILED');
-    } finally {
-      delete entry.writing;
-    }
+  put(blocks: readonly Block[], contentBytes: number): Promise<void> {
+    return this.#write(blocks, contentBytes > DATABASE_CONTENT_BYTES ? 'file' : 'database');
   }
 
-  /** Reads and verifies a block. A corrupt block is deleted and reported as missing. */
-  async get(cid: string): Promise<Uint8Array | undefined> {
-    const entry = this.#entries.get(cid);
-    await entry?.writing;
-    if (entry === undefined || entry.size === 0) return undefined;
-    const bytes = await this.#deps.disk.get(`b/${cid}`);
-    if (bytes !== undefined && contentPin(bytes) === cid) return bytes;
-    this.#damaged++;
-    this.#forget(entry);
-    this.#deps.log.warn(
-      { cid, hint: CHECK_DISK },
-      'found a corrupt block on disk; fetching it again',
-    );
-    await this.#delete(cid);
-    return undefined;
+  /**
+   * Reads and verifies a block. A corrupt block is deleted and reported as missing.
+   * @param scratch a buffer that may be used for the result.
+   * @throws DISK_FAILED.
+   */
+  get(cid: string, scratch?: Uint8Array): Promise<Uint8Array | undefined> {
+    return this.#blocks.read(cid, scratch);
   }
 
   /**
@@ -276,9 +273,9 @@ export class BlockStore {
    * @throws TOO_LARGE if the store is full.
    */
   reserve(cid: string, size: number): void {
-    if (!this.has(cid) && this.#usedBytes + size > this.#maxBytes)
+    if (!this.has(cid) && this.usedBytes + size > this.#maxBytes)
       throw full(`${this.#maxBytes} bytes`);
-    this.#entry(cid).refs++;
+    this.#refer(cid);
   }
 
   /**
@@ -287,13 +284,26 @@ export class BlockStore {
    */
   async release(cids: readonly string[]): Promise<void> {
     for (const cid of cids) {
-      const entry = this.#entries.get(cid);
-      if (entry === undefined || --entry.refs > 0) continue;
-      this.#entries.delete(cid);
-      if (entry.size === 0) continue;
-      this.#forget(entry);
-      await this.#delete(cid);
+      const refs = this.#refs.get(cid) ?? 0;
+      if (refs > 1) this.#refs.set(cid, refs - 1);
+      else this.#refs.delete(cid);
     }
+    await this.#deleteUnreferenced(cids);
+  }
+
+  /** Updates the quotas after the members for which a content is held have changed. */
+  recharge(root: string): void {
+    const pin = this.#pins.get(root);
+    this.#shares.set(
+      root,
+      pin && { size: pin.size, peers: this.#heldFor(pin), isRelayed: this.#isRelayed(pin) },
+    );
+  }
+
+  /** A list that understates the size of stored blocks would keep them outside of any quota. */
+  #requireTrueSizes(pin: Pin): void {
+    if (!this.missing(pin).some((i) => this.has(pin.chunks[i] ?? ''))) return;
+    throw new BzzzError('BAD_MESSAGE', `the block list of ${pin.root} states a false size`);
   }
 
   #requireCapacity(pin: Pin): void {
@@ -301,15 +311,12 @@ export class BlockStore {
       throw full(`${this.#maxPins} items`);
     }
     let wantedBytes = 0;
-    for (const i of this.missing(pin)) wantedBytes += chunkSize(pin, i);
-    for (const other of this.#pins.values()) {
+    for (const other of [pin, ...this.incomplete()]) {
       for (const i of this.missing(other)) wantedBytes += chunkSize(other, i);
     }
-    if (this.#usedBytes + wantedBytes > this.#maxBytes) throw full(`${this.#maxBytes} bytes`);
+    if (this.usedBytes + wantedBytes > this.#maxBytes) throw full(`${this.#maxBytes} bytes`);
     if (this.#isRelayed(pin)) {
-      const relayed = this.pins().filter((other) => this.#isRelayed(other));
-      const bytes = relayed.reduce((sum, { size }) => sum + size, 0);
-      if (this.#fits({ bytes, contents: relayed.length }, pin.size)) return;
+      if (this.#fits(this.#shares.relayed, pin.size)) return;
       throw full(`${this.#shareBytes} bytes for content from unknown authors`);
     }
     if (this.hasShareFor(pin.owner, pin.size)) return;
@@ -331,7 +338,7 @@ export class BlockStore {
   /** Like {@link hasShareFor}, for several peers that share one quota. */
   hasShareForAll(matches: (peer: PeerId) => boolean, size: number): boolean {
     let [bytes, contents] = [0, 0];
-    for (const [peer, share] of this.#shares()) {
+    for (const [peer, share] of this.#shares.byPeer) {
       if (!matches(peer)) continue;
       bytes += share.bytes;
       contents += share.contents;
@@ -354,55 +361,46 @@ export class BlockStore {
     return this.#deps.isRelayed?.(pin) === true;
   }
 
-  #shares(): ReadonlyMap<PeerId, Share> {
-    const shares = new Map<PeerId, Share>();
-    for (const pin of this.#pins.values()) {
-      for (const peer of this.#heldFor(pin)) {
-        const { bytes, contents } = shares.get(peer) ?? { bytes: 0, contents: 0 };
-        shares.set(peer, { bytes: bytes + pin.size, contents: contents + 1 });
-      }
-    }
-    return shares;
+  #isComplete(pin: Pin): boolean {
+    if (this.#unfinished.has(pin) && this.missing(pin).length > 0) return false;
+    this.#unfinished.delete(pin);
+    return true;
   }
 
   #adopt(pin: Pin): void {
     this.#pins.set(pin.root, pin);
-    for (const cid of pin.chunks) this.#entry(cid).refs++;
+    this.#unfinished.add(pin);
+    for (const cid of pin.chunks) this.#refer(cid);
+    this.recharge(pin.root);
   }
 
-  #entry(cid: string): Entry {
-    const entry = this.#entries.get(cid) ?? { size: 0, refs: 0 };
-    this.#entries.set(cid, entry);
-    return entry;
+  #refer(cid: string): void {
+    this.#refs.set(cid, (this.#refs.get(cid) ?? 0) + 1);
   }
 
-  #forget(entry: Entry): void {
-    this.#usedBytes -= entry.size;
-    entry.size = 0;
+  async #write(
+    blocks: readonly Block[],
+    target: 'file' | 'database',
+    rows?: readonly KeyValueOp[],
+  ): Promise<void> {
+    const cids = blocks.map(({ cid }) => cid);
+    const stray = cids.find((cid) => !this.#refs.has(cid));
+    if (stray !== undefined)
+      throw new BzzzError('INTERNAL', `block ${stray} is not referenced by any content`);
+    try {
+      await this.#blocks.write(blocks, target, rows);
+    } finally {
+      // The content may have been unpinned during the write.
+      await this.#deleteUnreferenced(cids);
+    }
   }
 
-  async #write(cid: string, bytes: Uint8Array): Promise<void> {
-    await this.#deps.disk.batch(blockRows(cid, bytes), { sync: true });
-  }
-
-  async #delete(cid: string): Promise<void> {
-    await this.#deps.disk.batch([
-      { type: 'del', key: `b/${cid}` },
-      { type: 'del', key: `h/${cid}` },
-    ]);
+  #deleteUnreferenced(cids: readonly string[]): Promise<void> {
+    return this.#blocks.delete(cids.filter((cid) => !this.#refs.has(cid)));
   }
 }
 
-export function blockRows(cid: string, bytes: Uint8Array): [data: KeyValueOp, size: KeyValueOp] {
-  const size = new Uint8Array(4);
-  new DataView(size.buffer).setUint32(0, bytes.length);
-  return [
-    { type: 'put', key: `b/${cid}`, value: bytes },
-    { type: 'put', key: `h/${cid}`, value: size },
-  ];
-}
-
-export const pinRow = (list: Uint8Array, owner: PeerId): Extract<KeyValueOp, { type: 'put' }> => ({
+export const pinRow = (list: Uint8Array, owner: PeerId): KeyValueOp => ({
   type: 'put',
   key: `p/${rootOf(list)}`,
   value: encode({ owner, list }),

@@ -1,0 +1,358 @@
+/**
+ * Stores the bytes of blocks, either in the database or in *block files*. A block file is an
+ * immutable concatenation of the blocks of one write. LevelDB would rewrite bulk data at each
+ * compaction, but a small write is cheaper there, because it shares an fsync with its rows.
+ *
+ * ```
+ * b/<cid>   the bytes of a block that is stored in the database
+ * h/<cid>   the index, in big-endian: the block's size (4 bytes), and for a block in a file, the
+ *           file's number (6), the block's offset (4) and the file's size (4)
+ * ```
+ *
+ * A file is durable before any row names it, and is deleted after its rows. When some blocks of a
+ * file are deleted, the rest move to a new file, so that deleted data takes no space.
+ * @module
+ */
+import { contentPin } from '../../base/codec.ts';
+import { toBzzzError } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
+import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
+
+/** A block whose bytes are known to match its CID. */
+export interface Block {
+  readonly cid: string;
+  readonly bytes: Uint8Array;
+}
+
+/** A folder of numbered, immutable files. All methods throw DISK_FAILED. */
+export interface BlockFiles {
+  list(): Promise<readonly number[]>;
+  /** Throws unless the disk can take `bytes` more and still has room for the database. */
+  requireSpace(bytes: number): Promise<void>;
+  /** Creates a file. It is durable when this resolves. */
+  write(id: number, parts: readonly Uint8Array[]): Promise<void>;
+  /** Fills `into`. @returns false if the file is missing or too short. */
+  read(id: number, at: number, into: Uint8Array): Promise<boolean>;
+  remove(id: number): Promise<void>;
+  /** Deletes the empty folder, so that older releases can open the data directory again. */
+  retire(): Promise<void>;
+}
+
+export interface BlockDiskDeps {
+  /** A namespace in which nothing else uses the prefixes above. */
+  readonly disk: KeyValue;
+  readonly files: BlockFiles;
+  readonly log: Logger;
+  /** Called when a block was found corrupt, and now counts as missing. */
+  readonly onCorrupt: (cid: string) => void;
+}
+
+interface BlockFile {
+  readonly id: number;
+  readonly size: number;
+  /** The blocks in it that have not been deleted. */
+  readonly cids: Set<string>;
+}
+
+interface Location {
+  readonly size: number;
+  /** Undefined for a block in the database. */
+  readonly file: BlockFile | undefined;
+  readonly at: number;
+}
+
+/** The lengths of an index row for a block in the database, and for a block in a file. */
+const SHORT_ROW = 4;
+const LONG_ROW = 18;
+
+/** Call `open` first. */
+export class BlockDisk {
+  readonly #usesFiles: boolean;
+  readonly #deps: BlockDiskDeps;
+  readonly #index = new Map<string, Location>();
+  /** The running write of each block that is not durable yet. */
+  readonly #writing = new Map<string, Promise<void>>();
+  /** Writes and reads never wait for this queue. */
+  readonly #compactions = new SerialQueue();
+  #lastFile = 0;
+  #usedBytes = 0;
+
+  /** @param usesFiles if false, `open` moves all blocks into the database, and they stay there. */
+  constructor(usesFiles: boolean, deps: BlockDiskDeps) {
+    this.#usesFiles = usesFiles;
+    this.#deps = deps;
+  }
+
+  /** Sum of the sizes of all blocks, including those that are being written. */
+  get usedBytes(): number {
+    return this.#usedBytes;
+  }
+
+  /**
+   * Loads the index, and then deletes what a crash left behind. It deletes nothing unless it has
+   * read the whole index.
+   * @throws DISK_FAILED.
+   */
+  async open(isWanted: (cid: string) => boolean): Promise<void> {
+    const { disk, files, log } = this.#deps;
+    const present = new Set(await files.list());
+    const named = new Map<number, BlockFile>();
+    const unwanted: string[] = [];
+    let [corrupt, lost] = [0, 0];
+    for await (const [key, value] of disk.entries('h/')) {
+      const cid = key.slice(2);
+      const location = locationOf(value, named);
+      if (location === undefined) corrupt++;
+      if (!isWanted(cid)) unwanted.push(cid);
+      else if (location?.file !== undefined && !present.has(location.file.id)) lost++;
+      else if (location !== undefined) this.#add(cid, location);
+    }
+    for (const id of [...present, ...named.keys()]) this.#lastFile = Math.max(this.#lastFile, id);
+    if (corrupt + lost > 0) {
+      const fields = { blocks: corrupt + lost, hint: CHECK_DISK };
+      log.warn(fields, 'some blocks of large content are missing on disk; fetching them again');
+    }
+    if (unwanted.length > 0) await disk.batch(unwanted.flatMap(deletions));
+    // A corrupt row may have named any file.
+    for (const id of corrupt > 0 ? [] : present) {
+      const file = named.get(id);
+      if (file === undefined) await files.remove(id);
+      else await (this.#usesFiles ? this.#compact(file) : this.#rewrite(file));
+    }
+    if (!this.#usesFiles && corrupt === 0) await files.retire();
+  }
+
+  /** The size of a block, or undefined unless it is durably stored. */
+  sizeOf(cid: string): number | undefined {
+    return this.#index.get(cid)?.size;
+  }
+
+  /**
+   * Durably stores the blocks that are new, with one commit.
+   * @param rows are written in the same commit. With `database`, it is queued before this returns.
+   * @throws DISK_FAILED.
+   */
+  async write(
+    blocks: readonly Block[],
+    target: 'file' | 'database',
+    rows: readonly KeyValueOp[] = [],
+  ): Promise<void> {
+    const fresh = new Map<string, Block>();
+    const writes = new Set<Promise<void>>();
+    for (const block of blocks) {
+      const running = this.#writing.get(block.cid);
+      if (running !== undefined) writes.add(running);
+      else if (!this.#index.has(block.cid)) fresh.set(block.cid, block);
+    }
+    if (fresh.size + rows.length > 0) {
+      const isFile = target === 'file' && this.#usesFiles && fresh.size > 0;
+      const write = this.#writeNew([...fresh.values()], isFile, rows);
+      for (const cid of fresh.keys()) this.#writing.set(cid, write);
+      writes.add(write);
+    }
+    // Wait for all of them, because the caller may free the buffers afterwards.
+    for (const result of await Promise.allSettled(writes)) {
+      if (result.status === 'rejected') throw toBzzzError(result.reason, 'DISK_FAILED');
+    }
+  }
+
+  /**
+   * Reads and verifies a block. A corrupt block is deleted and reported as missing.
+   * @param scratch a buffer that may be used for the result.
+   * @throws DISK_FAILED, which deletes nothing.
+   */
+  async read(cid: string, scratch?: Uint8Array): Promise<Uint8Array | undefined> {
+    await this.#writing.get(cid);
+    for (let location = this.#index.get(cid); location !== undefined; ) {
+      const bytes = await this.#load(cid, location, scratch);
+      if (bytes !== undefined) return bytes;
+      if (location.file !== undefined) await this.#compact(location.file);
+      // The block may have moved during the read.
+      location = this.#index.get(cid);
+    }
+    return undefined;
+  }
+
+  /**
+   * Deletes the blocks that are stored, and ignores those that are still being written.
+   * @throws DISK_FAILED.
+   */
+  async delete(cids: readonly string[]): Promise<void> {
+    for (const file of await this.#deleteRows(cids)) await this.#compact(file);
+  }
+
+  async #writeNew(
+    blocks: readonly Block[],
+    isFile: boolean,
+    more: readonly KeyValueOp[],
+  ): Promise<void> {
+    const { disk, files } = this.#deps;
+    const size = sizeOfAll(blocks);
+    let file: BlockFile | undefined;
+    this.#usedBytes += size;
+    try {
+      if (isFile) {
+        await files.requireSpace(size);
+        file = await this.#createFile(blocks);
+      }
+      const placed = place(blocks, file);
+      await disk.batch([...placed.flatMap(rowsOf), ...more], { sync: true });
+      for (const { cid, location } of placed) this.#add(cid, location);
+    } catch (thrown) {
+      // None of its blocks was acknowledged. If this fails too, the next start deletes the file.
+      if (file !== undefined) await files.remove(file.id).catch(() => {});
+      throw thrown;
+    } finally {
+      this.#usedBytes -= size;
+      for (const { cid } of blocks) this.#writing.delete(cid);
+    }
+  }
+
+  async #createFile(blocks: readonly Block[]): Promise<BlockFile> {
+    const id = ++this.#lastFile;
+    const parts = blocks.map(({ bytes }) => bytes);
+    await this.#deps.files.write(id, parts);
+    return { id, size: sizeOfAll(blocks), cids: new Set() };
+  }
+
+  /** Deletes the block's rows if it is corrupt and still has this location. */
+  async #load(
+    cid: string,
+    location: Location,
+    scratch?: Uint8Array,
+  ): Promise<Uint8Array | undefined> {
+    const { disk, files, log, onCorrupt } = this.#deps;
+    const { size, file, at } = location;
+    let bytes: Uint8Array | undefined;
+    if (file === undefined) bytes = await disk.get(`b/${cid}`);
+    else {
+      const fits = scratch !== undefined && scratch.length >= size;
+      const into = fits ? scratch.subarray(0, size) : new Uint8Array(size);
+      if (await files.read(file.id, at, into)) bytes = into;
+    }
+    if (bytes !== undefined && contentPin(bytes) === cid) return bytes;
+    if (this.#index.get(cid) !== location) return undefined;
+    log.warn({ cid, hint: CHECK_DISK }, 'found a corrupt block on disk; fetching it again');
+    onCorrupt(cid);
+    await this.#deleteRows([cid]);
+    return undefined;
+  }
+
+  /** @returns the files that held any of the blocks. */
+  async #deleteRows(cids: readonly string[]): Promise<ReadonlySet<BlockFile>> {
+    const rows: KeyValueOp[] = [];
+    const files = new Set<BlockFile>();
+    for (const cid of cids) {
+      const location = this.#forget(cid);
+      if (location !== undefined) rows.push(...deletions(cid));
+      if (location?.file !== undefined) files.add(location.file);
+    }
+    if (rows.length > 0) await this.#deps.disk.batch(rows);
+    return files;
+  }
+
+  /** Frees the space of the file's deleted blocks. After a failure, the next start tries again. */
+  #compact(file: BlockFile): Promise<void> {
+    return this.#compactions.run(async () => {
+      let used = 0;
+      for (const cid of file.cids) used += this.sizeOf(cid) ?? 0;
+      if (used === file.size) return;
+      await this.#rewrite(file).catch((err: unknown) => {
+        const fields = { err, file: file.id, hint: CHECK_DISK };
+        this.#deps.log.warn(fields, 'failed to free the disk space of deleted blocks');
+      });
+    });
+  }
+
+  /** Moves the blocks of a file to a new file or to the database, and deletes the file. */
+  async #rewrite(old: BlockFile): Promise<void> {
+    const { disk, files } = this.#deps;
+    const blocks: Block[] = [];
+    for (const cid of old.cids) {
+      const location = this.#index.get(cid);
+      const bytes = location && (await this.#load(cid, location));
+      if (bytes !== undefined) blocks.push({ cid, bytes });
+    }
+    if (blocks.length > 0) {
+      const file = this.#usesFiles ? await this.#createFile(blocks) : undefined;
+      // Blocks can be deleted at any await, and must not come back.
+      const isLive = ({ cid }: Block): boolean => old.cids.has(cid);
+      const placed = place(blocks, file).filter(isLive);
+      // If this fails, the rows may name either file, so both stay.
+      await disk.batch(placed.flatMap(rowsOf), { sync: true });
+      for (const { cid, location } of placed.filter(isLive)) this.#add(cid, location);
+      if (file !== undefined && file.cids.size < blocks.length) await this.#rewrite(file);
+    }
+    await files.remove(old.id);
+  }
+
+  #add(cid: string, location: Location): void {
+    this.#forget(cid);
+    this.#index.set(cid, location);
+    location.file?.cids.add(cid);
+    this.#usedBytes += location.size;
+  }
+
+  #forget(cid: string): Location | undefined {
+    const location = this.#index.get(cid);
+    this.#index.delete(cid);
+    location?.file?.cids.delete(cid);
+    this.#usedBytes -= location?.size ?? 0;
+    return location;
+  }
+}
+
+interface Placed extends Block {
+  readonly location: Location;
+}
+
+const sizeOfAll = (blocks: readonly Block[]): number =>
+  blocks.reduce((sum, { bytes }) => sum + bytes.length, 0);
+
+function place(blocks: readonly Block[], file: BlockFile | undefined): readonly Placed[] {
+  let end = 0;
+  return blocks.map(({ cid, bytes }) => {
+    end += bytes.length;
+    return { cid, bytes, location: { size: bytes.length, file, at: end - bytes.length } };
+  });
+}
+
+function rowsOf({ cid, bytes, location: { size, file, at } }: Placed): readonly KeyValueOp[] {
+  if (file === undefined) return blockRows(cid, bytes);
+  const value = Buffer.alloc(LONG_ROW);
+  value.writeUInt32BE(size, 0);
+  value.writeUIntBE(file.id, 4, 6);
+  value.writeUInt32BE(at, 10);
+  value.writeUInt32BE(file.size, 14);
+  return [{ type: 'put', key: `h/${cid}`, value }];
+}
+
+/** The rows of a block that is stored in the database. */
+export function blockRows(cid: string, bytes: Uint8Array): [data: KeyValueOp, size: KeyValueOp] {
+  const size = new Uint8Array(SHORT_ROW);
+  new DataView(size.buffer).setUint32(0, bytes.length);
+  return [
+    { type: 'put', key: `b/${cid}`, value: bytes },
+    { type: 'put', key: `h/${cid}`, value: size },
+  ];
+}
+
+const deletions = (cid: string): readonly KeyValueOp[] => [
+  { type: 'del', key: `b/${cid}` },
+  { type: 'del', key: `h/${cid}` },
+];
+
+/**
+ * Parses an index row, and adds its file to `files`.
+ * @returns undefined if the row is corrupt.
+ */
+function locationOf(value: Uint8Array, files: Map<number, BlockFile>): Location | undefined {
+  const row = Buffer.from(value.buffer, value.byteOffset, value.length);
+  if (row.length === SHORT_ROW) return { size: row.readUInt32BE(0), file: undefined, at: 0 };
+  if (row.length !== LONG_ROW) return undefined;
+  const id = row.readUIntBE(4, 6);
+  const file = files.get(id) ?? { id, size: row.readUInt32BE(14), cids: new Set<string>() };
+  files.set(id, file);
+  return { size: row.readUInt32BE(0), file, at: row.readUInt32BE(10) };
+}

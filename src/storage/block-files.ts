@@ -1,0 +1,97 @@
+/**
+ * The folder of block files, which hold the bytes of large content (src/dht/blocks/block-disk.ts).
+ * It is inside the database's folder, so that the files always move together with their index.
+ * Older releases cannot read it, so the data format is raised before the first file is written.
+ * @module
+ */
+import { mkdir, open, readdir, rmdir, unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { BzzzError, toBzzzError } from '../base/errors.ts';
+import type { KeyValue } from '../base/ports.ts';
+import type { BlockFiles } from '../dht/blocks/block-disk.ts';
+import { ignoreMissing, syncDir } from '../system/atomic-write.ts';
+import { formatFile, lowerFormat, raiseFormat } from './format.ts';
+import { freeBytes, REOPEN_FREE_BYTES } from './reopen-after-failure.ts';
+
+const MIB = 1_048_576;
+/** Large content must leave this much space, so that the host can still sign and vote. */
+const RESERVE_BYTES = 2 * REOPEN_FREE_BYTES;
+const FILE_NAME = /^\d{12}$/;
+
+/**
+ * @param db the database's folder.
+ * @param root the whole store.
+ */
+export function blockFiles(db: string, root: KeyValue, free = freeBytes): BlockFiles {
+  const dir = join(db, 'blocks');
+  const pathOf = (id: number): string => join(dir, String(id).padStart(12, '0'));
+  let prepared: Promise<void> | undefined;
+  const prepare = async (): Promise<void> => {
+    await raiseFormat(root, formatFile(db), 'blocks');
+    await mkdir(dir, { mode: 0o700, recursive: true });
+    await syncDir(db);
+  };
+  return {
+    list: onDisk(async () => {
+      const names = (await readdir(dir).catch(ignoreMissing)) ?? [];
+      return names.filter((name) => FILE_NAME.test(name)).map(Number);
+    }),
+    requireSpace: onDisk(async (bytes) => {
+      const left = await free(db);
+      if (left - bytes >= RESERVE_BYTES) return;
+      throw new BzzzError('DISK_FAILED', 'not enough disk space for large content', {
+        why: `${Math.floor(left / MIB)} MiB are free, and ${RESERVE_BYTES / MIB} MiB are reserved for the database`,
+        hint: 'free up disk space, or delete unneeded content with `bzzz rm HASH`',
+      });
+    }),
+    write: onDisk(async (id, parts) => {
+      try {
+        prepared ??= prepare();
+        await prepared;
+        await create(pathOf(id), parts);
+        await syncDir(dir);
+      } catch (thrown) {
+        // The folder may be gone.
+        prepared = undefined;
+        throw thrown;
+      }
+    }),
+    read: onDisk(async (id, at, into) => {
+      await using file = await open(pathOf(id), 'r').catch(ignoreMissing);
+      for (let done = 0; done < into.length; ) {
+        const part = await file?.read(into, done, into.length - done, at + done);
+        if (part === undefined || part.bytesRead === 0) return false;
+        done += part.bytesRead;
+      }
+      return true;
+    }),
+    remove: onDisk((id) => unlink(pathOf(id)).catch(ignoreMissing)),
+    retire: onDisk(async () => {
+      prepared = undefined;
+      await lowerFormat(root, formatFile(db), 'blocks');
+      // The folder may be missing, or have files that bzzz did not create. Neither matters.
+      await rmdir(dir).catch(() => {});
+    }),
+  };
+}
+
+async function create(path: string, parts: readonly Uint8Array[]): Promise<void> {
+  await using file = await open(path, 'wx', 0o600);
+  try {
+    const { bytesWritten } = await file.writev(parts);
+    // After a short write, `writev` does not report the error.
+    if (bytesWritten < parts.reduce((sum, { length }) => sum + length, 0))
+      throw new BzzzError('DISK_FAILED', `cannot write ${path}: the disk is full or faulty`);
+    await file.datasync();
+  } catch (thrown) {
+    await unlink(path);
+    throw thrown;
+  }
+}
+
+const onDisk =
+  <A extends unknown[], T>(work: (...args: A) => Promise<T>) =>
+  (...args: A): Promise<T> =>
+    work(...args).catch((thrown: unknown) => {
+      throw toBzzzError(thrown, 'DISK_FAILED');
+    });

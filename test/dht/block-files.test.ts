@@ -1,0 +1,242 @@
+/** The block store with blocks in files: durability, deletion, damage and the data format. */
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { contentPin } from '../../src/base/codec.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import { LIMITS } from '../../src/base/limits.ts';
+import type { KeyValue } from '../../src/base/ports.ts';
+import type { Block } from '../../src/dht/blocks/block-disk.ts';
+import { encodeBlockList } from '../../src/dht/blocks/list.ts';
+import {
+  BlockStore,
+  type BlockStoreDeps,
+  type BlockStoreOptions,
+} from '../../src/dht/blocks/store.ts';
+import { blockFiles } from '../../src/storage/block-files.ts';
+import { beginRun, formatFile, raiseFormat, readFormat } from '../../src/storage/format.ts';
+import { openStore, type Store } from '../../src/storage/store.ts';
+import { quietLogger } from '../support/world.ts';
+
+const self = '12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA' as PeerId;
+const other = '12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp' as PeerId;
+const SIZE = LIMITS.chunkBytes;
+const FAILED = { code: 'DISK_FAILED' };
+
+let db: string;
+let level: Store;
+let disk: KeyValue;
+
+beforeEach(async () => {
+  db = join(mkdtempSync(join(tmpdir(), 'bzzz-blocks-')), 'db');
+  level = await openStore(db, 'create');
+  disk = level.root.sub('blocks');
+  await beginRun(level.root, formatFile(db));
+});
+afterEach(async () => {
+  await level.close();
+  rmSync(join(db, '..'), { recursive: true });
+});
+
+async function opened(options: BlockStoreOptions = {}, deps: Partial<BlockStoreDeps> = {}) {
+  const all = { self, disk, files: level.blockFiles, log: quietLogger, ...deps };
+  const store = new BlockStore(options, all);
+  await store.open();
+  return store;
+}
+
+function block(n: number): Block {
+  const bytes = new Uint8Array(SIZE).fill(n);
+  return { cid: contentPin(bytes), bytes };
+}
+
+const listOf = (numbers: readonly number[], size = numbers.length * SIZE): Uint8Array =>
+  encodeBlockList({ size, chunks: numbers.map((n) => block(n).cid) });
+
+async function add(store: BlockStore, numbers: readonly number[], owner = self): Promise<string> {
+  const { root, size } = await store.pin(listOf(numbers), owner);
+  await store.put(numbers.map(block), size);
+  return root;
+}
+
+const readable = (store: BlockStore, numbers: readonly number[]): Promise<boolean[]> =>
+  Promise.all(numbers.map(async (n) => (await store.get(block(n).cid))?.[SIZE - 1] === n));
+
+const paths = (): string[] =>
+  existsSync(join(db, 'blocks'))
+    ? readdirSync(join(db, 'blocks')).map((name) => join(db, 'blocks', name))
+    : [];
+const blocksPerFile = (): number[] => paths().map((path) => statSync(path).size / SIZE);
+const format = (): Promise<number> => readFormat(formatFile(db));
+const fail = (): Promise<never> => Promise.reject(new BzzzError('DISK_FAILED', 'EIO'));
+
+const FIVE = [1, 2, 3, 4, 5];
+const ALL = FIVE.map(() => true);
+
+describe('the data format', () => {
+  it('rises with the first block file, and blocks in the database stay readable', async () => {
+    const store = await opened();
+    await add(store, [1, 2, 3, 4]);
+    expect([await format(), blocksPerFile()]).toEqual([2, []]);
+    await add(store, [3, 4, 5, 6, 7]);
+    expect([await format(), blocksPerFile()]).toEqual([3, [3]]);
+    expect(await readable(await opened(), FIVE)).toEqual(ALL);
+  });
+
+  it('falls again when files are turned off, also after an interruption', async () => {
+    const store = await opened();
+    await add(store, FIVE);
+    await add(store, [5, 6, 7, 8, 9]);
+    const files = { ...level.blockFiles, remove: fail };
+    await expect(opened({ usesFiles: false }, { files })).rejects.toMatchObject(FAILED);
+    expect(await format()).toBe(3);
+    const after = await opened({ usesFiles: false });
+    await add(after, [9, 10, 11, 12, 13]);
+    expect([await format(), existsSync(join(db, 'blocks'))]).toEqual([2, false]);
+    // These are the rows that release 0.3 reads.
+    for (let n = 1; n <= 13; n++) {
+      expect(contentPin((await disk.get(`b/${block(n).cid}`))!)).toBe(block(n).cid);
+      expect([...(await disk.get(`h/${block(n).cid}`))!]).toEqual([0, 4, 0, 0]);
+    }
+  });
+
+  it('keeps other features that are turned on at the same time', async () => {
+    const features = ['identity', 'recovery', 'blocks'] as const;
+    await Promise.all(features.map((name) => raiseFormat(level.root, formatFile(db), name)));
+    await level.blockFiles.retire();
+    await beginRun(level.root, formatFile(db));
+    expect(await format()).toBe(3);
+  });
+});
+
+describe('a block file', () => {
+  it('is durable before its rows, and is deleted if they fail', async () => {
+    const { root, size } = await (await opened()).pin(listOf(FIVE), self);
+    let seen: number[] = [];
+    const batch = (): Promise<void> => {
+      seen = blocksPerFile();
+      return fail();
+    };
+    const store = await opened({}, { disk: { ...disk, batch } });
+    await expect(store.put(FIVE.map(block), size)).rejects.toMatchObject(FAILED);
+    expect([seen, blocksPerFile()]).toEqual([[5], []]);
+    expect([store.usedBytes, store.complete(root)]).toEqual([0, false]);
+  });
+
+  it('is not written into the reserve of free disk space', async () => {
+    const files = blockFiles(db, level.root, async () => 64 * 2 ** 20 + 4 * SIZE);
+    const adding = add(await opened({}, { files }), FIVE);
+    await expect(adding).rejects.toThrow('not enough disk space');
+    expect(await format()).toBe(2);
+  });
+
+  it('keeps only the blocks that other content uses, which stay readable meanwhile', async () => {
+    const store = await opened();
+    const first = await add(store, FIVE);
+    const second = await add(store, [4, 5, 6, 7, 8]);
+    const unpinning = store.unpin(first).then(() => true);
+    do expect(await readable(store, [4, 5])).toEqual([true, true]);
+    while (!(await Promise.race([unpinning, false])));
+    expect([blocksPerFile(), store.damaged]).toEqual([[3, 2], 0]);
+    expect(await readable(await opened(), [3, 4, 5, 6])).toEqual([false, true, true, true]);
+    await store.unpin(second);
+    expect([blocksPerFile(), store.usedBytes]).toEqual([[], 0]);
+  });
+
+  it('is deleted if its content is unpinned during the write or during a compaction', async () => {
+    const store = await opened();
+    const { root, size } = await store.pin(listOf(FIVE), self);
+    await Promise.all([store.put(FIVE.map(block), size), store.unpin(root)]);
+    expect(blocksPerFile()).toEqual([]);
+
+    let second = '';
+    let unpinning: Promise<void> | undefined;
+    const write: typeof level.blockFiles.write = async (id, parts) => {
+      if (parts.length === 2) unpinning = racing.unpin(second);
+      await level.blockFiles.write(id, parts);
+    };
+    const racing: BlockStore = await opened({}, { files: { ...level.blockFiles, write } });
+    const first = await add(racing, FIVE);
+    second = await add(racing, [4, 5, 6, 7, 8]);
+    await racing.unpin(first);
+    await unpinning;
+    expect([blocksPerFile(), racing.usedBytes, (await opened()).usedBytes]).toEqual([[], 0, 0]);
+  });
+
+  it('that is damaged or gone counts as missing until it is stored again', async () => {
+    const store = await opened();
+    const root = await add(store, FIVE);
+    writeFileSync(paths()[0]!, 'damage', { flag: 'r+' });
+    expect(await readable(store, FIVE)).toEqual([false, true, true, true, true]);
+    expect([store.damaged, store.complete(root), blocksPerFile()]).toEqual([1, false, [4]]);
+    rmSync(paths()[0]!);
+    const after = await opened();
+    expect(after.missing(after.pinned(root)!)).toHaveLength(5);
+    await add(after, FIVE);
+    expect(await readable(await opened(), FIVE)).toEqual(ALL);
+  });
+
+  it('is kept after a read error', async () => {
+    const root = await add(await opened(), FIVE);
+    const store = await opened({}, { files: { ...level.blockFiles, read: fail } });
+    await expect(store.get(block(1).cid)).rejects.toMatchObject(FAILED);
+    expect([store.complete(root), blocksPerFile()]).toEqual([true, [5]]);
+  });
+});
+
+describe('a start', () => {
+  it('deletes the files and blocks that a crash left behind', async () => {
+    const store = await opened();
+    const first = await add(store, FIVE);
+    await add(store, [4, 5, 6, 7, 8]);
+    await disk.del(`p/${first}`);
+    await level.blockFiles.write(77, [block(9).bytes]);
+    expect((await opened()).usedBytes).toBe(5 * SIZE);
+    expect(blocksPerFile()).toEqual([3, 2]);
+  });
+
+  it.each(['p/', 'h/'])('deletes nothing if reading the rows %s fails', async (failing) => {
+    await add(await opened(), FIVE);
+    async function* entries(prefix?: string) {
+      if (prefix === failing) await fail();
+      yield* disk.entries(prefix);
+    }
+    await expect(opened({}, { disk: { ...disk, entries } })).rejects.toMatchObject(FAILED);
+    expect(await readable(await opened(), FIVE)).toEqual(ALL);
+  });
+
+  it.each(['p/', 'h/'])('deletes no file if the rows %s are corrupt', async (prefix) => {
+    await add(await opened(), FIVE);
+    for await (const [key] of disk.entries(prefix)) await disk.put(key, Uint8Array.of(1));
+    await opened();
+    expect(blocksPerFile()).toEqual([5]);
+  });
+});
+
+describe('a quota', () => {
+  it('cannot be evaded with a list that understates the size of a block', async () => {
+    const store = await opened();
+    const early = await store.pin(listOf([2], 1), other);
+    await add(store, [1, 2]);
+    expect(store.complete(early.root)).toBe(false);
+    await expect(store.pin(listOf([1], 1), other)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+  });
+
+  it('counts repeated content once, and is checked without looking at other pins', async () => {
+    let lookups = 0;
+    const heldFor: BlockStoreDeps['heldFor'] = ({ owner }) => {
+      lookups++;
+      return [owner];
+    };
+    const store = await opened({ shareBytes: 4 * SIZE }, { heldFor });
+    const roots: string[] = [];
+    for (const n of [1, 1, 2, 3, 4]) roots.push(await add(store, [n], other));
+    expect(lookups).toBe(4);
+    expect(store.usage.largest).toEqual({ owner: other, bytes: 4 * SIZE, contents: 4 });
+    await expect(add(store, [5], other)).rejects.toMatchObject({ code: 'TOO_LARGE' });
+    await store.unpin(roots[0]!);
+    await add(store, [5], other);
+  });
+});
