@@ -12,6 +12,12 @@
  * All daemons share this machine's cores, so the times of large clusters are upper bounds. The
  * default sizes take about five minutes. `--sizes 3,5,10,25,50` needs 8 GB of memory.
  *
+ * `--growth-only` reports only the first item, with its CPU time and elections. It still waits
+ * `--settle S` between two sizes. `--results N` fills the record store with N signing results at the
+ * first size. `--program CHECKOUT` runs the daemons of another built checkout, for example:
+ *
+ *     npm run bench -- scale --growth-only --sizes 10,25 --program ../bzzz-0.3
+ *
  * Progress goes to standard error. If a step fails or a wave takes longer than `--timeout S`, the
  * row has the results so far and an `error`. The run ends only if the mesh did not form.
  */
@@ -20,14 +26,17 @@ import { loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { errorText } from '../src/base/errors.ts';
-import { Cluster, type TestNode, until } from '../test/support/cluster.ts';
+import type { TestNode } from '../test/support/cluster.ts';
 import { framesReceived } from '../test/support/metrics/frames.ts';
-import { cpuMs, watchUsage } from './cpu.ts';
-import { createKey } from './signing.ts';
+import { watchUsage } from './cpu.ts';
+import { grow, highestTerm, startFounder } from './large-cluster.ts';
+import { createKey, signMany } from './signing.ts';
 import { mean, quantiles, report, round, timed } from './stats.ts';
 
 const WARM_UP = 10;
 const SAMPLES = 20;
+const SIGNING_CLIENTS = 8;
+const FILL_TIMEOUT_MS = 3_600_000;
 
 const { values } = parseArgs({
   options: {
@@ -36,6 +45,9 @@ const { values } = parseArgs({
     timeout: { type: 'string', default: '300' },
     settle: { type: 'string', default: '60' },
     seconds: { type: 'string', default: '20' },
+    'growth-only': { type: 'boolean', default: false },
+    results: { type: 'string', default: '0' },
+    program: { type: 'string' },
   },
 });
 const sizes = values.sizes.split(',').map(Number);
@@ -48,59 +60,8 @@ const wave = Number(values.wave);
 const timeout = Number(values.timeout);
 if (!(seconds > 0 && settle > 0 && wave >= 1 && timeout > 0))
   throw new Error('--seconds, --settle, --wave and --timeout take a positive number');
-
-/** Waits for one host at a time, because polling all of them would slow a large cluster down. */
-async function waitForMesh(nodes: readonly TestNode[]): Promise<void> {
-  const deadline = performance.now() + timeout * 1_000;
-  // The newest hosts finish last.
-  for (const node of nodes.toReversed()) {
-    let seen = 0;
-    const seesAll = async (): Promise<boolean> => {
-      const peers = await node.get<{ connected: boolean; ready: boolean }[]>('/v1/peers');
-      seen = peers.filter((peer) => peer.connected && peer.ready).length;
-      return seen === nodes.length - 1;
-    };
-    const what = (): string =>
-      node.running
-        ? `${node.name} sees ${seen} of ${nodes.length - 1} hosts`
-        : `${node.name} ended`;
-    await until(what, seesAll, Math.round(deadline - performance.now()), 20 * nodes.length);
-  }
-}
-
-async function grow(cluster: Cluster, size: number) {
-  const { founder, nodes } = cluster;
-  const added = size - nodes.length;
-  const totalCpuMs = (): number =>
-    nodes.reduce((sum, node) => sum + (node.running ? cpuMs(node) : 0), 0);
-  const [cpuBefore, termBefore] = [totalCpuMs(), await highestTerm(nodes)];
-  let ms = 0;
-  while (nodes.length < size) {
-    const joining: TestNode[] = [];
-    while (joining.length < wave && nodes.length < size) {
-      const { invitation } = await founder.post<{ invitation: string }>('/v1/invitations');
-      joining.push(await cluster.enlist(invitation));
-    }
-    const waveMs = await timed(async () => {
-      for (const node of joining) node.spawn();
-      await waitForMesh(nodes);
-    });
-    ms += waveMs;
-    process.stderr.write(`${nodes.length} hosts meshed in ${round(waveMs / 1_000, 1)} s\n`);
-  }
-  return {
-    added,
-    seconds: round(ms / 1_000, 1),
-    cpu_seconds_of_all_hosts: round((totalCpuMs() - cpuBefore) / 1_000, 1),
-    elections: (await highestTerm(nodes)) - termBefore,
-  };
-}
-
-async function highestTerm([node]: readonly TestNode[]): Promise<number> {
-  const peers = (await node?.get<{ term: number | null }[]>('/v1/peers')) ?? [];
-  // A founder without peers is in term 1.
-  return Math.max(1, ...peers.map(({ term }) => term ?? 0));
-}
+const results = Number(values.results);
+if (!Number.isInteger(results) || results < 0) throw new Error('--results takes a whole number');
 
 async function measureIdle(nodes: readonly TestNode[]) {
   const sample = async () => {
@@ -151,18 +112,32 @@ const orError = <T>(step: Promise<T>): Promise<T | { error: string }> =>
     return { error: errorText(thrown) };
   });
 
-const cluster = await Cluster.start(1);
+/** Creates the key, and signs with it `--results` times. */
+async function fill(node: TestNode): Promise<string> {
+  const key = await createKey(node, 'ed25519', 2, 3);
+  if (results === 0) return key;
+  const { latencies } = await signMany(node, key, results, SIGNING_CLIENTS, FILL_TIMEOUT_MS);
+  if (latencies.length < results) throw new Error(`signed only ${latencies.length} of ${results}`);
+  return key;
+}
+
+const cluster = await startFounder(values.program);
 try {
   const { founder, nodes } = cluster;
   let key: string | undefined;
   for (const size of sizes) {
-    const mesh = await orError(grow(cluster, size));
+    const mesh = await orError(grow(cluster, size, wave, timeout));
     if ('error' in mesh) {
       report('scale', { hosts: size, mesh });
       break;
     }
-    key ??= await createKey(founder, 'ed25519', 2, 3);
+    if (values['growth-only']) {
+      report('scale', { hosts: size, results: key === undefined ? 0 : results, mesh });
+      if (size === sizes.at(-1)) break;
+    }
+    key ??= await fill(founder);
     await sleep(settle * 1_000);
+    if (values['growth-only']) continue;
     report('scale', {
       hosts: size,
       mesh,
