@@ -19,7 +19,7 @@ import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.
 const INTERRUPT_MS = 500;
 const INTERRUPT_DEMO_MS = 15_000;
 /** Commands that handle signals themselves. */
-const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'edit']);
+const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'edit', 'run']);
 
 const GROUPS: HelpGroups = {
   'Get started': ['demo', 'init', 'invite', 'join', 'daemon', 'status'],
@@ -193,7 +193,9 @@ export async function run(
     if (thrown instanceof CommanderError && thrown.exitCode === 0)
       return { code: 0, exitNow: false };
     const error = interrupt.signal.aborted ? interruption() : usageError(thrown, program, argv);
-    return { code: report(error, argv.includes('--json'), io), exitNow };
+    // The words after `--` are not options of bzzz.
+    const isJson = argv.find((word) => word === '--json' || word === '--') === '--json';
+    return { code: report(error, isJson, io), exitNow };
   } finally {
     interrupt.release();
   }

@@ -50,9 +50,9 @@ const isKubernetesVariable = (name: string, value: string): boolean =>
   /_PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?$/.test(name) ||
   (name.endsWith('_PORT') && /^(?:tcp|udp|sctp):\/\//.test(value));
 
-/** Variables that `bzzz watch --exec` passes to its child process, which may itself run bzzz. */
-const WATCH_VARIABLES: ReadonlySet<string> = new Set(
-  ['ADDRESS', 'PATH', 'VERSION', 'PIN', 'KIND'].map((name) => `BZZZ_${name}`),
+/** Variables that `--exec` and `leader run` pass to a child process, which may itself run bzzz. */
+const CHILD_VARIABLES: ReadonlySet<string> = new Set(
+  ['ADDRESS', 'PATH', 'VERSION', 'PIN', 'KIND', 'TERM'].map((name) => `BZZZ_${name}`),
 );
 
 /**
@@ -156,7 +156,7 @@ function fromEnvironment(
     const key = byName.get(name);
     if (raw === '' && key !== undefined) empty.set(key, `env ${name}`);
     if (raw === undefined || raw === '' || !ENV_PREFIX.test(name)) continue;
-    if (key === undefined && (WATCH_VARIABLES.has(name) || isKubernetesVariable(name, raw)))
+    if (key === undefined && (CHILD_VARIABLES.has(name) || isKubernetesVariable(name, raw)))
       continue;
     if (key === undefined) problems.push(unknownSetting(`env ${name}`, name, byName.keys()));
     else given.set(key, { raw, origin: { layer: 'env', label: `env ${name}` } });

@@ -3,7 +3,7 @@
  *
  * - The child can reopen its standard streams as `/dev/stdin`, `/dev/stdout` and `/dev/stderr`.
  * - The child and its descendants are terminated when this process ends, for any reason. They get
- *   SIGTERM, followed by SIGKILL after two seconds.
+ *   SIGTERM, followed by SIGKILL after a grace period.
  * - A child that was killed by a signal never appears to have succeeded (exit-status.ts).
  *
  * A separate watchdog process provides the first two.
@@ -35,7 +35,9 @@ interface ProgramOptions {
   /** Run the program in its own session, detached from the terminal and its signals. */
   readonly isolated?: boolean;
   /** What to do with descendants that are still running when the program exits. */
-  readonly leftovers: 'kill' | 'keep';
+  readonly leftovers: 'kill' | 'stop' | 'keep';
+  /** The time between SIGTERM and SIGKILL, for `stop` and when this process ends. @default 2 s */
+  readonly graceMs?: number;
   /**
    * Run the program as a direct child, which `signal` and `release` require. Do not rely on its
    * exit code then: it is 0 after a real-time signal.
@@ -47,6 +49,7 @@ interface ProgramOptions {
 const MARKER = 'STARTED_BY_BZZZ';
 /** How long to wait for remaining output if a descendant keeps the pipe open. */
 const DRAIN_MS = 100;
+const GRACE_MS = 2_000;
 
 /** A handle to a spawned program. */
 export class Program {
@@ -84,12 +87,18 @@ export class Program {
     args: readonly string[],
     options: ProgramOptions,
   ): Promise<Program> {
-    const { env = process.env, cwd, isolated = false, direct = false } = options;
+    const {
+      env = process.env,
+      cwd,
+      isolated = false,
+      direct = false,
+      graceMs = GRACE_MS,
+    } = options;
     const marker = randomUUID();
     const variables = env === 'empty' ? {} : { ...env, [MARKER]: marker };
     await checkRunnable(file, variables, cwd);
     const [command, words] = direct ? [file, args] : reportingCommand(file, args, variables);
-    const watchdog = await Watchdog.start(env === 'empty' ? '' : `${MARKER}=${marker}`);
+    const watchdog = await Watchdog.start(env === 'empty' ? '' : `${MARKER}=${marker}`, graceMs);
     const pipes = new Pipes(watchdog);
     try {
       const child = spawn(command, words, {
@@ -144,6 +153,14 @@ export class Program {
     return this.#killError;
   }
 
+  /**
+   * Sends SIGTERM to the program and its descendants, and SIGKILL after the grace period. Resolves
+   * when they have ended.
+   */
+  async stop(): Promise<void> {
+    await Promise.all([this.#watchdog.terminate(), this.exited]);
+  }
+
   /** Kills the program and its descendants. */
   kill(): void {
     if (this.#isKilled) return;
@@ -173,6 +190,7 @@ export class Program {
   #afterExit(): void {
     this.#pipes.closeInput();
     if (this.#options.leftovers === 'kill') this.kill();
+    else if (this.#options.leftovers === 'stop') void this.stop();
     else this.#watchdog.end('release');
   }
 }

@@ -17,10 +17,10 @@ import type { Readable, Writable } from 'node:stream';
 import { BzzzError } from '../base/errors.ts';
 
 /**
- * The watchdog's script. `$1` is a marker string in the program's environment, or empty. A process
- * belongs to the program if it inherited the marker, or if its parent or session leader belongs to
- * the program. Process groups cannot be used, because a program that uses the terminal must stay in
- * its caller's group.
+ * The watchdog's script. `$1` is a marker string in the program's environment, or empty, and `$2`
+ * is the grace period in seconds. A process belongs to the program if it inherited the marker, or if
+ * its parent or session leader belongs to the program. Process groups cannot be used, because a
+ * program that uses the terminal must stay in its caller's group.
  *
  * Descriptors 4, 5 and 6 are the pipes for the program's stdin, stdout and stderr. Descriptor 7
  * keeps the stdin pipe open until Node reports that it has written all input. Otherwise, if the
@@ -28,7 +28,7 @@ import { BzzzError } from '../base/errors.ts';
  */
 const SCRIPT = `
 trap '' HUP INT PIPE QUIT TERM
-marker=$1 pids=
+marker=$1 grace=$2 pids=
 
 collect() {
   for pass in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
@@ -59,9 +59,10 @@ terminate() {
   collect || return
   kill -TERM $pids
   kill -CONT $pids
-  for round in 1 2 3 4 5 6 7 8 9 10; do
-    sleep 0.2
-    collect || return
+  sleep "$grace" 3<&- 4<&- 5<&- 6<&- 7>&- &
+  while kill -0 $!; do
+    sleep 0.1
+    collect || { kill -KILL $!; return; }
   done
   force
 }
@@ -93,10 +94,14 @@ type Shell = ChildProcessByStdio<Writable, Readable, null>;
 
 /** Supervises one program, without keeping this process alive. */
 export class Watchdog {
+  readonly #shell: Shell;
+  readonly #exited: Promise<unknown>;
   readonly #commands: Writable;
   readonly #pid: number;
 
   private constructor(shell: Shell, pid: number) {
+    this.#shell = shell;
+    this.#exited = new Promise((resolve) => shell.once('exit', resolve));
     this.#commands = shell.stdin;
     this.#pid = pid;
     // If the watchdog is killed, the program still runs to completion.
@@ -108,12 +113,14 @@ export class Watchdog {
 
   /**
    * @param marker a string that occurs only in the program's environment, or `''`.
+   * @param graceMs the time between SIGTERM and SIGKILL.
    * @throws NOT_SUPPORTED without a shell or `/proc`; the error of `spawn`.
    */
-  static start(marker: string): Promise<Watchdog> {
+  static start(marker: string, graceMs: number): Promise<Watchdog> {
     return new Promise((resolve, reject) => {
       // Pass the script in the environment to keep the output of `ps` short.
-      const shell = spawn('/bin/sh', ['-c', 'eval "$SCRIPT"', 'bzzz-watchdog', marker], {
+      const args = ['-c', 'eval "$SCRIPT"', 'bzzz-watchdog', marker, `${graceMs / 1_000}`];
+      const shell = spawn('/bin/sh', args, {
         cwd: '/',
         env: { SCRIPT, PATH: ['/usr/bin:/bin', process.env.PATH].filter(Boolean).join(':') },
         stdio: ['pipe', 'pipe', 'ignore'],
@@ -154,6 +161,13 @@ export class Watchdog {
   end(how: 'kill' | 'release'): void {
     this.#send(how);
     this.#commands.end();
+  }
+
+  /** Terminates the program and its descendants, and resolves when the watchdog has exited. */
+  async terminate(): Promise<void> {
+    this.#shell.ref();
+    this.#commands.end();
+    await this.#exited;
   }
 
   #send(command: string): void {

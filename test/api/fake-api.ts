@@ -61,6 +61,7 @@ function contextOf(fake: FakeNode): NodeContext {
         view: {
           clusterName: fake.roster().cluster,
           members: new Map(members().map((member) => [member.peerId, member])),
+          voters: [PEER_A],
           statusOf: () => 'member',
         },
         promote: (peer: string) => entry(fake.promoteMember(peer)),
@@ -73,7 +74,12 @@ function contextOf(fake: FakeNode): NodeContext {
         membershipRequests: { leave: async () => (await fake.leave()).epoch },
       },
       leadership: {
-        election: { transfer: fake.transferLeadership, stepDown: fake.stepDown },
+        election: {
+          transfer: fake.transferLeadership,
+          stepDown: fake.stepDown,
+          leaseMs: 2_000,
+          lease: () => fake.lease(),
+        },
         recovery: { recover: fake.recoverRoster },
         jobs: { list: fake.jobs },
       },

@@ -329,6 +329,7 @@ export interface FakeNode extends AddressServices, FakeParty {
   leave(): Promise<{ epoch: number }>;
   recoverRoster(voters: readonly string[]): Promise<ResultOf<'POST /v1/roster/recover'>>;
   leader(): LeaderResponse;
+  lease(): ResultOf<'GET /v1/leader/lease'>['lease'];
   terms(): readonly TermView[];
   transferLeadership(to?: string): Promise<ResultOf<'POST /v1/leader/transfer'>>;
   stepDown(): Promise<{ term: number }>;
@@ -465,6 +466,7 @@ export function fakeNode(): FakeNode {
     recoverRoster: async (voters) =>
       note('recoverRoster', [voters], { state: 'done', epoch: 3, voters, waitingFor: [] }),
     leader: () => LEADER,
+    lease: () => null,
     terms: () => TERMS,
     transferLeadership: async (to) => note('transferLeadership', [to], { peerId: PEER_B, term: 8 }),
     stepDown: async () => note('stepDown', [], { term: 7 }),

@@ -5,9 +5,11 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
 import type { TermRecord } from '../../election/history.ts';
 import { jobViewSchema } from '../../election/jobs/types.ts';
 import { checkRefreshJob } from '../../node/leader-tasks/refreshes.ts';
+import { type Node, removedError } from '../../node/node.ts';
 import * as s from '../../node/schemas/schemas.ts';
 import { leaderOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
@@ -42,6 +44,34 @@ const listTerms = operation({
       .history()
       .map((record) => termView(record, node.roster.self))
       .reverse(),
+});
+
+/** @throws REMOVED_FROM_ROSTER or NOT_A_VOTER if this host can never be elected. */
+function checkEligible(node: Node): void {
+  const { status, view, self } = node.roster;
+  if (status === 'removed') throw removedError(node);
+  const role = view.members.get(self)?.role;
+  if (role === undefined || role === 'persistent') return;
+  throw new BzzzError('NOT_A_VOTER', `this host cannot be the leader because its role is ${role}`, {
+    why: 'only hosts with the persistent role can be voters',
+  });
+}
+
+const getLease = operation({
+  summary: "Get this host's leader lease (count `remainingMs` from when the request was sent)",
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: z.strictObject({
+    durationMs: z.int(),
+    voter: z.boolean(),
+    lease: z.strictObject({ term: z.int(), ageMs: z.int(), remainingMs: z.int() }).nullable(),
+  }),
+  run: ({ node }) => {
+    checkEligible(node);
+    const { election } = node.leadership;
+    const voter = node.roster.view.voters.includes(node.roster.self);
+    return { durationMs: election.leaseMs, voter, lease: election.lease() };
+  },
 });
 
 const transferLeadership = operation({
@@ -89,6 +119,7 @@ const submitJob = operation({
 export const leaderRoutes = {
   'GET /v1/leader': { operation: getLeader },
   'GET /v1/leader/history': { operation: listTerms },
+  'GET /v1/leader/lease': { operation: getLease },
   'POST /v1/leader/transfer': { operation: transferLeadership },
   'POST /v1/leader/step-down': { operation: stepDown },
   'GET /v1/jobs': { operation: listJobs },

@@ -1,11 +1,15 @@
 /**
- * The `leader`, `leader transfer` and `leader step-down` commands, which show the elected leader
- * and move leadership to another voting member.
+ * The `leader` commands, which show the elected leader, move leadership to another voting member,
+ * and run a program on the leader.
  * @module
  */
 
+import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
 import { idWithName, membersToShow, nameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
@@ -66,6 +70,27 @@ async function stepDown(context: Context): Promise<void> {
   context.result(ended, (e) => fields([['ended term', e.term]]));
 }
 
+/**
+ * Returns the program and its arguments. They must all follow `--`, because bzzz would otherwise take
+ * options such as `--quiet` from them without notice.
+ */
+function programWords(root: Command, words: readonly string[]): readonly string[] {
+  const { rawArgs } = root as Command & { readonly rawArgs: readonly string[] };
+  const at = rawArgs.indexOf('--');
+  if (at >= 0 && rawArgs.length - at - 1 === words.length) return words;
+  throw new BzzzError('BAD_USAGE', `missing -- before the program ${words[0]}`, {
+    why: 'bzzz parses all options before -- as its own',
+    hint: `put the program and its arguments after --, as in \`bzzz leader run -- ${shellQuote(words[0] ?? '')}\``,
+  });
+}
+
+async function run(context: Context, grace: string, words: readonly string[]): Promise<number> {
+  const [file = '', ...args] = words;
+  const graceMs = Math.min(LIMITS.timerMs, durationMs('--grace', grace));
+  const { runAsLeader } = await import('./leader-run.ts');
+  return runAsLeader(context, { file, args, graceMs });
+}
+
 export function addLeader(program: Command, act: Act): void {
   const command = program
     .command('leader')
@@ -98,6 +123,24 @@ export function addLeader(program: Command, act: Act): void {
       act((context) => {
         warnOfHistory(context);
         return stepDown(context);
+      }),
+    );
+  command
+    .command('run')
+    .description('Run a program only while this host is the leader, with the term in BZZZ_TERM')
+    .usage('[options] -- <program...>')
+    .examples('bzzz leader run -- ./scheduler', 'bzzz leader run --grace 10s -- ./worker --verbose')
+    .argument('<program...>', 'The program and its arguments, after --')
+    .option(
+      '--grace <duration>',
+      'Time between SIGTERM and SIGKILL; use the same on all hosts',
+      '1s',
+    )
+    .action(
+      act<{ grace: string }>(async (context, { grace }, args) => {
+        warnOfHistory(context);
+        const words = args.flat().filter((word) => word !== undefined);
+        return run(context, grace, programWords(program, words));
       }),
     );
 }

@@ -3,7 +3,7 @@
  * @module
  */
 
-const SIGNALS = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'] as const;
+export const FATAL_SIGNALS = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'] as const;
 
 /**
  * On a fatal signal, calls `cleanUp` and then raises the signal again, so that the parent process
@@ -16,7 +16,7 @@ export function beforeFatalSignal(
   isIgnored: (signal: NodeJS.Signals) => boolean,
 ): () => void {
   const remove = (): void => {
-    for (const signal of SIGNALS) process.off(signal, handle);
+    for (const signal of FATAL_SIGNALS) process.off(signal, handle);
   };
   const handle = (signal: NodeJS.Signals): void => {
     if (isIgnored(signal)) return;
@@ -28,6 +28,6 @@ export function beforeFatalSignal(
       process.kill(process.pid, signal);
     }
   };
-  for (const signal of SIGNALS) process.on(signal, handle);
+  for (const signal of FATAL_SIGNALS) process.on(signal, handle);
   return remove;
 }

@@ -120,10 +120,12 @@ function unknownOption(word: string, typed: Command): BzzzError {
   const [flag = word] = word.split('=', 1);
   const known = [typed, typed.parent, typed.parent?.parent].flatMap((one) => one?.options ?? []);
   const names = known.flatMap(({ long, hidden }) => (hidden ? [] : (long ?? [])));
-  if (typed.opts().exec !== undefined && nearest(flag, names) === undefined) {
+  const program = typed.opts().exec === undefined ? '-- PROGRAM' : '--exec PROGRAM --';
+  const runsProgram = typed.opts().exec !== undefined || pathOf(typed) === 'leader run';
+  if (runsProgram && nearest(flag, names) === undefined) {
     return new BzzzError('BAD_USAGE', `unknown option '${flag}'`, {
       why: 'bzzz parses all options before -- as its own',
-      hint: `to pass the option to the program, put it after --, as in --exec PROGRAM -- ${flag}`,
+      hint: `to pass the option to the program, put it after --, as in ${program} ${flag}`,
     });
   }
   return unknown('option', flag, names, typed);

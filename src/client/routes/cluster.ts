@@ -175,6 +175,13 @@ export interface ClusterRoutes {
       trigger: string;
     }[];
   };
+  'GET /v1/leader/lease': {
+    result: {
+      durationMs: number;
+      voter: boolean;
+      lease: { term: number; ageMs: number; remainingMs: number } | null;
+    };
+  };
   'POST /v1/leader/transfer': { body: { to?: string }; result: { peerId: string; term: number } };
   'POST /v1/leader/step-down': { result: { term: number } };
   'GET /v1/jobs': { result: Job[] };
