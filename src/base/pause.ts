@@ -25,6 +25,17 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal = NEVER): Pr
   });
 }
 
+/** Waits for `work`, or rejects with the signal's reason if that aborts first. */
+export function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    if (signal.aborted) abort();
+    signal.addEventListener('abort', abort, { once: true });
+    const end = (): void => signal.removeEventListener('abort', abort);
+    work.then(resolve, reject).finally(end);
+  });
+}
+
 /**
  * A manual-reset event that ends a loop's sleep early. A wake-up lasts until the next `reset`, so
  * one that arrives while the loop is busy is not lost.

@@ -16,6 +16,15 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
+import {
+  addToDigest,
+  decodeDigest,
+  EMPTY_DIGEST,
+  encodeDigest,
+  type RangeDigest,
+  type RangeDigests,
+  rootHash,
+} from '../../base/reconciliation.ts';
 import { WriteBatch } from '../../base/write-batch.ts';
 import { DEFAULT_QUOTAS } from '../../dht/capacity.ts';
 import { type Address, seriesId } from '../address.ts';
@@ -46,15 +55,6 @@ import {
   type RecordLimits,
   recordQuotaError,
 } from './quota.ts';
-import {
-  addToDigest,
-  decodeDigest,
-  EMPTY_DIGEST,
-  encodeDigest,
-  type RangeDigest,
-  type RangeDigests,
-  rootHash,
-} from './range-digests.ts';
 import {
   type Content,
   decodeFeedRow,
@@ -172,7 +172,7 @@ export class VersionStore {
   }
 
   get hash(): Uint8Array {
-    return rootHash(this.#digests);
+    return rootHash('ucxl/version/sums', this.#digests);
   }
 
   /** The number of addresses, and of addresses in conflict. */

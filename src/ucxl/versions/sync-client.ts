@@ -9,9 +9,10 @@ import type { PeerId, VersionId } from '../../base/brands.ts';
 import type { Topic } from '../../base/budgets.ts';
 import { fromHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { unlessAborted } from '../../base/pause.ts';
 import type { Direct, Env } from '../../base/ports.ts';
+import type { RangeDigests } from '../../base/reconciliation.ts';
 import type { Cursor } from './incarnations.ts';
-import type { RangeDigests } from './range-digests.ts';
 import {
   decodeFeedPage,
   decodeGetResponse,
@@ -152,14 +153,4 @@ export class SyncClient {
     this.#signal.throwIfAborted();
     if (!this.#deps.isEnabled()) throw syncDisabled();
   }
-}
-
-/** Waits for `work`, or rejects with the signal's reason if that aborts first. */
-function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason);
-    signal.addEventListener('abort', abort, { once: true });
-    const end = (): void => signal.removeEventListener('abort', abort);
-    work.then(resolve, reject).finally(end);
-  });
 }

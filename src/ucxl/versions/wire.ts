@@ -19,7 +19,12 @@ import type { PeerId, VersionId } from '../../base/brands.ts';
 import { fromHex, toHex } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { digestFromWire, digestSchema, digestToWire, type RangeDigests } from './range-digests.ts';
+import {
+  digestsFromWire,
+  digestsSchema,
+  digestsToWire,
+  type RangeDigests,
+} from '../../base/reconciliation.ts';
 
 export const TOPICS = {
   push: 'versions/new',
@@ -148,7 +153,7 @@ export const decodeListRequest = (bytes: Uint8Array): ListRequest =>
   decode('version list request', listRequestSchema, bytes, 4_096);
 
 const listResponseSchema = wireObject({
-  sums: z.array(z.tuple([firstByte, digestSchema])).max(256),
+  sums: digestsSchema,
   ids: z.array(versionId).max(MAX_IDS),
 });
 /** Either range digests or ids. `sums` is the wire name of the digests. */
@@ -157,7 +162,7 @@ export interface ListResponse {
   readonly ids: readonly VersionId[];
 }
 export const encodeListResponse = ({ sums, ids }: ListResponse): Uint8Array =>
-  encode({ sums: [...sums].map(([byte, sum]) => [byte, digestToWire(sum)]), ids: ids.map(fromId) });
+  encode({ sums: digestsToWire(sums), ids: ids.map(fromId) });
 /** @throws BAD_MESSAGE. */
 export function decodeListResponse(bytes: Uint8Array): ListResponse {
   const { sums, ids } = decode(
@@ -166,7 +171,7 @@ export function decodeListResponse(bytes: Uint8Array): ListResponse {
     bytes,
     MAX_MESSAGE_BYTES,
   );
-  return { ids, sums: new Map(sums.map(([byte, sum]) => [byte, digestFromWire(sum)])) };
+  return { ids, sums: digestsFromWire(sums) };
 }
 
 const getRequestSchema = wireObject({
