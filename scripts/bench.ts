@@ -32,6 +32,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
     mdns: { summary: 'mDNS traffic after ten hosts start' },
     node: { summary: 'Join time, restart time and memory of a daemon' },
     notify: { summary: 'Signing latency with a webhook' },
+    'offline-host': { summary: 'Idle CPU time while one host is switched off' },
     page: { summary: 'Size and load time of the web UI' },
     peers: { summary: 'Files, signing and decryption, against etcd and Vault' },
     'reads-under-kills': { summary: 'Read latency while daemons are killed' },

@@ -76,6 +76,7 @@ export const CI: readonly string[] = [
   'cli/waiting',
   'net/admission',
   'net/direct-note',
+  'net/large-cluster',
   'net/mdns',
   'net/slow-link',
   'storage/store-full',
