@@ -82,8 +82,19 @@ const changing =
     return node.blocks.accept(peer, { ...stream, write });
   };
 
+/** Like `changing`, for the raw frames of a response. */
+const changingRaw =
+  (node: BlockNode, change: (frame: Uint8Array) => Uint8Array) =>
+  (peer: PeerId, stream: BlockStream): Promise<void> => {
+    let n = 0;
+    const write = (frame: Uint8Array) => stream.write(n++ === 0 ? frame : change(frame));
+    return node.blocks.accept(peer, { ...stream, write });
+  };
+
+const flip = (bytes: Uint8Array): Uint8Array => bytes.map((byte) => byte ^ 1);
+
 const flipped = (frame: BlockResponse): BlockResponse =>
-  frame.t === 'data' ? { ...frame, bytes: frame.bytes.map((byte) => byte ^ 1) } : frame;
+  frame.t === 'data' ? { ...frame, bytes: flip(frame.bytes) } : frame;
 
 async function reads({ reader, list, bytes }: Fixture): Promise<void> {
   expect(await drain(reader.blocks.read(list))).toEqual({
@@ -93,26 +104,30 @@ async function reads({ reader, list, bytes }: Fixture): Promise<void> {
 }
 
 describe('a block provider', () => {
-  it('that sends corrupt data is not used again for that content', async () => {
-    const at = await setup();
-    let requestCount = 0;
-    const lying = changing(at.bad, flipped);
-    at.bad.serve = (peer, stream) => {
-      requestCount++;
-      return lying(peer, stream);
-    };
-    await reads(at);
-    expect(requestCount).toBe(1);
-    expect(at.reader.blocks.counters.get('wrong')).toBe(1);
-    expect(at.good.blocks.counters.get('sentBytes')).toBeGreaterThanOrEqual(at.bytes.length);
-  });
+  it.each([true, false])(
+    'that sends corrupt data is not used again (mesh/1: %s)',
+    async (isMesh) => {
+      const at = await setup({ isMesh });
+      let requestCount = 0;
+      const lying = isMesh ? changingRaw(at.bad, flip) : changing(at.bad, flipped);
+      at.bad.serve = (peer, stream) => {
+        requestCount++;
+        return lying(peer, stream);
+      };
+      await reads(at);
+      expect(requestCount).toBe(1);
+      expect(at.reader.blocks.counters.get('wrong')).toBe(1);
+      expect(at.good.blocks.counters.get('sentBytes')).toBeGreaterThanOrEqual(at.bytes.length);
+    },
+  );
 
   it('that sends a corrupt start of a block does not get the next provider blamed', async () => {
     const at = await setup({ stepMs: 3_000 });
     at.bad.serve = async (_peer, stream) => {
       await stream.read();
       const bytes = new Uint8Array(1_000);
-      await stream.write(encodeBlockFrame({ t: 'data', i: 0, from: 0, bytes }));
+      await stream.write(encodeBlockFrame({ t: 'raw' }));
+      await stream.write(bytes);
     };
     await reads(at);
     // The combined block is corrupt, so the honest provider is asked for all of it.
@@ -142,15 +157,22 @@ describe('a block provider', () => {
       (f: BlockResponse, n: number) => (f.t === 'data' && n > 3 ? { ...f, bytes: BIG } : f),
     ],
   ] as const)('that sends %s is dropped', async (_what, change) => {
-    const at = await setup({ stepMs: 20_000 }, MIB);
+    const at = await setup({ stepMs: 20_000, isMesh: false }, MIB);
     at.bad.serve = changing(at.bad, change);
+    await reads(at);
+    expect(at.reader.blocks.counters.get('garbage')).toBe(1);
+  });
+
+  it('that sends raw frames beyond the end of a block is dropped', async () => {
+    const at = await setup({}, MIB);
+    at.bad.serve = changingRaw(at.bad, () => BIG);
     await reads(at);
     expect(at.reader.blocks.counters.get('garbage')).toBe(1);
   });
 
   it('that has no blocks is skipped, and the search ends', async () => {
     const at = await setup({ stepMs: 500 }, MIB);
-    at.bad.serve = changing(at.bad, flipped);
+    at.bad.serve = changingRaw(at.bad, flip);
     at.good.serve = async (_peer, stream) => stream.abort(new Error('away'));
     await expect(drain(at.reader.blocks.read(at.list))).rejects.toMatchObject({
       code: 'NOT_FOUND',
@@ -158,6 +180,12 @@ describe('a block provider', () => {
     });
   });
 });
+
+function inline(size: number, bytes: Uint8Array): Uint8Array {
+  const list = encodeBlockList({ size, chunks: [CID_X.toString()] });
+  const request = encodeBlockFrame({ t: 'hold', list, inline: true });
+  return Buffer.concat([encodeFrame(request), encodeFrame(bytes)]);
+}
 
 describe('a request for blocks', () => {
   it.each([
@@ -172,6 +200,8 @@ describe('a request for blocks', () => {
         }),
       ),
     ],
+    ['inline data that does not match its list', inline(5, Uint8Array.of(1, 2, 3, 4, 6))],
+    ['inline data that exceeds its list', inline(1, Uint8Array.of(1, 2, 3, 4, 5))],
     ['an invalid block list', encodeFrame(encodeBlockFrame({ t: 'hold', list: EMPTY }))],
   ])('with %s resets its stream, and other requests are still served', async (_what, frame) => {
     const at = await setup({}, 300_000);
@@ -289,8 +319,12 @@ describe('a member that stores large content on others', () => {
 });
 
 describe('a member that claims to hold content', () => {
-  it('does not count if it lacks a block or gives a false proof', async () => {
-    const nodes = await blockCluster(4);
+  it.each([
+    [3 * MIB, false],
+    [3 * MIB, true],
+    [100, true],
+  ])('does not count without a true proof (%i bytes, mesh/1: %s)', async (size, isMesh) => {
+    const nodes = await blockCluster(4, { isMesh });
     open.push(...nodes);
     const [writer, partial, inventor, honest] = nodes as [
       BlockNode,
@@ -302,11 +336,13 @@ describe('a member that claims to hold content', () => {
       (proof: () => BlockResponse) =>
       async (_peer: PeerId, stream: BlockStream): Promise<void> => {
         const request = decodeBlockRequest(await stream.read());
-        await stream.write(encodeBlockFrame(request.t === 'hold' ? { t: 'held' } : proof()));
+        await stream.write(
+          encodeBlockFrame(request.t === 'hold' && !isMesh ? { t: 'held' } : proof()),
+        );
       };
     partial.serve = answering(() => ({ t: 'missing', i: 0 }));
     inventor.serve = answering(() => ({ t: 'proof', hash: new Uint8Array(32).fill(7) }));
-    const { root } = await writer.blocks.add([randomContent('all of it', 3 * MIB)]);
+    const { root } = await writer.blocks.add([randomContent('all of it', size)]);
     const outcome = await writer.blocks.ensure(root);
     expect([...outcome.holders].sort()).toEqual([writer.id, honest.id].sort());
     expect(outcome).toMatchObject({ ack: 'one', pending: 2 });

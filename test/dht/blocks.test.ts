@@ -1,6 +1,7 @@
 /** Storing, reading and repairing large content across real libp2p nodes. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
+import type { WriteOptions } from '../../src/base/ports.ts';
 import { holderOrder } from '../../src/dht/blocks/holder-order.ts';
 import { decodeBlockList } from '../../src/dht/blocks/list.ts';
 import {
@@ -108,6 +109,34 @@ describe('large content', () => {
       code: 'NOT_FOUND',
       details: { asked: 6 },
     });
+  });
+});
+
+describe('replication', () => {
+  // For large content, a holder's database syncs for the pin, the format and every 4 MiB.
+  it.each([
+    { size: 65_536, isMesh: true, requests: 1, syncs: 1 },
+    { size: 65_536, isMesh: false, requests: 3, syncs: 2 },
+    { size: 8 * MIB, isMesh: true, requests: 3, syncs: 4 },
+    { size: 8 * MIB, isMesh: false, requests: 10, syncs: 4 },
+  ])('of $size bytes takes $requests requests (mesh/1: $isMesh)', async (row) => {
+    const nodes = await blockCluster(2, { isMesh: row.isMesh });
+    const [writer, holder] = nodes as [BlockNode, BlockNode];
+    const batches = vi.spyOn(holder.level.db, 'batch');
+    const puts = vi.spyOn(holder.level.db, 'put');
+    const { root } = await writer.blocks.add([randomContent('counted', row.size)]);
+    const progress: number[] = [];
+    const outcome = await writer.blocks.ensure(root, undefined, (bytes) => progress.push(bytes));
+    expect(outcome).toMatchObject({ ack: 'quorum', pending: 0 });
+    const options = [...batches.mock.calls, ...puts.mock.calls].map((call: unknown[]) =>
+      call.at(-1),
+    );
+    expect({
+      requests: writer.blocks.counters.get('served') + holder.blocks.counters.get('served'),
+      syncs: options.filter((one) => (one as WriteOptions).sync === true).length,
+      progress: progress.at(-1),
+    }).toEqual({ requests: row.requests, syncs: row.syncs, progress: row.size });
+    await Promise.all(nodes.map((node) => node.stop()));
   });
 });
 

@@ -8,15 +8,16 @@
 
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { Task } from '../../base/task.ts';
 import { RequestLimiter } from '../kad/request-limiter.ts';
+import type { Block } from './block-disk.ts';
 import { BlockWriter } from './block-writer.ts';
 import type { BlockClient } from './client.ts';
 import type { BlockCounters } from './counters.ts';
-import { holderOrder } from './holder-order.ts';
+import { holderOrder, SEARCHED_MEMBERS } from './holder-order.ts';
 import { decodeBlockList, rootOf } from './list.ts';
 import type { BlockStore, Pin } from './store.ts';
 import { Transfer } from './transfer.ts';
+import { REQUEST_BYTES } from './wire.ts';
 
 export interface FetcherOptions {
   /**
@@ -44,10 +45,6 @@ export interface FetcherDeps {
 /** Maximum numbers of running and of queued requests to hold content. */
 const PARALLEL_CONTENTS = 4;
 const WAITING_CONTENTS = 64;
-/** Maximum number of members to try if the expected holders do not respond. */
-const MAX_PEERS = 20;
-/** Interval between progress messages to the member that sent the hold request. */
-const PROGRESS_MS = 1_000;
 
 export class ContentFetcher {
   readonly #options: FetcherOptions;
@@ -73,29 +70,22 @@ export class ContentFetcher {
    * Pins and fetches content at another member's request.
    * @param list a valid block list.
    * @param owner the member that stored the content, which may differ from `peer`.
+   * @param blocks came with the request, and are committed together with the pin.
    * @throws the reason if this node cannot hold it.
    */
   async hold(
     peer: PeerId,
     list: Uint8Array,
     owner: PeerId,
-    progress: (have: number) => Promise<void>,
+    blocks: readonly Block[],
     signal: AbortSignal,
   ): Promise<void> {
     const { store, onComplete, onIncomplete } = this.#deps;
     const isNew = store.pinned(rootOf(list)) === undefined;
-    const pin = await store.pin(list, owner);
-    if (store.complete(pin.root)) return;
+    const pin = await store.pin(list, owner, { blocks });
+    if (store.complete(pin.root)) return isNew ? onComplete(pin.root) : undefined;
     const missing = (): number => store.missing(pin).length;
     const before = missing();
-    const reporter = new Task(this.#deps.clock, async ({ sleep }) => {
-      try {
-        while (await sleep(PROGRESS_MS)) await progress(pin.chunks.length - missing());
-      } catch {
-        // The peer closed the stream, which ends the request.
-      }
-    });
-    reporter.start();
     try {
       await this.#slots.run(signal, () => this.pull(pin, peer, signal));
       onComplete(pin.root);
@@ -105,8 +95,6 @@ export class ContentFetcher {
       if (isNew && missing() === before) await store.unpin(pin.root);
       else onIncomplete(pin.root);
       throw thrown;
-    } finally {
-      void reporter.stop();
     }
   }
 
@@ -134,7 +122,7 @@ export class ContentFetcher {
     const writer = new BlockWriter((blocks) => store.put(blocks, pin.size));
     try {
       let next = 0;
-      for await (const bytes of transfer.fetch(missing, signal)) {
+      for await (const bytes of transfer.fetch(missing, signal, REQUEST_BYTES)) {
         await writer.add({ cid: pin.chunks[missing[next++] ?? 0] ?? '', bytes });
       }
     } finally {
@@ -159,6 +147,6 @@ export class ContentFetcher {
     const order = holderOrder(root, members()).filter((peer) => peer !== self);
     yield* order.slice(0, replication);
     for await (const peer of providers.find(root, signal)) if (peer !== self) yield peer;
-    yield* order.slice(replication, MAX_PEERS);
+    yield* order.slice(replication, SEARCHED_MEMBERS);
   }
 }

@@ -4,12 +4,12 @@
  * members in the hash order. An unreachable member is skipped in favour of the next. All members
  * compute the same order, and when a member leaves, only the content that it held moves.
  *
- * The same members hold all blocks of the content, so one provider record is enough to find them.
+ * Readers try the members in the same order, so a holder needs a provider record only if it comes
+ * after the first {@link SEARCHED_MEMBERS}.
  *
  * Replication is pull-based: a member sends the block list, and the holder fetches the blocks that
- * it lacks. An interrupted transfer can therefore resume from any provider, each holder enforces
- * its own rate and storage limits, and blocks are verified in one place. With push, a member could
- * write to other members' disks as fast as it liked.
+ * it lacks. An interrupted transfer can therefore resume from any provider, and each holder
+ * controls its own rate. Only content of a single block is sent along with its list.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -17,6 +17,9 @@ import { utf8Bytes } from '../../base/bytes.ts';
 import { type Ranking, rankPeers } from '../../base/rendezvous.ts';
 
 const HOLDER_RANKING: Ranking = { tag: 'bzzz/blocks/home/1', first: 'smallest' };
+
+/** How many members a reader tries without a provider record. Release 0.3 tries as many. */
+export const SEARCHED_MEMBERS = 20;
 
 /** Sorts the members by their priority as holders of the content. Pure. */
 export function holderOrder(root: string, members: readonly PeerId[]): readonly PeerId[] {

@@ -6,11 +6,12 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Random } from '../../base/ports.ts';
 import { fanOut } from '../kad/fan-out.ts';
 import { type BlockClient, type HoldResponse, type PartialBlock, partialBlock } from './client.ts';
 import type { BlockCounters } from './counters.ts';
-import { chunkSize, decodeBlockList } from './list.ts';
+import { type BlockList, blockOffset, chunkSize, decodeBlockList } from './list.ts';
 import { NONCE_BYTES, storageProof } from './storage-proof.ts';
 
 export interface HoldersOptions {
@@ -41,7 +42,10 @@ export interface HolderSearch {
    * - `samples`: two whole random blocks, for when this node does not have the content.
    */
   readonly check: 'all' | 'ends' | 'samples';
-  readonly own: (cid: string) => Promise<Uint8Array | undefined>;
+  /** Reads a block from this node's disk, into `scratch` if it can. */
+  readonly own: (cid: string, scratch?: Uint8Array) => Promise<Uint8Array | undefined>;
+  /** Called with the number of bytes that a quorum has so far. */
+  readonly onProgress?: ((bytes: number) => void) | undefined;
 }
 
 export interface HoldersFound {
@@ -62,8 +66,12 @@ const TAIL_BYTES = 1_024;
 const MIN_FETCH_BYTES_PER_MS = 1_024;
 const FETCH_START_MS = 15_000;
 
-/** Verifies a member's claim to hold the content. */
-type HolderCheck = (peer: PeerId, signal: AbortSignal) => Promise<boolean>;
+/** Verifies members' claims to hold the content. */
+interface HolderCheck {
+  /** Set if each member must send a proof of storage. */
+  readonly nonce: Uint8Array | undefined;
+  verify(peer: PeerId, proof: Uint8Array | undefined, signal: AbortSignal): Promise<boolean>;
+}
 
 /** A block to request from holders. With a `tail`, only that part is requested. */
 interface Sample extends Pick<PartialBlock, 'cid' | 'tail'> {
@@ -75,6 +83,22 @@ const requestFor = ({ cid, size, tail }: Sample): PartialBlock => ({
   ...(tail && { tail, filled: size - tail.length }),
 });
 
+/** Turns the number of blocks that each member has into the bytes that a quorum has. */
+function progressReporter(
+  { quorum, onProgress }: HolderSearch,
+  blocks: BlockList,
+): (peer: PeerId, have: number) => void {
+  const counts = new Map<PeerId, number>();
+  let reported = 0;
+  return (peer, have) => {
+    counts.set(peer, have);
+    const count = [...counts.values()].sort((a, b) => b - a)[Math.max(0, quorum - 1)] ?? 0;
+    if (count <= reported) return;
+    reported = count;
+    onProgress?.(blockOffset(blocks, count));
+  };
+}
+
 export class Holders {
   readonly #options: HoldersOptions;
   readonly #deps: HoldersDeps;
@@ -85,10 +109,28 @@ export class Holders {
   }
 
   async find(search: HolderSearch): Promise<HoldersFound> {
-    const { list, peers, wanted, quorum, signal } = search;
+    const { list, peers, wanted, quorum, signal, own } = search;
     if (wanted <= 0) return { held: [], gone: [] };
-    const { size } = decodeBlockList(list);
-    const verify = await this.#createCheck(search);
+    const { client, counters } = this.#deps;
+    const blocks = decodeBlockList(list);
+    const { size, chunks } = blocks;
+    const { nonce, verify } = this.#createCheck(search, blocks);
+    const isInline = search.check === 'all' && size <= LIMITS.chunkBytes;
+    const inline = isInline ? await own(chunks[0] ?? '') : undefined;
+    const report = progressReporter(search, blocks);
+    const recruit = async (peer: PeerId, until: AbortSignal): Promise<HoldResponse> => {
+      const onProgress = (have: number): void => report(peer, have);
+      const { response, proof } = await client.hold(peer, list, until, {
+        nonce,
+        inline,
+        onProgress,
+      });
+      if (response !== 'held') return response;
+      onProgress(chunks.length);
+      if (await verify(peer, proof, until)) return response;
+      counters.add('falseHold');
+      return 'refused';
+    };
     const responses = await fanOut<HoldResponse>({
       peers,
       width: wanted,
@@ -97,61 +139,44 @@ export class Holders {
       clock: this.#deps.clock,
       signal,
       stragglers: 'finish',
-      request: (peer, until) => this.#recruit(peer, search, verify, until),
+      request: recruit,
       counts: (response) => response === 'held',
       decide(soFar) {
         const count = [...soFar.values()].filter((response) => response === 'held').length;
         if (count >= wanted) return 'done';
         return count >= quorum ? 'enough' : 'more';
       },
-      onError: () => this.#deps.counters.add('silent'),
+      onError: () => counters.add('silent'),
     });
     const peersWith = (fields: HoldResponse): readonly PeerId[] =>
       [...responses].filter(([, response]) => response === fields).map(([peer]) => peer);
     return { held: peersWith('held'), gone: peersWith('gone') };
   }
 
-  async #recruit(
-    peer: PeerId,
-    { list }: HolderSearch,
-    verify: HolderCheck,
-    signal: AbortSignal,
-  ): Promise<HoldResponse> {
-    const response = await this.#deps.client.hold(peer, list, signal);
-    if (response !== 'held' || (await verify(peer, signal))) return response;
-    this.#deps.counters.add('falseHold');
-    return 'refused';
-  }
-
-  async #createCheck({ list, check, own }: HolderSearch): Promise<HolderCheck> {
+  #createCheck({ check, own }: HolderSearch, blocks: BlockList): HolderCheck {
     const { client, random } = this.#deps;
-    if (check === 'all') {
-      const nonce = random.bytes(NONCE_BYTES);
-      const expected = await storageProof(nonce, decodeBlockList(list).chunks, own);
-      if (expected !== undefined) {
-        return async (peer, signal) => {
-          const proof = await client.prove(peer, list, nonce, signal);
-          return proof !== undefined && equalBytes(proof, expected);
-        };
-      }
-    }
+    const nonce = check === 'all' ? random.bytes(NONCE_BYTES) : undefined;
+    // Computed while the members fetch. If this node cannot read its replica, it checks samples.
+    const expected = nonce && storageProof(nonce, blocks, own).catch(() => undefined);
     // All holders are asked for the same blocks, so that this node reads its own replica only once.
     let picked: Promise<readonly Sample[]> | undefined;
-    return async (peer, signal) => {
+    const verify: HolderCheck['verify'] = async (peer, proof, signal) => {
+      const hash = await expected;
+      if (hash !== undefined) return proof !== undefined && equalBytes(proof, hash);
       let received = 0;
       const onBlock = async (): Promise<void> => void received++;
-      picked ??= this.#samples(list, check === 'ends' ? own : undefined);
+      picked ??= this.#samples(blocks, check === 'ends' ? own : undefined);
       const samples = await picked;
       await client.fetchBlocks(peer, samples.map(requestFor), onBlock, signal);
       return received === samples.length;
     };
+    return { nonce, verify };
   }
 
   async #samples(
-    list: Uint8Array,
+    blocks: BlockList,
     known: HolderSearch['own'] | undefined,
   ): Promise<readonly Sample[]> {
-    const blocks = decodeBlockList(list);
     const { chunks } = blocks;
     const picked = new Set<number>();
     while (picked.size < Math.min(SAMPLES, chunks.length)) {

@@ -84,23 +84,27 @@ export class Retention {
   }
 
   /**
-   * Verifies and stores the statements from a request or response.
+   * Verifies and stores the statements from a request or response. They take effect before this
+   * returns, so the caller's own writes can join their commit.
    * @param size the content's size in bytes, if this node has it or is being offered it.
-   * @throws BAD_MESSAGE if a statement is invalid or about other content; DISK_FAILED.
+   * @throws BAD_MESSAGE, synchronously, if a statement is invalid or about other content;
+   * DISK_FAILED.
    */
-  async addStatements(
+  addStatements(
     root: string,
     signed: readonly Uint8Array[],
     size = this.#deps.store.pinned(root)?.size ?? 0,
-  ): Promise<void> {
+  ): Promise<unknown> {
     const { self, clusterId, statements } = this.#deps;
-    for (const bytes of signed) {
-      const statement = openStatement(clusterId, bytes);
-      if (statement.root !== root)
-        throw new BzzzError(
-          'BAD_MESSAGE',
-          `received a retention statement for content other than ${root}`,
-        );
+    const opened = signed.map((bytes) => openStatement(clusterId, bytes));
+    if (opened.some((statement) => statement.root !== root)) {
+      throw new BzzzError(
+        'BAD_MESSAGE',
+        `received a retention statement for content other than ${root}`,
+      );
+    }
+    const writes: Promise<unknown>[] = [];
+    for (const statement of opened) {
       if (!statements.isNew(statement)) continue;
       const isWanted =
         !statements.isRestored(root) &&
@@ -109,9 +113,10 @@ export class Retention {
       // its disk. If this node still wants the content, it signs a new statement to supersede that
       // one. Restored content does not count, because it may have been deleted after the snapshot.
       if (statement.by === self && isWanted)
-        await statements.add(root, true, { above: statement.at });
-      else if (this.#accepts(statement, size)) await statements.addForeign(statement);
+        writes.push(statements.add(root, true, { above: statement.at }));
+      else if (this.#accepts(statement, size)) writes.push(statements.addForeign(statement));
     }
+    return Promise.all(writes);
   }
 
   /**

@@ -6,11 +6,15 @@
  */
 import { setMaxListeners } from 'node:events';
 import type { PeerId } from '../../base/brands.ts';
+import { contentPin } from '../../base/codec.ts';
 import { deadline } from '../../base/deadline.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
+import { every } from '../../base/task.ts';
+import type { Block } from './block-disk.ts';
 import type { BlockCounters } from './counters.ts';
-import { decodeBlockList } from './list.ts';
+import { type BlockList, decodeBlockList } from './list.ts';
 import { storageProof } from './storage-proof.ts';
 import {
   type BlockRequest,
@@ -19,6 +23,8 @@ import {
   DATA_BYTES,
   decodeBlockRequest,
   encodeBlockFrame,
+  REQUEST_BYTES,
+  readRaw,
 } from './wire.ts';
 
 export interface ServerOptions {
@@ -33,8 +39,8 @@ export interface ServerDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly counters: BlockCounters;
-  /** Reads a block by its CID. */
-  load(cid: string): Promise<Uint8Array | undefined>;
+  /** Reads a block by its CID, into `scratch` if it can. */
+  load(cid: string, scratch?: Uint8Array): Promise<Uint8Array | undefined>;
   /**
    * Reads a block of a large message that the cluster is signing. Such blocks are stored only
    * temporarily, and only certain members may read them.
@@ -42,22 +48,33 @@ export interface ServerDeps {
   loadFor(peer: PeerId, cid: string): Promise<Uint8Array | undefined>;
   /**
    * Fetches and keeps a replica of some content, at the request of `peer`.
+   * @param blocks the blocks that came with the request.
    * @returns undefined if this node now has the content. If the members that stored the content
    * want it deleted, returns their signed statements to that effect.
    * @throws the reason if the request is refused.
    */
   hold(
     peer: PeerId,
-    request: Extract<BlockRequest, { t: 'hold' }>,
-    progress: (have: number) => Promise<void>,
+    request: HoldRequest,
+    blocks: readonly Block[],
     signal: AbortSignal,
   ): Promise<readonly Uint8Array[] | undefined>;
+  /** Counts the missing blocks of a content. */
+  countMissing(list: BlockList): number;
   /**
    * Handles a member's signed statement of whether it wants some content kept.
    * @returns whether this node still has the content.
    */
   onStatement(peer: PeerId, statement: Uint8Array): Promise<boolean>;
 }
+
+type HoldRequest = Extract<BlockRequest, { t: 'hold' }>;
+
+/** Interval between progress messages to the member that sent a hold request. */
+const PROGRESS_MS = 1_000;
+
+const send = (stream: BlockStream, frame: BlockResponse): Promise<void> =>
+  stream.write(encodeBlockFrame(frame));
 
 export class BlockServer {
   readonly #options: ServerOptions;
@@ -96,7 +113,7 @@ export class BlockServer {
     limit.signal.addEventListener('abort', abort, { once: true });
     try {
       if (!hasCapacity) await this.#respondBusy(stream);
-      else await this.#serve(peer, stream, limit.end);
+      else await this.#serve(peer, stream, limit);
       // Not awaited, so that a peer that keeps the stream open does not occupy a slot.
       void stream.close();
     } catch (thrown) {
@@ -111,69 +128,130 @@ export class BlockServer {
     }
   }
 
-  async #serve(peer: PeerId, stream: BlockStream, cancelTimeout: () => void): Promise<void> {
-    const { counters } = this.#deps;
+  async #serve(
+    peer: PeerId,
+    stream: BlockStream,
+    limit: { readonly signal: AbortSignal; end(): void },
+  ): Promise<void> {
     const request = decodeBlockRequest(await stream.read());
-    counters.add('served');
-    const write = (frame: BlockResponse): Promise<void> => stream.write(encodeBlockFrame(frame));
-    if (request.t === 'want') return this.#sendBlocks(peer, request, write);
-    if (request.t === 'wish') {
-      const isHere = await this.#deps.onStatement(peer, request.word);
-      return write(isHere ? { t: 'held' } : { t: 'gone', words: [] });
+    this.#deps.counters.add('served');
+    switch (request.t) {
+      case 'want':
+      case 'pull':
+        return this.#sendBlocks(peer, request, stream);
+      case 'wish': {
+        const isHere = await this.#deps.onStatement(peer, request.word);
+        return send(stream, isHere ? { t: 'held' } : { t: 'gone', words: [] });
+      }
+      case 'prove': {
+        const list = decodeBlockList(request.list);
+        return send(stream, await this.#prove(request.nonce, list, limit.signal));
+      }
+      case 'hold': {
+        const list = decodeBlockList(request.list);
+        const blocks = request.inline ? [await this.#receiveInline(list, stream)] : [];
+        // Cancel the overall timeout. Fetching large content is slow and has its own timeouts.
+        limit.end();
+        return send(stream, await this.#hold(peer, request, { list, blocks }, stream));
+      }
     }
-    const { chunks } = decodeBlockList(request.list);
-    if (request.t === 'prove') {
-      const hash = await storageProof(request.nonce, chunks, this.#deps.load);
-      return write(hash === undefined ? { t: 'missing', i: 0 } : { t: 'proof', hash });
-    }
-    // Cancel the overall timeout. Fetching large content is slow and has its own timeouts.
-    cancelTimeout();
+  }
+
+  /** Sends progress messages until the response is known. */
+  async #hold(
+    peer: PeerId,
+    request: HoldRequest,
+    { list, blocks }: { readonly list: BlockList; readonly blocks: readonly Block[] },
+    stream: BlockStream,
+  ): Promise<BlockResponse> {
+    const { clock, counters, log, countMissing } = this.#deps;
     const stop = this.#stop.signal;
-    const abort = (): void =>
+    // If the peer goes away, the content is still fetched, but nobody needs the proof.
+    const waiting = new AbortController();
+    const abort = (): void => {
+      waiting.abort();
       stream.abort(new BzzzError('DRAINING', 'the daemon is shutting down'));
+    };
     stop.addEventListener('abort', abort, { once: true });
+    const endReports = every(clock, PROGRESS_MS, () => {
+      if (waiting.signal.aborted) return;
+      const have = list.chunks.length - countMissing(list);
+      send(stream, { t: 'progress', have }).catch(() => waiting.abort());
+    });
     try {
-      const progress = (have: number): Promise<void> => write({ t: 'progress', have });
-      const gone = await this.#deps.hold(peer, request, progress, stop);
-      if (gone === undefined) await write({ t: 'held' });
-      else if (request.words !== undefined) await write({ t: 'gone', words: gone });
-      else await write({ t: 'refused', code: 'NOT_FOUND' });
+      const gone = await this.#deps.hold(peer, request, blocks, stop);
+      if (gone !== undefined) {
+        return request.words ? { t: 'gone', words: gone } : { t: 'refused', code: 'NOT_FOUND' };
+      }
+      if (request.nonce === undefined) return { t: 'held' };
+      return await this.#prove(request.nonce, list, waiting.signal);
     } catch (thrown) {
       const { code, message } = toBzzzError(thrown);
       counters.add('refused');
-      this.#deps.log.debug(
-        { peer, code, reason: message },
-        'rejected a request to replicate content',
-      );
-      await write({ t: 'refused', code });
+      log.debug({ peer, code, reason: message }, 'rejected a request to replicate content');
+      return { t: 'refused', code };
     } finally {
+      endReports();
       stop.removeEventListener('abort', abort);
     }
   }
 
+  /** @throws BAD_MESSAGE unless the stream continues with the content's only block. */
+  async #receiveInline({ size, chunks }: BlockList, stream: BlockStream): Promise<Block> {
+    if (size > LIMITS.chunkBytes) {
+      throw new BzzzError('BAD_MESSAGE', 'inline content must be a single block');
+    }
+    const bytes = new Uint8Array(size);
+    for (let at = 0, length = -1; at < size && length !== 0; at += length) {
+      length = await readRaw(stream, bytes, at);
+    }
+    this.#deps.counters.add('receivedBytes', size);
+    const cid = contentPin(bytes);
+    if (cid === chunks[0]) return { cid, bytes };
+    throw new BzzzError('BAD_MESSAGE', `received block does not match hash ${chunks[0]}`);
+  }
+
+  async #prove(nonce: Uint8Array, list: BlockList, signal: AbortSignal): Promise<BlockResponse> {
+    const hash = await storageProof(nonce, list, (cid, scratch) => {
+      signal.throwIfAborted();
+      return this.#deps.load(cid, scratch);
+    });
+    return hash === undefined ? { t: 'missing', i: 0 } : { t: 'proof', hash };
+  }
+
   async #sendBlocks(
     peer: PeerId,
-    { blocks }: Extract<BlockRequest, { t: 'want' }>,
-    write: (frame: BlockResponse) => Promise<void>,
+    { t, blocks }: Extract<BlockRequest, { t: 'want' | 'pull' }>,
+    stream: BlockStream,
   ): Promise<void> {
+    const { load, loadFor, counters } = this.#deps;
+    if (t === 'pull') await send(stream, { t: 'raw' });
+    let loaded = 0;
     for (const [i, { cid, from }] of blocks.entries()) {
+      if (loaded >= REQUEST_BYTES) {
+        throw new BzzzError('TOO_LARGE', `the requested blocks exceed ${REQUEST_BYTES} bytes`);
+      }
       const name = cid.toString();
-      const bytes = (await this.#deps.load(name)) ?? (await this.#deps.loadFor(peer, name));
+      const bytes = (await load(name)) ?? (await loadFor(peer, name));
+      loaded += bytes?.length ?? 0;
       if (bytes === undefined || from >= bytes.length) {
-        await write({ t: 'missing', i });
+        if (t === 'pull') return stream.write(new Uint8Array());
+        await send(stream, { t: 'missing', i });
         continue;
       }
       for (let at = from; at < bytes.length; at += DATA_BYTES) {
         const part = bytes.subarray(at, at + DATA_BYTES);
-        await write({ t: 'data', i, from: at, bytes: part });
-        this.#deps.counters.add('sentBytes', part.length);
+        await (t === 'pull'
+          ? stream.write(part)
+          : send(stream, { t: 'data', i, from: at, bytes: part }));
+        counters.add('sentBytes', part.length);
       }
     }
   }
 
   async #respondBusy(stream: BlockStream): Promise<void> {
     this.#deps.counters.add('busy');
-    await stream.write(encodeBlockFrame({ t: 'busy' }));
+    await send(stream, { t: 'busy' });
   }
 
   #reset(stream: BlockStream): void {

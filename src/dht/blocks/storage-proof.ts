@@ -5,24 +5,29 @@
  * @module
  */
 import { createHash } from 'node:crypto';
+import { free } from '../../base/free.ts';
+import { type BlockList, chunkSize } from './list.ts';
 
 export const NONCE_BYTES = 16;
 
 /**
- * @param load reads a block from disk by its CID.
+ * @param load reads a block from disk by its CID, into `scratch` if it can.
  * @returns the SHA-256 hash of the nonce and the blocks in order, or undefined if a block is
  * missing.
  */
 export async function storageProof(
   nonce: Uint8Array,
-  chunks: readonly string[],
-  load: (cid: string) => Promise<Uint8Array | undefined>,
+  list: BlockList,
+  load: (cid: string, scratch: Uint8Array) => Promise<Uint8Array | undefined>,
 ): Promise<Uint8Array | undefined> {
   const hash = createHash('sha256').update(nonce);
-  for (const cid of chunks) {
-    const block = await load(cid);
+  let scratch = new Uint8Array();
+  for (const [i, cid] of list.chunks.entries()) {
+    if (scratch.length < chunkSize(list, i)) scratch = new Uint8Array(chunkSize(list, i));
+    const block = await load(cid, scratch);
     if (block === undefined) return undefined;
     hash.update(block);
   }
+  free(scratch);
   return new Uint8Array(hash.digest());
 }

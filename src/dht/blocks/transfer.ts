@@ -16,6 +16,7 @@ import { pause } from '../../base/pause.ts';
 import type { Clock, Random } from '../../base/ports.ts';
 import { type BlockClient, type FetchResult, type PartialBlock, partialBlock } from './client.ts';
 import { type BlockList, chunkSize } from './list.ts';
+import { PULL_BLOCKS } from './wire.ts';
 
 export interface TransferDeps {
   readonly client: BlockClient;
@@ -30,6 +31,9 @@ const BUSY_MS = 50;
 const MAX_BUSY_RESPONSES = 100;
 
 const isPartial = ({ filled, bytes }: PartialBlock): boolean => filled > 0 && filled < bytes.length;
+
+const filledBytes = (blocks: readonly PartialBlock[]): number =>
+  blocks.reduce((sum, { filled }) => sum + filled, 0);
 
 export class Transfer {
   readonly #deps: TransferDeps;
@@ -51,12 +55,23 @@ export class Transfer {
   }
 
   /**
-   * Yields the blocks at `indexes` in order. Requests up to `LIMITS.blockWants` of them at a time.
+   * Yields the blocks at `indexes` in order. The consumer owns each block's buffer.
+   * @param requestBytes how much to request at a time, which bounds the memory in use. A request
+   * has at least one block.
    * @throws NOT_FOUND if no provider is left for the next block; the reason of `signal`.
    */
-  async *fetch(indexes: readonly number[], signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *fetch(
+    indexes: readonly number[],
+    signal: AbortSignal,
+    requestBytes = LIMITS.blockWants * LIMITS.chunkBytes,
+  ): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < indexes.length; ) {
-      const wanted = indexes.slice(at, at + LIMITS.blockWants);
+      const wanted: number[] = [];
+      let bytes = 0;
+      for (const index of indexes.slice(at, at + PULL_BLOCKS)) {
+        bytes += chunkSize(this.#list, index);
+        if (wanted.length === 0 || bytes <= requestBytes) wanted.push(index);
+      }
       const received: Uint8Array[] = [];
       await this.#fetchSome(wanted, received, signal);
       at += received.length;
@@ -80,7 +95,8 @@ export class Transfer {
       signal.throwIfAborted();
       const peer = this.#peers[0] ?? (await this.#next());
       if (peer === undefined) throw this.#noProviderError(indexes);
-      const blocks = this.#partialBlocks(indexes);
+      const blocks = this.#partialBlocks(indexes.slice(0, client.blocksPerRequest(peer)));
+      const before = filledBytes(blocks);
       const onBlock = async (block: PartialBlock): Promise<void> => void received.push(block.bytes);
       const result = await client.fetchBlocks(peer, blocks, onBlock, signal);
       // Keep a partial block for the next provider, unless this provider sent corrupt data.
@@ -88,7 +104,8 @@ export class Transfer {
       if (result === 'busy' && ++busy < MAX_BUSY_RESPONSES) {
         await pause(clock, BUSY_MS * (0.5 + randomFraction(random) / 2), signal);
       } else if (result !== 'done' && result !== 'mixed') {
-        await this.#strike(peer, result);
+        const isSlow = result === 'silent' && filledBytes(blocks) - before >= LIMITS.chunkBytes;
+        await this.#strike(peer, isSlow ? 'slow' : result);
       }
     }
   }
@@ -108,11 +125,12 @@ export class Transfer {
     });
   }
 
-  /** Moves a failed provider to the end of the list, or drops it. */
-  async #strike(peer: PeerId, result: FetchResult): Promise<void> {
+  /** Moves a failed provider to the end of the list, or drops it. A slow one is never dropped. */
+  async #strike(peer: PeerId, result: FetchResult | 'slow'): Promise<void> {
     this.#peers.shift();
     if (result === 'missing') this.#lacking.add(peer);
-    const strikes = (this.#strikes.get(peer) ?? 0) + (result === 'wrong' ? MAX_STRIKES : 1);
+    const penalty = result === 'wrong' ? MAX_STRIKES : result === 'slow' ? 0 : 1;
+    const strikes = (this.#strikes.get(peer) ?? 0) + penalty;
     this.#strikes.set(peer, strikes);
     if (strikes < MAX_STRIKES) this.#peers.push(peer);
     // Prefer an untried provider to those that have failed.

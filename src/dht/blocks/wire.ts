@@ -22,6 +22,18 @@
  * <- {t: "busy"}                                to any request: retry, or try another member
  * ```
  *
+ * Peers with the tag `mesh/1` also understand these requests. RAW stands for the bytes of one block,
+ * in frames without any encoding. An empty frame ends the response: the sender lacks the block.
+ *
+ * ```
+ * -> {t: "pull", blocks: [{cid, from}]}         like `want`, for up to 16 blocks
+ * <- {t: "raw"} RAW...
+ *
+ * -> {t: "hold", list, words?, nonce}           `hold` and `prove` in one request
+ * -> {t: "hold", ..., inline: true} RAW         includes the content, which is a single block
+ * <- {t: "proof", hash}                         in place of `held`
+ * ```
+ *
  * `list` is the content's list of blocks. To *pin* content is to keep a replica of it. `wish`,
  * `word` and `words` are the wire names for *keep statements*, in which members sign whether they
  * want the content kept or *unpinned*, that is, released for deletion (keep-statement.ts).
@@ -31,12 +43,18 @@ import type { CID } from 'multiformats/cid';
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { free } from '../../base/free.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { blockLink } from './list.ts';
 import { NONCE_BYTES } from './storage-proof.ts';
 
 /** Maximum block data per frame. The rest of the frame is reserved for CBOR overhead. */
 export const DATA_BYTES = LIMITS.blockFrameBytes - 256;
+
+/** The most blocks in a `pull` request, and the most bytes that any request for blocks can read. */
+export const PULL_BLOCKS = 16;
+export const REQUEST_BYTES = PULL_BLOCKS * LIMITS.chunkBytes;
 
 const index = z
   .int()
@@ -45,23 +63,21 @@ const index = z
 const offset = z
   .int()
   .min(0)
-  .max(LIMITS.chunkBytes - 1);
+  .max(LIMITS.largeChunkBytes - 1);
+const wanted = z.array(wireObject({ cid: blockLink, from: offset })).min(1);
 
 const statement = field.bytesUpTo(LIMITS.pinStatementBytes);
 const words = z.array(statement).max(LIMITS.statementsPerContent);
 
 const requestSchema = z.discriminatedUnion('t', [
-  wireObject({
-    t: z.literal('want'),
-    blocks: z
-      .array(wireObject({ cid: blockLink, from: offset }))
-      .min(1)
-      .max(LIMITS.blockWants),
-  }),
+  wireObject({ t: z.literal('want'), blocks: wanted.max(LIMITS.blockWants) }),
+  wireObject({ t: z.literal('pull'), blocks: wanted.max(PULL_BLOCKS) }),
   wireObject({
     t: z.literal('hold'),
     list: field.bytesUpTo(LIMITS.contentBytes),
     words: words.exactOptional(),
+    nonce: field.bytes(NONCE_BYTES).exactOptional(),
+    inline: z.literal(true).exactOptional(),
   }),
   wireObject({ t: z.literal('wish'), word: statement }),
   wireObject({
@@ -73,6 +89,7 @@ const requestSchema = z.discriminatedUnion('t', [
 
 const responseSchema = z.discriminatedUnion('t', [
   wireObject({ t: z.literal('data'), i: index, from: offset, bytes: dataBytes() }),
+  wireObject({ t: z.literal('raw') }),
   wireObject({ t: z.literal('missing'), i: index }),
   wireObject({ t: z.literal('progress'), have: z.int().min(0) }),
   wireObject({ t: z.literal('held') }),
@@ -84,7 +101,7 @@ const responseSchema = z.discriminatedUnion('t', [
 
 export type BlockRequest =
   | {
-      readonly t: 'want';
+      readonly t: 'want' | 'pull';
       readonly blocks: readonly { readonly cid: CID; readonly from: number }[];
     }
   | {
@@ -92,6 +109,8 @@ export type BlockRequest =
       readonly list: Uint8Array;
       /** Keep statements. */
       readonly words?: readonly Uint8Array[];
+      readonly nonce?: Uint8Array;
+      readonly inline?: true;
     }
   | { readonly t: 'wish'; readonly word: Uint8Array }
   | { readonly t: 'prove'; readonly list: Uint8Array; readonly nonce: Uint8Array };
@@ -103,6 +122,7 @@ export type BlockResponse =
       readonly from: number;
       readonly bytes: Uint8Array;
     }
+  | { readonly t: 'raw' }
   | { readonly t: 'missing'; readonly i: number }
   | { readonly t: 'progress'; readonly have: number }
   | { readonly t: 'held' }
@@ -133,6 +153,22 @@ export interface BlockStream {
   /** Resolves when the other side has closed too, or after a timeout. Never throws. */
   close(): Promise<void>;
   abort(reason: Error): void;
+}
+
+/**
+ * Copies the next raw frame into `block` at the offset `at`.
+ * @returns the frame's length.
+ * @throws BAD_MESSAGE if it does not fit; the errors of `read`.
+ */
+export async function readRaw(stream: BlockStream, block: Uint8Array, at: number): Promise<number> {
+  const frame = await stream.read();
+  const { length } = frame;
+  if (length > block.length - at) {
+    throw new BzzzError('BAD_MESSAGE', 'received more data than the block contains');
+  }
+  block.set(frame, at);
+  free(frame);
+  return length;
 }
 
 /** Opens streams to members. */

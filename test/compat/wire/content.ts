@@ -4,6 +4,7 @@ import { contentCid } from '../../../src/base/codec.ts';
 import { openStatement, signStatement } from '../../../src/dht/blocks/keep-statement.ts';
 import { decodeBlockList, encodeBlockList } from '../../../src/dht/blocks/list.ts';
 import {
+  type BlockRequest,
   decodeBlockRequest,
   decodeBlockResponse,
   encodeBlockFrame,
@@ -125,10 +126,17 @@ export const protocols: Record<string, Samples> = {
     ...variants('t', encodeBlockFrame, decodeBlockRequest, [
       { t: 'want', blocks: [{ cid, from: 3 }] },
       { t: 'hold', list: bytes(9), words: [bytes(8)] },
+      { t: 'pull', blocks: [{ cid, from: 3 }] },
       { t: 'wish', word: bytes(8) },
       { t: 'prove', list: bytes(9), nonce: bytes(16) },
     ]),
+    'hold with a proof and inline content': sample<BlockRequest>(
+      { t: 'hold', list: bytes(9), words: [bytes(8)], nonce: bytes(16), inline: true },
+      encodeBlockFrame,
+      decodeBlockRequest,
+    ),
     ...variants('t', encodeBlockFrame, decodeBlockResponse, [
+      { t: 'raw' },
       { t: 'data', i: 1, from: 3, bytes: bytes(9) },
       { t: 'missing', i: 1 },
       { t: 'progress', have: 2 },
