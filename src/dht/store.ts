@@ -11,6 +11,7 @@
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
+import type { SwitchState } from '../base/switch.ts';
 import type { HealthStatus } from './health.ts';
 
 /** Rules for the keys `/ucxl/<name>/<suffix>`. All functions are pure. */
@@ -60,6 +61,8 @@ export interface PutOptions {
    * Set if most holders probably have the record already. They are then queried before it is sent.
    */
   readonly shared?: boolean;
+  /** The backend selection with which the request began. @default the current one */
+  readonly selection?: SwitchState;
 }
 
 export interface PutOutcome {

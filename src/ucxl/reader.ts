@@ -11,6 +11,7 @@ import type { Env } from '../base/ports.ts';
 import type { Found, GetOptions, PutOptions, PutOutcome, RecordStore } from '../dht/store.ts';
 import { ByteCache } from './cache.ts';
 import { locationKey, type RecordLocation } from './locations.ts';
+import { NAMESPACES } from './namespaces.ts';
 import type { VerifiedRecord } from './records.ts';
 
 export interface ReaderOptions {
@@ -37,7 +38,7 @@ export interface ReadOptions {
   readonly localOnly?: boolean;
   /**
    * With `merge`, fail unless a majority of the replicas responds. The caller, `Resolver`, enforces
-   * this option; this class ignores it.
+   * that. This class then bypasses the cache, except for a signing result that a majority returned.
    */
   readonly strict?: boolean;
 }
@@ -67,6 +68,10 @@ export interface ReadCounters {
  * The TTL for a definite "not found". It is short, because the record may be written at any time.
  */
 const NEGATIVE_TTL_MS = 5_000;
+
+/** A signature stays valid, so asking the majority again could only add another valid one. */
+const isConfirmedResult = ({ namespace }: RecordLocation, cached: ReadResult): boolean =>
+  namespace === NAMESPACES.perAuthor && cached.majority === true && cached.records.length > 0;
 
 export class VerifiedReader {
   readonly #deps: ReaderDependencies;
@@ -121,7 +126,7 @@ export class VerifiedReader {
   async read(location: RecordLocation, options: ReadOptions): Promise<ReadResult> {
     if (options.localOnly === true) return this.#fetch(location, { localOnly: true });
     const cached = options.fresh === true ? undefined : this.#cache.get(locationKey(location));
-    if (cached !== undefined) {
+    if (cached !== undefined && (options.strict !== true || isConfirmedResult(location, cached))) {
       this.#counters.hits++;
       return { ...cached, source: 'cache' };
     }

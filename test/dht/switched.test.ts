@@ -120,6 +120,16 @@ const bytes = Uint8Array.of(1, 2, 3);
 const settled = () => new Promise((done) => setImmediate(done));
 
 describe('the switched record store', () => {
+  it('finishes a request of several steps on the network, despite a switch to mock', async () => {
+    const w = setup('real');
+    const { ack } = await w.store.request((selection) => {
+      w.set('mock');
+      expect([w.store.usesNetwork, w.told]).toEqual([true, []]);
+      return w.store.put('i', 'a', bytes, { selection });
+    });
+    expect([ack, w.store.usesNetwork, w.told]).toEqual(['quorum', false, [false]]);
+  });
+
   it('routes every call to the selected backend', async () => {
     for (const backend of ['mock', 'real', 'hybrid'] as const) {
       const w = setup('hybrid');

@@ -67,6 +67,25 @@ describe("the resolver's cache", () => {
     expect(await resolver.candidates(resultAt)).toHaveLength(2);
   });
 
+  test('a strict read uses it only for a result that a majority returned', async () => {
+    const { resolver, store } = world();
+    const sourceOf = async (at: typeof resultAt) =>
+      (await resolver.resolve(at, { merge: true, strict: true })).source;
+    await errorOf(() => sourceOf(resultAt));
+    await world({}, store).resolver.publish(resultAt, signBody(ada, request));
+    expect(await sourceOf(resultAt), 'a miss is not reused').toBe('dht');
+    expect(await sourceOf(resultAt)).toBe('cache');
+
+    store.majority = false;
+    await resolver.resolve(resultAt, { fresh: true });
+    expect((await errorOf(() => sourceOf(resultAt))).code).toBe('NO_QUORUM');
+    store.majority = true;
+    expect(await sourceOf(resultAt)).toBe('dht');
+
+    await resolver.publish(proposalAt, proposal);
+    expect([await sourceOf(proposalAt), await sourceOf(proposalAt)]).toEqual(['dht', 'dht']);
+  });
+
   test('a set read from a single replica is not cached, because it may be incomplete', async () => {
     const { resolver, store } = world();
     await resolver.publish(resultAt, signBody(ada, request));

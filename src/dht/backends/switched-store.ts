@@ -13,7 +13,13 @@ import type { BackendMeter } from '../../base/backend-meter.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { type ErrorCode, toBzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
-import { type Backend, mainBackend, type Switch, type SwitchState } from '../../base/switch.ts';
+import {
+  type Backend,
+  backendFor,
+  mainBackend,
+  type Switch,
+  type SwitchState,
+} from '../../base/switch.ts';
 import type { HealthStatus } from '../health.ts';
 import type {
   Found,
@@ -68,6 +74,23 @@ export class SwitchedStore implements RecordStore {
     return this.#inUse;
   }
 
+  /**
+   * Runs a request that consists of several steps, such as storing blocks and then their list. If
+   * the network is in use now, it stays in use until the request ends.
+   * @param work must pass `selection` to its puts.
+   */
+  async request<T>(work: (selection: SwitchState) => Promise<T>): Promise<T> {
+    const selection = this.#deps.choice.state;
+    if (!wantsNetwork(selection)) return work(selection);
+    this.#networkCalls++;
+    try {
+      return await work(selection);
+    } finally {
+      this.#networkCalls--;
+      this.#settle();
+    }
+  }
+
   /** @throws the errors of the selected backend. */
   put(
     namespace: string,
@@ -76,7 +99,11 @@ export class SwitchedStore implements RecordStore {
     options?: PutOptions,
   ): Promise<PutOutcome> {
     const key = `${namespace}/${suffix}`;
-    return this.#call(key, true, (store) => store.put(namespace, suffix, value, options));
+    const { selection } = options ?? {};
+    // A request that began on `mock` may use the network now, which saves replicating it later.
+    const pinned = selection && wantsNetwork(selection) ? backendFor(selection, key) : undefined;
+    const backend = pinned ?? this.#deps.choice.backendFor(key);
+    return this.#call(backend, true, (store) => store.put(namespace, suffix, value, options));
   }
 
   get(
@@ -85,11 +112,15 @@ export class SwitchedStore implements RecordStore {
     options?: GetOptions,
   ): Promise<Found | Uncertain | undefined> {
     const key = `${namespace}/${suffix}`;
-    return this.#call(key, false, (store) => store.get(namespace, suffix, options));
+    return this.#call(this.#deps.choice.backendFor(key), false, (store) =>
+      store.get(namespace, suffix, options),
+    );
   }
 
   provide(cid: string, options?: ProviderOptions): Promise<void> {
-    return this.#call(cid, true, (store) => store.provide(cid, options));
+    return this.#call(this.#deps.choice.backendFor(cid), true, (store) =>
+      store.provide(cid, options),
+    );
   }
 
   async *findProviders(cid: string, options?: ProviderOptions): AsyncGenerator<PeerId> {
@@ -133,8 +164,8 @@ export class SwitchedStore implements RecordStore {
     await mock.close();
   }
 
-  async #call<T>(key: string, writes: boolean, work: (store: RecordStore) => Promise<T>) {
-    const end = this.#begin(this.#deps.choice.backendFor(key), writes);
+  async #call<T>(backend: Backend, writes: boolean, work: (store: RecordStore) => Promise<T>) {
+    const end = this.#begin(backend, writes);
     try {
       const result = await work(this.#deps.backends[end.backend]);
       end.done(true);

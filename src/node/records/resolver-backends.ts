@@ -9,6 +9,8 @@
  * | real    | a majority of the holders; fails if too few respond     |
  * | hybrid  | this host's disk, and on a miss from the holders        |
  *
+ * `real` and `hybrid` serve a repeated read of a signing result from the cache.
+ *
  * Elections and signing read records directly, so switching this backend does not affect them.
  * @module
  */
@@ -35,7 +37,7 @@ export interface ResolverBackendsDeps extends MemberBackendsDeps {
 
 const READ_OPTIONS: Readonly<Record<Backend, ReadOptions>> = {
   mock: { localOnly: true },
-  real: { merge: true, fresh: true, strict: true },
+  real: { merge: true, strict: true },
   hybrid: {},
 };
 

@@ -29,10 +29,11 @@ export function writeVersion<T extends Pick<PutOutcome, 'ack'>>(
   return backends.serve(
     at,
     async (backend) => {
+      const chosen = { ...options, isReplicated: backend !== 'mock' };
       const isChosen = options.require !== undefined || options.optimistic === true;
-      if (backend !== 'real' || isChosen) return write(options);
+      if (backend !== 'real' || isChosen) return write(chosen);
       if (!backends.hasMajority) throw noMajorityError(backends, at);
-      return write({ ...options, require: 'quorum' });
+      return write({ ...chosen, require: 'quorum' });
     },
     ({ ack }) => ack === 'local',
   );

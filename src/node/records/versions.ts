@@ -45,8 +45,14 @@ export async function openVersionStorage(
   settings: LiveSettings,
 ): Promise<VersionStorage> {
   const quotas = () => quotasOf(settings.current.storageCapacity);
+  const contents = await ContentStore.open(kv, {
+    get maxBytes() {
+      return quotas().small;
+    },
+  });
   const store = await VersionStore.open({
     kv,
+    contents,
     random,
     nextTurn,
     clusterId: roster.view.clusterId,
@@ -56,11 +62,6 @@ export async function openVersionStorage(
     memberCount: () => roster.view.members.size,
     mayWrite: (author, { agent }) =>
       roster.view.statusOf(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
-  });
-  const contents = await ContentStore.open(kv, {
-    get maxBytes() {
-      return quotas().small;
-    },
   });
   return { kv, store, contents, wantList: await WantList.open({ kv, store, contents }) };
 }

@@ -49,8 +49,10 @@ export async function importFiles(
   const { clusterId } = deps.view;
   const kv = root.sub('versions');
   const maxBytes = Number.MAX_SAFE_INTEGER;
+  const contents = await ContentStore.open(kv, { maxBytes });
   const store = await VersionStore.open({
     kv,
+    contents,
     clusterId,
     maxBytes,
     nextTurn,
@@ -59,7 +61,6 @@ export async function importFiles(
     // A roster rollback may have undone an author's admission, but its versions remain.
     mayWrite: (author, { agent }) => mayWriteAs(author, agent),
   });
-  const contents = await ContentStore.open(kv, { maxBytes });
   const wantList = await WantList.open({ kv, store, contents });
   const pruned = new Set<string>();
   let offset = 0;

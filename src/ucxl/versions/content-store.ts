@@ -4,6 +4,9 @@
  * against the quota of its version's author. Nothing is evicted on demand: a full host refuses new
  * contents until the retention policy prunes (deletes) those of old versions.
  *
+ * A content that arrives with its version is written in the version's own batch. A crash therefore
+ * leaves both or neither, and a refused version leaves nothing.
+ *
  * A *feed offset* is the position of a version in this host's log of versions. Large contents are
  * stored elsewhere, as blocks.
  *
@@ -22,8 +25,9 @@ import type { PeerId } from '../../base/brands.ts';
 import { contentPin, decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
+import type { KeyValue, WriteOptions } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { WriteBatch } from '../../base/write-batch.ts';
 import { DEFAULT_QUOTAS } from '../../dht/capacity.ts';
 import { authorsToEvict, fits, type QuotaUsage, quotaUsage } from './quota.ts';
 import { readNumber, readUsage } from './rows.ts';
@@ -31,16 +35,6 @@ import { readNumber, readUsage } from './rows.ts';
 export interface ContentStoreOptions {
   /** Read on every use. @default DEFAULT_QUOTAS.small */
   readonly maxBytes?: number;
-}
-
-/**
- * Tracks a content while versions that reference it are being added. `count` is the number of such
- * operations in progress.
- */
-interface PendingUse {
-  count: number;
-  isNew: boolean;
-  isReferenced: boolean;
 }
 
 interface PutResult {
@@ -66,6 +60,67 @@ const keys = {
   large: (pin: string) => `l/${pin}`,
 } as const;
 
+/** A write batch that can also add and delete contents, and charges them to their authors. */
+export class ContentBatch extends WriteBatch {
+  /** Bytes used per author, including this batch. */
+  readonly used: Map<PeerId, number>;
+  readonly #maxBytes: number;
+
+  constructor(kv: KeyValue, used: ReadonlyMap<PeerId, number>, maxBytes: number) {
+    super(kv);
+    this.used = new Map(used);
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Whether `addContent` would return anything but `over quota`. */
+  async accepts(pin: string, bytes: Uint8Array, by: PeerId): Promise<boolean> {
+    return this.#fits(bytes, by) || (await this.get(keys.metadata(pin))) !== undefined;
+  }
+
+  /** @param pin must be the hash of `bytes`. */
+  async addContent(
+    pin: string,
+    bytes: Uint8Array,
+    by: PeerId,
+  ): Promise<'added' | 'known' | 'over quota'> {
+    if ((await this.get(keys.metadata(pin))) !== undefined) return 'known';
+    if (!this.#fits(bytes, by)) return 'over quota';
+    this.put(keys.content(pin), bytes);
+    this.put(keys.metadata(pin), encode({ size: bytes.length, by }));
+    this.del(keys.tombstone(pin));
+    this.#charge(by, bytes.length + OVERHEAD);
+    return 'added';
+  }
+
+  /** @param offset the feed offset for its tombstone, if it gets one. */
+  async dropContent(pin: string, offset: number | undefined): Promise<void> {
+    if (offset !== undefined) this.put(keys.tombstone(pin), encode(offset));
+    const row = await this.get(keys.metadata(pin));
+    if (row === undefined) return;
+    const { size, by } = decode('content metadata row', metadataRow, row, ROW_BYTES);
+    this.del(keys.content(pin));
+    this.del(keys.metadata(pin));
+    this.#charge(by, -size - OVERHEAD);
+  }
+
+  async isPruned(pin: string): Promise<boolean> {
+    return (await this.get(keys.tombstone(pin))) !== undefined;
+  }
+
+  #fits({ length }: Uint8Array, by: PeerId): boolean {
+    return fits(by, length + OVERHEAD, this.used, this.#maxBytes);
+  }
+
+  #charge(by: PeerId, bytes: number): void {
+    const total = Math.max(0, (this.used.get(by) ?? 0) + bytes);
+    this.used.set(by, total);
+    this.put(keys.author(by), encode(total));
+  }
+}
+
+/** Writes the batch of a transaction, unless it is empty. @throws DISK_FAILED. */
+export type Commit = (options?: WriteOptions) => Promise<void>;
+
 /** Stores small contents within a per-author quota. */
 export class ContentStore {
   readonly #kv: KeyValue;
@@ -73,8 +128,6 @@ export class ContentStore {
   readonly #queue = new SerialQueue();
   /** Bytes used per author. */
   #used: Map<PeerId, number>;
-  /** Contents whose versions are being added, by pin. */
-  readonly #pending = new Map<string, PendingUse>();
   /**
    * Set after a failed write, which may still have reached the disk. Usage must then be reloaded.
    */
@@ -99,21 +152,8 @@ export class ContentStore {
     return this.#kv.get(keys.content(pin));
   }
 
-  /**
-   * Whether a content is stored. A new content does not count until a stored version references it,
-   * because the content is deleted if its version is refused.
-   */
   async has(pin: string): Promise<boolean> {
-    return (await this.#isStored(pin)) && !this.#isUnreferenced(pin);
-  }
-
-  async #isStored(pin: string): Promise<boolean> {
     return (await this.#kv.get(keys.metadata(pin))) !== undefined;
-  }
-
-  #isUnreferenced(pin: string): boolean {
-    const use = this.#pending.get(pin);
-    return use?.isNew === true && !use.isReferenced;
   }
 
   /** If the content was pruned, returns the feed offset of a version that references it. */
@@ -159,43 +199,30 @@ export class ContentStore {
   }
 
   /**
-   * Stores contents and then runs `add`, which stores their versions. This order ensures that a
-   * version on disk has its content. New contents that no version references afterwards are
-   * deleted.
-   * @param authors the author to charge, by pin. Contents without an entry are skipped.
-   * @param add receives the pins that exceeded the quota. It returns its result and a predicate for
-   * the pins that are now referenced.
-   * @throws DISK_FAILED, and the errors of `add`.
+   * Runs `work` with a new batch. Transactions are serialized, so the version store must put all
+   * waiting writes into one.
+   * @throws DISK_FAILED, and the errors of `work`.
    */
-  async putWithVersions<T>(
-    contents: readonly Uint8Array[],
-    authors: ReadonlyMap<string, PeerId>,
-    add: (overQuota: readonly string[]) => Promise<readonly [T, isNamed: (pin: string) => boolean]>,
-  ): Promise<T> {
-    const uses = [...authors.keys()].map((pin) => [pin, this.#use(pin)] as const);
-    try {
-      const { overQuota } = await this.#put(contents, authors);
-      const [result, isReferenced] = await add(overQuota);
-      for (const [pin, use] of uses) use.isReferenced ||= isReferenced(pin);
-      return result;
-    } finally {
-      for (const [, use] of uses) use.count--;
-      const finished = uses.flatMap(([pin, { count }]) => (count === 0 ? [pin] : []));
-      const unreferenced = finished.filter((pin) => this.#isUnreferenced(pin));
-      try {
-        if (unreferenced.length > 0) await this.drop(unreferenced);
-      } finally {
-        for (const pin of finished)
-          if (this.#pending.get(pin)?.count === 0) this.#pending.delete(pin);
-      }
-    }
+  transaction<T>(work: (batch: ContentBatch, commit: Commit) => Promise<T>): Promise<T> {
+    return this.#queue.run(async () => {
+      if (this.#needsReload) await this.#reloadUsage();
+      const batch = new ContentBatch(this.#kv, this.#used, this.#maxBytes);
+      return work(batch, async (options) => {
+        if (batch.isEmpty) return;
+        this.#needsReload = true;
+        await this.#kv.batch(batch.ops, options);
+        this.#used = batch.used;
+        this.#needsReload = false;
+      });
+    });
   }
 
-  #use(pin: string): PendingUse {
-    const use = this.#pending.get(pin) ?? { count: 0, isNew: false, isReferenced: false };
-    use.count++;
-    this.#pending.set(pin, use);
-    return use;
+  async #reloadUsage(): Promise<void> {
+    // Write before reading. After a failure the database reopens on the next write, and until then
+    // reads may not match the disk.
+    await this.#kv.del(keys.content(''));
+    this.#used = await readUsage(this.#kv, 'b/');
+    this.#needsReload = false;
   }
 
   /**
@@ -204,61 +231,30 @@ export class ContentStore {
    * @returns the pins that were added, and those that exceeded the quota.
    * @throws DISK_FAILED.
    */
-  put(contents: readonly Uint8Array[], authors: ReadonlyMap<string, PeerId>): Promise<PutResult> {
-    for (const pin of authors.keys()) {
-      const use = this.#pending.get(pin);
-      if (use !== undefined) use.isReferenced = true;
-    }
-    return this.#put(contents, authors);
-  }
-
-  async #put(
+  async put(
     contents: readonly Uint8Array[],
     authors: ReadonlyMap<string, PeerId>,
   ): Promise<PutResult> {
-    if (contents.length === 0) return { added: [], overQuota: [] };
-    return this.#queue.run(async () => {
-      await this.#reloadUsage();
-      const ops: KeyValueOp[] = [];
-      const used = new Map(this.#used);
-      const added = new Set<string>();
-      const overQuota: string[] = [];
+    const result = { added: [] as string[], overQuota: [] as string[] };
+    if (contents.length === 0) return result;
+    await this.transaction(async (batch, commit) => {
       for (const bytes of contents) {
         const pin = contentPin(bytes);
         const by = authors.get(pin);
-        if (by === undefined || bytes.length > LIMITS.contentBytes || added.has(pin)) continue;
-        if (await this.#isStored(pin)) continue;
-        if (!this.#charge(used, by, bytes.length + OVERHEAD)) {
-          overQuota.push(pin);
-          continue;
-        }
-        added.add(pin);
-        const use = this.#pending.get(pin);
-        if (use !== undefined) use.isNew = true;
-        ops.push({ type: 'put', key: keys.content(pin), value: bytes });
-        ops.push({
-          type: 'put',
-          key: keys.metadata(pin),
-          value: encode({ size: bytes.length, by }),
-        });
-        ops.push({ type: 'del', key: keys.tombstone(pin) });
+        if (by === undefined || bytes.length > LIMITS.contentBytes) continue;
+        const outcome = await batch.addContent(pin, bytes, by);
+        if (outcome !== 'known') result[outcome === 'added' ? 'added' : 'overQuota'].push(pin);
       }
-      await this.#write(ops, used);
-      return { added: [...added], overQuota };
+      await commit();
     });
-  }
-
-  /** @returns false if the bytes exceed the capacity or the author's share. */
-  #charge(used: Map<PeerId, number>, author: PeerId, bytes: number): boolean {
-    if (!fits(author, bytes, used, this.#maxBytes)) return false;
-    used.set(author, (used.get(author) ?? 0) + bytes);
-    return true;
+    return result;
   }
 
   /**
-   * Deletes contents, except those whose versions are being added.
+   * Deletes contents.
    * @param tombstones the feed offset to record for each pin.
-   * @param isReferenced is checked right before each write. Contents that it matches are kept.
+   * @param isReferenced matches the contents to keep. No version is added between this check and
+   * the deletion.
    * @throws DISK_FAILED.
    */
   async drop(
@@ -267,55 +263,13 @@ export class ContentStore {
     isReferenced: (pin: string) => boolean = () => false,
   ): Promise<void> {
     for (let at = 0; at < pins.length; at += BATCH_SIZE) {
-      const group = pins.slice(at, at + BATCH_SIZE);
-      await this.#queue.run(async () => {
-        await this.#reloadUsage();
-        const rows = await Promise.all(group.map((pin) => this.#kv.get(keys.metadata(pin))));
-        await this.#drop(group, rows, tombstones, isReferenced);
+      await this.transaction(async (batch, commit) => {
+        for (const pin of pins.slice(at, at + BATCH_SIZE)) {
+          if (!isReferenced(pin)) await batch.dropContent(pin, tombstones.get(pin));
+        }
+        await commit();
       });
     }
-  }
-
-  /**
-   * There is no await between the `isReferenced` check and the write, so no new version can
-   * reference a content after the check.
-   */
-  #drop(
-    pins: readonly string[],
-    rows: readonly (Uint8Array | undefined)[],
-    tombstones: ReadonlyMap<string, number>,
-    isReferenced: (pin: string) => boolean,
-  ): Promise<void> {
-    const ops: KeyValueOp[] = [];
-    const used = new Map(this.#used);
-    for (const [i, pin] of pins.entries()) {
-      const use = this.#pending.get(pin);
-      if ((use !== undefined && (use.count > 0 || use.isReferenced)) || isReferenced(pin)) continue;
-      const [row, n] = [rows[i], tombstones.get(pin)];
-      if (n !== undefined) ops.push({ type: 'put', key: keys.tombstone(pin), value: encode(n) });
-      if (row === undefined) continue;
-      const { size, by } = decode('content metadata row', metadataRow, row, ROW_BYTES);
-      used.set(by, Math.max(0, (used.get(by) ?? 0) - size - OVERHEAD));
-      ops.push({ type: 'del', key: keys.content(pin) }, { type: 'del', key: keys.metadata(pin) });
-    }
-    return this.#write(ops, used);
-  }
-
-  async #write(ops: KeyValueOp[], used: Map<PeerId, number>): Promise<void> {
-    if (ops.length === 0) return;
-    for (const [author, bytes] of used) {
-      if (bytes === this.#used.get(author)) continue;
-      ops.push({ type: 'put', key: keys.author(author), value: encode(bytes) });
-    }
-    this.#needsReload = true;
-    await this.#kv.batch(ops);
-    this.#used = used;
-    this.#needsReload = false;
-  }
-
-  async #reloadUsage(): Promise<void> {
-    if (this.#needsReload) this.#used = await readUsage(this.#kv, 'b/');
-    this.#needsReload = false;
   }
 
   /** Whether the quota allows `author` one more content of the maximum size. */

@@ -5,19 +5,19 @@
  * @module
  */
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
+import { contentPin } from '../../base/codec.ts';
 import { errorText, isBadMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import type { Admission } from './admission.ts';
-import type { ContentStore } from './content-store.ts';
 import type { Arrival } from './pull-replicator.ts';
-import type { VersionStore } from './store.ts';
+import { MAX_PUSH_VERSIONS } from './pusher.ts';
+import type { AddResult, VersionStore } from './store.ts';
 import { openVersion, readStoredVersion, type Version, type verifyVersions } from './version.ts';
 import { MAX_WANTS, type Push, type PushStatus } from './wire.ts';
 
 export interface IngesterDeps {
   readonly clusterId: ClusterId;
-  readonly store: Pick<VersionStore, 'add' | 'has' | 'isAuthorized'>;
-  readonly contents: Pick<ContentStore, 'putWithVersions' | 'tombstone'>;
+  readonly store: Pick<VersionStore, 'add'>;
   readonly log: Logger;
   /**
    * Whether this host votes to confirm the version as the winner of a conditional
@@ -60,67 +60,43 @@ export class Ingester {
     from: PeerId,
     { versions: envelopes, contents }: Push,
   ): Promise<readonly PushStatus[]> {
-    const { contents: contentStore, confirms, requestSync } = this.#deps;
-    const versions = await this.#verifyEach(envelopes, from);
-    const readable = versions.filter(isReadable);
-    const { authors, skipped } = await this.#chargesFor(readable);
-    let withoutContent: readonly (string | null)[] = [];
-    const arrivals = await contentStore.putWithVersions(contents, authors, async (overQuota) => {
-      withoutContent = [...overQuota, ...skipped.filter((pin) => !authors.has(pin))];
-      const added = await this.add(readable, from);
-      const referenced = new Set(added.filter(wasStored).map(({ version }) => version.pin));
-      return [added, (pin) => referenced.has(pin)];
-    });
+    const { confirms, requestSync } = this.#deps;
+    // Other threads take twice the CPU time, so they are not worth it for a push of usual size.
+    const versions = await this.#verifyEach(envelopes, envelopes.length > MAX_PUSH_VERSIONS, from);
+    const byPin = new Map(contents.map((bytes) => [contentPin(bytes), bytes]));
+    const arrivals = await this.add(versions.filter(isReadable), from, byPin);
     if (envelopes.length === 0 || arrivals.some(({ admission }) => admission.state === 'early')) {
       requestSync(from);
     }
-    const states = new Map(arrivals.map(({ version, admission }) => [version, admission.state]));
+    const results = new Map(arrivals.map(({ version, admission }) => [version, admission]));
     return Promise.all(
       versions.map(async (version) => {
-        const state = version && states.get(version);
-        if (version === undefined || state === undefined) return 'refused';
+        const result = version && results.get(version);
+        if (version === undefined || result === undefined) return 'refused';
+        const { state, lacksContent } = result;
         if (!isStored(state)) return state;
-        const lacksContent = withoutContent.includes(version.pin);
         if (await confirms(version)) return lacksContent ? 'bare held' : 'held';
         return lacksContent ? 'bare' : state;
       }),
     );
   }
 
-  /**
-   * Returns the author to charge for each content, by pin. Skips unauthorized versions, and replays
-   * of old versions whose content this host has deleted. Otherwise the sender could choose whose
-   * quota is charged.
-   */
-  async #chargesFor(versions: readonly Version[]) {
-    const { store, contents } = this.#deps;
-    const authors = new Map<string, PeerId>();
-    const skipped: string[] = [];
-    for (const version of versions) {
-      const { id, pin, author } = version;
-      if (pin === null) continue;
-      const isReplay = (await contents.tombstone(pin)) !== undefined && (await store.has(id));
-      if (isReplay || !store.isAuthorized(version)) skipped.push(pin);
-      else authors.set(pin, author);
-    }
-    return { authors, skipped };
-  }
-
   /** Verifies envelopes. Skips unreadable ones, which may be corrupt or from a later release. */
   async verify(envelopes: readonly Uint8Array[]): Promise<readonly Version[]> {
-    return (await this.#verifyEach(envelopes)).filter(isReadable);
+    return (await this.#verifyEach(envelopes, true)).filter(isReadable);
   }
 
   /** @param from the sender, which is reported if it is the named author of an invalid envelope. */
   async #verifyEach(
     envelopes: readonly Uint8Array[],
+    usesThreads: boolean,
     from?: PeerId,
   ): Promise<readonly (Version | undefined)[]> {
     const { clusterId, verifyAhead } = this.#deps;
     const verified: (Version | undefined)[] = [];
     for (let at = 0; at < envelopes.length; at += YIELD_EVERY) {
       const chunk = envelopes.slice(at, at + YIELD_EVERY);
-      if (chunk.length > MAX_INLINE_VERIFY) await verifyAhead(clusterId, chunk);
+      if (usesThreads && chunk.length > MAX_INLINE_VERIFY) await verifyAhead(clusterId, chunk);
       for (const envelope of chunk) verified.push(this.#verifyOne(envelope, from));
     }
     return verified;
@@ -141,16 +117,21 @@ export class Ingester {
   /**
    * Stores verified versions, parents first.
    * @param from the peer that sent them.
+   * @param contents the small contents that came with them, by pin.
    */
-  async add(versions: readonly Version[], from: PeerId): Promise<readonly Arrival[]> {
+  async add(
+    versions: readonly Version[],
+    from: PeerId,
+    contents?: ReadonlyMap<string, Uint8Array>,
+  ): Promise<readonly (Arrival & { readonly admission: AddResult })[]> {
     const { store, refused, forked } = this.#deps;
     const sorted = [...versions].sort((a, b) => a.seq - b.seq);
-    const admissions: Admission[] = [];
+    const admissions: AddResult[] = [];
     // Store in chunks, so that local writes can run in between.
     for (let at = 0; at < sorted.length; at += MAX_WANTS) {
       const chunk = sorted.slice(at, at + MAX_WANTS);
       const originOf = ({ author }: Version) => (author === from ? 'author' : 'others');
-      admissions.push(...(await store.add(chunk, originOf)));
+      admissions.push(...(await store.add(chunk, originOf, contents)));
     }
     const found = new Map(sorted.map((version, i) => [version.id, admissions[i]]));
     return versions.map((version) => {
@@ -181,5 +162,4 @@ function authorOf(clusterId: ClusterId, envelope: Uint8Array): PeerId | undefine
   }
 }
 
-const wasStored = ({ admission: { state } }: Arrival): boolean => isStored(state);
 const isStored = (state: Admission['state']): boolean => state === 'added' || state === 'known';

@@ -28,12 +28,8 @@ export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
   readonly self: PeerId;
   /** Casts this host's own vote, without the network. */
   readonly voter: Pick<ReservationVoter, 'vote' | 'confirms'>;
-  readonly direct: Pick<Direct, 'request'>;
+  readonly direct: Pick<Direct, 'request' | 'connected'>;
   readonly voters: () => readonly PeerId[];
-  /** Connected members that support reservations. */
-  readonly syncPeers: () => readonly PeerId[];
-  /** Whether writes at this address are replicated. */
-  readonly isEnabled: (at: string) => boolean;
   /** The request timeout for a peer. */
   readonly timeoutMs: (peer: PeerId) => number;
   /** Verifies and stores the versions that a voter returned. */
@@ -55,27 +51,28 @@ export class ReservationClient {
 
   /**
    * Reserves the right to publish `version`.
+   * @param isReplicated if false, only this host is asked.
    * @returns the voters, a majority of which granted the reservation and must later confirm the
    * version. Undefined if a voter has different heads (versions without children) at the address;
    * this host has then stored those heads.
    * @throws NO_QUORUM; CONFLICT if another host holds the reservation.
    */
-  async reserve(version: Version): Promise<readonly PeerId[] | undefined> {
+  async reserve(version: Version, isReplicated: boolean): Promise<readonly PeerId[] | undefined> {
     const voters = this.#deps.voters();
     const request = requestFor(version, voters);
-    let responses = await this.#askAll(voters, request);
+    let responses = await this.#askAll(voters, request, isReplicated);
     for (let attempt = 1; attempt < MAX_ATTEMPTS && wonTieBreak(voters, responses); attempt++) {
       await pause(this.#deps.clock, attempt * RETRY_STEP_MS);
-      responses = await this.#askAll(voters, request);
+      responses = await this.#askAll(voters, request, isReplicated);
     }
     if (countYes(responses) >= majority(voters.length)) return voters;
-    this.release(version);
+    this.release(version, isReplicated);
     for (const [peer, { answer, versions }] of responses) {
       if (answer !== 'other') continue;
       await this.#deps.ingest(peer, versions);
       return undefined;
     }
-    if (this.#deps.isEnabled(version.at)) throw reservationError(version, voters, responses);
+    if (isReplicated) throw reservationError(version, voters, responses);
     throw new BzzzError('NO_QUORUM', `cannot write to ${version.at}`, {
       why: 'a conditional write requires the voters, but the sync backend is local (BZZZ_SYNC_BACKEND)',
       hint: 'write without --if-version, or run `bzzz backend set sync hybrid`',
@@ -93,15 +90,15 @@ export class ReservationClient {
   }
 
   /** Releases the reservation of a version that will not be published. */
-  release(version: Version): void {
+  release(version: Version, isReplicated: boolean): void {
     const voters = this.#deps.voters();
     const request = { ...requestFor(version, voters), ends: true };
-    for (const voter of this.#reachable(voters, request.at)) void this.#ask(voter, request);
+    for (const voter of this.#reachable(voters, isReplicated)) void this.#ask(voter, request);
   }
 
-  #reachable(voters: readonly PeerId[], at: string): readonly PeerId[] {
-    const { self, syncPeers, isEnabled } = this.#deps;
-    const reachable = new Set(isEnabled(at) ? [self, ...syncPeers()] : [self]);
+  #reachable(voters: readonly PeerId[], isReplicated: boolean): readonly PeerId[] {
+    const { self, direct } = this.#deps;
+    const reachable = new Set(isReplicated ? [self, ...direct.connected()] : [self]);
     return voters.filter((voter) => reachable.has(voter));
   }
 
@@ -112,10 +109,11 @@ export class ReservationClient {
   async #askAll(
     voters: readonly PeerId[],
     request: ReserveRequest,
+    isReplicated: boolean,
   ): Promise<ReadonlyMap<PeerId, ReserveResponse>> {
     const responses = new Map<PeerId, ReserveResponse>();
     const { promise, resolve } = Promise.withResolvers<void>();
-    const queried = this.#reachable(voters, request.at);
+    const queried = this.#reachable(voters, isReplicated);
     const need = majority(voters.length);
     const pending = new Set(queried);
     const check = (): void => {

@@ -1,7 +1,7 @@
 /**
  * This host's persistent replica of all version records in the cluster. Versions are appended to a
  * log, the *feed*, and indexed by id, address and request id. Concurrent writes are batched into
- * one fsync (group commit).
+ * one fsync (group commit), together with their small contents.
  *
  * The versions of an address form a DAG. A *head* is a version without children, and the *latest*
  * version is the one with the highest sequence number, with ties broken by id.
@@ -25,7 +25,7 @@ import {
   type RangeDigests,
   rootHash,
 } from '../../base/reconciliation.ts';
-import { WriteBatch } from '../../base/write-batch.ts';
+import type { WriteBatch } from '../../base/write-batch.ts';
 import { DEFAULT_QUOTAS } from '../../dht/capacity.ts';
 import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
@@ -40,6 +40,7 @@ import {
   type Totals,
   tryParseAddress,
 } from './admission.ts';
+import type { Commit, ContentBatch, ContentStore } from './content-store.ts';
 import {
   type Cursor,
   decodeIncarnations,
@@ -70,6 +71,8 @@ import { readStoredVersion, type StoredEnvelope, type Version } from './version.
 export interface VersionStoreDeps {
   /** A dedicated database namespace. */
   readonly kv: KeyValue;
+  /** Must use the same `kv`. */
+  readonly contents: Pick<ContentStore, 'transaction' | 'quotaError'>;
   readonly clusterId: ClusterId;
   readonly random: Random;
   readonly mayWrite: AdmissionContext['mayWrite'];
@@ -81,10 +84,14 @@ export interface VersionStoreDeps {
   readonly maxBytes?: number;
 }
 
+/** `lacksContent` marks a stored version whose content exceeded the quota or was pruned. */
+export type AddResult = Admission & { readonly lacksContent?: true };
+
 interface PendingWrite {
   readonly version: Version;
   readonly origin: Origin;
-  readonly done: (admission: Admission) => void;
+  readonly content: Uint8Array | undefined;
+  readonly done: (result: AddResult) => void;
   readonly failed: (reason: unknown) => void;
 }
 
@@ -195,7 +202,7 @@ export class VersionStore {
   }
 
   /** Whether this host knows the version's author, and that author may write at its address. */
-  isAuthorized({ author, at }: Version): boolean {
+  #isAuthorized({ author, at }: Version): boolean {
     const address = tryParseAddress(at);
     return address !== undefined && this.#deps.mayWrite(author, address) === true;
   }
@@ -207,16 +214,20 @@ export class VersionStore {
 
   /**
    * Adds versions. Parents must precede their children.
+   * @param contents small contents by pin. Each is stored only if its version is. If it exceeds the
+   * quota, a version of the origin `own` is refused, and any other is stored without it.
    * @throws DISK_FAILED, in which case none was added.
    */
   async add(
     versions: readonly Version[],
     originOf: (version: Version) => Origin = () => 'others',
-  ): Promise<readonly Admission[]> {
+    contents?: ReadonlyMap<string, Uint8Array>,
+  ): Promise<readonly AddResult[]> {
     const added = versions.map((version) => {
-      const { promise, resolve, reject } = Promise.withResolvers<Admission>();
+      const { promise, resolve, reject } = Promise.withResolvers<AddResult>();
       const origin = originOf(version);
-      this.#pending.push({ version, origin, done: resolve, failed: reject });
+      const content = version.pin === null ? undefined : contents?.get(version.pin);
+      this.#pending.push({ version, origin, content, done: resolve, failed: reject });
       return promise;
     });
     void this.#write();
@@ -226,10 +237,15 @@ export class VersionStore {
   async #write(): Promise<void> {
     if (this.#isWriting) return;
     this.#isWriting = true;
+    const { contents, nextTurn } = this.#deps;
     while (this.#pending.length > 0) {
+      // Let the other requests of this iteration of the event loop join the group.
+      await nextTurn();
       const group = this.#pending.splice(0, BATCH_SIZE);
       try {
-        const admissions = await this.#addGroup(group);
+        const admissions = await contents.transaction((batch, commit) =>
+          this.#addGroup(group, batch, commit),
+        );
         for (const [i, { done }] of group.entries()) done(admissions[i] ?? { state: 'early' });
       } catch (thrown) {
         this.#needsReload = true;
@@ -258,11 +274,14 @@ export class VersionStore {
     this.#needsReload = false;
   }
 
-  async #addGroup(group: readonly PendingWrite[]): Promise<readonly Admission[]> {
-    const { kv, mayWrite, nextTurn } = this.#deps;
+  async #addGroup(
+    group: readonly PendingWrite[],
+    batch: ContentBatch,
+    commit: Commit,
+  ): Promise<readonly AddResult[]> {
+    const { mayWrite, nextTurn } = this.#deps;
     const limits = this.#limits;
     if (this.#needsReload) await this.#reload();
-    const batch = new WriteBatch(kv);
     const built = new Map<VersionId, Version>();
     const rows: AdmissionContext = {
       mayWrite,
@@ -272,16 +291,20 @@ export class VersionStore {
     const digests = new Map(this.#digests);
     const used = new Map(this.#used);
     const added: Version[] = [];
-    const admissions: Admission[] = [];
-    for (const [i, { version, origin }] of group.entries()) {
+    const admissions: AddResult[] = [];
+    for (const [i, write] of group.entries()) {
+      const { version, origin } = write;
       if (i % YIELD_EVERY === YIELD_EVERY - 1) await nextTurn();
       if (this.#corrupt.delete(version.id)) await repair(version, batch);
-      const quotaError = recordQuotaError(version.author, origin, used, limits);
+      const quotaError =
+        (await this.#contentQuotaError(write, batch)) ??
+        recordQuotaError(version.author, origin, used, limits);
       const admission: Admission =
         quotaError === undefined
           ? await admit(batch, version, this.#end + added.length, rows)
           : { state: 'refused', reason: quotaError };
-      admissions.push(admission);
+      const lacksContent = await this.#addContent(write, admission, batch);
+      admissions.push(lacksContent ? { ...admission, lacksContent } : admission);
       if (admission.state !== 'added') continue;
       added.push(version);
       built.set(version.id, version);
@@ -294,7 +317,7 @@ export class VersionStore {
       batch.put(rowKeys.author(version.author), encode(bytes));
     }
     if (batch.isEmpty) return admissions;
-    await kv.batch(batch.ops, { sync: true });
+    await commit({ sync: true, immediate: true });
     const first = this.#end;
     this.#end += added.length;
     this.#digests = digests;
@@ -305,6 +328,29 @@ export class VersionStore {
       this.#listeners.emit(version, first + i);
     }
     return admissions;
+  }
+
+  async #contentQuotaError(
+    { version: { pin, author }, origin, content }: PendingWrite,
+    batch: ContentBatch,
+  ): Promise<BzzzError | undefined> {
+    if (origin !== 'own' || pin === null || content === undefined) return undefined;
+    const isAccepted = await batch.accepts(pin, content, author);
+    return isAccepted ? undefined : this.#deps.contents.quotaError(author);
+  }
+
+  /** Adds the content of a stored version to the batch. @returns true if it was left out. */
+  async #addContent(
+    { version, content }: PendingWrite,
+    { state }: Admission,
+    batch: ContentBatch,
+  ): Promise<boolean> {
+    const { pin, author } = version;
+    if (pin === null || state === 'early' || state === 'refused') return false;
+    // A replay must not restore a pruned content, or its sender could fill any author's quota.
+    if (state === 'known' && ((await batch.isPruned(pin)) || !this.#isAuthorized(version)))
+      return true;
+    return content !== undefined && (await batch.addContent(pin, content, author)) === 'over quota';
   }
 
   /**
@@ -416,9 +462,11 @@ export class VersionStore {
   /** Yields the heads of an address, highest first. The latest version is always included. */
   async *heads(at: string): AsyncGenerator<Version> {
     const head = await this.latest(parseSeries(at));
-    const newest = head === undefined ? undefined : await this.version(head.id);
+    const newest = head && (this.#recent.get(head.id) ?? (await this.version(head.id)));
     if (newest === undefined) return;
     yield newest;
+    // Skip the slow range scan in the usual case, where there is no conflict.
+    if (head?.open === 1) return;
     for await (const version of this.#listed(rowKeys.headsOf(seriesId(at)))) {
       if (version.id !== newest.id) yield version;
     }

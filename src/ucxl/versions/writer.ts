@@ -24,6 +24,7 @@ import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
 import type { ContentStore } from './content-store.ts';
 import type { Exchange } from './exchange.ts';
+import type { AckListener } from './pusher.ts';
 import { OWN_RATE, rateLimitError } from './rate-limits.ts';
 import type { Content } from './rows.ts';
 import type { VersionStore } from './store.ts';
@@ -31,8 +32,8 @@ import { signVersion, type Version, type VersionBody } from './version.ts';
 
 export interface VersionWriterDeps {
   readonly store: VersionStore;
-  readonly contents: Pick<ContentStore, 'put' | 'putWithVersions' | 'quotaError'>;
-  readonly exchange: Pick<Exchange, 'push' | 'reservations'>;
+  readonly contents: Pick<ContentStore, 'put'>;
+  readonly exchange: Pick<Exchange, 'pusher' | 'replicates' | 'reservations'>;
   readonly signer: Signer;
   readonly clusterId: ClusterId;
   readonly clock: Clock;
@@ -43,7 +44,7 @@ export interface VersionWriterDeps {
 
 /** The fields of a new version that the caller chooses. */
 export type VersionInput = Pick<VersionBody, 'pin' | 'size' | 'type' | 'request'> & {
-  /** The content, if it is small enough to be pushed with the version. */
+  /** The content, if it is small enough to be pushed with the version. `pin` is its hash. */
   readonly content?: Uint8Array;
 };
 
@@ -67,6 +68,11 @@ export interface WriteOptions {
   readonly require?: Acknowledgement;
   /** Return without waiting for other hosts, unless the write needs the voters. */
   readonly optimistic?: true;
+  /**
+   * Whether the request began on a backend that uses the network. A later switch does not affect
+   * it. @default the backend at the time of the call
+   */
+  readonly isReplicated?: boolean;
 }
 
 type Conditions = Pick<WriteOptions, 'ifVersion' | 'replaces'>;
@@ -111,13 +117,14 @@ export class VersionWriter {
     options: WriteOptions = {},
   ): Promise<WriteResult> {
     const at = series(address);
+    const isReplicated = options.isReplicated ?? this.#deps.exchange.replicates(at);
     const needsReservation = options.ifVersion !== undefined && isShared(address);
     const committed = await this.#queue.run(at, () =>
       needsReservation
-        ? this.#reserveAndCommit(at, input, options)
+        ? this.#reserveAndCommit(at, input, options, isReplicated)
         : this.#commit(at, input, options),
     );
-    const outcome = await this.#replicate(committed, input.content, options);
+    const outcome = await this.#replicate(committed, input.content, options, isReplicated);
     return { version: committed.version, merged: committed.merged, ...outcome };
   }
 
@@ -132,18 +139,19 @@ export class VersionWriter {
     at: string,
     input: VersionInput,
     conditions: Conditions,
+    isReplicated: boolean,
   ): Promise<Committed> {
     const { reservations } = this.#deps.exchange;
     // If the voters have other heads, `reserve` stores them here. The second pass then sees those
     // heads, and finds either a conflict or an earlier attempt of this same request.
     for (let attempt = 1; attempt <= 2; attempt++) {
       const { version, merged, isNew } = await this.#prepare(at, input, conditions);
-      const voters = await reservations.reserve(version);
+      const voters = await reservations.reserve(version, isReplicated);
       if (voters === undefined) continue;
       try {
         await (isNew ? this.#add(version, input) : this.#restoreContent(version, input));
       } catch (thrown) {
-        reservations.release(version);
+        reservations.release(version, isReplicated);
         throw thrown;
       }
       return { version, merged, voters };
@@ -232,20 +240,12 @@ export class VersionWriter {
   }
 
   async #add(version: Version, { content }: VersionInput): Promise<void> {
-    const { store, contents } = this.#deps;
-    const { pin, author } = version;
-    const isSmall = pin !== null && content !== undefined;
-    const authors = new Map(isSmall ? [[pin, author]] : []);
-    await contents.putWithVersions(isSmall ? [content] : [], authors, async (overQuota) => {
-      if (overQuota.length > 0) throw contents.quotaError(author);
-      const [admission] = await store.add([version], () => 'own');
-      if (admission?.state === 'refused') throw admission.reason;
-      if (admission?.state === 'added') return [undefined, () => true];
-      throw new BzzzError(
-        'INTERNAL',
-        `failed to store the new version (state: ${admission?.state})`,
-      );
-    });
+    const { pin } = version;
+    const contents = new Map(pin !== null && content !== undefined ? [[pin, content]] : []);
+    const [admission] = await this.#deps.store.add([version], () => 'own', contents);
+    if (admission?.state === 'refused') throw admission.reason;
+    if (admission?.state === 'added') return;
+    throw new BzzzError('INTERNAL', `failed to store the new version (state: ${admission?.state})`);
   }
 
   /**
@@ -262,6 +262,7 @@ export class VersionWriter {
     { version, voters }: Committed,
     content: Uint8Array | undefined,
     { require: required, optimistic }: WriteOptions,
+    isReplicated: boolean,
   ): Promise<PutOutcome> {
     const { exchange, signer, clock, members } = this.#deps;
     const all = members();
@@ -275,14 +276,20 @@ export class VersionWriter {
     const enough = Promise.withResolvers<void>();
     const timers: Cancel[] = [];
     const end = (ms: number): void => void timers.push(clock.after(ms, () => enough.resolve()));
-    const pushed = exchange.push(version, content, (peer, { lacksContent, isConfirmed }) => {
+    const onAck: AckListener = (peer, { lacksContent, isConfirmed }) => {
       if (!lacksContent) holders.push(peer);
       if (isConfirmed && voters?.includes(peer)) votes.push(peer);
       if (isWon() && meets(outcomeOf(need, signer.peerId, holders).ack, 'quorum'))
         end(STRAGGLER_WAIT_MS);
-    });
-    if (optimistic === true && voters === undefined) end(0);
-    await Promise.race([pushed, enough.promise]);
+    };
+    if (isReplicated) {
+      const pushed = exchange.pusher.push(version, content, onAck);
+      if (optimistic === true && voters === undefined) end(0);
+      await Promise.race([pushed, enough.promise]);
+    } else if (exchange.replicates(version.at)) {
+      // The sync that followed the switch to the network may have missed this version.
+      void exchange.pusher.push(version, content, () => {});
+    }
     for (const cancel of timers) cancel();
     if (voters !== undefined && !isWon())
       throw await this.#unconfirmedError(version, votes, voters);

@@ -63,8 +63,8 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     edits: [
       {
         file: STORE,
-        snippet: 'await kv.batch(batch.ops, { sync: true });',
-        replacement: 'await kv.batch(batch.ops);',
+        snippet: 'await commit({ sync: true, immediate: true });',
+        replacement: 'await commit();',
       },
     ],
     expects: ['A2', 'A8'],

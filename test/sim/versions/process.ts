@@ -88,8 +88,10 @@ export class Process implements DiskUser {
     const { signer } = host;
     const { direct } = this.endpoint;
     const kv = host.disk.port(this);
+    const contents = await ContentStore.open(kv);
     const store = await VersionStore.open({
       kv,
+      contents,
       clusterId,
       nextTurn,
       random: world.randomOf(host),
@@ -99,7 +101,6 @@ export class Process implements DiskUser {
         return agent === 'shared' || agent === selfAgent(author);
       },
     });
-    const contents = await ContentStore.open(kv);
     const wantList = await WantList.open({ kv, store, contents });
     const log = this.#logger();
     const exchange = new Exchange({

@@ -7,6 +7,7 @@ import { selfAgent } from '../../../src/ucxl/agents.ts';
 import { type LinkQuery, type Links, LinkWalks } from '../../../src/ucxl/decisions/follow-links.ts';
 import { type Link, LinkIndex } from '../../../src/ucxl/decisions/link-index.ts';
 import { DECISION_TYPE, type LinkType } from '../../../src/ucxl/decisions/names.ts';
+import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
 import { signVersion, type Version } from '../../../src/ucxl/versions/version.ts';
@@ -42,9 +43,11 @@ class World {
     return new World(kv, await World.#versions(kv, 'a'), await testSigner('ann'));
   }
 
-  static #versions(kv: KeyValue, name: string, run = 0): Promise<VersionStore> {
+  static async #versions(root: KeyValue, name: string, run = 0): Promise<VersionStore> {
+    const kv = root.sub(`versions-${name}`);
     return VersionStore.open({
-      kv: kv.sub(`versions-${name}`),
+      kv,
+      contents: await ContentStore.open(kv),
       clusterId: CLUSTER,
       random: testRandom(`${name}${run}`),
       nextTurn: async () => {},

@@ -123,8 +123,13 @@ export class TestLan {
     this.#members.add(self);
     const lifecycle = { isOver: false };
     const disk = killable(kv, lifecycle);
+    const contents = await ContentStore.open(
+      disk,
+      maxContentBytes === undefined ? {} : { maxBytes: maxContentBytes },
+    );
     const store = await VersionStore.open({
       kv: disk,
+      contents,
       clusterId: CLUSTER,
       // Use a different seed for each start.
       random: testRandom(`${name} ${this.#starts++}`),
@@ -133,10 +138,6 @@ export class TestLan {
       nextTurn,
       ...(maxBytes === undefined ? {} : { maxBytes }),
     });
-    const contents = await ContentStore.open(
-      disk,
-      maxContentBytes === undefined ? {} : { maxBytes: maxContentBytes },
-    );
     const wantList = await WantList.open({ kv: disk, store, contents });
     const others = (): readonly PeerId[] =>
       this.hosts.map((host) => host.signer.peerId).filter((peer) => peer !== self);

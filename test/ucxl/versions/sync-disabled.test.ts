@@ -38,3 +38,27 @@ it('does not push writes at local-only addresses, but peers pull them later', as
   await lan.syncAll();
   expect(other.store.end).toBe(2);
 });
+
+it.each([{}, { ifVersion: 0 }])(
+  'a write finishes on the network if replication is turned off meanwhile (%o)',
+  async (options) => {
+    const lan = new TestLan();
+    let isEnabled = true;
+    const host = await lan.add('host', { isEnabled: () => isEnabled });
+    await lan.add('a');
+    await lan.add('b');
+    await lan.syncAll();
+    const written = putText(host, 'text', { ...options, require: 'quorum' });
+    isEnabled = false;
+    expect((await written).holders).toHaveLength(3);
+  },
+);
+
+it('a local write does not wait for peers if replication is turned on meanwhile', async () => {
+  const lan = new TestLan();
+  const [host, other] = [await lan.add('host'), await lan.add('other')];
+  const arrived = new Promise((resolve) => other.store.onAdded(resolve));
+  const { ack, version } = await putText(host, 'text', { isReplicated: false });
+  expect(ack).toBe('local');
+  expect(await arrived).toMatchObject({ id: version.id });
+});

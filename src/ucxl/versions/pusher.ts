@@ -1,0 +1,125 @@
+/**
+ * Pushes this host's new versions to the other members. Versions that were committed together are
+ * sent in one message, so that the replicas also commit them together.
+ *
+ * Pushes are pipelined: none waits for the response to an earlier one. A peer that misses a push
+ * pulls the version later.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { errorText } from '../../base/errors.ts';
+import type { Direct, Logger } from '../../base/ports.ts';
+import type { Version } from './version.ts';
+import { decodePushResponse, encodePush, type PushStatus, TOPICS } from './wire.ts';
+
+export interface PusherDeps {
+  readonly direct: Pick<Direct, 'request' | 'connected'>;
+  readonly log: Logger;
+  readonly timeoutMs: (peer: PeerId) => number;
+}
+
+/** A peer's acknowledgement of a pushed version. */
+interface PushAck {
+  /** The peer stored the version, but not its content, which exceeded the storage quota there. */
+  readonly lacksContent: boolean;
+  /** The peer confirmed the version for a conditional write. */
+  readonly isConfirmed: boolean;
+}
+
+export type AckListener = (peer: PeerId, ack: PushAck) => void;
+
+interface Item {
+  readonly version: Version;
+  readonly content: Uint8Array | undefined;
+  readonly onAck: AckListener;
+}
+
+interface Message {
+  readonly items: Item[];
+  bytes: number;
+  readonly sent: Promise<unknown>;
+}
+
+/** A message is closed at either limit, so that it is verified quickly and suits a slow link. */
+export const MAX_PUSH_VERSIONS = 32;
+const MAX_PUSH_BYTES = 131_072;
+
+export class Pusher {
+  /** The number of versions that peers accepted. */
+  accepted = 0;
+  readonly #deps: PusherDeps;
+  /** The message that has not been sent yet. */
+  #open: Message | undefined;
+  /** For each peer, resolves when all pushes so far have been answered or have failed. */
+  readonly #answered = new Map<PeerId, Promise<unknown>>();
+
+  constructor(deps: PusherDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Pushes a version to all connected members. Resolves when each has answered or failed.
+   * @param content the version's content, if it is small.
+   * @param onAck is called for each peer that has stored the version.
+   */
+  async push(version: Version, content: Item['content'], onAck: AckListener): Promise<void> {
+    const message = this.#open ?? this.#begin();
+    message.items.push({ version, content, onAck });
+    message.bytes += version.envelope.length + (content?.length ?? 0);
+    const isFull = message.items.length === MAX_PUSH_VERSIONS || message.bytes >= MAX_PUSH_BYTES;
+    this.#open = isFull ? undefined : message;
+    await message.sent;
+  }
+
+  /** The writes of one commit resume in consecutive microtasks, which all precede this one. */
+  #begin(): Message {
+    const items: Item[] = [];
+    const sent = Promise.resolve().then(() => {
+      if (this.#open?.items === items) this.#open = undefined;
+      const body = encodeItems(items);
+      const peers = this.#deps.direct.connected();
+      return Promise.all(peers.map((peer) => this.#deliver(peer, items, body)));
+    });
+    return { items, bytes: 0, sent };
+  }
+
+  async #deliver(peer: PeerId, items: readonly Item[], body: Uint8Array): Promise<void> {
+    const earlier = this.#answered.get(peer);
+    const attempt = this.#send(peer, items, body);
+    const answered = Promise.all([earlier, attempt]).then(() => {
+      if (this.#answered.get(peer) === answered) this.#answered.delete(peer);
+    });
+    this.#answered.set(peer, answered);
+    const early = await attempt;
+    if (early.length === 0 || earlier === undefined) return;
+    // A peer handles pushes concurrently, so a version may have overtaken its parent.
+    await earlier;
+    await this.#send(peer, early, encodeItems(early));
+  }
+
+  /** @returns the versions that the peer could not store because it lacks a parent. */
+  async #send(peer: PeerId, items: readonly Item[], body: Uint8Array): Promise<readonly Item[]> {
+    const { direct, log, timeoutMs } = this.#deps;
+    let statuses: readonly PushStatus[];
+    try {
+      statuses = decodePushResponse(await direct.request(peer, TOPICS.push, body, timeoutMs(peer)));
+    } catch (thrown) {
+      log.debug({ peer, error: errorText(thrown) }, 'failed to push a version to host');
+      return [];
+    }
+    for (const [i, { onAck }] of items.entries()) {
+      const status = statuses[i] ?? 'refused';
+      if (status === 'early' || status === 'refused') continue;
+      this.accepted++;
+      const lacksContent = status === 'bare' || status === 'bare held';
+      onAck(peer, { lacksContent, isConfirmed: status === 'held' || status === 'bare held' });
+    }
+    return items.filter((_, i) => statuses[i] === 'early');
+  }
+}
+
+const encodeItems = (items: readonly Item[]): Uint8Array =>
+  encodePush({
+    versions: items.map(({ version }) => version.envelope),
+    contents: items.flatMap(({ content }) => (content === undefined ? [] : [content])),
+  });
