@@ -70,6 +70,8 @@ export const TOPIC_BUDGETS = {
   'audit/key-use': row(SMALL, size(256 * KIB, 16_384), RARE),
   pulse: row(opaque(256), NONE, HEARTBEAT),
   clock: row(opaque(256), NONE, HEARTBEAT),
+  /** A little above the rate at which a host publishes (src/net/channels.ts). */
+  channel: row(size(9 * KIB, 128), NONE, rate(256, 25)),
   'dial/back': row(SMALL, SMALL, RARE),
   'roster/petition': row(size(256 * KIB, 256), size(256 * KIB, 256), RARE),
   'roster/invitation': row(SMALL, SMALL, RARE),

@@ -24,6 +24,7 @@ import { checkTopic, type PeerDispatcher } from '../system/limits/peer-dispatche
 import { runAs } from '../system/limits/sender.ts';
 import type { NetEnv } from './common/env.ts';
 import { GossipHeartbeat } from './wire/gossip-heartbeat.ts';
+import { shedLowPriority } from './wire/low-priority-gossip.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
 import { tooLong } from './wire/too-long.ts';
 
@@ -36,6 +37,15 @@ export interface GossipDeps extends NetEnv {
   readonly disconnect: (peer: PeerId, reason: string) => void;
   /** Records an invalid message against the member that published or forwarded it. */
   readonly onInvalid: (peer: PeerId, reason: BzzzError) => void;
+}
+
+/** Gives a topic low priority (see wire/low-priority-gossip.ts). */
+export interface LowPriority {
+  /**
+   * Whether to ignore a message as outdated. It is not charged to its author, because any member
+   * could have replayed it.
+   */
+  readonly isStale: (from: PeerId, body: Uint8Array) => boolean;
 }
 
 /** Counts of messages that reached no handler. */
@@ -82,6 +92,8 @@ interface Rpc {
 export class GossipService implements Gossip {
   readonly #deps: GossipDeps;
   readonly #handlers = new Map<string, (from: PeerId, body: Uint8Array) => void>();
+  /** The low-priority topics, by their name in gossipsub. */
+  readonly #lowPriority = new Map<string, LowPriority>();
   readonly #onMessage = (event: CustomEvent<Message>): void => this.#received(event.detail);
   readonly counters: GossipCounters = { rejected: 0, ignored: 0, flooded: 0 };
   /** When each peer's last complete frame arrived, on the monotonic clock. */
@@ -94,7 +106,9 @@ export class GossipService implements Gossip {
   constructor(deps: GossipDeps) {
     this.#deps = deps;
     this.#heartbeat = new GossipHeartbeat(deps.pubsub, deps);
-    installRateLimit(deps, this.counters, (peer, rpc) => {
+    const isLowPriority = ({ topic }: { readonly topic: string }) => this.#lowPriority.has(topic);
+    shedLowPriority(deps.pubsub, deps.clock, isLowPriority);
+    installRateLimit(deps, this.counters, isLowPriority, (peer, rpc) => {
       this.framesReceived++;
       this.#heartbeat.wake();
       this.#frames.set(peer, deps.clock.now());
@@ -125,17 +139,25 @@ export class GossipService implements Gossip {
 
   /** Resolves once the message is handed to the connected peers, even if there are none. */
   async publish(topic: string, body: Uint8Array): Promise<void> {
+    await this.broadcast(topic, body);
+  }
+
+  /** Like {@link publish}, but returns the peers to which the message was handed. */
+  async broadcast(topic: string, body: Uint8Array): Promise<readonly PeerId[]> {
     if (body.length > LIMITS.gossipBytes) {
       throw tooLong(topic, body, LIMITS.gossipBytes);
     }
+    if (!this.#started) return [];
     this.#heartbeat.wake();
-    await this.#deps.pubsub.publish(this.#deps.names.topic(topic), body);
+    const { recipients } = await this.#deps.pubsub.publish(this.#deps.names.topic(topic), body);
+    return recipients.map((peer) => peer.toString() as PeerId);
   }
 
   subscribe(
     topic: Topic,
     accept: (from: PeerId, body: Uint8Array) => boolean,
     handler: (from: PeerId, body: Uint8Array) => void,
+    lowPriority?: LowPriority,
   ): void {
     checkTopic(topic);
     const { pubsub, names } = this.#deps;
@@ -143,6 +165,7 @@ export class GossipService implements Gossip {
     if (this.#handlers.has(name))
       throw new BzzzError('INTERNAL', `${topic} already has a subscriber`);
     this.#handlers.set(name, handler);
+    if (lowPriority !== undefined) this.#lowPriority.set(name, lowPriority);
     internalsOf(pubsub).allowedTopics?.add(name);
     pubsub.topicValidators.set(name, (_source, message) => this.#validate(topic, message, accept));
     if (this.#started) pubsub.subscribe(name);
@@ -205,6 +228,10 @@ export class GossipService implements Gossip {
       this.counters.ignored++;
       return TopicValidatorResult.Ignore;
     }
+    if (this.#lowPriority.get(message.topic)?.isStale(from, message.data) === true) {
+      this.counters.ignored++;
+      return TopicValidatorResult.Ignore;
+    }
     try {
       if (!this.#deps.dispatcher.admit(from, topic, message.data)) {
         this.counters.flooded++;
@@ -241,18 +268,41 @@ function internalsOf(pubsub: GossipSub): GossipInternals {
   return pubsub as unknown as GossipInternals;
 }
 
-/** Wraps gossipsub's RPC handler with a per-peer rate limit that applies before verification. */
+/**
+ * Wraps gossipsub's RPC handler with a per-peer rate limit that applies before verification.
+ * Low-priority messages have a limit of their own, so they cannot crowd out the others.
+ */
 function installRateLimit(
   deps: GossipDeps,
   counters: GossipCounters,
+  isLowPriority: (message: { readonly topic: string }) => boolean,
   arrived: (peer: string, rpc: Rpc) => void,
 ): void {
   const internals = internalsOf(deps.pubsub);
   const process = internals.handleReceivedRpc.bind(deps.pubsub);
-  const windows = new BoundedMap<string, RateWindow>(LIMITS.rosterMembers);
+  const admitNormal = rateLimit(deps, counters);
+  const admitLow = rateLimit(deps, counters);
   internals.handleReceivedRpc = async (from, rpc) => {
     const peer = from.toString();
     arrived(peer, rpc);
+    const low = { subscriptions: [], messages: rpc.messages.filter(isLowPriority) };
+    const normal = { ...rpc, messages: rpc.messages.filter((one) => !isLowPriority(one)) };
+    if (low.messages.length === 0 || weight(normal) > 1) {
+      if (admitNormal(peer, normal)) await process(from, normal);
+      else internals.score.addPenalty(peer, 1, 'flood');
+    }
+    // No penalty: after a pause of this host, an honest relay's backlog arrives all at once.
+    if (low.messages.length > 0 && admitLow(peer, low)) await process(from, low);
+  };
+}
+
+/** Returns a function that charges an RPC to its peer, and returns false above the budget. */
+function rateLimit(
+  deps: GossipDeps,
+  counters: GossipCounters,
+): (peer: string, rpc: Rpc) => boolean {
+  const windows = new BoundedMap<string, RateWindow>(LIMITS.rosterMembers);
+  return (peer, rpc) => {
     const second = Math.floor(deps.clock.now() / 1_000);
     const old = windows.get(peer);
     const window =
@@ -260,12 +310,11 @@ function installRateLimit(
     windows.set(peer, window);
 
     window.spent += weight(rpc);
-    if (window.spent <= RPC_BUDGET) return process(from, rpc);
+    if (window.spent <= RPC_BUDGET) return true;
     counters.flooded++;
-    internals.score.addPenalty(peer, 1, 'flood');
     if (window.strikes >= MAX_STRIKES)
       deps.disconnect(peer as PeerId, 'gossip rate limit exceeded');
-    return undefined;
+    return false;
   };
 }
 

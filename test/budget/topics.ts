@@ -33,6 +33,7 @@ import { decisionMessage } from '../../src/mpc/runtime/decisions.ts';
 import { wire as mpc } from '../../src/mpc/runtime/wire.ts';
 import { signEvent } from '../../src/mpc/sessions/events.ts';
 import { type Announcement, signAnnouncement } from '../../src/net/announcement.ts';
+import { channelWire } from '../../src/net/channels.ts';
 import { encodeQuery, encodeReply } from '../../src/roster/invitation-wire.ts';
 import { encodeLeave } from '../../src/roster/join-wire.ts';
 import { recoverRpc } from '../../src/roster/recovery-wire.ts';
@@ -157,6 +158,11 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   ),
   pulse: { via: 'note', request: (n) => Uint8Array.of(0, ...hash(n).slice(0, 4)) },
   clock: { via: 'note', request: (n) => new Uint8Array(Float64Array.of(n).buffer).reverse() },
+  channel: {
+    via: 'gossip',
+    request: (n) =>
+      channelWire.encode({ v: 1, channel: `c${n}`, timeMs: Date.now(), data: random.bytes(8_192) }),
+  },
   'dial/back': ask(
     (n) => encode({ v: 1, n }),
     () => encode({ dialled: null }),

@@ -13,6 +13,7 @@ import {
 } from '../../../src/net/announcement.ts';
 import * as lookup from '../../../src/net/announcement-lookup.ts';
 import { ackSchema, syncSchema } from '../../../src/net/announcer.ts';
+import { channelWire } from '../../../src/net/channels.ts';
 import { ClockSkew } from '../../../src/net/clock-skew.ts';
 import {
   ConnectionMonitor,
@@ -203,6 +204,9 @@ export const topics: Record<string, Samples> = {
       keyUsageRpc.response.encode,
       keyUsageRpc.response.decode,
     ),
+  },
+  channel: {
+    message: coded(channelWire, { v: 1, channel: 'deploy', timeMs, data: utf8Bytes('web 1.4') }),
   },
   clock: { message: sample(timeMs, clockNote, readClockNote) },
   pulse: {

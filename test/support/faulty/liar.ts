@@ -77,12 +77,13 @@ subscribe('bzzz.direct.frame', (frame) => {
   if (!lying) remember(topic, body);
 });
 const { subscribe: listen } = GossipService.prototype;
-GossipService.prototype.subscribe = function (topic, accept, handler) {
+GossipService.prototype.subscribe = function (topic, accept, handler, lowPriority) {
   topics.push({ topic, way: 'gossip' });
-  listen.call(this, topic, accept, (from, body) => {
+  const remembering: typeof handler = (from, body) => {
     remember(topic, body);
     handler(from, body);
-  });
+  };
+  listen.call(this, topic, accept, remembering, lowPriority);
 };
 
 let lying = false;

@@ -1,0 +1,168 @@
+/**
+ * Publish and subscribe for applications. All channels share one gossipsub topic, whose signatures
+ * authenticate the sender. Delivery is at most once: a message is never stored or sent again.
+ *
+ * Replay protection has two parts. Gossipsub drops a message that it has seen in the last two
+ * minutes, and this module drops one that is older than that cache or than this process.
+ * @module
+ */
+import { z } from 'zod';
+import type { Millis, PeerId } from '../base/brands.ts';
+import {
+  CHANNEL_MESSAGE_BYTES,
+  CHANNEL_NAME,
+  type ChannelMessage,
+  checkChannelName,
+  messageBytes,
+  SUBSCRIBER_QUEUE,
+} from '../base/channel-message.ts';
+import { field, wireObject } from '../base/codec.ts';
+import { BzzzError, isBadMessage } from '../base/errors.ts';
+import type { Clock } from '../base/ports.ts';
+import { BoundedQueue } from '../base/queue.ts';
+import { messageCodec } from '../base/rpc.ts';
+import type { TagSupport } from '../base/tags.ts';
+import { type Rate, TokenBuckets } from '../base/token-buckets.ts';
+import type { GossipService } from './gossip.ts';
+
+const TOPIC = 'channel';
+/**
+ * What one host may publish, on all channels together. Receivers allow a little more (the topic's
+ * budget), because the network can bunch messages up.
+ */
+const PUBLISH_RATE: Rate = { burst: 100, everyMs: 50 };
+/** How far a message's time may be from its sender's clock, in either direction. */
+const MAX_AGE_MS = 30_000;
+/** The latest time that a `Date` can hold. */
+const MAX_TIME_MS = 8.64e15;
+
+export const channelWire = messageCodec(
+  'channel message',
+  wireObject({
+    v: z.literal(1),
+    channel: z.string().regex(CHANNEL_NAME),
+    timeMs: z.int().min(0).max(MAX_TIME_MS),
+    data: field.bytesUpTo(CHANNEL_MESSAGE_BYTES),
+  }),
+  CHANNEL_MESSAGE_BYTES + 1_024,
+);
+
+type WireMessage = ReturnType<typeof channelWire.decode>;
+
+export interface ChannelsDeps {
+  readonly self: PeerId;
+  readonly clock: Pick<Clock, 'now' | 'wallMs'>;
+  readonly gossip: Pick<GossipService, 'subscribe' | 'broadcast'>;
+  readonly tags: Pick<TagSupport, 'support'>;
+  readonly members: () => Iterable<PeerId>;
+  readonly nameOf: (peer: PeerId) => string;
+  /** How far a member's clock is ahead of this host's, in ms, if that is known. */
+  readonly clockOffsetMs: (peer: PeerId) => number | undefined;
+}
+
+/** The other members, by what happened to a message. */
+export interface Published {
+  /** The message was sent to these. They do not acknowledge it. */
+  readonly recipients: readonly PeerId[];
+  /** These run a release without channels. */
+  readonly unsupported: readonly PeerId[];
+  /** These are disconnected or congested. Another member may still relay the message to them. */
+  readonly unreachable: readonly PeerId[];
+}
+
+export class Channels {
+  readonly #deps: ChannelsDeps;
+  readonly #subscribers = new Map<string, Set<BoundedQueue<ChannelMessage>>>();
+  readonly #bucket = new TokenBuckets(1);
+  readonly #createdAt: Millis;
+
+  constructor(deps: ChannelsDeps) {
+    this.#deps = deps;
+    this.#createdAt = deps.clock.now();
+    deps.gossip.subscribe(
+      TOPIC,
+      (_from, body) => parse(body) !== undefined,
+      (from, body) => this.#deliver(from, channelWire.decode(body)),
+      { isStale: (from, body) => this.#isStale(from, body) },
+    );
+  }
+
+  /**
+   * Sends a message to the channel's subscribers on all hosts, including this one.
+   * @throws BAD_REQUEST, TOO_LARGE; BUSY above the rate limit.
+   */
+  async publish(channel: string, text: string): Promise<Published> {
+    const { self, clock, gossip, tags, members } = this.#deps;
+    checkChannelName(channel);
+    const data = messageBytes(text);
+    const waitMs = this.#bucket.take(TOPIC, PUBLISH_RATE, clock.now());
+    if (waitMs > 0) {
+      throw new BzzzError('BUSY', 'this host exceeded the rate limit for channel messages', {
+        why: `the limit is ${1_000 / PUBLISH_RATE.everyMs} messages per second, after a burst of ${PUBLISH_RATE.burst}`,
+        hint: `retry in ${waitMs} ms`,
+        details: { waitMs },
+      });
+    }
+    const message = { v: 1, channel, timeMs: Math.floor(clock.wallMs()), data } as const;
+    const recipients = await gossip.broadcast(TOPIC, channelWire.encode(message));
+    this.#deliver(self, message);
+    const missed = [...members()].filter((peer) => peer !== self && !recipients.includes(peer));
+    const unsupported = missed.filter((peer) => tags.support(peer, 'mesh/1') === 'no');
+    const unreachable = missed.filter((peer) => !unsupported.includes(peer));
+    return { recipients, unsupported, unreachable };
+  }
+
+  /**
+   * Queues the channel's messages from now until `signal` aborts.
+   * @throws BAD_REQUEST.
+   */
+  subscribe(channel: string, signal: AbortSignal): BoundedQueue<ChannelMessage> {
+    checkChannelName(channel);
+    const queue = new BoundedQueue<ChannelMessage>(SUBSCRIBER_QUEUE);
+    const queues = this.#subscribers.get(channel) ?? new Set();
+    this.#subscribers.set(channel, queues.add(queue));
+    const end = (): void => {
+      // Discard the backlog, because the subscriber's token may have been revoked.
+      while (queue.take() !== undefined);
+      queue.close();
+      queues.delete(queue);
+      if (queues.size === 0) this.#subscribers.delete(channel);
+    };
+    if (signal.aborted) end();
+    else signal.addEventListener('abort', end, { once: true });
+    return queue;
+  }
+
+  #isStale(from: PeerId, body: Uint8Array): boolean {
+    const { clock, clockOffsetMs } = this.#deps;
+    const message = parse(body);
+    if (message === undefined) return false;
+    const ageMs = clock.wallMs() + (clockOffsetMs(from) ?? 0) - message.timeMs;
+    return Math.abs(ageMs) > MAX_AGE_MS || ageMs > clock.now() - this.#createdAt;
+  }
+
+  #deliver(from: PeerId, { channel, timeMs, data }: WireMessage): void {
+    const queues = this.#subscribers.get(channel);
+    if (queues === undefined) return;
+    const message: ChannelMessage = {
+      kind: 'message',
+      channel,
+      sender: this.#deps.nameOf(from),
+      peerId: from,
+      time: new Date(timeMs).toISOString(),
+      // Unlike a default `TextDecoder`, this keeps a byte order mark.
+      message: Buffer.from(data).toString(),
+    };
+    for (const queue of queues) queue.push(message);
+  }
+}
+
+/** Returns undefined for a malformed message. */
+function parse(body: Uint8Array): WireMessage | undefined {
+  try {
+    return channelWire.decode(body);
+  } catch (thrown) {
+    if (isBadMessage(thrown)) return undefined;
+    throw thrown;
+  }
+}
