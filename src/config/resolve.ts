@@ -52,7 +52,9 @@ const isKubernetesVariable = (name: string, value: string): boolean =>
 
 /** Variables that `--exec` and `leader run` pass to a child process, which may itself run bzzz. */
 const CHILD_VARIABLES: ReadonlySet<string> = new Set(
-  ['ADDRESS', 'PATH', 'VERSION', 'PIN', 'KIND', 'TERM'].map((name) => `BZZZ_${name}`),
+  ['ADDRESS', 'PATH', 'VERSION', 'PIN', 'KIND', 'CHANNEL', 'SENDER', 'SENDER_ID', 'TERM'].map(
+    (name) => `BZZZ_${name}`,
+  ),
 );
 
 /**

@@ -12,6 +12,7 @@ import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { durationMs } from '../../terminal/duration.ts';
 import type { Command } from '../../terminal/examples.ts';
+import { checkProgram } from '../../terminal/exec-program.ts';
 import {
   displayName,
   patternArgument,
@@ -23,7 +24,7 @@ import { parseOptionalTime } from '../../terminal/input.ts';
 import { printPages } from '../../terminal/pagination.ts';
 import { table, visible } from '../../terminal/text.ts';
 import { loadEncryption } from './read.ts';
-import { checkProgram, ExecQueue } from './watch-program.ts';
+import { ExecQueue } from './watch-program.ts';
 
 const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
 

@@ -5,23 +5,18 @@
  * @module
  */
 
-import { access, constants, stat } from 'node:fs/promises';
-import { join } from 'node:path';
-import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
+import { errorText, toBzzzError } from '../../../base/errors.ts';
 import type { DiscoverResponse } from '../../../node/schemas/schemas.ts';
-import { failureOf, Program } from '../../../system/program.ts';
 import { pathOfAddress } from '../../../ucxl/file-paths.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
+import { type ExecProgram, runProgram } from '../../terminal/exec-program.ts';
 import { displayName } from '../../terminal/file-arguments.ts';
 import { visible } from '../../terminal/text.ts';
 import { readContent, withPin } from './read.ts';
 
-export interface ExecCommand {
-  /** A path, or a name to look up in PATH. */
-  readonly name: string;
-  readonly args: readonly string[];
+export interface ExecCommand extends ExecProgram {
   /**
    * The delay before a failed run is retried. Without it, the program runs again only for the next
    * version.
@@ -34,28 +29,6 @@ type Newest = DiscoverResponse['found'][number];
 
 /** The delay before retrying content that no host could supply. */
 const CONTENT_RETRY_MS = 10_000;
-
-/** @throws BAD_USAGE if there is no such program. */
-export async function checkProgram({ name }: ExecCommand, path = ''): Promise<void> {
-  const candidates = name.includes('/')
-    ? [name]
-    : path.split(':').map((folder) => join(folder, name));
-  const found = await Promise.all(candidates.map(isProgram));
-  if (found.includes(true)) return;
-  throw new BzzzError('BAD_USAGE', `program ${name} not found`, {
-    why: '--exec runs the program directly, without a shell',
-    hint: 'pass the program and its arguments separately, as in --exec sh -- -c "..."',
-  });
-}
-
-async function isProgram(path: string): Promise<boolean> {
-  try {
-    await access(path, constants.X_OK);
-    return (await stat(path)).isFile();
-  } catch {
-    return false;
-  }
-}
 
 /** Queues the events from `watch` and runs the program for them. */
 export class ExecQueue {
@@ -130,7 +103,6 @@ export class ExecQueue {
     kind: Kind,
     content: Uint8Array,
   ): Promise<string | undefined> {
-    const { name, args } = this.#program;
     const env = {
       ...this.#context.io.env,
       BZZZ_ADDRESS: address,
@@ -139,8 +111,7 @@ export class ExecQueue {
       BZZZ_PIN: pin ?? '',
       BZZZ_KIND: kind === 'conflict' ? kind : pin === null ? 'rm' : 'put',
     };
-    // The program may have restarted a service, which must keep running after `watch` exits.
-    return Program.run(name, args, { env, input: content, leftovers: 'keep' }).then(failureOf);
+    return runProgram(this.#program, env, content);
   }
 
   #failed(address: string, kind: Kind, why: string, delayMs: number | undefined): void {
