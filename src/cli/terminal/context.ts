@@ -76,6 +76,9 @@ const START_WAIT = { minMs: 5_000, starts: 20 } as const;
  */
 const SLACK_MS = 2_000;
 
+/** Control characters that `JSON.stringify` does not escape: DEL, C1 and bidirectional controls. */
+const RAW_IN_JSON = /[\u007f-\u009f\u202a-\u202e\u2066-\u2069]/g;
+
 export class Context {
   readonly options: SharedOptions;
   readonly signal: AbortSignal;
@@ -276,7 +279,7 @@ export class Context {
     human: (document: T) => string,
     bare: (document: T) => readonly string[] = () => [],
   ): void {
-    if (this.json) this.data(`${JSON.stringify(document)}\n`);
+    if (this.json) this.data(`${JSON.stringify(document).replaceAll(RAW_IN_JSON, visible)}\n`);
     else if (this.quiet)
       this.data(
         bare(document)
