@@ -56,11 +56,6 @@ async function* download(
     }
   } catch (cause) {
     const { code } = toBzzzError(cause);
-    if (code === 'NOT_FOUND') {
-      throw new BzzzError('NOT_SUPPORTED', 'the running daemon is too old to save snapshots', {
-        hint: 'upgrade and restart the daemon',
-      });
-    }
     if (code !== 'DAEMON_UNREACHABLE' || bytes === 0) throw cause;
     throw new BzzzError(code, 'the daemon did not finish the snapshot', {
       why: `it closed the connection after ${bytes} bytes`,

@@ -12,7 +12,24 @@ export const toCliError = (
   error: BzzzError,
   command: Command,
   argv: readonly string[],
-): BzzzError => withUsage(withOptionName(error, command, argv), command);
+): BzzzError => withUsage(withOptionName(withOldDaemon(error, command), command, argv), command);
+
+/**
+ * Commands call only routes of their own release, so a daemon that lacks one is older. The pattern
+ * excludes paths with an empty segment, which result from an empty argument.
+ */
+function withOldDaemon(error: BzzzError, command: Command): BzzzError {
+  const route = /^unknown route (\w+ \/v1(?:\/[^/]+)+)$/.exec(error.message)?.[1];
+  if (error.code !== 'NOT_FOUND' || route === undefined) return error;
+  return new BzzzError(
+    'NOT_SUPPORTED',
+    `the running daemon is too old for \`${nameOf(command)}\``,
+    {
+      why: `it does not support ${route}`,
+      hint: 'upgrade and restart the daemon',
+    },
+  );
+}
 
 const nameOf = (command: Command): string => `bzzz ${pathOf(command)}`.trim();
 
