@@ -11,7 +11,7 @@ import type { Epoch, PeerId, Term } from './brands.ts';
 import { equalBytes, sha256, toBase32 } from './bytes.ts';
 import { BzzzError } from './errors.ts';
 import { memoize } from './memoize.ts';
-import { readPlain, writePlain } from './plain-cbor.ts';
+import { CID_PREFIX, readPlain, writePlain } from './plain-cbor.ts';
 
 /** Encodes a value deterministically. The value must not contain `undefined`. */
 export const encode = (value: unknown): Uint8Array => writePlain(value) ?? dagCbor.encode(value);
@@ -122,9 +122,6 @@ function withoutMust<T extends object>(message: T): Omit<T, 'must'> {
   if ('must' in message) Reflect.deleteProperty(message, 'must');
   return message;
 }
-
-/** The start of a CID: version 1, the codec `raw`, the hash SHA-256, and the length of the digest. */
-const CID_PREFIX = Uint8Array.of(1, 0x55, 0x12, 32);
 
 /** Returns the binary form of the CID that IPFS computes for a raw block. */
 export function contentCidBytes(bytes: Uint8Array): Uint8Array {

@@ -1,13 +1,14 @@
 /**
  * The fast path of the DAG-CBOR codec (`codec.ts`), for the values that nearly all messages and rows
  * consist of. A value is *plain* if it is null, a boolean, a safe non-negative integer, ASCII text,
- * a byte string, or an array or map of plain values.
+ * a byte string, the CID of a content, or an array or map of plain values.
  *
  * Both functions return undefined for anything else, valid or not, and the caller then uses the
  * library. The reader checks the canonical form as it reads (shortest heads, keys sorted by length
  * and then bytewise), so its result does not have to be encoded again for comparison.
  * @module
  */
+import { CID } from 'multiformats/cid';
 
 /** The major types of RFC 8949 §3.1, as the top three bits of an item's first byte. */
 const UINT = 0x00;
@@ -18,6 +19,15 @@ const MAP = 0xa0;
 const FALSE = 0xf4;
 const TRUE = 0xf5;
 const NULL = 0xf6;
+
+/** A CID is tag 42 around a byte string with a leading zero. This one has 36 more bytes. */
+const LINK_HEAD = [0xd8, 42, BYTES | 24, 37, 0];
+/** The start of a content's CID: version 1, the codec `raw`, SHA-256, and the digest's length. */
+export const CID_PREFIX = [1, 0x55, 0x12, 32];
+const CID_BYTES = CID_PREFIX.length + 32;
+
+const hasAt = (bytes: Uint8Array, at: number, expected: readonly number[]): boolean =>
+  expected.every((byte, i) => bytes[at + i] === byte);
 
 /** Limits nesting, which also stops the recursion on a circular value. */
 const MAX_DEPTH = 32;
@@ -65,6 +75,7 @@ class Reader {
     if (first === undefined || depth > MAX_DEPTH) return undefined;
     if (first === NULL) return null;
     if (first === TRUE || first === FALSE) return first === TRUE;
+    if (first === LINK_HEAD[0]) return this.#link(this.#at - 1);
     const argument = this.#argument(first);
     if (argument < 0) return undefined;
     const major = first & 0xe0;
@@ -90,6 +101,16 @@ class Reader {
     while (this.#at < end) argument = argument * 256 + (this.#plain[this.#at++] as number);
     const least = size === 1 ? 24 : size === 2 ? 2 ** 8 : size === 4 ? 2 ** 16 : 2 ** 32;
     return argument >= least && argument <= Number.MAX_SAFE_INTEGER ? argument : -1;
+  }
+
+  #link(at: number): CID | undefined {
+    const bytes = this.#plain;
+    const start = at + LINK_HEAD.length;
+    this.#at = start + CID_BYTES;
+    const isLink = hasAt(bytes, at, LINK_HEAD) && hasAt(bytes, start, CID_PREFIX);
+    return isLink && this.#at <= bytes.length
+      ? CID.decode(bytes.slice(start, this.#at))
+      : undefined;
   }
 
   #text(length: number): string | undefined {
@@ -183,8 +204,18 @@ function write(value: unknown, depth: number): boolean {
     for (let i = 0; i < value.length; i++) if (!write(value[i], depth + 1)) return false;
     return true;
   }
+  if (value instanceof CID) return writeLink(value.bytes);
   const isMap = Object.getPrototypeOf(value) === Object.prototype;
   return isMap && writeMap(value as Record<string, unknown>, depth);
+}
+
+function writeLink(cid: Uint8Array): boolean {
+  const end = used + LINK_HEAD.length + CID_BYTES;
+  if (cid.length !== CID_BYTES || !hasAt(cid, 0, CID_PREFIX) || end > scratch.length) return false;
+  scratch.set(LINK_HEAD, used);
+  scratch.set(cid, end - CID_BYTES);
+  used = end;
+  return true;
 }
 
 function writeMap(map: Record<string, unknown>, depth: number): boolean {

@@ -7,6 +7,7 @@
  * error gives the invalid part and its position.
  * @module
  */
+import { BoundedMap } from '../base/bounded-map.ts';
 import { LIMITS } from '../base/limits.ts';
 import {
   type Address,
@@ -41,11 +42,22 @@ interface PathPart {
   readonly trailingSlash: boolean;
 }
 
+/** Each layer that a request passes through parses its address again. */
+const recent = new BoundedMap<string, UcxlAddress>(128);
+
 /**
  * Parses a concrete address or a pattern.
  * @throws INVALID_ADDRESS.
  */
 export function parse(text: string): UcxlAddress {
+  const known = recent.get(text);
+  if (known !== undefined) return known;
+  const address = parseText(text);
+  recent.set(text, address);
+  return address;
+}
+
+function parseText(text: string): UcxlAddress {
   // Non-ASCII characters are rejected later, so the character count equals the byte count.
   if (text.length > LIMITS.addressBytes) {
     throw invalidAddress(

@@ -1,6 +1,7 @@
 /** Compares the codec's fast path with the DAG-CBOR library, on seeded values and damaged bytes. */
 import * as dagCbor from '@ipld/dag-cbor';
 import fc from 'fast-check';
+import { CID } from 'multiformats/cid';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { equalBytes, fromHex, toHex } from '../../src/base/bytes.ts';
@@ -15,6 +16,7 @@ const plainLeaf = fc.oneof(
   fc.maxSafeNat(),
   fc.string({ maxLength: 30 }),
   fc.uint8Array({ maxLength: 30 }),
+  fc.uint8Array({ maxLength: 1 }).map(contentCid),
 );
 const plainKey = fc.oneof(
   fc.constantFrom('', 'a', 'b', 'aa', '1', '10', '9', 'constructor', 'bytes', 'k'.repeat(25)),
@@ -22,7 +24,7 @@ const plainKey = fc.oneof(
 );
 const otherLeaf = fc.oneof(
   fc.constantFrom(-1, -0, 1.5, 2 ** 53, 2n ** 60n, 'é', '\ufeffa', '\ud800', undefined, Number.NaN),
-  fc.constant(contentCid(Uint8Array.of(1))),
+  fc.constant(CID.createV1(dagCbor.code, contentCid(Uint8Array.of(1)).multihash)),
   fc.constant(new Map([['a', 1]])),
 );
 
@@ -117,6 +119,7 @@ describe('the fast path of the codec', () => {
     ['undefined', 'f7'],
     ['invalid UTF-8', '61ff'],
     ['a length beyond the end', '9affffffff00'],
+    ['a truncated CID', `d82a58250001551220${'00'.repeat(31)}`],
     ['trailing bytes', '0000'],
     ['no bytes', ''],
   ])('rejects %s', (_name, hex) => {

@@ -173,15 +173,17 @@ class Insertion {
     const row = await batch.get(rowKeys.address(this.#address));
     const latest = row === undefined ? undefined : readLatestRow(row);
     const forked = await this.#findFork(latest);
+    const offset = encode(n);
     batch.put(rowKeys.feed(n), encodeFeedRow(version));
-    batch.put(rowKeys.id(version.id), encode(n));
-    batch.put(rowKeys.ranked(this.#sid, version), encode(n));
+    batch.put(rowKeys.id(version.id), offset);
+    batch.put(rowKeys.ranked(this.#sid, version), offset);
     for (const parent of parents) await this.#supersede(parent);
-    if (await this.#addToDuplicates()) {
-      batch.put(rowKeys.head(this.#sid, version), encode(n));
+    const isHead = await this.#addToDuplicates();
+    if (isHead) {
+      batch.put(rowKeys.head(this.#sid, version), offset);
       this.#headDelta++;
     }
-    await this.#updateLatest(latest);
+    await this.#updateLatest(latest, isHead);
     return { state: 'added', ...(forked === undefined ? {} : { forked }) };
   }
 
@@ -264,13 +266,16 @@ class Insertion {
     return undefined;
   }
 
-  async #updateLatest(before: LatestRow | undefined): Promise<void> {
+  async #updateLatest(before: LatestRow | undefined, isHead: boolean): Promise<void> {
     const version = this.#version;
     const key = rowKeys.address(this.#address);
     const marked = (before?.marked ?? 0) + this.#headDelta;
     const isHigher = before === undefined || byRank(version, before) < 0;
     const { at, id, seq, author, timeMs, pin, size, type } = isHigher ? version : before;
-    const isMarked = (await this.#batch.get(rowKeys.head(this.#sid, { seq, id }))) !== undefined;
+    const isMarked =
+      id === version.id
+        ? isHead
+        : (await this.#batch.get(rowKeys.head(this.#sid, { seq, id }))) !== undefined;
     const latest = { at, id, seq, author, timeMs, pin, size, type };
     const open = marked + (isMarked ? 0 : 1);
     this.#batch.put(key, encode({ ...latest, marked, open }));

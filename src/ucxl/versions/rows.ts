@@ -41,7 +41,7 @@ export const descending = (n: number): string => padded(Number.MAX_SAFE_INTEGER 
 /** Inverts every bit of an id, so that higher ids sort first. */
 const inverted = (id: string): string => {
   const bytes = Buffer.from(id, 'hex');
-  for (const [i, byte] of bytes.entries()) bytes[i] = 0xff ^ byte;
+  for (let i = 0; i < bytes.length; i++) bytes[i] = ~(bytes[i] ?? 0);
   return bytes.toString('hex');
 };
 

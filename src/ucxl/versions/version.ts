@@ -14,7 +14,7 @@
 import { CID } from 'multiformats/cid';
 import { z } from 'zod';
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
-import { compareText, fromHex, taggedHashHex, toHex } from '../../base/bytes.ts';
+import { compareText, fromHex, taggedHashHex, toBase32, toHex } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { openEnvelope, preverifyEnvelopes, readStoredEnvelope } from '../../base/envelope.ts';
 import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
@@ -95,7 +95,7 @@ export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionB
     parents: parents.map((id) => fromHex(id)),
     ...(request === undefined ? {} : { request: fromHex(request) }),
   });
-  return openVersion(clusterId, signer.seal(domainOf(clusterId), payload));
+  return read(signer.seal(domainOf(clusterId), payload), { signer: signer.peerId, payload });
 }
 
 /**
@@ -134,7 +134,7 @@ function read(
     size,
     type,
     timeMs: time,
-    pin: pin === null ? null : pin.toString(),
+    pin: pin === null ? null : `b${toBase32(pin.bytes)}`,
     parents: parents.map((id) => toHex(id) as VersionId),
     ...(request === undefined ? {} : { request: toHex(request) }),
   };
