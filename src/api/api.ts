@@ -31,6 +31,7 @@ export interface RequestBody {
   readonly value?: unknown;
   readonly bytes?: Uint8Array;
   readonly stream?: AsyncIterable<Uint8Array>;
+  readonly streamBytes?: number | undefined;
 }
 
 /** A request that a front end has authenticated. Nothing else about it has been checked. */
@@ -42,6 +43,7 @@ export interface ApiRequest extends MeteredRequest {
   readonly params?: Call['params'];
   readonly query?: Readonly<Record<string, string>>;
   readonly idempotencyKey?: string | undefined;
+  readonly onProgress?: Call['onProgress'];
   /** Throws if the request is malformed in the front end's protocol. Runs after the scope check. */
   checkSyntax?(): void;
   /**
@@ -144,7 +146,7 @@ export class Api {
 
     progress.body = {};
     if (operation.body !== undefined) progress.body = (await request.readBody?.()) ?? {};
-    const { value, bytes, stream } = progress.body;
+    const { value, bytes, stream, streamBytes } = progress.body;
     const { needs = 'node' } = operation;
     const daemon = needs === 'nothing' ? undefined : await this.#deps.context();
     const isStructured = bytes === undefined && stream === undefined;
@@ -154,6 +156,8 @@ export class Api {
       body: operation.body && isStructured ? validate('body', operation.body, value) : undefined,
       bytes,
       stream: stream && token ? abortable(stream, token.ended) : stream,
+      streamBytes,
+      onProgress: request.onProgress,
       idempotencyKey: operation.isIdempotent ? request.idempotencyKey : undefined,
       signal,
       target: undefined,

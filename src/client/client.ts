@@ -21,6 +21,7 @@ import type {
   Connector,
   ConnectorOptions,
   Content,
+  Download,
   EventOptions,
   Health,
   Metrics,
@@ -29,6 +30,7 @@ import type {
   Routes,
   Signature,
   SignOptions,
+  UploadOptions,
   WatchEvent,
   WatchOptions,
   WriteOptions,
@@ -126,6 +128,14 @@ export class Client implements Connector {
 
   put(address: string, content: Uint8Array | string, options: WriteOptions = {}): Promise<Written> {
     return this.#records.write('put', address, toBytes(content), options);
+  }
+
+  upload(address: string, content: Blob, options: UploadOptions = {}): Promise<Written> {
+    return this.#records.write('put', address, content, options);
+  }
+
+  download(address: string, options: CallOptions = {}): Promise<Download> {
+    return this.#records.download(address, options);
   }
 
   rm(address: string, options: WriteOptions = {}): Promise<Written> {

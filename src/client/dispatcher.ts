@@ -26,11 +26,14 @@ import {
 } from './retry-policy.ts';
 import { interrupted, onAbort } from './signals.ts';
 
-export interface Call<T> extends Pick<HostRequest, 'method' | 'path' | 'body' | 'isLong'> {
+export interface Call<T>
+  extends Pick<HostRequest, 'method' | 'path' | 'body' | 'isLong' | 'onSent'> {
   readonly kind: CallKind;
   readonly headers?: (host: Host) => Readonly<Record<string, string>>;
   /** Timeout of the whole call, including retries. */
   readonly timeoutMs: number;
+  /** Replaces the timeout of an attempt that has made progress, and restarts with each report. */
+  readonly idleMs?: number;
   readonly signal?: AbortSignal | undefined;
   /** Selects the hosts that may serve the call. @default all hosts */
   readonly isEligible?: (host: Host) => boolean;
@@ -39,8 +42,14 @@ export interface Call<T> extends Pick<HostRequest, 'method' | 'path' | 'body' | 
   /**
    * Converts a response to the call's result, or throws its error.
    * @param close closes a response that is still being read after this function has returned.
+   * @param progress restarts `idleMs`.
    */
-  readonly read: (response: HostResponse, host: Host, close: () => void) => Promise<T>;
+  readonly read: (
+    response: HostResponse,
+    host: Host,
+    close: () => void,
+    progress?: () => void,
+  ) => Promise<T>;
 }
 
 export interface DispatcherOptions {
@@ -266,7 +275,14 @@ export class Dispatcher {
       abort.abort(abortError);
     };
     const stopListening = onAbort(() => end(interrupted()), call.signal, closed);
-    const timer = clock.after(limitMs, () => end(timeoutError(host.name, limitMs)));
+    const wait = (ms: number) => clock.after(ms, () => end(timeoutError(host.name, ms)));
+    let timer = wait(limitMs);
+    let isOver = false;
+    const progress = (): void => {
+      if (isOver || call.idleMs === undefined) return;
+      timer();
+      timer = wait(call.idleMs);
+    };
     const stopWatching = call.isLong ? this.#watchLiveness(host, end) : undefined;
     const since = clock.now();
     this.#set(index, callStarted);
@@ -278,7 +294,7 @@ export class Dispatcher {
     // rejection.
     left.catch(() => undefined);
     try {
-      const pendingRead = this.#send(call, host, abort);
+      const pendingRead = this.#send(call, host, abort, progress);
       const value = await Promise.race([pendingRead, left]);
       this.#errors[index] = undefined;
       return { value };
@@ -293,6 +309,7 @@ export class Dispatcher {
             : outcome;
       return { error };
     } finally {
+      isOver = true;
       timer();
       stopWatching?.();
       stopListening();
@@ -301,18 +318,27 @@ export class Dispatcher {
     }
   }
 
-  async #send<T>(call: Call<T>, host: Host, abort: AbortController): Promise<T> {
+  async #send<T>(
+    call: Call<T>,
+    host: Host,
+    abort: AbortController,
+    progress: () => void,
+  ): Promise<T> {
     const { method, path, body, headers, kind, isLong, read } = call;
     const response = await host.send({
       method,
       path,
       signal: abort.signal,
       isRepeatable: kind !== 'other',
+      onSent: (bytes) => {
+        progress();
+        call.onSent?.(bytes);
+      },
       ...(isLong === undefined ? {} : { isLong }),
       ...(headers === undefined ? {} : { headers: headers(host) }),
       ...(body === undefined ? {} : { body }),
     });
-    return read(response, host, () => abort.abort());
+    return read(response, host, () => abort.abort(), progress);
   }
 
   /**

@@ -9,7 +9,9 @@ export interface HostRequest {
   /** Includes the query string. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: Uint8Array;
+  readonly body?: Uint8Array | Blob;
+  /** Receives the number of bytes of a `Blob` that have been sent. Browsers cannot report it. */
+  readonly onSent?: ((bytes: number) => void) | undefined;
   /** Aborts the request, or the response while it is being read. */
   readonly signal: AbortSignal;
   /**

@@ -82,7 +82,8 @@ export class MockHost implements Host {
     this.#watchers.emit();
   }
 
-  async #handle(route: string, query: Query, { body, path }: HostRequest): Promise<unknown> {
+  async #handle(route: string, query: Query, { body: sent, path }: HostRequest): Promise<unknown> {
+    const body = sent && 'size' in sent ? new Uint8Array(await sent.arrayBuffer()) : sent;
     const address = query.get('address') ?? '';
     switch (route) {
       case 'GET /livez':

@@ -13,24 +13,37 @@ import { BoundedMap } from '../base/bounded-map.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { Listeners } from '../base/listeners.ts';
 import type { Clock } from '../base/ports.ts';
+import { PROGRESS_TYPE } from '../base/progress-lines.ts';
 import { QUEUED_BY_HEADER } from '../base/token-text.ts';
 import { requireExactAddress } from '../base/write-address.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf } from './agents.ts';
 import type { Call, Dispatcher } from './dispatcher.ts';
+import { download } from './download.ts';
 import { fromHex, toHex } from './hex.ts';
 import type { Host, HostResponse } from './host.ts';
 import { Inbox } from './inbox.ts';
 import { Outbox } from './outbox.ts';
 import { isForeign, type QueuedWrite } from './outbox-policy.ts';
-import { checkStatus, type QueryValues, queryText, readBytes, readJson } from './responses.ts';
+import {
+  checkStatus,
+  MAX_BYTES,
+  parseBody,
+  type QueryValues,
+  queryText,
+  readAfterProgress,
+  readBytes,
+  readJson,
+} from './responses.ts';
 import { type SeenVersion, SeenVersions, VersionDeduplicator } from './seen-versions.ts';
 import { onAbort } from './signals.ts';
 import { EventStream } from './streams.ts';
 import type {
   CallOptions,
   Content,
+  Download,
   Routes,
+  UploadOptions,
   WatchEvent,
   WatchOptions,
   WriteOptions,
@@ -63,12 +76,17 @@ type WriteRequest = Pick<QueuedWrite, 'action' | 'address' | 'request' | 'ifVers
 
 /** The flags of content that a daemon has just confirmed. */
 const CONFIRMED = { stale: false, queued: false } as const;
-const OCTETS = { 'content-type': 'application/octet-stream' };
+const PUT_HEADERS = {
+  'content-type': 'application/octet-stream',
+  accept: `application/json, ${PROGRESS_TYPE}`,
+};
 /** Limits of the offline cache: the number of entries, and the size of each. */
 const CACHE_ENTRIES = 1_000;
 const CACHE_ENTRY_BYTES = 65_536;
 /** Timeouts grow by 1 ms for this many bytes of content. */
 const BYTES_PER_MS = 1_000;
+/** The default time that a transfer may take without progress. */
+const IDLE_MS = 30_000;
 
 export class Records {
   readonly #deps: RecordsDeps;
@@ -133,11 +151,20 @@ export class Records {
     return found;
   }
 
+  async download(given: string, { signal, timeoutMs = IDLE_MS }: CallOptions): Promise<Download> {
+    const options = { signal, timeoutMs };
+    const found = await this.#resolve(await this.#expandSelf(given, options), options);
+    const { address, version, pin, stale, size } = found;
+    const chunks = download(this.#deps, contentPath(found), timeoutMs, signal);
+    return { address, version, pin, stale, size, chunks };
+  }
+
+  /** A `Blob` is never queued, because the outbox would have to copy it. */
   async write(
     action: QueuedWrite['action'],
     given: string,
-    content: Uint8Array,
-    options: WriteOptions,
+    content: Uint8Array | Blob,
+    options: WriteOptions & UploadOptions,
   ): Promise<Written> {
     // Validate here, because a queued write reaches a daemon only later, and earlier releases may
     // not check the address.
@@ -145,11 +172,11 @@ export class Records {
     const { optimistic = false, ifVersion, request = toHex(this.#deps.random(16)) } = options;
     const address = await this.#expandSelf(given, options);
     const write = { action, address, request, ...(ifVersion === undefined ? {} : { ifVersion }) };
-    const queue = async (): Promise<Written> => this.#queue(write, content);
-    if (optimistic) return queue();
+    const queue = 'size' in content ? undefined : () => this.#queue(write, content);
+    if (optimistic && queue) return queue();
     await this.outbox.load();
     if (!(await this.#waitForEarlierWrites(address, options))) {
-      if (this.#deps.isHybrid) return queue();
+      if (this.#deps.isHybrid && queue) return queue();
       throw new BzzzError('TIMEOUT', `an earlier write to ${address} is still in the outbox`, {
         why: 'no daemon has accepted the earlier write yet',
         hint: 'try again when a daemon is reachable, or drop the earlier write',
@@ -268,19 +295,31 @@ export class Records {
     if (this.#deps.isHybrid && isSmall) this.#cache.set(canonical, { ...content, stale: true });
   }
 
-  /** Reads content that is too large for a JSON response in two steps: metadata, then bytes. */
-  async #getLarge(address: string, options: CallOptions): Promise<Content> {
-    const { signal, timeoutMs = this.#deps.timeoutMs } = options;
-    const get = { kind: 'read', method: 'GET', signal } as const;
-    const found = await this.#deps.run({
-      ...get,
+  #resolve(address: string, { signal, timeoutMs = this.#deps.timeoutMs }: CallOptions) {
+    return this.#deps.run({
+      kind: 'read',
+      method: 'GET',
+      signal,
       path: `/v1/records/resolve${queryText({ address })}`,
       timeoutMs,
       read: (response, host) => this.#readFound<Omit<Found, 'bytes'>>(response, host, address),
     });
+  }
+
+  /** Reads content that is too large for a JSON response in two steps: metadata, then bytes. */
+  async #getLarge(address: string, options: CallOptions): Promise<Content> {
+    const { signal, timeoutMs = this.#deps.timeoutMs } = options;
+    const found = await this.#resolve(address, options);
+    if (found.size > MAX_BYTES) {
+      throw new BzzzError('TOO_LARGE', `${address} is too large to read into memory`, {
+        hint: 'use `download`',
+      });
+    }
     const bytes = await this.#deps.run({
-      ...get,
-      path: `/v1/records/content${queryText({ address: found.pin ?? address })}`,
+      kind: 'read',
+      method: 'GET',
+      signal,
+      path: contentPath(found),
       timeoutMs: timeoutMs + found.size / BYTES_PER_MS,
       read: async (response) => {
         await checkStatus(response);
@@ -290,9 +329,19 @@ export class Records {
     return contentOf({ ...found, queued: false }, bytes);
   }
 
-  #writeCall(write: WriteRequest, content: Uint8Array, options: WriteOptions): Call<Written> {
+  #writeCall(
+    write: WriteRequest,
+    content: Uint8Array | Blob,
+    options: UploadOptions,
+  ): Call<Written> {
     const { action, address, request, ifVersion } = write;
-    const { signal, ack, timeoutMs = this.#deps.timeoutMs } = options;
+    const isBlob = 'size' in content;
+    const {
+      signal,
+      ack,
+      onProgress,
+      timeoutMs = isBlob ? IDLE_MS : this.#deps.timeoutMs,
+    } = options;
     const canonical = canonicalAddress(address) ?? address;
     // `seen` is the newest version that this program has seen. A host that lacks it tries to fetch
     // it before writing.
@@ -305,12 +354,22 @@ export class Records {
       method: isPut ? 'POST' : 'DELETE',
       signal,
       path: `/v1/records${isPut ? '/put' : ''}${queryText(query)}`,
-      ...(isPut ? { body: content, headers: () => OCTETS } : {}),
-      timeoutMs: timeoutMs + content.length / BYTES_PER_MS,
+      ...(isPut ? { body: content, headers: () => PUT_HEADERS } : {}),
+      timeoutMs: timeoutMs + (isBlob ? content.size : content.length) / BYTES_PER_MS,
+      ...(isBlob ? { idleMs: timeoutMs } : {}),
+      onSent: (bytes) => onProgress?.('uploading', bytes),
       isEligible: ({ id }) => writer === '' || (this.#agents.get(id) ?? writer) === writer,
       preferred: this.#writers.get(canonical),
-      read: async (response, host) => {
-        const done = (await readJson(response).catch((error: unknown) => {
+      read: async (response, host, _, progress) => {
+        const onReplicated = (bytes: number): void => {
+          progress?.();
+          onProgress?.('replicating', bytes);
+        };
+        const result =
+          response.type === PROGRESS_TYPE
+            ? readAfterProgress(response.chunks, onReplicated).then(parseBody)
+            : readJson(response);
+        const done = (await result.catch((error: unknown) => {
           this.#noteGone(address, toBzzzError(error));
           throw this.#otherWriter(toBzzzError(error), writer, host);
         })) as Put;
@@ -318,7 +377,8 @@ export class Records {
         // Use the requested address, because the one in the response has a version selector.
         this.#newest.note(address, done.version);
         const pin = done.pin ?? null;
-        if (isPut)
+        if (isBlob) this.#cache.delete(canonical);
+        else if (isPut)
           this.#remember(canonical, contentOf({ ...done, address, pin, ...CONFIRMED }, content));
         const agent = writerOf(done.address);
         if (agent !== '') this.#agents.set(host.id, agent);
@@ -408,6 +468,9 @@ export class Records {
     return bytes === undefined ? undefined : contentOf(own, bytes);
   }
 }
+
+const contentPath = ({ pin, address }: Pick<Found, 'pin' | 'address'>): string =>
+  `/v1/records/content${queryText({ address: pin ?? address })}`;
 
 const contentOf = (
   { address, version, pin, stale, queued }: Omit<Content, 'bytes' | 'text'>,

@@ -4,10 +4,11 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
+import { readProgressLines } from '../base/progress-lines.ts';
 import type { HostResponse } from './host.ts';
 
 /** Maximum size of a response body. */
-const MAX_BYTES = 256 * 1_048_576;
+export const MAX_BYTES = 256 * 1_048_576;
 
 /** Query parameters. Undefined values are omitted. */
 export type QueryValues = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -121,6 +122,21 @@ export async function readJson(response: HostResponse): Promise<unknown> {
   const text = new TextDecoder().decode(await readBytes(response));
   if (response.status >= 400) throw decodeError(response.status, text);
   return parseBody(text);
+}
+
+/**
+ * Reads a response of the type `PROGRESS_TYPE`, whose status is sent before the outcome is known.
+ * @returns the body of the result.
+ * @throws the daemon's error.
+ */
+export async function readAfterProgress(
+  chunks: AsyncIterable<Uint8Array>,
+  onProgress: (replicatedBytes: number) => void,
+): Promise<string> {
+  const text = await readProgressLines(chunks, onProgress);
+  const value = parse(text);
+  if (isRecord(value) && 'error' in value) throw decodeError(500, text);
+  return text;
 }
 
 /** Throws the daemon's error if the response has an error status. */

@@ -77,6 +77,20 @@ export interface WriteOptions extends CallOptions {
   readonly request?: string;
 }
 
+export interface UploadOptions extends Omit<WriteOptions, 'optimistic'> {
+  /** How long to wait without progress, in ms. @default 30,000 */
+  readonly timeoutMs?: number | undefined;
+  /** Browsers report only the phase `replicating`. A retry starts again from 0. */
+  readonly onProgress?: (phase: 'uploading' | 'replicating', bytes: number) => void;
+}
+
+/** A version whose content is streamed. */
+export interface Download extends Pick<Content, 'address' | 'version' | 'pin' | 'stale'> {
+  readonly size: number;
+  /** Can be read once. It throws if the content is incomplete. */
+  readonly chunks: AsyncIterable<Uint8Array>;
+}
+
 /** A write that a daemon has accepted, or one that is queued in the outbox. */
 export type Written =
   | ({ readonly queued: false } & Omit<Routes['POST /v1/records/put']['result'], 'pin'> & {
@@ -166,6 +180,13 @@ export interface Connector {
    */
   get(address: string, options?: CallOptions): Promise<Content>;
   put(address: string, content: Uint8Array | string, options?: WriteOptions): Promise<Written>;
+  /** Streams content of up to 1 GiB, such as a file from `fs.openAsBlob`. It is never queued. */
+  upload(address: string, content: Blob, options?: UploadOptions): Promise<Written>;
+  /**
+   * Streams the content at an address. It uses neither the outbox nor the offline cache.
+   * `timeoutMs` is how long to wait without progress, by default 30,000.
+   */
+  download(address: string, options?: CallOptions): Promise<Download>;
   /** Deletes a record by writing a version without content (a tombstone). */
   rm(address: string, options?: WriteOptions): Promise<Written>;
   /** Streams the new versions of all addresses that match a pattern. */

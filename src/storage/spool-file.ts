@@ -1,5 +1,5 @@
 /**
- * Anonymous temporary files for messages that are being signed. Each file is unlinked before
+ * Anonymous temporary files for messages to sign and content to upload. Each file is unlinked before
  * anything is written, so the kernel frees its space when it is closed or the process is killed.
  * @module
  */

@@ -22,7 +22,11 @@ export interface BlockStorage {
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
     accept?: (root: string) => Promise<void>,
   ): Promise<Added>;
-  ensure(root: string, list?: Uint8Array): Promise<PutOutcome>;
+  ensure(
+    root: string,
+    list?: Uint8Array,
+    onProgress?: (bytes: number) => void,
+  ): Promise<PutOutcome>;
   read(list: Uint8Array, signal?: AbortSignal): AsyncIterable<Uint8Array>;
   has(root: string): boolean;
 }

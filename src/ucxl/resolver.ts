@@ -140,6 +140,10 @@ export interface StoreOptions extends PutOptions {
   readonly withoutSmall?: boolean;
   /** Called with the pin before anything is stored. It can throw to refuse the content. */
   readonly accept?: (pin: string) => Promise<void>;
+  /** The size of the content, if the client declared it. */
+  readonly size?: number | undefined;
+  /** Receives the number of bytes of large content that have been replicated. */
+  readonly onProgress?: ((bytes: number) => void) | undefined;
 }
 
 /** Content that has been stored under its hash. */
@@ -247,14 +251,20 @@ export class Resolver {
   /**
    * Stores bytes under their hash, for an address that this host may write to. They can be read
    * only by pin until a version references them.
-   * @param source up to 64 MiB. A stream is never buffered in full.
+   * @param source up to 1 GiB. A stream is never buffered in full.
    * @throws the errors of `writable`; BAD_REQUEST if the address pins different bytes; TOO_LARGE;
    * NO_QUORUM as for `publish`.
    */
   async storeContent(
     address: Address | string,
     source: Source,
-    { withoutSmall = false, accept: callerAccept, ...options }: StoreOptions = {},
+    {
+      withoutSmall = false,
+      accept: callerAccept,
+      size: _,
+      onProgress,
+      ...options
+    }: StoreOptions = {},
   ): Promise<StoredContent> {
     const target = this.writable(address);
     const accept = async (pin: string): Promise<void> => {
@@ -262,7 +272,8 @@ export class Resolver {
       await callerAccept?.(pin);
     };
     const content = await splitBySize(source);
-    if (content.form === 'large') return this.#putLarge(target, content.parts, accept, options);
+    if (content.form === 'large')
+      return this.#putLarge(target, content.parts, accept, options, onProgress);
     const small = content.bytes;
     const pin = contentPin(small);
     await accept(pin);
@@ -423,6 +434,7 @@ export class Resolver {
     parts: AsyncIterable<Uint8Array>,
     accept: (pin: string) => Promise<void>,
     options: PutOptions,
+    onProgress: StoreOptions['onProgress'],
   ) {
     const blocks = this.#blocks;
     if (blocks === undefined) throw tooLargeForRecord();
@@ -431,7 +443,8 @@ export class Resolver {
       await accept(pin);
       isNewHere = !blocks.has(pin);
     });
-    const placed = await blocks.ensure(root);
+    onProgress?.(0);
+    const placed = await blocks.ensure(root, list, onProgress);
     const { require: required, ...unconditional } = options;
     const written = await this.#reader.write(contentLocation(root), list, unconditional);
     const reached = weakerOutcome(written, placed);

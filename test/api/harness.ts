@@ -117,7 +117,7 @@ export class Harness {
           response.setEncoding('utf8');
           response.on('data', (chunk) => (text += chunk));
           response.on('end', () => {
-            const isJson = /json/.test(response.headers['content-type'] ?? '');
+            const isJson = /application\/json/.test(response.headers['content-type'] ?? '');
             done({
               status: response.statusCode ?? 0,
               headers: response.headers,

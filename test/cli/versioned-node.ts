@@ -42,7 +42,12 @@ export async function serveVersions({ node }: Harness): Promise<VersionedNode> {
   };
   const sync = { serve: (_at: string, work: (backend: string) => unknown) => work('hybrid') };
   const records = { resolver, versions, reads, sync, content: {} } as unknown as Records;
-  const services = addressServices(records, () => 'lab', {} as never);
+  const services = addressServices(
+    records,
+    () => 'lab',
+    {} as never,
+    () => [],
+  );
   const beforePuts: VersionedNode['beforePuts'] = [];
   const served = ['seriesOf', 'resolve', 'read', 'get', 'history'] as const;
   for (const name of [...served, 'removeVersion', 'remove', 'announce'] as const) {

@@ -2,6 +2,7 @@
  * Test support: a proxy for a client that runs in a browser page, with the same interface as a
  * local one.
  */
+import { Readable } from 'node:stream';
 import type { Browser, JSHandle, Page } from 'playwright-core';
 import { expect } from 'vitest';
 import { BzzzError, type ErrorShape } from '../../src/base/errors.ts';
@@ -10,6 +11,7 @@ import type {
   CallOptions,
   Connector,
   Content,
+  Download,
   EventOptions,
   Health,
   Metrics,
@@ -132,6 +134,22 @@ export class PageConnector implements Connector {
 
   put(address: string, content: Uint8Array | string, options?: WriteOptions): Promise<Written> {
     return this.#ask('put', address, content, options);
+  }
+
+  async upload(address: string, content: Blob): Promise<Written> {
+    const bytes = new Uint8Array(await content.arrayBuffer());
+    const blob = await this.#inPage.evaluateHandle((_, part) => new Blob([part]), bytes);
+    return this.#ask('upload', address, blob);
+  }
+
+  async download(address: string): Promise<Download> {
+    const { parts, ...found } = await this.#inPage.evaluate(async (bzzz, at) => {
+      const { chunks, ...meta } = await bzzz.download(at);
+      const parts: Uint8Array[] = [];
+      for await (const chunk of chunks) parts.push(chunk);
+      return { ...meta, parts };
+    }, address);
+    return { ...found, chunks: Readable.from(parts) };
   }
 
   rm(address: string, options?: WriteOptions): Promise<Written> {

@@ -65,6 +65,15 @@ export function clientSuite(name: string, begin: () => Promise<Subject>): void {
       await expect(bzzz.get(at('nothing'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
     });
 
+    it('streams content in both directions', async () => {
+      const { bzzz } = subject;
+      const text = randomBytes(1_000).toString('hex');
+      expect(await bzzz.upload(at('film'), new Blob([text]))).toMatchObject({ version: 1 });
+      const { chunks, ...found } = await bzzz.download(at('film'));
+      expect(found).toMatchObject({ version: 1, size: text.length });
+      expect(Buffer.concat(await Array.fromAsync(chunks)).toString()).toBe(text);
+    });
+
     it('rejects a write that would go to a different address, and does not queue it', async () => {
       const { bzzz } = subject;
       await bzzz.put(at('team'), 'kept');

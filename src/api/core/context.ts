@@ -60,7 +60,12 @@ export function createNodeContext(
   settings: NodeContext['settings'],
   unwrapper: KeyUnwrapper,
 ): NodeContext {
-  const { roster, records } = node;
+  const { roster, records, network } = node;
+  const oldHosts = (): readonly string[] =>
+    [...roster.view.members.values()]
+      .filter(({ peerId }) => network.announcer.latest(peerId) !== undefined)
+      .filter(({ peerId }) => !network.tags.supports(peerId, 'mesh/1'))
+      .map(({ name, peerId }) => name ?? peerId);
   return {
     ...daemon,
     node,
@@ -68,10 +73,15 @@ export function createNodeContext(
     setup: setupHandlers(settings.effective, () =>
       roster.view.members.has(roster.self) ? 'member' : 'guest',
     ),
-    addresses: addressServices(records, () => roster.view.clusterName, {
-      clusterId: roster.view.clusterId,
-      opener: unwrapper,
-    }),
+    addresses: addressServices(
+      records,
+      () => roster.view.clusterName,
+      {
+        clusterId: roster.view.clusterId,
+        opener: unwrapper,
+      },
+      oldHosts,
+    ),
     overview: overviewProvider(node, () => settings.effective.config),
   };
 }

@@ -25,6 +25,10 @@ export interface Call<Query = unknown, Body = unknown> {
   readonly bytes: Uint8Array | undefined;
   /** A binary body that is still arriving. It can be read once. */
   readonly stream: AsyncIterable<Uint8Array> | undefined;
+  /** The length of `stream`, if the client declared it. */
+  readonly streamBytes?: number | undefined;
+  /** Tells the client how many bytes of its content have been replicated, if it asked for that. */
+  readonly onProgress?: ((bytes: number) => void) | undefined;
   /** Makes a retry of a write return the result of the first attempt. */
   readonly idempotencyKey: string | undefined;
   /** Aborts if the client disconnects, or its token is revoked or expires. */

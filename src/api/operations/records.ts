@@ -175,7 +175,8 @@ const writeOperation = (spec: { action: string; summary: string; isCreateOnly?: 
         );
       }
       const options = spec.isCreateOnly ? { ...how, ifVersion: 0 } : how;
-      return hideEarlierWrite(call, addresses.put(address, content, options));
+      const upload = { size: call.streamBytes, onProgress: call.onProgress };
+      return hideEarlierWrite(call, addresses.put(address, content, { ...options, ...upload }));
     },
   });
 

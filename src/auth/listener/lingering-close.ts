@@ -14,7 +14,7 @@ export interface LingerLimits {
   readonly bytes: number;
 }
 
-/** The times are nginx's defaults. The size is eight times the largest valid body. */
+/** The times are nginx's defaults. The size is that of the largest valid body. */
 const LINGER: LingerLimits = { totalMs: 30_000, idleMs: 5_000, bytes: 1_024 * 1_048_576 };
 /** The number of checks per `idleMs`. */
 const CHECKS = 20;

@@ -19,10 +19,10 @@ import {
 } from '../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
-import { fields, mebibytes, table } from '../terminal/text.ts';
-import { whileSlow } from '../terminal/while-waiting.ts';
-import { addressAt, VERSION_FORMS } from './content/find-version.ts';
-import { readersOf, readRecord, streamContent } from './content/read.ts';
+import { fields, table } from '../terminal/text.ts';
+import { VERSION_FORMS } from './content/find-version.ts';
+import { type GetOptions, get } from './content/get.ts';
+import { readersOf } from './content/read.ts';
 import {
   ACK,
   IF_VERSION,
@@ -51,34 +51,6 @@ const resolvedText = (r: Resolved, nameOf: NameLookup): string =>
     ['replicas', r.holders.map(nameOf).join(', ')],
     ...versionRows(nameOf, 'conflicts', r.siblings),
   ]);
-
-interface GetOptions {
-  readonly at?: string;
-  readonly fast?: boolean;
-  readonly sealed?: boolean;
-}
-
-async function get(context: Context, path: string, options: GetOptions): Promise<void> {
-  const client = await context.client({ waitForStart: true });
-  const address = await addressAt(client, await addressArgument(client, path), options.at);
-  const query = { address, fast: options.fast === true ? 'true' : undefined };
-  if (context.json) {
-    context.result(withPath(await readRecord(client, query, options.sealed)), () => '');
-    return;
-  }
-  let size = 0;
-  const read = async (): Promise<void> => {
-    for await (const part of streamContent(client, query, options.sealed)) {
-      size += part.length;
-      context.data(part);
-    }
-  };
-  await whileSlow(context, read(), () => {
-    if (size === 0) return 'searching other hosts for the content...';
-    // On a terminal, the content itself shows the progress.
-    return context.io.out.isTTY === true ? '' : `received ${mebibytes(size)}`;
-  });
-}
 
 /**
  * Matches a bare pin (a content hash) or an address that selects one, but not a file name that
@@ -155,10 +127,12 @@ export function addRecords(program: Command, act: Act): void {
     .examples(
       'bzzz get handbook/page.md',
       'bzzz get handbook/page.md --at 7',
+      'bzzz get images/disk.img --out disk.img',
       'bzzz get ucxl://attic:config@lab:web/site.conf',
     )
     .argument('<path>', FILE_ARGUMENT)
     .option('--at <version>', `Version to read: ${VERSION_FORMS} (default: latest)`)
+    .option('--out <file>', 'Write to a file, which is replaced only when the content is complete')
     .option('--fast', 'Return the first valid replica (immutable records are always read this way)')
     .option('--sealed', 'Print the stored bytes without decrypting them')
     .action(act<GetOptions>((context, options, [path = '']) => get(context, path, options)));

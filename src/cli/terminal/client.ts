@@ -11,13 +11,21 @@ import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
+import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
 import type { Call } from '../../client/dispatcher.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
 import { hostClock } from '../../client/host-clock.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import type { Connection } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
-import { decodeError, parseBody, type QueryValues, queryText } from '../../client/responses.ts';
+import { sendBody } from '../../client/node/send-body.ts';
+import {
+  decodeError,
+  parseBody,
+  type QueryValues,
+  queryText,
+  readAfterProgress,
+} from '../../client/responses.ts';
 import { checkRecipient } from '../../client/secrets.ts';
 import { interrupted } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
@@ -25,7 +33,7 @@ import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketAddress } from '../../node/control-socket/socket.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 import { isNetworkFailure, reconnect } from './reconnect.ts';
-import type { RouteArgs, RouteName, RouteResult } from './routes.ts';
+import type { OnProgress, RouteArgs, RouteName, RouteResult, Upload } from './routes.ts';
 
 export interface ClientOptions {
   /** The socket path, or a function that locates the socket before each connection attempt. */
@@ -56,8 +64,10 @@ export interface ClientOptions {
 export interface ClientCall {
   readonly query?: QueryValues;
   readonly json?: unknown;
-  readonly octets?: Uint8Array | readonly Uint8Array[];
+  readonly octets?: Uint8Array | Upload;
   readonly timeoutMs?: number;
+  /** Receives the progress of a write. Each report restarts the timeout. */
+  readonly onProgress?: OnProgress;
   /** Receives the headers of a streamed response, before its first byte. */
   readonly onHeaders?: (headers: IncomingMessage['headers']) => void;
 }
@@ -147,12 +157,25 @@ export class ControlClient {
    */
   async text(method: Method, path: string, call: ClientCall = {}): Promise<string> {
     const limitMs = this.#limitMs(call);
-    const timeout = AbortSignal.timeout(limitMs);
+    const late = new AbortController();
+    const timeout = late.signal;
+    const timer = setTimeout(
+      () => late.abort(new DOMException('timed out', 'TimeoutError')),
+      limitMs,
+    ).unref();
+    const onProgress: OnProgress = (phase, bytes) => {
+      timer.refresh();
+      call.onProgress?.(phase, bytes);
+    };
+    const headers = call.onProgress ? { accept: `application/json, ${PROGRESS_TYPE}` } : {};
     const signal = AbortSignal.any([timeout, ...this.#signals()]);
     const explain = (thrown: unknown): BzzzError =>
       this.#explain(thrown, timeout, `${method} ${path}`, limitMs);
     const attempt = async (): Promise<string> => {
-      const response = await this.#open(method, path, call, {}, signal);
+      const response = await this.#open(method, path, { ...call, onProgress }, headers, signal);
+      if (response.headers['content-type'] === PROGRESS_TYPE) {
+        return readAfterProgress(response, (bytes) => onProgress('replicating', bytes));
+      }
       const text = await readText(response);
       if ((response.statusCode ?? 0) >= 400) throw decodeError(response.statusCode ?? 0, text);
       return text;
@@ -376,7 +399,7 @@ export class ControlClient {
       try {
         return await send(connection, method, path, call, headers, signal);
       } catch (thrown) {
-        if (sent && signal.aborted) throw thrown;
+        if ((sent && signal.aborted) || thrown instanceof BzzzError) throw thrown;
         // If the timeout expires between attempts, report the error of the last attempt.
         if (sent || !signal.aborted || failure === undefined) failure = thrown;
         const isBacklogFull = systemCode(thrown) === 'EAGAIN';
@@ -461,10 +484,14 @@ function send(
   headers: Readonly<Record<string, string>>,
   signal: AbortSignal,
 ): Promise<IncomingMessage> {
-  const body = partsOf(call);
+  const body =
+    call.octets ?? (call.json === undefined ? undefined : Buffer.from(JSON.stringify(call.json)));
+  const isStreamed = body !== undefined && 'read' in body;
   const type = call.octets === undefined ? 'application/json' : OCTETS;
   const content =
-    body === undefined ? {} : { 'content-type': type, 'content-length': lengthOf(body) };
+    body === undefined
+      ? {}
+      : { 'content-type': type, 'content-length': isStreamed ? body.size : body.length };
   return new Promise((done, fail) => {
     // Use no HTTP agent: a kept-alive connection would keep the process running.
     const outgoing = request({
@@ -481,18 +508,16 @@ function send(
     });
     outgoing.once('response', done);
     outgoing.on('error', fail);
-    for (const part of body ?? []) outgoing.write(part);
-    outgoing.end();
+    if (!isStreamed) outgoing.end(body);
+    // Connection attempts are not progress.
+    else
+      void sendBody(
+        outgoing,
+        body.read(),
+        (bytes) => bytes > 0 && call.onProgress?.('uploading', bytes),
+      );
   });
 }
-
-function partsOf({ octets, json }: ClientCall): readonly Uint8Array[] | undefined {
-  if (octets !== undefined) return octets instanceof Uint8Array ? [octets] : octets;
-  return json === undefined ? undefined : [Buffer.from(JSON.stringify(json))];
-}
-
-const lengthOf = (parts: readonly Uint8Array[]): number =>
-  parts.reduce((sum, part) => sum + part.length, 0);
 
 async function readText(response: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];

@@ -4,7 +4,8 @@
  * @module
  */
 
-import { open } from 'node:fs/promises';
+import type { Stats } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
 import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -98,7 +99,9 @@ export async function forEachChunk(
   };
   if (source === undefined) return read(stdin);
   if (typeof source !== 'string') return onChunk(source);
-  return withFile(source, Number.POSITIVE_INFINITY, tooLargeToSign(0), read);
+  return withFile(source, Number.POSITIVE_INFINITY, tooLargeToSign(0), (file) =>
+    read(file.createReadStream()),
+  );
 }
 
 const DIGEST_INSTEAD =
@@ -128,14 +131,17 @@ export async function readInput(
   max: number,
   tooLarge: (what: string) => BzzzError,
 ): Promise<Uint8Array> {
-  return withFile(path, max, tooLarge, (stream) => collect(stream, max, () => tooLarge(path)));
+  return withFile(path, max, tooLarge, (file) =>
+    collect(file.createReadStream(), max, () => tooLarge(path)),
+  );
 }
 
-async function withFile<T>(
+/** Keeps a file open during `read`. Throws the same errors as {@link readInput}. */
+export async function withFile<T>(
   path: string,
   max: number,
   tooLarge: (what: string) => BzzzError,
-  read: (stream: AsyncIterable<string | Buffer>) => Promise<T>,
+  read: (file: FileHandle, info: Stats) => Promise<T>,
 ): Promise<T> {
   checkUnread(path);
   try {
@@ -144,7 +150,7 @@ async function withFile<T>(
     if (info.isDirectory()) throw usage(`${path} is a directory`, 'specify a file');
     if (info.size > max) throw tooLarge(path);
     // A pipe has no size, so `read` must enforce the limit too.
-    return await read(file.createReadStream());
+    return await read(file, info);
   } catch (thrown) {
     const code: ErrorCode = systemCode(thrown) === 'ENOENT' ? 'NOT_FOUND' : 'DISK_FAILED';
     if (thrown instanceof BzzzError) throw thrown;
@@ -169,27 +175,6 @@ export const readFileOrStdin = (
 ): Promise<Uint8Array> =>
   path === '-' ? readStdin(stdin, max, tooLarge) : readInput(path, max, tooLarge);
 
-/** Transforms a stream while it is read. */
-export type StreamTransform = (parts: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
-
-/**
- * Reads a file, or stdin if `path` is undefined. Returns the separate chunks, because joining them
- * would double the memory. Throws the same errors as `readInput`.
- * @param max limits the input, not the output of `transform`.
- */
-export async function readChunks(
-  path: string | undefined,
-  stdin: AsyncIterable<string | Buffer>,
-  max: number,
-  tooLarge: (what: string) => BzzzError,
-  transform?: StreamTransform,
-): Promise<readonly Uint8Array[]> {
-  if (path === undefined) return chunksOf(stdin, max, () => tooLarge('stdin'), transform);
-  return withFile(path, max, tooLarge, (stream) =>
-    chunksOf(stream, max, () => tooLarge(path), transform),
-  );
-}
-
 /** The maximum length of an answer to a prompt. */
 const LINE_BYTES = 1_024;
 
@@ -209,29 +194,21 @@ async function collect(
   max: number,
   tooLarge: () => BzzzError,
 ): Promise<Uint8Array> {
-  const { buffer, byteOffset, length } = Buffer.concat(await chunksOf(stream, max, tooLarge));
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of limited(stream, max, tooLarge)) chunks.push(chunk);
+  const { buffer, byteOffset, length } = Buffer.concat(chunks);
   return new Uint8Array(buffer, byteOffset, length);
 }
 
-async function chunksOf(
-  stream: AsyncIterable<string | Buffer>,
-  max: number,
-  tooLarge: () => BzzzError,
-  transform: StreamTransform = (parts) => parts,
-): Promise<readonly Uint8Array[]> {
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of transform(limited(stream, max, tooLarge))) chunks.push(chunk);
-  return chunks;
-}
-
-async function* limited(
-  stream: AsyncIterable<string | Buffer>,
+/** Passes a stream through, and throws once it exceeds `max` bytes. */
+export async function* limited(
+  stream: AsyncIterable<string | Uint8Array>,
   max: number,
   tooLarge: () => BzzzError,
 ): AsyncGenerator<Uint8Array> {
   let length = 0;
   for await (const chunk of stream) {
-    const bytes = Buffer.from(chunk);
+    const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk;
     length += bytes.length;
     if (length > max) throw tooLarge();
     yield bytes;

@@ -14,6 +14,15 @@ export type RouteResult<Name extends RouteName> = Awaited<ReturnType<Operations[
 /** The route's JSON body. */
 type RouteBody<Name extends RouteName> = Unvalidated<InputOf<Operations[Name]['body']>>;
 
+/** A request body that is streamed. */
+export interface Upload {
+  readonly size: number;
+  /** Each call starts from the beginning. A part may be overwritten by the next. */
+  read(): AsyncIterable<Uint8Array>;
+}
+
+export type OnProgress = (phase: 'uploading' | 'replicating', bytes: number) => void;
+
 export type RouteInput<Name extends RouteName> = PathParams<ParamNames<Name>> & {
   readonly query?: {
     readonly [K in keyof InputOf<Operations[Name]['query']>]?:
@@ -24,7 +33,8 @@ export type RouteInput<Name extends RouteName> = PathParams<ParamNames<Name>> & 
   };
   readonly json?: RouteBody<Name>;
   /** A binary body, in place of `json`. */
-  readonly octets?: Uint8Array | readonly Uint8Array[];
+  readonly octets?: Uint8Array | Upload;
+  readonly onProgress?: OnProgress;
   readonly timeoutMs?: number;
 };
 

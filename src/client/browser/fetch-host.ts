@@ -30,7 +30,7 @@ export class FetchHost implements Host {
         method,
         signal,
         headers: { ...own, ...headers },
-        ...(body === undefined ? {} : { body: new Uint8Array(body) }),
+        ...(body === undefined ? {} : { body: 'size' in body ? body : new Uint8Array(body) }),
         cache: 'no-store',
         credentials: 'omit',
         redirect: 'error',

@@ -12,12 +12,14 @@ import type { Host, HostRequest, HostResponse } from '../host.ts';
 import { busyError } from './busy-daemon.ts';
 import { type Connection, dial } from './dial.ts';
 import type { Endpoint } from './endpoints.ts';
+import { sendBody } from './send-body.ts';
 
 /** The limit for each pool. A daemon accepts 256 connections from all clients together. */
 const MAX_CONNECTIONS = 64;
 const MAX_IDLE = 16;
 /** Idle connections are closed after this time, because a network path can fail without notice. */
 const IDLE_MS = 4_000;
+const PART_BYTES = 262_144;
 
 /** An HTTP agent that pools the connections that `dial` opens. */
 class DialAgent extends Agent {
@@ -191,7 +193,7 @@ export class HttpHost implements Host {
   }
 
   #exchange(outgoingRequest: HostRequest, pool: Pool, isRetry = false): Promise<IncomingMessage> {
-    const { method, path, headers, body, signal } = outgoingRequest;
+    const { method, path, headers, body, signal, onSent } = outgoingRequest;
     return new Promise((done, fail) => {
       const outgoing: ClientRequest = request({
         method,
@@ -201,7 +203,9 @@ export class HttpHost implements Host {
         headers: {
           ...pool.headers,
           ...headers,
-          ...(body === undefined ? {} : { 'content-length': body.length }),
+          ...(body === undefined
+            ? {}
+            : { 'content-length': 'size' in body ? body.size : body.length }),
         },
       });
       outgoing.once('response', done);
@@ -217,7 +221,8 @@ export class HttpHost implements Host {
         else if (signal.aborted) fail(brokenConnectionError(this.name, error));
         else void this.#explain(brokenConnectionError(this.name, error)).then(fail);
       });
-      outgoing.end(body);
+      if (body !== undefined && 'size' in body) void sendBody(outgoing, partsOf(body), onSent);
+      else outgoing.end(body);
     });
   }
 
@@ -243,6 +248,12 @@ export class HttpHost implements Host {
     }
     if (!response.complete)
       throw brokenConnectionError(this.name, new Error('the response was truncated'));
+  }
+}
+
+async function* partsOf(blob: Blob): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < blob.size; at += PART_BYTES) {
+    yield new Uint8Array(await blob.slice(at, at + PART_BYTES).arrayBuffer());
   }
 }
 

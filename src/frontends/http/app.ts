@@ -16,12 +16,14 @@ import { checkScope } from '../../auth/scope.ts';
 import { UNKNOWN_BUDGET } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
+import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
 import { runAs } from '../../system/limits/sender.ts';
 import { type TransitDeps, transitError, transitStatus } from '../transit/protocol.ts';
 import { transitEndpoint, unknownTransitRoute, VAULT_PATHS } from '../transit/routes.ts';
 import { readBody } from './body.ts';
 import { errorBody, errorHeaders, ucxiEnvelope } from './envelopes.ts';
 import { openApiDocument } from './openapi.ts';
+import { ProgressResponse } from './progress-response.ts';
 import { RAW_ROUTES, type RawRoute, sendBytes } from './raw-routes.ts';
 import {
   apiRequest,
@@ -149,18 +151,34 @@ async function admit({ callers }: AppDeps, c: HttpContext, isPublic: boolean): P
   if (typeof grant !== 'string') grant.ended.throwIfAborted();
 }
 
-async function serveJson({ api, clock }: AppDeps, route: Route, c: HttpContext): Promise<Response> {
+async function serveJson(deps: AppDeps, route: Route, c: HttpContext): Promise<Response> {
+  const { api, clock } = deps;
   const { name, operation, download, status } = route;
   const request = { ...apiRequest(c, name, operation, clock), checkSyntax: () => checkUrl(c) };
+  const accepted = c.req.header('accept')?.toLowerCase() ?? '';
   // A client must name the binary type explicitly. One that accepts any type gets JSON.
-  if (download && c.req.header('accept')?.toLowerCase().includes('application/octet-stream')) {
+  if (download && accepted.includes('application/octet-stream')) {
     return api.invoke(download, request, (stream) => sendBytes(c, stream, request.signal));
   }
   const meta = route.envelope === 'ucxi' ? responseMeta(c, clock) : undefined;
-  const json = await api.invoke(operation, request, (result) =>
-    JSON.stringify(meta ? ucxiEnvelope(result, status, meta) : result),
-  );
-  return sendJson(c, status, json);
+  const { outgoing } = c.env;
+  const progress = accepted.includes(PROGRESS_TYPE)
+    ? new ProgressResponse(outgoing, clock)
+    : undefined;
+  let json: string;
+  try {
+    json = await api.invoke(operation, { ...request, onProgress: progress?.report }, (result) =>
+      JSON.stringify(meta ? ucxiEnvelope(result, status, meta) : result),
+    );
+  } catch (thrown) {
+    if (!outgoing.headersSent) throw thrown;
+    json = await runAs(senderOf(c), () => sendError(deps, c, thrown, meta !== undefined)).text();
+  } finally {
+    progress?.stop();
+  }
+  if (!outgoing.headersSent) return sendJson(c, status, json);
+  outgoing.end(`${json}\n`);
+  return RESPONSE_ALREADY_SENT;
 }
 
 /** Writes to Node's response directly. A `Response` would pass the text through a web stream. */

@@ -14,6 +14,8 @@ import { LIMITS } from '../../base/limits.ts';
  * application/octet-stream.
  */
 export const TYPE_HEADER = 'bzzz-media-type';
+/** The response header for its size in bytes. */
+export const SIZE_HEADER = 'bzzz-size';
 
 const beforeReading = new WeakMap<IncomingMessage, () => void>();
 
@@ -94,13 +96,24 @@ const messageTooLarge = (): BzzzError =>
   });
 
 /**
+ * Streams content to store.
+ * @throws TOO_LARGE if the declared length exceeds the limit; the errors of `streamBody`.
+ */
+export function contentBody(incoming: IncomingMessage) {
+  const declared = incoming.headers['content-length'];
+  const streamBytes = declared === undefined ? undefined : Number(declared);
+  if ((streamBytes ?? 0) > LIMITS.chunkedBytes) throw contentTooLarge();
+  return { stream: streamBody(incoming, LIMITS.chunkedBytes, contentTooLarge), streamBytes };
+}
+
+/**
  * Streams a body of up to `maxBytes`, with backpressure.
  * @throws TOO_LARGE, INTERRUPTED while the stream is read.
  */
-export async function* streamBody(
+async function* streamBody(
   incoming: IncomingMessage,
-  maxBytes: number = LIMITS.chunkedBytes,
-  tooLong: () => BzzzError = contentTooLarge,
+  maxBytes: number,
+  tooLong: () => BzzzError,
 ): AsyncGenerator<Uint8Array> {
   const declared = Number(incoming.headers['content-length'] ?? 0);
   if (declared > maxBytes) throw tooLong();

@@ -10,7 +10,7 @@ import { eventQuery } from '../../api/operations/event-filter.ts';
 import type { Route } from '../../api/routes.ts';
 import type { Scope } from '../../auth/scope.ts';
 import { failure, readiness } from '../../node/schemas/schemas.ts';
-import { TYPE_HEADER } from './body.ts';
+import { SIZE_HEADER, TYPE_HEADER } from './body.ts';
 
 function schemaOf(schema: z.ZodType, io: 'input' | 'output'): object {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, { io, unrepresentable: 'any' });
@@ -189,6 +189,7 @@ const contentOctets = {
     200: {
       description: 'The content, which is incomplete if the connection closes early',
       headers: {
+        [SIZE_HEADER]: { description: 'Size of the content in bytes', schema: { type: 'integer' } },
         [TYPE_HEADER]: { description: 'Media type of the content', schema: { type: 'string' } },
       },
       content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } },

@@ -12,7 +12,7 @@ import { readContent, watchRecords } from '../../api/operations/records.ts';
 import { downloadSnapshot } from '../../api/operations/snapshots.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import type { Clock } from '../../base/ports.ts';
-import { responseStream, TYPE_HEADER } from './body.ts';
+import { responseStream, SIZE_HEADER, TYPE_HEADER } from './body.ts';
 import { eventStream, parseEventId } from './event-stream.ts';
 import { PAGE_PATHS, pageFile } from './page-files.ts';
 import { apiRequest, type HttpContext } from './request.ts';
@@ -133,6 +133,7 @@ export const RAW_ROUTES: readonly RawRoute[] = [
   ),
   rawRoute('/v1/records/content', readContent, { envelope: 'ucxi' }, (c, content, _, signal) => {
     if (content.type !== undefined) c.header(TYPE_HEADER, content.type);
+    if (content.size !== undefined) c.header(SIZE_HEADER, String(content.size));
     // HTTP/1.0 has no chunked encoding. Without the length, a proxy cannot detect truncation.
     const needsLength = c.env.incoming.httpVersion === '1.0' || c.env.incoming.method === 'HEAD';
     if (needsLength && content.size !== undefined) c.header('content-length', String(content.size));

@@ -14,7 +14,7 @@ import { parseJsonBytes } from '../../base/json-text.ts';
 import type { Clock } from '../../base/ports.ts';
 import { IDEMPOTENCY_HEADER } from '../../node/schemas/idempotency-key.ts';
 import { excessOf, measureJson } from '../../system/limits/measure.ts';
-import { messageBody, readBody, streamBody } from './body.ts';
+import { contentBody, messageBody, readBody } from './body.ts';
 
 export interface HttpEnv {
   Bindings: { incoming: IncomingMessage; outgoing: ServerResponse };
@@ -116,7 +116,7 @@ async function parseBody(
   const limit = budget.request;
   if (binary !== undefined && type === 'application/octet-stream') {
     if (binary === 'message') return messageBody(incoming);
-    if (binary === 'stream') return { stream: streamBody(incoming) };
+    if (binary === 'stream') return contentBody(incoming);
     return { bytes: await readBody(incoming, limit.bytes) };
   }
   if (type !== 'application/json') {

@@ -31,6 +31,7 @@ import {
   type EncryptedContentDeps,
   requireEncryptedFor,
 } from './encrypted-content.ts';
+import { limitForOldHosts, type OldHosts } from './old-hosts.ts';
 import type { Records } from './records.ts';
 import { writeVersion } from './sync-backends.ts';
 
@@ -42,6 +43,7 @@ export function addressServices(
   records: Records,
   cluster: () => string,
   identity: Pick<EncryptedContentDeps, 'clusterId' | 'opener'>,
+  oldHosts: OldHosts,
 ): AddressServices {
   const { resolver, versions, announcements, content, reads, sync, backends, links } = records;
   const encrypted = new EncryptedContent({ ...identity, resolver, versions });
@@ -74,7 +76,8 @@ export function addressServices(
       const isEncrypted = options.readers === 'some' || options.type === ENCRYPTED_TYPE;
       const requested = isEncrypted ? ({ ...options, readers: 'some' } as const) : options;
       const isDecision = !isEncrypted && options.type === DECISION_TYPE;
-      const source = isDecision ? await checkDecision(bytes) : bytes;
+      const limited = limitForOldHosts(bytes, options.size, oldHosts);
+      const source = isDecision ? await checkDecision(limited) : limited;
       const checked = isEncrypted ? await requireEncryptedFor(at, source) : source;
       const write = (options: VersionPutOptions) =>
         versions.put(resolver, address, checked, options);

@@ -66,6 +66,10 @@ export interface ContentStream extends AsyncIterable<Uint8Array> {
 export interface PutRequest extends WriteRequest {
   /** Media type of the content. */
   readonly type?: string;
+  /** The size of the content, if the client declared it. */
+  readonly size?: number | undefined;
+  /** Receives the number of bytes of large content that have been replicated. */
+  readonly onProgress?: ((bytes: number) => void) | undefined;
   /** The only versions that the write may replace. It fails if it would replace any other. */
   readonly replaces?: readonly { readonly seq: number; readonly pin: string | null }[];
 }

@@ -15,17 +15,15 @@ import { expandSelf, selfAgent } from '../../../ucxl/agents.ts';
 import { streamOf } from '../../../ucxl/content.ts';
 import { newEncryptionKey } from '../../../ucxl/encrypted/keys.ts';
 import { peekPreamble, readPreamble } from '../../../ucxl/encrypted/preamble.ts';
-import { decrypt, encrypt, maxPlaintextBytes } from '../../../ucxl/encrypted/stream.ts';
+import {
+  decrypt,
+  encrypt,
+  encryptedBytes,
+  maxPlaintextBytes,
+} from '../../../ucxl/encrypted/stream.ts';
 import { parseConcrete } from '../../../ucxl/parse.ts';
 import type { ControlClient } from '../../terminal/client.ts';
-import type { StreamTransform } from '../../terminal/input.ts';
-
-/** A stream transform that encrypts one content. */
-export interface Encryption {
-  readonly transform: StreamTransform;
-  /** The largest plaintext whose ciphertext is within the content size limit. */
-  readonly maxBytes: number;
-}
+import type { Encoding } from './upload.ts';
 
 /**
  * @param self this host's peer id, which replaces the word `self` in the address.
@@ -37,10 +35,20 @@ export function encryptionFor(
   self: string,
   address: string,
   readers: readonly PeerId[],
-): Encryption {
+): Encoding {
   const at = series(expandSelf(parseConcrete(address), selfAgent(self as PeerId)));
   const sealing = newEncryptionKey(clusterId as ClusterId, at, readers);
-  return { transform: (plain) => encrypt(sealing, plain), maxBytes: maxPlaintextBytes(sealing) };
+  const maxBytes = maxPlaintextBytes(sealing);
+  return {
+    encode: (plain) => encrypt(sealing, plain),
+    encodedBytes: (size) => encryptedBytes(sealing, size),
+    maxBytes,
+    tooLarge: (what) =>
+      new BzzzError('TOO_LARGE', `${what} is larger than ${maxBytes} bytes`, {
+        why: 'the encrypted content would exceed the size limit',
+        hint: 'split the content, or store it elsewhere and store only its digest in bzzz',
+      }),
+  };
 }
 
 /**

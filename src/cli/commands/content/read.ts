@@ -5,7 +5,7 @@
  */
 import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
-import { TYPE_HEADER } from '../../../frontends/http/body.ts';
+import { SIZE_HEADER, TYPE_HEADER } from '../../../frontends/http/body.ts';
 import type { RecordResponse } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ClientCall, ControlClient } from '../../terminal/client.ts';
@@ -32,45 +32,56 @@ export async function* streamContent(
   query: ContentQuery,
   asStored = false,
 ): AsyncGenerator<Uint8Array> {
-  const { content, type } = await openContent(client, query);
-  if (asStored || type !== ENCRYPTED_TYPE) yield* content.rest();
-  else yield* (await loadEncryption()).decryptStream(client, query.address, content);
+  yield* (await openContent(client, query, asStored)).parts;
 }
 
-interface TypedContent {
-  readonly octets: readonly Uint8Array[];
-  readonly type?: string;
+interface OpenContent {
+  /** The media type of the stored bytes. */
+  readonly type: string | undefined;
+  readonly isEncrypted: boolean;
+  readonly parts: AsyncIterable<Uint8Array>;
+  /** Call it unless `parts` is read. */
+  close(): Promise<void>;
 }
 
 /**
- * Reads unencrypted content with its media type, or returns undefined if the content is encrypted.
- * One request fetches both content and type, because two requests could see different versions.
+ * Like {@link streamContent}, but also returns the type. One request fetches both, because two
+ * requests could see different versions.
+ * @param onProgress receives the number of stored bytes that have arrived, and their total.
  */
-export async function readPlainContent(
+export async function openContent(
   client: ControlClient,
-  address: string,
-): Promise<TypedContent | undefined> {
-  const { content, type } = await openContent(client, { address });
-  if (type !== ENCRYPTED_TYPE) {
-    const octets = await collectChunks(content.rest());
-    return typeof type === 'string' ? { octets, type } : { octets };
-  }
-  await content.close();
-  return undefined;
-}
-
-async function openContent(client: ControlClient, query: ContentQuery) {
-  let type: unknown;
+  query: ContentQuery,
+  asStored = false,
+  onProgress?: (bytes: number, total: number | undefined) => void,
+): Promise<OpenContent> {
+  let type: string | undefined;
+  let total: number | undefined;
   const call: ClientCall = {
     query: { ...query },
-    onHeaders: (headers: Readonly<Record<string, unknown>>) => {
-      type = headers[TYPE_HEADER];
+    onHeaders: (headers) => {
+      type = headers[TYPE_HEADER]?.toString();
+      total = Number(headers[SIZE_HEADER]) || undefined;
     },
   };
-  const content = new ChunkReader(client.octets('GET', '/v1/records/content', call));
+  async function* stored(): AsyncGenerator<Uint8Array> {
+    let bytes = 0;
+    for await (const part of client.octets('GET', '/v1/records/content', call)) {
+      // The first part may end a search, whose message must not follow a progress line.
+      if (bytes > 0) onProgress?.(bytes + part.length, total);
+      bytes += part.length;
+      yield part;
+    }
+  }
+  const content = new ChunkReader(stored());
   // The headers, which carry the type, arrive before the first byte.
   await content.peek(1);
-  return { content, type };
+  const isEncrypted = type === ENCRYPTED_TYPE;
+  const parts =
+    asStored || !isEncrypted
+      ? content.rest()
+      : (await loadEncryption()).decryptStream(client, query.address, content);
+  return { type, isEncrypted, parts, close: () => content.close() };
 }
 
 /**

@@ -1,0 +1,144 @@
+/**
+ * Prepares the content that `put` sends, in bounded memory. A regular file is read while it is sent.
+ * Any other input is read to its end first, because the daemon disconnects a client that pauses,
+ * and a request may have to be repeated. Encryption comes before that buffer, so the plaintext of
+ * encrypted content is never written to disk.
+ * @module
+ */
+import { randomUUID } from 'node:crypto';
+import { fstatSync, read } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { BzzzError, errorText } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import type { SpoolFile } from '../../../dht/blocks/spool.ts';
+import { spoolFiles } from '../../../storage/spool-file.ts';
+import type { Io } from '../../terminal/context.ts';
+import { limited, withFile } from '../../terminal/input.ts';
+import type { Upload } from '../../terminal/routes.ts';
+
+/** How input becomes stored content. */
+export interface Encoding {
+  readonly encode: (input: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
+  readonly encodedBytes: (inputBytes: number) => number;
+  /** The largest input whose encoding is within the size limit for content. */
+  readonly maxBytes: number;
+  readonly tooLarge: (what: string) => BzzzError;
+}
+
+type Use<T> = (upload: Upload) => Promise<T>;
+
+/** Files up to this size are buffered too, because those in /proc and /sys report false sizes. */
+const PART_BYTES = 1_048_576;
+
+/**
+ * Calls `use` with the content of a file, or of stdin if `path` is undefined.
+ * @param onRead receives the number of bytes that have been buffered.
+ * @throws TOO_LARGE, before reading if the size is known; NOT_FOUND; DISK_FAILED.
+ */
+export async function withUpload<T>(
+  path: string | undefined,
+  io: Pick<Io, 'stdin'>,
+  { encode, encodedBytes, maxBytes, tooLarge }: Encoding,
+  onRead: (bytes: number) => void,
+  use: Use<T>,
+): Promise<T> {
+  const name = path ?? 'stdin';
+  const fromFile = (fd: number, start: number, size: number): Promise<T> =>
+    use({ size: encodedBytes(size), read: () => encode(fileParts(name, fd, start, size)) });
+  const fromStream = (stream: AsyncIterable<string | Buffer>): Promise<T> =>
+    withBuffered(encode(limited(stream, maxBytes, () => tooLarge(name))), use, { onRead });
+  if (path !== undefined) {
+    return withFile(path, maxBytes, tooLarge, (file, { size }) =>
+      size > PART_BYTES ? fromFile(file.fd, 0, size) : fromStream(file.createReadStream()),
+    );
+  }
+  const rest = await unreadPart(io.stdin);
+  if (rest === undefined || rest.size <= PART_BYTES) return fromStream(io.stdin);
+  if (rest.size > maxBytes) throw tooLarge(name);
+  return fromFile(rest.fd, rest.start, rest.size);
+}
+
+/** Returns undefined unless stdin is a regular file whose offset is known. */
+async function unreadPart(stdin: Io['stdin']) {
+  if (!('fd' in stdin && typeof stdin.fd === 'number')) return undefined;
+  const { fd } = stdin;
+  const info = fstatSync(fd);
+  if (!info.isFile()) return undefined;
+  // Node has no lseek. Without /proc, the file is read like a pipe.
+  const text = await readFile(`/proc/self/fdinfo/${fd}`, 'utf8').catch(() => '');
+  const start = Number(/^pos:\s*(\d+)/.exec(text)?.[1]);
+  return Number.isNaN(start) ? undefined : { fd, start, size: info.size - start };
+}
+
+async function* fileParts(name: string, fd: number, start: number, size: number) {
+  const buffer = Buffer.allocUnsafe(PART_BYTES);
+  const readAt = promisify(read);
+  for (let at = 0; at < size; ) {
+    const length = Math.min(PART_BYTES, size - at);
+    const { bytesRead } = await readAt(fd, buffer, 0, length, start + at).catch((cause) => {
+      throw new BzzzError('DISK_FAILED', `cannot read ${name}`, { cause });
+    });
+    if (bytesRead === 0) {
+      throw new BzzzError('DISK_FAILED', `${name} was truncated while it was being read`, {
+        hint: 'try again when no program is writing the file',
+      });
+    }
+    at += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
+
+interface BufferOptions {
+  readonly onRead?: (bytes: number) => void;
+  /** The rest goes to an anonymous temporary file. @default 64 MiB */
+  readonly memoryBytes?: number;
+}
+
+/**
+ * Reads a stream to its end, and calls `use` with its content.
+ * @param parts must not reuse their buffers.
+ * @throws DISK_FAILED; any error of `parts`.
+ */
+export async function withBuffered<T>(
+  parts: AsyncIterable<Uint8Array>,
+  use: Use<T>,
+  { onRead, memoryBytes = LIMITS.smallChunksBytes }: BufferOptions = {},
+): Promise<T> {
+  const head: Uint8Array[] = [];
+  let file: SpoolFile | undefined;
+  let [size, fileBytes] = [0, 0];
+  async function* readBack(): AsyncGenerator<Uint8Array> {
+    yield* head;
+    if (file === undefined) return;
+    const buffer = new Uint8Array(PART_BYTES);
+    for (let at = 0; at < fileBytes; at += PART_BYTES) {
+      yield file.read(at, Math.min(PART_BYTES, fileBytes - at), buffer);
+    }
+  }
+  try {
+    for await (const part of parts) {
+      size += part.length;
+      onRead?.(size);
+      if (size <= memoryBytes) {
+        head.push(part);
+        continue;
+      }
+      file ??= await spoolFiles(join(tmpdir(), `bzzz-put-${randomUUID()}`))().catch(cannotBuffer);
+      await file.write(part, fileBytes).catch(cannotBuffer);
+      fileBytes += part.length;
+    }
+    return await use({ size, read: readBack });
+  } finally {
+    await file?.close();
+  }
+}
+
+function cannotBuffer(cause: unknown): never {
+  throw new BzzzError('DISK_FAILED', `cannot buffer the content in ${tmpdir()}`, {
+    why: errorText(cause),
+    hint: 'set TMPDIR to a directory with enough free space, or use --file with a regular file',
+  });
+}
