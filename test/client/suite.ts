@@ -1,5 +1,6 @@
 /** The shared client suite: behaviour that must hold on every backend, platform and network. */
 import { randomBytes } from 'node:crypto';
+import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Connector, WatchEvent } from '../../src/client/types.ts';
@@ -71,7 +72,7 @@ export function clientSuite(name: string, begin: () => Promise<Subject>): void {
       expect(await bzzz.upload(at('film'), new Blob([text]))).toMatchObject({ version: 1 });
       const { chunks, ...found } = await bzzz.download(at('film'));
       expect(found).toMatchObject({ version: 1, size: text.length });
-      expect(Buffer.concat(await Array.fromAsync(chunks)).toString()).toBe(text);
+      expect((await buffer(chunks)).toString()).toBe(text);
     });
 
     it('rejects a write that would go to a different address, and does not queue it', async () => {

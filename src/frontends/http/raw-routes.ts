@@ -90,8 +90,8 @@ export async function sendBytes(
   stream: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<Response> {
-  const body = await responseStream(stream);
   const cut = (): void => void c.env.outgoing.destroy();
+  const body = await responseStream(stream, cut);
   if (signal.aborted) cut();
   else signal.addEventListener('abort', cut, { once: true });
   return c.body(body, 200, { 'content-type': 'application/octet-stream' });
