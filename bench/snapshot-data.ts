@@ -27,6 +27,7 @@ import { addressOfPath } from '../src/ucxl/file-paths.ts';
 import { signVersion } from '../src/ucxl/versions/version.ts';
 import type { Cluster } from '../test/support/cluster.ts';
 import { type Dealt, manyCertificates } from '../test/support/many-keys.ts';
+import { quietLogger } from '../test/support/world.ts';
 
 /** Shamir sharing of a new Ed25519 key with a threshold of 2, by a trusted dealer. */
 function dealKey(parties: number): Dealt {
@@ -95,7 +96,7 @@ export async function fillStores(
     const { root } = cleanup.adopt(store, () => store.close());
     const source = keySource(paths, undefined, random);
     const deps = { kv: root.sub('shares'), clusterId, self: signer.peerId, random, source };
-    hosts.push({ signer, root, spool: paths.spool, keystore: await Keystore.open(deps) });
+    hosts.push({ signer, root, files: store.blockFiles, keystore: await Keystore.open(deps) });
   }
   const signers = hosts.map(({ signer }) => signer);
   const now = Date.now();
@@ -118,8 +119,9 @@ export async function fillStores(
     await Promise.all(writes);
   }
   const content = randomBytes(sizes.fileBytes);
-  for (const { signer, root, spool } of hosts) {
+  for (const { signer, root, files } of hosts) {
     const entries = fileEntries(clusterId, signers, { count: sizes.files, content, timeMs: now });
-    await importFiles(root, entries, { view: { clusterId }, self: signer.peerId, random, spool });
+    const deps = { view: { clusterId }, self: signer.peerId, random, log: quietLogger, files };
+    await importFiles(root, entries, deps);
   }
 }

@@ -99,6 +99,7 @@ export const CI: readonly string[] = [
 export const EXTENDED: readonly string[] = [
   'cluster/abuse',
   'cluster/admission',
+  'cluster/block-files',
   'cluster/churn',
   'cluster/clocks',
   'cluster/consent',

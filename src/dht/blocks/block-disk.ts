@@ -329,7 +329,7 @@ function rowsOf({ cid, bytes, location: { size, file, at } }: Placed): readonly 
 }
 
 /** The rows of a block that is stored in the database. */
-export function blockRows(cid: string, bytes: Uint8Array): [data: KeyValueOp, size: KeyValueOp] {
+function blockRows(cid: string, bytes: Uint8Array): readonly KeyValueOp[] {
   const size = new Uint8Array(SHORT_ROW);
   new DataView(size.buffer).setUint32(0, bytes.length);
   return [

@@ -6,16 +6,16 @@
  */
 import { Libp2pRecord } from '@libp2p/record';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
-import { compareText, utf8Bytes } from '../../base/bytes.ts';
+import { utf8Bytes } from '../../base/bytes.ts';
 import { contentPin } from '../../base/codec.ts';
-import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
-import { blockRows } from '../../dht/blocks/block-disk.ts';
+import type { KeyValue, Logger, Random } from '../../base/ports.ts';
+import { type Block, BlockDisk, type BlockFiles } from '../../dht/blocks/block-disk.ts';
+import { BATCH_BYTES } from '../../dht/blocks/block-writer.ts';
 import { openStatement } from '../../dht/blocks/keep-statement.ts';
 import { restoredRow, statementRow } from '../../dht/blocks/statement-store.ts';
-import { pinRow } from '../../dht/blocks/store.ts';
+import { DATABASE_CONTENT_BYTES, pinRow } from '../../dht/blocks/store.ts';
 import { datastoreKey } from '../../dht/rules.ts';
 import { KAD_PREFIX } from '../../dht/storage/validating-datastore.ts';
-import { spoolFiles } from '../../storage/spool-file.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
@@ -25,14 +25,12 @@ import { openVersion } from '../../ucxl/versions/version.ts';
 import { WantList } from '../../ucxl/versions/want-list.ts';
 import { type FileEntry, type FileItem, invalidFiles, itemsOf } from './files.ts';
 
-const SIZES_PER_BATCH = 4_096;
-
 export interface ImportDeps {
   readonly view: { readonly clusterId: ClusterId };
   readonly self: PeerId;
   readonly random: Random;
-  /** The path for a temporary file, which grows to the size of all large content. */
-  readonly spool: string;
+  readonly log: Logger;
+  readonly files: BlockFiles;
 }
 
 /**
@@ -64,7 +62,7 @@ export async function importFiles(
   const wantList = await WantList.open({ kv, store, contents });
   const pruned = new Set<string>();
   let offset = 0;
-  for await (const items of importBlocks(root.sub('blocks'), entries, deps.spool)) {
+  for await (const items of importBlocks(root.sub('blocks'), entries, deps)) {
     for (const item of items) {
       if (item.t === 'pruned') pruned.add(item.pin);
       await importDhtRows(root, item, deps);
@@ -94,41 +92,29 @@ export async function importFiles(
   await kv.del('~sync', { sync: true });
 }
 
-/**
- * Yields the packs, and then stores the rows of the blocks in key order: all data before all sizes.
- * In any other order, LevelDB's new tables overlap. Its compactions then rewrite each block several
- * times, and map up to twelve tables into memory at once.
- */
+/** Stores the blocks, and yields the packs. */
 async function* importBlocks(
-  kv: KeyValue,
+  disk: KeyValue,
   entries: AsyncIterable<FileEntry>,
-  path: string,
+  { files, log }: ImportDeps,
 ): AsyncGenerator<readonly FileItem[]> {
-  const spool = await spoolFiles(path)();
-  try {
-    const blocks: { cid: string; at: number; length: number }[] = [];
-    let end = 0;
-    for await (const entry of entries) {
-      const items = itemsOf(entry);
-      if (items[0]?.t !== 'block') {
-        yield items;
-        continue;
-      }
-      const { bytes } = entry;
-      await spool.write(bytes, end);
-      blocks.push({ cid: contentPin(bytes), at: end, length: bytes.length });
-      end += bytes.length;
+  const blocks = new BlockDisk(true, { disk, files, log, onCorrupt: () => {} });
+  await blocks.open(() => true);
+  const batch: Block[] = [];
+  let size = 0;
+  for await (const entry of entries) {
+    const items = itemsOf(entry);
+    if (items[0]?.t !== 'block') {
+      yield items;
+      continue;
     }
-    const sizes: KeyValueOp[] = [];
-    for (const { cid, at, length } of blocks.sort((a, b) => compareText(a.cid, b.cid))) {
-      const [data, size] = blockRows(cid, await spool.read(at, length));
-      await kv.batch([data]);
-      sizes.push(size);
-    }
-    while (sizes.length > 0) await kv.batch(sizes.splice(0, SIZES_PER_BATCH));
-  } finally {
-    await spool.close();
+    batch.push({ cid: contentPin(entry.bytes), bytes: entry.bytes });
+    size += entry.bytes.length;
+    if (size < BATCH_BYTES) continue;
+    await blocks.write(batch.splice(0), 'file');
+    size = 0;
   }
+  await blocks.write(batch, size > DATABASE_CONTENT_BYTES ? 'file' : 'database');
 }
 
 async function importDhtRows(

@@ -11,6 +11,7 @@ import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
 import { restoreHostSeal, SEALS_TABLE } from '../../mpc/redundancy/seal-rows.ts';
 import { planRestore } from '../../roster/rollback.ts';
 import { saveRoster } from '../../roster/store.ts';
+import { blockFiles } from '../../storage/block-files.ts';
 import type { DataDirPaths } from '../../storage/datadir.ts';
 import { formatFile, raiseFormat } from '../../storage/format.ts';
 import { markRestored } from '../backup/abstention.ts';
@@ -69,7 +70,8 @@ export async function restoreSnapshot(
   const fill: SavedHost['fill'] = async (root, source, staged) => {
     await raiseFormat(root, formatFile(staged.db), 'recovery');
     await restoreRoster(root, restore);
-    const target = { ...options, view: snapshot.chain.view, self, spool: staged.spool };
+    const files = blockFiles(staged.db, root);
+    const target = { ...options, view: snapshot.chain.view, self, files };
     await importFiles(root, snapshot.files(), target);
     for (const { state: proof, host, recipient, seal } of snapshot.hostSeals.values()) {
       if (proof !== 'disputed')

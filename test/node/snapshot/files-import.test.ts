@@ -1,29 +1,31 @@
-/** The order in which a restore writes blocks, which decides how often LevelDB rewrites them. */
-import { randomUUID } from 'node:crypto';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+/** Where a restore puts the blocks of large content. */
 import { Readable } from 'node:stream';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
+import { contentPin } from '../../../src/base/codec.ts';
+import { LIMITS } from '../../../src/base/limits.ts';
+import { BlockDisk } from '../../../src/dht/blocks/block-disk.ts';
 import { entryName } from '../../../src/node/snapshot/files.ts';
 import { importFiles } from '../../../src/node/snapshot/files-import.ts';
 import { systemRandom as random } from '../../../src/system/system.ts';
-import { memoryKeyValue } from '../../support/world.ts';
+import { openDisk } from '../../dht/support.ts';
+import { quietLogger as log } from '../../support/world.ts';
 
-it('writes all rows of the blocks in key order', async () => {
-  const entries = Array.from({ length: 20 }, (_, n) => ({
+it('writes blocks to files of 4 MiB, and a small rest to the database', async () => {
+  const entries = Array.from({ length: 34 }, (_, n) => ({
     name: entryName(n, 'block'),
-    bytes: Uint8Array.of(n),
+    bytes: new Uint8Array(LIMITS.chunkBytes).fill(n),
   }));
-  // A map iterates in the order of insertion.
-  const rows = new Map<string, Uint8Array>();
-  await importFiles(memoryKeyValue(rows), Readable.from(entries), {
-    view: { clusterId: 'a'.repeat(52) as ClusterId },
-    self: 'self' as PeerId,
-    random,
-    spool: join(tmpdir(), `bzzz-spool-${randomUUID()}`),
-  });
-  const written = [...rows.keys()].filter((key) => key.startsWith('blocks'));
-  expect(written).toHaveLength(2 * entries.length);
-  expect(written).toEqual(written.toSorted());
+  const { store, remove } = await openDisk();
+  onTestFinished(remove);
+  const { root, blockFiles: files } = store;
+  const view = { clusterId: 'a'.repeat(52) as ClusterId };
+  const deps = { view, self: 'self' as PeerId, random, log, files };
+  await importFiles(root, Readable.from(entries), deps);
+  await importFiles(root, Readable.from(entries), deps);
+  expect(await files.list()).toHaveLength(2);
+  const blocks = new BlockDisk(true, { disk: root.sub('blocks'), files, log, onCorrupt() {} });
+  await blocks.open(() => true);
+  for (const { bytes } of entries)
+    expect((await blocks.read(contentPin(bytes)))?.[0]).toBe(bytes[0]);
 });

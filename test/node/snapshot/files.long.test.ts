@@ -25,6 +25,7 @@ import { signVersion } from '../../../src/ucxl/versions/version.ts';
 import { type Host, startHost } from '../../budget/world.ts';
 import { digest, randomContent } from '../../dht/blocks-support.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
+import { quietLogger } from '../../support/world.ts';
 
 const WAIT = { timeout: 60_000 };
 const running = new Set<Host>();
@@ -102,7 +103,8 @@ async function restore(host: Host, name: string): Promise<Host> {
     view: host.node.roster.view,
     self: host.peerId,
     random: systemRandom,
-    spool: join(dir, 'spool'),
+    log: quietLogger,
+    files: store.blockFiles,
   };
   await importFiles(store.root, Readable.from(saved.entries), deps);
   await importFiles(store.root, Readable.from(saved.entries), deps);
