@@ -26,6 +26,31 @@ export function nearest(
     .map(({ peer }) => peer);
 }
 
+/**
+ * A fast form of {@link nearest}, for many keys. It compares only the first 32 bits of the Kademlia
+ * IDs, so hosts that agree in all of those may both count as holders.
+ * @returns a function that takes those bits of a key's ID, and tells whether `host` is among the
+ * `count` nearest of `peers`.
+ */
+export function holderTest(
+  host: PeerId,
+  peers: readonly PeerId[],
+  count: number,
+): (position: number) => boolean {
+  if (!peers.includes(host)) return () => false;
+  if (peers.length <= count) return () => true;
+  const startOf = (peer: PeerId): number => Buffer.from(kadIdOf(peer)).readInt32BE();
+  const [own, all] = [startOf(host), peers.map(startOf)];
+  return (position) => {
+    const distance = (own ^ position) >>> 0;
+    let nearer = 0;
+    for (const other of all) {
+      if ((other ^ position) >>> 0 < distance && ++nearer === count) return false;
+    }
+    return true;
+  };
+}
+
 const REPAIRERS: Ranking = { tag: 'bzzz/repair/1', first: 'greatest' };
 
 /** Sorts `peers` into the order in which they try to repair the record, by rendezvous hashing. */

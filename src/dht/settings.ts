@@ -80,7 +80,7 @@ export const DHT_SETTINGS = {
     'BZZZ_REPUBLISH_INTERVAL',
     is.duration(S, 7 * D),
     H,
-    'Interval at which records are republished',
+    'Interval at which hosts compare their replicas and send the missing ones',
     { defaultText: '1h' },
   ),
   storageCapacity: defineSetting(

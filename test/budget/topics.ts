@@ -9,8 +9,17 @@ import type { Topic } from '../../src/base/budgets.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import { contentPin, encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
+import { rangeName } from '../../src/base/reconciliation.ts';
+import {
+  digestsRpc,
+  OFFER_IDS,
+  PUSH_RECORDS,
+  pushRpc,
+  recordOfferRpc,
+} from '../../src/dht/anti-entropy/wire.ts';
 import { encodeBlockList } from '../../src/dht/blocks/list.ts';
 import { BATCH_RECORDS, storeRpc } from '../../src/dht/kad/replica-batches.ts';
+import { ID_BYTES } from '../../src/dht/storage/record-index.ts';
 import { signSnapshot } from '../../src/election/jobs/snapshot.ts';
 import { jobRpc } from '../../src/election/jobs/wire.ts';
 import { leaderWire } from '../../src/election/leader-wire.ts';
@@ -299,6 +308,31 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       return storeRpc.request.encode({ v: 1, records });
     },
     () => storeRpc.response.encode({ v: 1, values: junk(BATCH_RECORDS, 4_096) }),
+    { storedBytes: 1_024 },
+  ),
+  'records/digests': ask(
+    (n) => digestsRpc.request.encode({ v: 1, root: hash(n) }),
+    (n) =>
+      digestsRpc.response.encode({
+        v: 1,
+        digests: many(256, (i) => [rangeName(i), { n: 2 ** 40, sum: hash(n + i) }]),
+      }),
+  ),
+  'records/offer': ask(
+    () => recordOfferRpc.request.encode({ v: 1, ids: random.bytes(OFFER_IDS * ID_BYTES) }),
+    () => recordOfferRpc.response.encode({ v: 1, wanted: new Uint8Array(OFFER_IDS).fill(1) }),
+  ),
+  'records/push': ask(
+    (n) => {
+      const records = many(PUSH_RECORDS, (i) => {
+        const value = hash(n * PUSH_RECORDS + i);
+        // The first record is valid, and the others are not stored under their hash.
+        const key = utf8Bytes(`/ucxl/m/${contentPin(i === 0 ? value : hash(n))}`);
+        return { key, value, ageMs: 0 };
+      });
+      return pushRpc.request.encode({ v: 1, records });
+    },
+    () => pushRpc.response.encode({ v: 1, outcomes: junk(PUSH_RECORDS, 4_096) }),
     { storedBytes: 1_024 },
   ),
   'records/repair': ask(

@@ -6,6 +6,7 @@ import { utf8Bytes } from '../../src/base/bytes.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { probeValue } from '../../src/dht/probe.ts';
 import { datastoreKey } from '../../src/dht/rules.ts';
+import { entryOf } from '../../src/dht/storage/record-index.ts';
 import {
   type DatastoreDeps,
   type DatastoreOptions,
@@ -273,20 +274,18 @@ describe('expiry', () => {
     expect(await datastore.load(probe(4))).toEqual(value);
   });
 
-  it('pages through the non-expiring records, listing each once', async () => {
-    const keys = new Set<string>();
-    for (let i = 0; i < 7; i++) await put(RULES.key('n', `k${i}`), sequence(`k${i}`, 1));
+  it('indexes the current value of each non-expiring record, also after a restart', async () => {
+    const keys = Array.from({ length: 7 }, (_, i) => RULES.key('n', `k${i}`));
+    for (const seq of [1, 2])
+      for (const [i, key] of keys.entries()) await put(key, sequence(`k${i}`, seq));
     await put(probe(1), value);
-    let from: string | undefined = '';
-    while (from !== undefined) {
-      const page: Awaited<ReturnType<ValidatingDatastore['page']>> = await datastore.page(from, 3);
-      for (const key of page.keys) {
-        const text = Buffer.from(key).toString();
-        expect(keys.has(text)).toBe(false);
-        keys.add(text);
-      }
-      from = page.next;
+    await datastore.drop(keys[6]!);
+    const current = keys.slice(0, 6).map((key, i) => entryOf(key, sequence(`k${i}`, 2)));
+    for (const restart of [false, true]) {
+      if (restart) reopen({});
+      const index = await datastore.index();
+      expect(index.size).toBe(6);
+      expect(current.filter((entry) => !index.has(entry))).toEqual([]);
     }
-    expect(keys.size).toBe(7);
   });
 });

@@ -368,7 +368,7 @@ describe('anti-entropy', () => {
       for (const node of nodes.slice(1)) await node.datastore.drop(RULES.key('c', suffix));
     }
     await nodes[0]!.datastore.drop(RULES.key('c', lost.suffix));
-    await plant(nodes[0]!, RULES.key('c', held.suffix), held.value);
+    await nodes[0]!.datastore.store(RULES.key('c', held.suffix), held.value);
     await nodes[0]!.store.start();
     for (const { suffix, value } of [own, held, lost]) {
       const key = RULES.key('c', suffix);
@@ -380,7 +380,7 @@ describe('anti-entropy', () => {
 
   it('soon sends a new member its replicas', async () => {
     const members: PeerId[] = [];
-    const timing = { republishSoonMs: 20 };
+    const timing = { republishSoonMs: 20, repairAfterMs: 100 };
     const nodes = await Promise.all([0, 1].map(() => storeNode(() => members, timing)));
     members.push(nodes[0]!.id);
     const { suffix, value } = content('before it came');
@@ -389,14 +389,14 @@ describe('anti-entropy', () => {
     await until(() => nodes[0]!.counters.get('republished') === 1);
     await mesh(nodes);
     members.push(nodes[1]!.id);
-    nodes[0]!.store.membersChanged();
     await until(async () => (await onDisk(nodes[1]!, RULES.key('c', suffix))) !== undefined);
     await stopped(nodes);
   });
 
   it('does not replicate a corrupt record', async () => {
     const nodes = await cluster(2, { republishSoonMs: 10 });
-    const { suffix } = content('original');
+    const { suffix, value } = content('original');
+    await nodes[0]!.datastore.store(RULES.key('c', suffix), value);
     await plant(nodes[0]!, RULES.key('c', suffix), content('damaged').value);
     await nodes[0]!.store.start();
     await until(() => nodes[0]!.counters.get('localCorrupt') > 0);

@@ -8,7 +8,9 @@ import { Libp2pRecord } from '@libp2p/record';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Clock } from '../../src/base/ports.ts';
+import { PROBE } from '../../src/dht/probe.ts';
 import { nameOf, type Rules } from '../../src/dht/rules.ts';
+import { entryOf, RecordIndex } from '../../src/dht/storage/record-index.ts';
 import type { ValidatingDatastore } from '../../src/dht/storage/validating-datastore.ts';
 import { testSigner } from '../support/world.ts';
 
@@ -136,6 +138,11 @@ export function memoryDatastore(
   held = new Map<string, Uint8Array>(),
 ): ValidatingDatastore {
   const nameAt = (key: Uint8Array): string => nameOf(rules.of(key));
+  const index = new RecordIndex();
+  for (const [name, value] of held) {
+    const { namespace, suffix } = partsOf(name);
+    if (namespace !== PROBE.name) index.set(entryOf(rules.key(namespace, suffix), value));
+  }
   const datastore = {
     space: { isNearlyFull: false, hasCapacity: true, fullness: 0 },
     load: async (key: Uint8Array) => held.get(nameAt(key)),
@@ -147,16 +154,16 @@ export function memoryDatastore(
       const before = held.get(nameAt(key));
       const stands = before === undefined ? value : rules.merge(rules.of(key), before, value);
       held.set(nameAt(key), stands);
+      if (rules.of(key).ttlMs === undefined) index.set(entryOf(key, stands));
       return stands;
     },
-    drop: async (key: Uint8Array) => void held.delete(nameAt(key)),
-    async page() {
-      const keys = [...held.keys()].map((name) => {
-        const { namespace, suffix } = partsOf(name);
-        return rules.key(namespace, suffix);
-      });
-      return { keys, next: undefined };
+    async drop(key: Uint8Array) {
+      held.delete(nameAt(key));
+      index.removeKey(key);
     },
+    index: async () => index,
+    verify: async (key: Uint8Array) => held.has(nameAt(key)),
+    isAboutToBeEvicted: async () => false,
     onStored: () => () => {},
     beforeEviction: () => {},
     sentBy: (_peer: PeerId, work: () => unknown) => work(),

@@ -264,12 +264,12 @@ describe('after the backlog overflows while the network works', () => {
     const at = await hybridFixture();
     await at.advance(80_000, 1_000);
     const first = await burst(at, 'first');
-    await at.advance(12_000);
+    await at.advance(15_000);
     expect(unreplicated(at, first)).toBe(0);
     const second = await burst(at, 'second');
     await at.advance(40_000, 500);
     expect([at.dht.backlog, unreplicated(at, second)]).toEqual([0, 6]);
-    await at.advance(50_000, 500);
+    await at.advance(50_000);
     expect(unreplicated(at, second)).toBe(0);
     await at.stop();
   });
@@ -282,7 +282,7 @@ describe('after the backlog overflows while the network works', () => {
     at.network.mode = 'up';
     await at.advance(120_000, 1_000);
     const texts = await burst(at, 'burst');
-    await at.advance(12_000);
+    await at.advance(15_000);
     expect(unreplicated(at, texts)).toBe(0);
     await at.stop();
   });

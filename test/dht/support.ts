@@ -261,6 +261,7 @@ export async function storeNode(
     datastore?: DatastoreOptions;
     refused?: DhtDeps['refused'];
     direct?: (self: PeerId) => NonNullable<DhtDeps['direct']>;
+    tags?: DhtDeps['tags'];
   } = {},
 ): Promise<Node> {
   const disk = await openDisk();
@@ -282,6 +283,7 @@ export async function storeNode(
       members,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
       ...(options.direct === undefined ? {} : { direct: options.direct(bare.id) }),
+      ...(options.tags === undefined ? {} : { tags: options.tags }),
       datastore,
       journal,
       kad: bare.dht,

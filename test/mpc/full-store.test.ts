@@ -1,6 +1,6 @@
 /** Tests what a DHT record store accepts when it is full, and which signature results it evicts. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
+import { utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import type {
@@ -133,14 +133,9 @@ describe('a full record store', () => {
     const { guard } = open({ maxRecords: 10 });
     for (const result of kept.slice(0, 6)) await put(guard, result);
     clock.advance(25 * 3_600_000);
-    expect((await guard.page('', 100)).keys).toHaveLength(6);
+    const excluded = () => Promise.all(kept.map(({ key }) => guard.isAboutToBeEvicted(key)));
+    expect(await excluded()).not.toContain(true);
     for (const result of kept.slice(6)) await put(guard, result);
-    const { keys } = await guard.page('', 100);
-    expect(keys.map(toHex).sort()).toEqual(
-      kept
-        .slice(6)
-        .map(({ key }) => toHex(key))
-        .sort(),
-    );
+    expect(await excluded()).toEqual(kept.map((_, i) => i < 6));
   });
 });

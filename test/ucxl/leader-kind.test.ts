@@ -225,8 +225,7 @@ describe('the validating datastore', () => {
     await expect(guard.store(key, stored(forged))).rejects.toThrow(/of 2 required votes/);
     expect(counters.get('refused.invalid')).toBe(1);
     expect(await guard.load(key)).toEqual(high);
-    const { keys } = await guard.page('', 10);
-    expect(keys).toEqual([key]);
+    expect((await guard.index()).size).toBe(1);
   });
 });
 

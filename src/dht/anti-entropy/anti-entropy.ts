@@ -6,11 +6,14 @@
  * | job         | works on                               | when                                   |
  * | ----------- | -------------------------------------- | -------------------------------------- |
  * | replicator  | the backlog: under-replicated records  | soon after the put, then with back-off |
- * | republisher | all records on this node's disk        | at start, when members join, at each   |
- * |             |                                        | interval, after a backlog overflow     |
- * | repairer    | records whose holders left or returned | as soon as it detects the change       |
+ * | republisher | all records on this node's disk        | at start, at each interval, after a    |
+ * |             |                                        | backlog overflow or a pass that missed |
+ * |             |                                        | members                                |
+ * | repairer    | records whose holders changed          | soon after a member joins, leaves or   |
+ * |             |                                        | returns                                |
  *
- * A *pass* is one scan over all records, and a record's *holders* are the members with a replica.
+ * A *pass* compares all records with the other members, by digest, and sends the missing ones. A
+ * record's *holders* are the members with a replica.
  * The jobs wait while the store's circuit breaker has suspended use of the network:
  *
  * | state   | event             | next    | effect                                                |
@@ -25,10 +28,12 @@
  *
  * Records can be added to the backlog in every state. The backlog is bounded and in memory, so it
  * can lose entries. Durability does not depend on it: every put first saves its record with fsync
- * in the *journal*, this node's store of its own writes, and every pass reads the journal. After
+ * in the *journal*, this node's store of its own writes, and every pass covers the journal. After
  * an overflow, a pass runs once the backlog has drained and the last pass's cooldown has ended.
  * @module
  */
+import { setMaxListeners } from 'node:events';
+import { backoff } from '../../base/backoff.ts';
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Env, Service } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
@@ -40,9 +45,9 @@ import type { Journal } from '../storage/journal.ts';
 import type { LocalReplicas } from '../storage/local-replicas.ts';
 import type { ValidatingDatastore } from '../storage/validating-datastore.ts';
 import { Repairer } from './repair.ts';
-import { ReplicaSync } from './replica-sync.ts';
+import { ReplicaSync, type SyncNetwork } from './replica-sync.ts';
 import { Replicator } from './replicate.ts';
-import { BATCH_PAUSE_MS, Republisher } from './republish.ts';
+import { Republisher } from './republish.ts';
 
 /** All in ms; see `DhtOptions`. */
 export interface AntiEntropyOptions {
@@ -63,6 +68,7 @@ export interface AntiEntropyDeps extends Env {
   readonly own: LocalReplicas;
   readonly replicas: Replicas;
   readonly requests: PeerRequests;
+  readonly network: SyncNetwork | undefined;
   readonly counters: Counters;
   /** Called when replication fails because no other host is connected. */
   readonly onDisconnected: () => void;
@@ -79,6 +85,8 @@ const RANKS = 3;
  * of the pass's duration. Under sustained overload, passes thus run at most a tenth of the time.
  */
 const PASS_COOLDOWN = { minMs: 60_000, factor: 9 } as const;
+/** The first delay before repeating a pass that reached no quorum. */
+const NO_QUORUM_RETRY_MS = 1_000;
 
 export class AntiEntropy implements Service {
   readonly name = 'copies';
@@ -89,25 +97,39 @@ export class AntiEntropy implements Service {
   #state: 'stopped' | 'working' | 'waiting' = 'stopped';
   /** Resolves when the state `waiting` ends. Undefined in the other states. */
   #waiting: PromiseWithResolvers<void> | undefined;
+  /** Aborted in the state `waiting`. */
+  #suspended = new AbortController();
   readonly #clock: Clock;
+  readonly #intervalMs: number;
   /** Pending during the cooldown after a pass. */
   readonly #cooldown: Timer;
   /** Whether a pass has been requested or is running. */
   #isPassPending = false;
   /** When the running pass started, or restarted after the state `waiting`. */
   #passStartedAt = 0;
+  /** The number of consecutive passes that missed members. */
+  #shortPasses = 0;
+  readonly #retry: Timer;
 
   constructor(options: AntiEntropyOptions, deps: AntiEntropyDeps) {
-    const { clock, random, log, counters, requests } = deps;
+    const { clock, random, log, counters, requests, replicas, members, self } = deps;
     const { timeoutMs, retryMs, republishInterval: intervalMs, republishSoonMs: soonMs } = options;
     this.#clock = clock;
+    this.#intervalMs = intervalMs;
     this.#cooldown = new Timer(clock);
+    this.#retry = new Timer(clock);
 
+    // The routing table lists only reachable peers, because src/net/peering removes those that stop
+    // responding.
+    const present = (): readonly PeerId[] => {
+      const memberSet = new Set(members());
+      return requests.peers().filter((peer) => peer !== self && memberSet.has(peer));
+    };
     const replicaSync = new ReplicaSync({
       ...deps,
       timeoutMs,
       replicator: () => this.replicator,
-      untilNetworkResumes: () => this.#waiting?.promise,
+      present,
       onUnderReplicated: () => {
         if (requests.size() === 0) deps.onDisconnected();
       },
@@ -131,9 +153,20 @@ export class AntiEntropy implements Service {
     );
     this.republisher = new Republisher(
       { intervalMs, soonMs },
-      { clock, random, log, runBatch: this.#batchRunner(replicaSync) },
+      { clock, random, log, runBatch: (_from, signal) => this.#pass(replicaSync, signal) },
     );
-    this.repairer = createRepairer(replicaSync, options, deps);
+    const { repairAfterMs: graceMs, repairRankMs: rankMs } = options;
+    const tickMs = Math.min(CHECK_MS, graceMs / 4);
+    this.repairer = new Repairer(
+      { graceMs, rankMs, orderMs: ORDER_MS, ranks: RANKS, tickMs },
+      {
+        ...deps,
+        present,
+        replicas: () => replicas.sizes().replicas,
+        repair: (isAssigned, since, signal) => replicaSync.repair(isAssigned, since, signal),
+      },
+    );
+    this.repairer.onStart((changed) => replicaSync.forget(changed));
   }
 
   async start(): Promise<void> {
@@ -146,6 +179,7 @@ export class AntiEntropy implements Service {
   async stop(): Promise<void> {
     this.#state = 'stopped';
     this.#cooldown.clear();
+    this.#retry.clear();
     const ended = [this.replicator, this.republisher, this.repairer].map((part) => part.stop());
     this.#resume();
     await Promise.all(ended);
@@ -154,19 +188,20 @@ export class AntiEntropy implements Service {
   #resume(): void {
     this.#waiting?.resolve();
     this.#waiting = undefined;
+    this.#suspended = new AbortController();
   }
 
   /** Leaves or enters the state `waiting`. */
   useNetwork(isUsed: boolean): void {
     if (isUsed && this.#state === 'waiting') {
       this.#state = 'working';
-      this.#passStartedAt = this.#clock.now();
       this.#resume();
       this.replicator.start();
-      if (this.replicator.isIncomplete) this.#requestPass();
+      if (this.replicator.isIncomplete || this.#shortPasses > 0) this.#requestPass();
     } else if (!isUsed && this.#state === 'working') {
       this.#state = 'waiting';
       this.#waiting = Promise.withResolvers();
+      this.#suspended.abort();
       void this.replicator.stop();
     }
   }
@@ -190,59 +225,37 @@ export class AntiEntropy implements Service {
   }
 
   /**
-   * Returns the function that runs one batch of a pass. A complete pass also covers the records
-   * that the backlog dropped before the pass began, so the last batch notifies the replicator.
+   * Runs a pass, and restarts it if the network is suspended. A complete pass also covers the
+   * records that the backlog dropped before it began.
    */
-  #batchRunner(replicaSync: ReplicaSync) {
-    let dropped = 0;
-    return async (from: string, signal: AbortSignal): Promise<string | undefined> => {
-      if (from === '') {
-        dropped = this.replicator.dropped;
+  async #pass(replicaSync: ReplicaSync, signal: AbortSignal): Promise<undefined> {
+    this.#isPassPending = true;
+    try {
+      for (;;) {
+        await this.#waiting?.promise;
+        if (signal.aborted) return;
+        const { dropped } = this.replicator;
         this.#passStartedAt = this.#clock.now();
-        this.#isPassPending = true;
+        const either = AbortSignal.any([signal, this.#suspended.signal]);
+        // Each record of a batch adds a listener, and Node would warn about more than ten.
+        setMaxListeners(0, either);
+        const { hasQuorum, needsRetry } = await replicaSync.republish(either);
+        if (either.aborted) continue;
+        if (hasQuorum) this.replicator.passFinished(dropped);
+        this.#scheduleRetry(needsRetry, hasQuorum ? PASS_COOLDOWN.minMs : NO_QUORUM_RETRY_MS);
+        return;
       }
-      let next: string | undefined;
-      try {
-        next = await replicaSync.republish(from, signal);
-        if (next === undefined && !signal.aborted) this.replicator.passFinished(dropped);
-        return next;
-      } finally {
-        // A failure also ends the pass.
-        if (next === undefined && !signal.aborted) this.#startCooldown();
-      }
-    };
+    } finally {
+      // A failure also ends the pass.
+      if (!signal.aborted) this.#startCooldown();
+    }
   }
-}
 
-function createRepairer(
-  replicaSync: ReplicaSync,
-  options: AntiEntropyOptions,
-  deps: AntiEntropyDeps,
-): Repairer {
-  const { members, self, requests, replicas, datastore } = deps;
-  const { repairAfterMs: graceMs, repairRankMs: rankMs } = options;
-  const tickMs = Math.min(CHECK_MS, graceMs / 4);
-
-  return new Repairer(
-    { graceMs, rankMs, orderMs: ORDER_MS, ranks: RANKS, tickMs, pauseMs: BATCH_PAUSE_MS },
-    {
-      ...deps,
-      // The routing table lists only reachable peers, because src/net/peering removes those that
-      // stop responding.
-      present: () => {
-        const memberSet = new Set(members());
-        return requests.peers().filter((peer) => peer !== self && memberSet.has(peer));
-      },
-      replicas: () => replicas.sizes().replicas,
-      page: (after) => replicaSync.page(after),
-      journalled: () => replicaSync.journalled(),
-      arrivedAt: (key) => datastore.arrivedAt(key),
-      ensure: async (key, signal) => {
-        const result = await replicaSync.ensure(key, signal);
-        return result === undefined || isFullyReplicated(result)
-          ? Number.MAX_VALUE
-          : result.holders.length;
-      },
-    },
-  );
+  /** Repeats a pass that missed members, with exponential backoff up to the regular interval. */
+  #scheduleRetry(isNeeded: boolean, firstMs: number): void {
+    this.#retry.clear();
+    const ms = backoff(this.#shortPasses, firstMs, this.#intervalMs);
+    this.#shortPasses = isNeeded ? this.#shortPasses + 1 : 0;
+    if (isNeeded && ms < this.#intervalMs) this.#retry.set(ms, () => this.#requestPass());
+  }
 }

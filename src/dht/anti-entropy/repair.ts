@@ -1,11 +1,10 @@
 /**
  * Re-replicates records after members have left or returned. `Repairer` polls which members are
  * reachable, feeds that to the state machine in repair-core.ts, and runs the resulting *passes*,
- * which are scans over the stored records. A repair normally starts on an *order* from the elected
+ * which cover the affected records. A repair normally starts on an *order* from the elected
  * leader.
  *
- * To keep the load low, it runs one pass at a time, pauses between batches, and checks whether a
- * member has a record before sending it.
+ * It runs one pass at a time. A pass sends a member only the records that the member lacks.
  * @module
  */
 
@@ -18,7 +17,7 @@ import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { every } from '../../base/task.ts';
 import type { Counters } from '../counters.ts';
-import type { Page } from '../storage/validating-datastore.ts';
+import { type IndexEntry, keyOf } from '../storage/record-index.ts';
 import {
   initialRepairState,
   type RepairEffect,
@@ -29,6 +28,7 @@ import {
   repairRank,
   repairStep,
 } from './repair-core.ts';
+import type { SyncResult } from './replica-sync.ts';
 
 /** The topic on which the leader orders repairs. */
 export const REPAIR_TOPIC = 'records/repair';
@@ -42,7 +42,7 @@ export interface RepairOrders {
 
 /** The result of a pass on this node. */
 export interface RepairReport {
-  /** Number of records checked. */
+  /** Number of records that were checked one by one, because no digest confirmed them. */
   readonly checked: number;
   /**
    * Number of checked records that are now fully replicated among the reachable members. `whole` is
@@ -54,8 +54,6 @@ export interface RepairReport {
 export interface RepairOptions extends RepairTiming {
   /** Polling interval for reachable members. */
   readonly tickMs: number;
-  /** Pause between two batches of a pass. */
-  readonly pauseMs: number;
 }
 
 export interface RepairerDeps {
@@ -69,21 +67,14 @@ export interface RepairerDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly counters: Counters;
-  /** Lists the keys in the datastore, which has the replicas that this node serves to peers. */
-  page(after: string): Promise<Page>;
-  /** Lists the keys that are only in the journal, which has the records that this node wrote. */
-  journalled(): AsyncIterable<readonly Uint8Array[]>;
-  /** Returns when a record arrived, by the monotonic clock, or undefined if that was long ago. */
-  arrivedAt(key: Uint8Array): number | undefined;
-  /**
-   * Creates the missing replicas of a record.
-   * @returns the number of replicas.
-   */
-  ensure(key: Uint8Array, signal: AbortSignal): Promise<number>;
+  /** Creates the missing replicas of the assigned records that arrived up to `since`. */
+  repair(
+    isAssigned: (entry: IndexEntry) => boolean,
+    since: number,
+    signal: AbortSignal,
+  ): Promise<SyncResult>;
 }
 
-/** Number of records checked concurrently. It is low so that client requests are not delayed. */
-const PARALLEL = 2;
 /** Number of retries for records that could not be repaired. */
 const RETRIES = 4;
 /** Delay before the first retry. It doubles each time. */
@@ -190,70 +181,32 @@ export class Repairer {
   }
 
   async #pass(pass: RepairPass, signal: AbortSignal): Promise<RepairReport> {
-    const { clock, log, counters, page, journalled } = this.#deps;
-    let checked = 0;
-    let failed: Uint8Array[] = [];
-    const add = async (keys: readonly Uint8Array[]): Promise<number> => {
-      const assigned = this.#assignedKeys(keys, pass);
-      checked += assigned.length;
-      // Append in place: copying the list for each page would take quadratic time.
-      for (const key of await this.#repairAll(assigned, signal)) failed.push(key);
-      return assigned.length;
+    const { self, present, replicas, clock, log, counters, repair } = this.#deps;
+    const attempt = async (only?: ReadonlySet<IndexEntry>): Promise<SyncResult> => {
+      const view = { self, present: new Set(present()), replicas: replicas() };
+      const isAssigned = (entry: IndexEntry): boolean =>
+        only?.has(entry) !== false && repairRank(keyOf(entry), pass, view) === pass.rank;
+      const result = await repair(isAssigned, pass.since, signal);
+      counters.add('repaired', result.checked.size - result.failed.size);
+      counters.add('repairFailed', result.failed.size + result.failedPeers);
+      return result;
     };
     counters.add('repairPass');
-    for (let from: string | undefined = ''; from !== undefined && !signal.aborted; ) {
-      const { keys, next }: Page = await page(from);
-      from = next;
-      const checkedCount = await add(keys);
-      if (next !== undefined && checkedCount > 0) await pause(clock, this.#options.pauseMs, signal);
-    }
-    // Check the journal last, because it has many records and few of them are under-replicated.
-    for await (const keys of journalled()) {
-      if (signal.aborted) break;
-      await add(keys);
-      await pause(clock, this.#options.pauseMs, signal);
-    }
+    let result = await attempt();
+    let checked = result.checked.size;
     // Retry after a pause. Members that timed out are probably just busy, which is likely soon
     // after other members were lost.
-    for (let n = 0; n < RETRIES && failed.length > 0 && !signal.aborted; n++) {
+    for (let n = 0; n < RETRIES && result.failed.size + result.failedPeers > 0; n++) {
       await pause(clock, backoff(n, RETRY_MS, Number.POSITIVE_INFINITY), signal);
-      failed = await this.#repairAll(failed, signal);
+      if (signal.aborted) break;
+      result = await attempt(result.failedPeers > 0 ? undefined : result.failed);
+      checked = Math.max(checked, result.checked.size);
     }
-    const report: RepairReport = { checked, whole: checked - failed.length };
+    const report: RepairReport = { checked, whole: checked - result.failed.size };
     if (checked > 0) {
       const { rank, changed } = pass;
       log.info({ rank, changed: [...changed], ...report }, 'repaired record replicas');
     }
     return report;
-  }
-
-  /** Returns the keys that this node is responsible for in this pass. */
-  #assignedKeys(keys: readonly Uint8Array[], pass: RepairPass): readonly Uint8Array[] {
-    const { self, present, replicas, arrivedAt } = this.#deps;
-    const view = { self, present: new Set(present()), replicas: replicas() };
-    return keys.filter((key) => {
-      const isOldEnough = (arrivedAt(key) ?? pass.since) <= pass.since;
-      return isOldEnough && repairRank(key, pass, view) === pass.rank;
-    });
-  }
-
-  /**
-   * Creates missing replicas.
-   * @returns the keys that are still under-replicated.
-   */
-  async #repairAll(keys: readonly Uint8Array[], signal: AbortSignal): Promise<Uint8Array[]> {
-    const { present, replicas, counters, ensure } = this.#deps;
-    const failed: Uint8Array[] = [];
-    const queue = keys.values();
-    const work = async (): Promise<void> => {
-      for (const key of queue) {
-        const wanted = Math.min(replicas(), present().length + 1);
-        const isReplicated = !signal.aborted && (await ensure(key, signal)) >= wanted;
-        counters.add(isReplicated ? 'repaired' : 'repairFailed');
-        if (!isReplicated) failed.push(key);
-      }
-    };
-    await Promise.all(Array.from({ length: PARALLEL }, work));
-    return failed;
   }
 }

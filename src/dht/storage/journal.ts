@@ -8,7 +8,7 @@
  * @module
  */
 
-import { equalBytes, toHex } from '../../base/bytes.ts';
+import { equalBytes, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { EvictionOrder } from '../../base/eviction-order.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
@@ -18,6 +18,7 @@ import type { Cancel, KeyValue, Logger, Random } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
 import { nameOf, type Rule, type Rules } from '../rules.ts';
 import type { Namespace, Stored } from '../store.ts';
+import { entryOf, RecordIndex } from './record-index.ts';
 
 export interface JournalDeps {
   /** A namespace that nothing else uses. Its keys are `<namespace>/<suffix>`. */
@@ -44,6 +45,11 @@ const GROUP = 256;
 
 /** Writes to the same key are serialized. Writes to different keys run concurrently. */
 export class Journal {
+  /**
+   * The records that this node's datastore may lack. The journal adds each write, and anti-entropy
+   * removes the records that it finds in the datastore.
+   */
+  readonly unserved = new RecordIndex();
   readonly #deps: JournalDeps;
   readonly #keyQueue = new KeyQueue();
   readonly #listeners: Listeners<Stored>;
@@ -94,12 +100,17 @@ export class Journal {
 
   /** Yields the keys of all records in namespaces that this release knows. */
   async *keys(): AsyncGenerator<Uint8Array> {
+    for await (const [key] of this.entries()) yield key;
+  }
+
+  /** Like `keys`, with the values, which are not validated. */
+  async *entries(): AsyncGenerator<readonly [key: Uint8Array, value: Uint8Array]> {
     const { disk, rules, counters } = this.#deps;
-    for await (const [name] of disk.entries()) {
+    for await (const [name, value] of disk.entries()) {
       const slash = name.indexOf('/');
       if (slash < 0) continue;
       try {
-        yield rules.key(name.slice(0, slash), name.slice(slash + 1));
+        yield [rules.key(name.slice(0, slash), name.slice(slash + 1)), value];
       } catch {
         // One corrupt name must not stop the other records from being republished.
         counters.add('localCorrupt');
@@ -113,8 +124,7 @@ export class Journal {
    */
   async drop(records: readonly Stored[]): Promise<void> {
     const names = records.map(({ namespace, suffix }) => `${namespace}/${suffix}`);
-    const { disk } = this.#deps;
-    await Promise.all(names.map((name) => this.#keyQueue.run(name, () => disk.del(name))));
+    await Promise.all(names.map((name) => this.#keyQueue.run(name, () => this.#delete(name))));
   }
 
   /** Checks the disk by writing, reading and deleting a value with fsync. @throws DISK_FAILED. */
@@ -153,12 +163,14 @@ export class Journal {
     const raw = await disk.get(nameOf(rule));
     // Skip validation, which is expensive: the same bytes have just been validated.
     if (raw !== undefined && equalBytes(raw, value)) return value;
-    const current = this.#valid(rules.key(namespace.name, suffix), raw);
+    const key = rules.key(namespace.name, suffix);
+    const current = this.#valid(key, raw);
     const merged = current === undefined ? value : rules.merge(rule, current, value);
     if (current !== undefined && equalBytes(merged, current)) return current;
     if (raw === undefined) this.#requireCapacity(namespace, merged);
     await disk.put(nameOf(rule), merged, { sync: true });
     requireSame(merged, await disk.get(nameOf(rule)));
+    this.unserved.set(entryOf(key, merged));
     this.#listeners.emit({ namespace: namespace.name, suffix });
     if (raw === undefined && namespace.isEvictable === true) this.#addResult(nameOf(rule));
     return merged;
@@ -215,7 +227,12 @@ export class Journal {
 
   async #append(order: EvictionOrder, name: string): Promise<void> {
     const oldest = await order.add(name);
-    if (oldest !== undefined) await this.#deps.disk.del(oldest);
+    if (oldest !== undefined) await this.#delete(oldest);
+  }
+
+  async #delete(name: string): Promise<void> {
+    await this.#deps.disk.del(name);
+    this.unserved.removeKey(utf8Bytes(`/ucxl/${name}`));
   }
 }
 

@@ -31,6 +31,7 @@ import { ChargeLedger } from './charge-ledger.ts';
 import type { EvictableRecord } from './evictable.ts';
 import { type EvictionCandidate, Evictor } from './eviction.ts';
 import { ProviderLimit } from './provider-records.ts';
+import { entryOf, RecordIndex } from './record-index.ts';
 import { type CapacityLimits, isStoreFull, isWriterLimit, StoreSpace } from './store-space.ts';
 import { readStored, type StoredRecord, viewStored } from './stored-record.ts';
 
@@ -80,13 +81,6 @@ export interface DatastoreDeps {
   readonly elsewhere?: (rule: Rule) => Promise<Uint8Array | undefined>;
 }
 
-/** One page of record keys, in datastore order. */
-export interface Page {
-  readonly keys: readonly Uint8Array[];
-  /** The cursor of the next page, or undefined after the last page. */
-  readonly next: string | undefined;
-}
-
 /** Pass this to libp2p as `datastore`. It does not close the database. */
 export class ValidatingDatastore extends LevelDatastore {
   readonly #options: Required<DatastoreOptions>;
@@ -99,6 +93,7 @@ export class ValidatingDatastore extends LevelDatastore {
    * included.
    */
   readonly #arrivals = new BoundedMap<string, Millis>(MAX_ARRIVALS);
+  readonly #index = new RecordIndex();
   readonly #providers: ProviderLimit;
   readonly #scanned: Promise<void>;
   readonly #listeners: Listeners<Stored>;
@@ -236,24 +231,43 @@ export class ValidatingDatastore extends LevelDatastore {
   }
 
   /**
-   * Reads the next `limit` records, and returns the keys of those that should be replicated. It
-   * skips health checks. In a nearly full store it also skips records that are over a day old and
-   * about to be evicted.
-   * @param after `next` of the previous page, or `''`.
+   * Returns the index of the records that should be replicated, which health checks are not. Only
+   * the datastore may change it.
    */
-  async page(after: string, limit: number): Promise<Page> {
-    const keys: Uint8Array[] = [];
-    let seen = 0;
-    let next: string | undefined;
-    const range = { gt: after === '' ? RECORDS : after, lt: `${RECORDS}\xff`, limit };
-    for await (const [path, raw] of this.db.iterator(range)) {
-      const record = readStored(raw);
-      const needsReplicas = record !== undefined && !this.#expires(record.key) && !this.#isOld(raw);
-      if (needsReplicas) keys.push(record.key);
-      next = path;
-      seen++;
-    }
-    return { keys, next: seen < limit ? undefined : next };
+  async index(): Promise<RecordIndex> {
+    await this.#scanned;
+    return this.#index;
+  }
+
+  /**
+   * Validates a stored record again. If it is missing or invalid, it leaves the index, so that peers
+   * send it again.
+   * @returns whether it is valid.
+   * @throws DISK_FAILED.
+   */
+  async verify(key: Uint8Array): Promise<boolean> {
+    await this.#scanned;
+    const path = datastoreKey(KAD_PREFIX, key);
+    return this.#keyQueue.run(path, async () => {
+      const value = this.#checked(key, (await this.#read(path))?.value);
+      if (value === undefined) this.#index.removeKey(key);
+      else this.#index.set(entryOf(key, value));
+      return value !== undefined;
+    });
+  }
+
+  /**
+   * Whether the store is nearly full and will soon evict this record, which is over a day old. Such
+   * a record is not worth replicating.
+   * @throws DISK_FAILED.
+   */
+  async isAboutToBeEvicted(key: Uint8Array): Promise<boolean> {
+    if (!this.#space.isNearlyFull) return false;
+    const raw = await this.#raw(datastoreKey(KAD_PREFIX, key));
+    const record = raw && this.#space.evictableOf(raw);
+    if (record === undefined) return false;
+    const isNext = record.namespace === this.#space.fullness.largest?.namespace;
+    return isNext && this.#deps.clock.wallMs() - record.arrivedMs > DAY_MS;
   }
 
   /** Yields the stored records whose keys start with `prefix`, without validating them. */
@@ -369,6 +383,8 @@ export class ValidatingDatastore extends LevelDatastore {
     const merged = current === undefined ? value : this.#deps.rules.merge(rule, current, value);
     if (current !== undefined && equalBytes(merged, current)) {
       this.#deps.counters.add('absorbed');
+      // The record has left the index if it once failed validation.
+      if (rule.ttlMs === undefined) this.#index.set(entryOf(key, current));
       return current;
     }
     this.#admitExpiring(path, rule);
@@ -402,6 +418,7 @@ export class ValidatingDatastore extends LevelDatastore {
       this.#expiring.set(path, now);
       return merged;
     }
+    this.#index.set(entryOf(key, merged));
     if (raw === undefined) this.#arrivals.set(path, now);
     this.#listeners.emit({ namespace: rule.namespace.name, suffix: rule.suffix });
     const charge = this.#space.persistentCharge(write);
@@ -486,8 +503,10 @@ export class ValidatingDatastore extends LevelDatastore {
     await this.#scanned;
     return this.#keyQueue.run(path, async () => {
       const raw = await this.#raw(path);
-      if (raw === undefined || (viewStored(raw)?.arrivedMs ?? 0) > until) return false;
+      const record = raw && viewStored(raw);
+      if (raw === undefined || (record?.arrivedMs ?? 0) > until) return false;
       await this.db.del(path);
+      if (record !== undefined) this.#index.removeKey(record.key);
       this.#space.removed(raw);
       this.#expiring.delete(path);
       return true;
@@ -513,18 +532,6 @@ export class ValidatingDatastore extends LevelDatastore {
       yield [path, this.#space.evictableOf(raw)];
   }
 
-  /**
-   * Whether the store is nearly full and will soon evict this record, which is then not worth
-   * replicating.
-   */
-  #isOld(raw: Uint8Array): boolean {
-    if (!this.#space.isNearlyFull) return false;
-    const record = this.#space.evictableOf(raw);
-    if (record === undefined) return false;
-    const isNext = record.namespace === this.#space.fullness.largest?.namespace;
-    return isNext && this.#deps.clock.wallMs() - record.arrivedMs > DAY_MS;
-  }
-
   async #admitProvider(path: string, value: Uint8Array): Promise<void> {
     await this.#scanned;
     try {
@@ -543,7 +550,7 @@ export class ValidatingDatastore extends LevelDatastore {
     return thrown;
   }
 
-  /** The startup scan: counts the stored records and deletes old health checks. */
+  /** The startup scan: counts and indexes the stored records, and deletes old health checks. */
   async #scan(): Promise<void> {
     for (const entry of await this.#ledger.load()) this.#space.restore(entry);
     const range = { gt: `${KAD_PREFIX}/`, lt: `${KAD_PREFIX}/\xff` };
@@ -551,13 +558,14 @@ export class ValidatingDatastore extends LevelDatastore {
       if (path.startsWith(PROVIDERS)) this.#providers.found(path);
       if (!path.startsWith(RECORDS)) continue;
       const record = viewStored(raw);
-      if (record !== undefined && this.#expires(record.key)) await this.db.del(path);
-      else this.#space.found(raw);
+      const rule = record && this.#deps.rules.find(record.key);
+      if (rule?.ttlMs !== undefined) {
+        await this.db.del(path);
+        continue;
+      }
+      this.#space.found(raw);
+      // Records of unknown namespaces are kept, but not replicated.
+      if (record && rule) this.#index.set(entryOf(record.key, record.value));
     }
-  }
-
-  #expires(key: Uint8Array): boolean {
-    // Records of unknown namespaces are kept.
-    return this.#deps.rules.find(key)?.ttlMs !== undefined;
   }
 }

@@ -113,11 +113,6 @@ export class RecordBackends implements Service, SwitchedComponent {
     await this.dht.stop();
   }
 
-  /** Call after each membership change. */
-  membersChanged(): void {
-    this.dht.membersChanged();
-  }
-
   configure(options: HybridOptions): void {
     this.hybrid.configure(options);
   }
@@ -136,7 +131,6 @@ export class RecordBackends implements Service, SwitchedComponent {
   }
 
   #network(inUse: boolean): void {
-    this.dht.membersChanged();
     if (inUse) this.dht.republishSoon();
   }
 

@@ -4,6 +4,7 @@ import { openCheckpoint, signCheckpoint } from '../../../src/audit/checkpoint.ts
 import * as witness from '../../../src/audit/witness.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
+import { digestsRpc, pushRpc, recordOfferRpc } from '../../../src/dht/anti-entropy/wire.ts';
 import { kadInit } from '../../../src/dht/kad/kad-init.ts';
 import { storeRpc } from '../../../src/dht/kad/replica-batches.ts';
 import {
@@ -231,6 +232,25 @@ export const topics: Record<string, Samples> = {
       records: [{ key: bytes(8), value: bytes(16), ageMs: 9 }],
     }),
     response: coded(storeRpc.response, { v: 1, values: [bytes(16), null] }),
+  },
+  'records/digests': {
+    request: coded(digestsRpc.request, { v: 1, root: bytes(32) }),
+    response: coded(digestsRpc.response, { v: 1, digests: [['0a', { n: 9, sum: bytes(32) }]] }),
+    'response, equal': coded(digestsRpc.response, { v: 1, digests: null }),
+  },
+  'records/offer': {
+    request: coded(recordOfferRpc.request, { v: 1, ids: bytes(40) }),
+    response: coded(recordOfferRpc.response, { v: 1, wanted: Uint8Array.of(1, 0) }),
+  },
+  'records/push': {
+    request: coded(pushRpc.request, {
+      v: 1,
+      records: [{ key: bytes(8), value: bytes(16), ageMs: 9 }],
+    }),
+    response: coded(pushRpc.response, {
+      v: 1,
+      outcomes: ['stored', 'declined', 'invalid', bytes(16)],
+    }),
   },
   'records/repair': {
     request: plain(repairs.orderSchema, { v: 1, changed: [peer] }),
