@@ -4,6 +4,10 @@
  * keys. `--settle S` is the time before the measurement, and `--seconds S` its duration. Use 300 or
  * more to include the rarest periodic work. Exits non-zero if a leader changes.
  *
+ * `--results N` stores N signing results on every host. `--interval S` shortens the hourly pass over
+ * the records, so that a short run includes it, which overstates its cost. The run then exits
+ * non-zero if it covered no full pass. Try `--results 50000 --interval 300 --seconds 360`.
+ *
  * `--keys N` adds 2-of-3 Ed25519 keys until there are N. Afterwards, every host challenges all
  * holders once, as it does daily. `bzzz doctor` triggers that check, so the reported CPU time
  * includes its other checks and a few idle seconds.
@@ -18,6 +22,7 @@ import { agreedLeader } from '../test/support/election.ts';
 import { holdKeys } from '../test/support/held-keys.ts';
 import { cpuMs, watchUsage } from './cpu.ts';
 import { EtcdCluster, etcdVersion } from './etcd.ts';
+import { fillCluster, metricOf, REPUBLISHED } from './seed-results.ts';
 import { createKey } from './signing.ts';
 import { mean, report, round } from './stats.ts';
 
@@ -32,6 +37,8 @@ const ETCD_DEFAULTS = { heartbeatMs: 100, electionMs: 1_000 };
 const { values } = parseArgs({
   options: {
     keys: { type: 'string', default: String(SUITES.length) },
+    results: { type: 'string', default: '0' },
+    interval: { type: 'string' },
     settle: { type: 'string', default: '40' },
     seconds: { type: 'string', default: '60' },
   },
@@ -42,6 +49,11 @@ if (!(settle >= 0 && seconds > 0))
 const keys = Number(values.keys);
 if (!Number.isInteger(keys) || keys < SUITES.length)
   throw new Error(`--keys takes a whole number of at least ${SUITES.length}`);
+const results = Number(values.results);
+if (!Number.isInteger(results) || results < 0) throw new Error('--results takes a whole number');
+const { interval } = values;
+if (interval !== undefined && !/^[1-9]\d*$/.test(interval))
+  throw new Error('--interval takes a whole number of seconds');
 const version = etcdVersion();
 if (version === undefined) {
   report('idle-cost', { skipped: 'etcd is not installed' });
@@ -77,11 +89,17 @@ async function measureCheck({ nodes }: Cluster): Promise<void> {
   });
 }
 
-const cluster = await Cluster.start(HOSTS);
+/** Returns the number of records that each host's passes have covered. */
+const republished = ({ nodes }: Cluster): Promise<number[]> =>
+  Promise.all(nodes.map((node) => metricOf(node, REPUBLISHED)));
+
+const env = interval === undefined ? {} : { BZZZ_REPUBLISH_INTERVAL: `${interval}s` };
+const cluster = await Cluster.start(HOSTS, env);
 const etcd = new EtcdCluster(ETCD_DEFAULTS);
 try {
   for (const suite of SUITES) await createKey(cluster.founder, suite, 2, HOLDERS);
   if (keys > SUITES.length) await holdKeys(cluster, keys - SUITES.length, HOLDERS);
+  if (results > 0) await fillCluster(cluster, results);
   for (const node of cluster.nodes) {
     const isChecked = async (): Promise<boolean> =>
       (await node.get<KeyView[]>('/v1/keys')).every((key) => key.redundancy?.verified === HOLDERS);
@@ -93,13 +111,16 @@ try {
   const termsBefore = await terms();
   await sleep(settle * 1_000);
 
+  const covered = await republished(cluster);
   const [bzzzUsage, etcdUsage] = [watchUsage(cluster.nodes), watchUsage(etcd.nodes)];
   await sleep(seconds * 1_000);
   const [ours, theirs] = [bzzzUsage(), etcdUsage()];
   const elections = (await terms()) - termsBefore;
+  const fewest = Math.min(...(await republished(cluster)).map((n, i) => n - (covered[i] ?? 0)));
   report('idle-cost', {
     hosts: HOSTS,
     keys,
+    ...(results > 0 && { results, passes: Math.floor(fewest / results) }),
     seconds,
     bzzz: ours,
     etcd: { version, ...theirs },
@@ -108,7 +129,7 @@ try {
     elections,
     load: round(loadavg()[0] ?? 0, 1),
   });
-  if (elections > 0) process.exitCode = 1;
+  if (elections > 0 || (interval !== undefined && fewest < results)) process.exitCode = 1;
   await measureCheck(cluster);
 } finally {
   await Promise.all([cluster.stop(), etcd.stop()]);

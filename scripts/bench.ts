@@ -13,6 +13,7 @@ Runs a benchmark. Run "npm run build" first. "NAME --help" describes a benchmark
   choices: {
     all: { summary: 'The main figures of docs/performance.md, in about 15 minutes' },
     agent: { summary: "Git signing and SSH login, against OpenSSH's agent" },
+    'anti-entropy': { summary: 'Traffic of a join and of a pass over the stored records' },
     audit: { summary: 'The cost of the audit log' },
     backends: { summary: 'Reads and writes on the network backends, against the local ones' },
     command: { summary: 'Startup time of the command line' },
