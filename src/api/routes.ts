@@ -8,6 +8,7 @@ import type { HttpBinding } from './core/operation.ts';
 import { auditRoutes } from './operations/audit.ts';
 import { backendRoutes } from './operations/backends.ts';
 import { decryptionRoutes } from './operations/decryption.ts';
+import { dhtRoutes } from './operations/dht.ts';
 import { keyChangeRoutes } from './operations/key-changes.ts';
 import { keyRoutes } from './operations/keys.ts';
 import { leaderRoutes } from './operations/leader.ts';
@@ -38,6 +39,7 @@ const TABLE = {
   ...sessionRoutes,
   ...recordRoutes,
   ...recordLinkRoutes,
+  ...dhtRoutes,
   ...backendRoutes,
   ...auditRoutes,
   ...tokenRoutes,

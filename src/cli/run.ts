@@ -54,6 +54,7 @@ const GROUPS: HelpGroups = {
     'events',
     'audit',
     'metrics',
+    'dht',
     'notify',
     'bundle',
   ],

@@ -114,6 +114,8 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'GET /v1/doctor': () => fake.diagnose(),
     'GET /v1/peers': ({ query }: Call<{ can?: string }>) => filterPeers(fake.peers(), query.can),
     'GET /v1/config': () => fake.config(),
+    'GET /v1/dht/peers': () => [],
+    'GET /v1/dht/find': () => ({ address: 'ucxl://a:b@c:d/x', pin: null, parts: [] }),
     'GET /v1/config/diff': () => fake.settingsEverywhere(),
     'POST /v1/backup': (call) => fake.backup(passphrase(call)),
     'POST /v1/backup/kept': async ({

@@ -76,6 +76,8 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/certificate': ['/v1/certificate'],
   'DELETE /v1/tokens/:id': ['/v1/tokens/ci'],
   'POST /v1/config': ['/v1/config', { key: 'log.level', value: 'debug' }],
+  'GET /v1/dht/peers': ['/v1/dht/peers'],
+  'GET /v1/dht/find': [`/v1/dht/find?address=${ADDRESS}`],
   'GET /v1/config/diff': ['/v1/config/diff'],
   'GET /v1/config': ['/v1/config'],
   'POST /v1/backup': ['/v1/backup', { passphrase: 'correct horse' }],

@@ -67,6 +67,8 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'GET /v1/config': plain,
   'POST /v1/config': body((n) => ({ key: 'node.name', value: `host-${n}` })),
   'GET /v1/config/diff': plain,
+  'GET /v1/dht/find': atPage,
+  'GET /v1/dht/peers': plain,
   'GET /v1/doctor': plain,
   'GET /v1/events': query(() => ({ follow: '1' })),
   'GET /v1/health': plain,

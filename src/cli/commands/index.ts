@@ -20,6 +20,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['top'], async () => (await import('./top.ts')).addTop],
   [['ui'], async () => (await import('./ui.ts')).addUi],
   [['doctor'], async () => (await import('./doctor.ts')).addDoctor],
+  [['dht'], async () => (await import('./dht.ts')).addDht],
   [['bundle'], async () => (await import('./bundle.ts')).addBundle],
   [['notify'], async () => (await import('./notify.ts')).addNotify],
   [['leader'], async () => (await import('./leader.ts')).addLeader],

@@ -243,6 +243,31 @@ export interface NodeRoutes {
       decisions?: Decision[];
     };
   };
+  'GET /v1/dht/peers': {
+    result: {
+      peerId: string;
+      name?: string;
+      bucket: number;
+      addrs: string[];
+      connected: boolean;
+    }[];
+  };
+  'GET /v1/dht/find': {
+    query: { address: string };
+    result: {
+      address: string;
+      pin: string | null;
+      parts: {
+        kind: 'record' | 'content' | 'block-list' | 'blocks';
+        expected: string[];
+        actual: string[];
+        outdated: string[];
+        invalid: string[];
+        missing: string[];
+        unanswered: string[];
+      }[];
+    };
+  };
   'GET /v1/backends': { result: BackendState[] };
   'POST /v1/backends/rollback': { body: { component?: string }; result: BackendState };
   'POST /v1/backends/{component}': {

@@ -10,6 +10,7 @@ import type { Service } from '../../base/ports.ts';
 import { requireExactAddress } from '../../base/write-address.ts';
 import type { Repairer } from '../../dht/anti-entropy/repair.ts';
 import { Blocks, type BlocksDeps, type BlocksOptions } from '../../dht/blocks/blocks.ts';
+import { blockSampler, type SampleBlocks } from '../../dht/blocks/sample.ts';
 import { blockFetcher, Spool, type SpoolDeps } from '../../dht/blocks/spool.ts';
 import type { Providers } from '../../dht/kad/providers.ts';
 import { BlockStreams, type BlockStreamsDeps } from '../../net/block-streams.ts';
@@ -39,12 +40,14 @@ export class Content implements Service {
   readonly blocks: Blocks;
   /** Temporary storage for large messages that are being signed. */
   readonly spool: Spool;
+  readonly sampleBlocks: SampleBlocks;
   readonly #streams: BlockStreams;
 
   constructor(options: BlocksOptions, deps: ContentDeps) {
     const { protocol, streams, openSpoolFile: open, clock, random } = deps;
     const net = new BlockStreams({ protocol }, streams);
     this.#streams = net;
+    this.sampleBlocks = blockSampler(net, deps);
     const loadFor: BlocksDeps['loadFor'] = (peer, cid) => this.spool.load(peer, cid);
     this.blocks = new Blocks(options, { ...deps, net, loadFor });
     const { counters } = this.blocks;

@@ -1,0 +1,33 @@
+/**
+ * Operations that inspect the DHT: its routing table, and the replicas of an address.
+ * @module
+ */
+import { z } from 'zod';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { contact, replicas } from '../../node/schemas/dht-schemas.ts';
+import * as s from '../../node/schemas/schemas.ts';
+import { contactsOf, replicasOf } from '../../status/dht-views.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+const listContacts = operation({
+  summary: "List this host's Kademlia routing table",
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: z.array(contact),
+  run: ({ node }) => contactsOf(node),
+});
+
+const findReplicas = operation({
+  summary: 'Ask every member for its replica of an address, without repairing or caching anything',
+  scope: 'read',
+  budget: API_BUDGETS.scan,
+  query: z.strictObject({ address: s.address }),
+  response: replicas,
+  isExpensive: true,
+  run: ({ node }, { query, signal }) => replicasOf(node, query.address, signal),
+});
+
+export const dhtRoutes = {
+  'GET /v1/dht/peers': { operation: listContacts },
+  'GET /v1/dht/find': { operation: findReplicas },
+} satisfies RouteTable;
