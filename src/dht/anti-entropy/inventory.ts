@@ -136,8 +136,11 @@ export class Inventory {
     const wanted = Math.max(MIN_SCRUBBED, (index.size + journal.unserved.size) * SCRUBBED_PART);
     const ranges: number[] = [];
     for (let count = 0; count < wanted && ranges.length < RANGES; ) {
-      for (const key of index.range(this.#cursor).map(keyOf)) {
+      for (const entry of [...index.range(this.#cursor)]) {
         if (signal.aborted) return ranges;
+        // A record that was evicted in the meantime must not be restored.
+        if (!index.has(entry)) continue;
+        const key = keyOf(entry);
         if (!(await datastore.verify(key))) await this.#restore(key, signal);
         if (++count % VALIDATED_BATCH === 0) await pause(clock, PAUSE_MS, signal);
       }
