@@ -19,6 +19,7 @@ it('the demo prints progress at least every 5 s, succeeds, and leaves a cluster 
   });
   expect(await once(child, 'close')).toEqual([0, null]);
   expect(text).toMatch(/\nDone in [\d.]+ s\n/);
+  expect(text).toMatch(/^\w+ has no copy of the signature, and resolved it through the DHT /m);
   expect(longest).toBeLessThan(5_000);
 
   // The commands that the demo suggests must work verbatim.

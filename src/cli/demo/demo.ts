@@ -6,6 +6,7 @@
 import { createPublicKey, verify } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { KeyView, SignResponse } from '../../mpc/api/responses.ts';
 import type { StatusResponse } from '../../node/schemas/schemas.ts';
@@ -47,6 +48,8 @@ export interface DemoReport {
 
 const KEY = 'demo';
 const VOTERS = 5;
+/** Each signature has a chance of at least one in six that a host stores no copy of it. */
+const MAX_EXTRA_SIGNATURES = 60;
 
 /**
  * @throws BAD_USAGE for an invalid number of nodes, INTERRUPTED, or the error of the step that
@@ -123,6 +126,7 @@ class Demo {
       `${signed.signers.length} hosts signed README.md at the request of ${requester.name} (${signMs} ms)`,
     );
     this.#verify(key, message, signed);
+    await this.#resolveWithoutCopy(requester, signed);
 
     const second = Buffer.concat([message, Buffer.from('\nsigned once more\n')]);
     const [survived, survivedKillsMs] = await this.#timed(() => this.#signThroughKills(second));
@@ -265,6 +269,50 @@ class Demo {
       throw new BzzzError('INTERNAL', 'node:crypto failed to verify the signature');
     }
     this.#print('  Verified the signature with node:crypto and the public key');
+  }
+
+  /**
+   * Demonstrates a DHT lookup. The signers and the five hosts nearest to a result all store it, which
+   * may be every host. The demo then signs other messages until a host is left out.
+   */
+  async #resolveWithoutCopy(requester: DemoNode, first: SignResponse): Promise<void> {
+    for (let extra = 0; extra <= MAX_EXTRA_SIGNATURES; extra++) {
+      const { address } =
+        extra === 0 ? first : await this.#sign(requester, Buffer.from(`message ${extra}`));
+      const line = address === null ? undefined : await this.#lookUp(requester, address);
+      if (line === undefined) continue;
+      if (extra > 0) {
+        this.#print(`Signed ${counted(extra, 'more message')} to get a result that a host lacks`);
+      }
+      this.#print(line);
+      this.#print(`  ${address}`);
+      return;
+    }
+    this.#print('Every host has a copy of each signature, so no DHT lookup was needed');
+  }
+
+  /** Resolves a result on a host without a copy. Returns undefined if there is no such host. */
+  async #lookUp(requester: DemoNode, address: string): Promise<string | undefined> {
+    this.#progress.setStep('resolving the signature on a host without a copy');
+    const query = { address };
+    const { expected, actual } = await eventually(
+      `waiting for a replica of ${address}`,
+      async () => {
+        const { parts } = await requester.client.invoke('GET /v1/dht/find', { query });
+        return parts.find((part) => part.actual.length > 0);
+      },
+    );
+    const node = this.#cluster.nodes.findLast(
+      ({ peerId }) => !expected.includes(peerId) && !actual.includes(peerId),
+    );
+    if (node === undefined) return undefined;
+    const { source, holders, size } = await eventually(`resolving ${address} on ${node.name}`, () =>
+      node.client.invoke('GET /v1/records/resolve', { query }),
+    );
+    // The host may have received a copy in the meantime.
+    if (source !== 'dht' || holders.includes(node.peerId)) return undefined;
+    const from = counted(holders.length, 'host');
+    return `${node.name} has no copy of the signature, and resolved it through the DHT (${size} bytes from ${from})`;
   }
 
   async #resolveAt(observer: DemoNode, address: string): Promise<void> {
