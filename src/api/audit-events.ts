@@ -59,6 +59,7 @@ const AUDITED_FIELDS: readonly string[] = [
   'before',
   'seq',
   'meta',
+  'channel',
 ];
 
 const outcomeOf = (error: BzzzError | undefined): Outcome =>
@@ -118,6 +119,7 @@ export function readEvent(action: string, record: CallRecord): AuditEvent {
     outcome: outcomeOf(error),
     details: {
       ...who.details,
+      ...detailsOf({ channel: rawQuery.channel?.slice(0, 64) }, ['channel']),
       ...detailsOf({ id: params.id, code: error?.code }, ['id', 'code']),
       ...detailsOf(Array.isArray(result) ? {} : fieldsOf(result), ['version', 'pin']),
     },

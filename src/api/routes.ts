@@ -7,6 +7,7 @@
 import type { HttpBinding } from './core/operation.ts';
 import { auditRoutes } from './operations/audit.ts';
 import { backendRoutes } from './operations/backends.ts';
+import { channelRoutes } from './operations/channels.ts';
 import { decryptionRoutes } from './operations/decryption.ts';
 import { dhtRoutes } from './operations/dht.ts';
 import { keyChangeRoutes } from './operations/key-changes.ts';
@@ -40,6 +41,7 @@ const TABLE = {
   ...recordRoutes,
   ...recordLinkRoutes,
   ...dhtRoutes,
+  ...channelRoutes,
   ...backendRoutes,
   ...auditRoutes,
   ...tokenRoutes,

@@ -106,6 +106,7 @@ export const BULK_ACTIONS: ReadonlySet<string> = new Set([
   'record.announce',
   'record.unseal',
   'job.submit',
+  'channel.publish',
 ]);
 
 /** Reads of content, which are recorded only with the setting `audit.reads`. */
@@ -119,6 +120,7 @@ export const READ_ACTIONS = [
   'record.announcers',
   'record.contents',
   'record.watch',
+  'channel.subscribe',
   'session.message',
   'session.review',
 ] as const;

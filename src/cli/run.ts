@@ -71,7 +71,7 @@ const GROUPS: HelpGroups = {
     'watch',
     'links',
   ],
-  'API clients': ['token', 'mcp', 'queue'],
+  'API clients': ['token', 'channel', 'mcp', 'queue'],
   'Other commands': ['job', 'backend', 'isolate', 'completion', 'version'],
 };
 

@@ -6,6 +6,7 @@
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
+import { subscription } from './channels.ts';
 import { ConnectionStatus } from './connection-status.ts';
 import { type Call, Dispatcher, type DispatcherDeps } from './dispatcher.ts';
 import type { Host } from './host.ts';
@@ -18,6 +19,7 @@ import { Signatures } from './signatures.ts';
 import { EventStream } from './streams.ts';
 import type {
   CallOptions,
+  ChannelEvent,
   Connector,
   ConnectorOptions,
   Content,
@@ -26,10 +28,12 @@ import type {
   Health,
   Metrics,
   NodeEvent,
+  Published,
   RouteInput,
   Routes,
   Signature,
   SignOptions,
+  SubscribeOptions,
   UploadOptions,
   WatchEvent,
   WatchOptions,
@@ -74,6 +78,8 @@ export class Client implements Connector {
   /** The number of distinct daemons that a call could reach. */
   readonly #daemons: number;
   readonly #closed: AbortController;
+  /** How long `watch` and `subscribe` keep reconnecting by default. */
+  readonly #reconnectMs: number;
 
   constructor(options: ConnectorOptions, platform: Platform) {
     const { backend = 'hybrid', timeoutMs = TIMEOUT_MS, retryAttempts = RETRIES } = options;
@@ -98,6 +104,7 @@ export class Client implements Connector {
     );
     const run: RunCall = (call, fallback) => this.#run(call, fallback);
     const isHybrid = backend === 'hybrid';
+    this.#reconnectMs = isHybrid ? Number.POSITIVE_INFINITY : RECONNECT_MS;
     this.#signatures = new Signatures(run, isHybrid);
     this.#records = new Records({
       run,
@@ -109,7 +116,7 @@ export class Client implements Connector {
       timeoutMs,
       isHybrid,
       hasFallenBack: () => this.#status.hasFallenBack,
-      reconnectMs: isHybrid ? Number.POSITIVE_INFINITY : RECONNECT_MS,
+      reconnectMs: this.#reconnectMs,
     });
   }
 
@@ -162,6 +169,26 @@ export class Client implements Connector {
       this.#platform.clock,
     );
     return stream.events();
+  }
+
+  publish(channel: string, message: string, options: CallOptions = {}): Promise<Published> {
+    const { signal, timeoutMs = this.#options.timeoutMs } = options;
+    const body = { channel, message };
+    return this.call('POST /v1/channels/publish', { signal, timeoutMs, body });
+  }
+
+  subscribe(
+    channel: string,
+    { signal, patienceMs }: SubscribeOptions = {},
+  ): AsyncGenerator<ChannelEvent, void, undefined> {
+    const reconnectMs = patienceMs ?? this.#reconnectMs;
+    return subscription(channel, (path) =>
+      new EventStream(
+        { path, signal, isPortable: false, isEndless: true, reconnectMs },
+        this.#dispatcher,
+        this.#platform.clock,
+      ).events(),
+    );
   }
 
   async call<R extends keyof Routes>(

@@ -1,20 +1,29 @@
 /**
  * An in-memory daemon for tests, and for developing programs before a cluster exists. It stores
- * versioned content at `ucxl://` addresses, and signs with throwaway Ed25519 keys that it generates
- * on first use.
+ * versioned content at `ucxl://` addresses, passes channel messages to its own subscribers, and
+ * signs with throwaway Ed25519 keys that it generates on first use.
  * @module
  */
 
+import {
+  type ChannelMessage,
+  channelEvents,
+  checkChannelName,
+  messageBytes,
+  SUBSCRIBER_QUEUE,
+} from '../base/channel-message.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { Listeners } from '../base/listeners.ts';
 import type { Clock } from '../base/ports.ts';
+import { BoundedQueue } from '../base/queue.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf, base32 } from './agents.ts';
 import { toHex } from './hex.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import type { SeenVersion } from './seen-versions.ts';
-import type { Routes } from './types.ts';
+import { onAbort } from './signals.ts';
+import type { Published, Routes } from './types.ts';
 
 /** A placeholder that looks like a peer id. */
 const PEER = '12D3KooWMockMockMockMockMockMockMockMockMockMockMock';
@@ -59,6 +68,7 @@ export class MockHost implements Host {
   readonly #versions: Version[] = [];
   readonly #keys = new Map<string, Promise<KeyPair>>();
   readonly #watchers = new Listeners();
+  readonly #subscribers = new Listeners<ChannelMessage>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -68,6 +78,7 @@ export class MockHost implements Host {
     const { pathname, searchParams } = new URL(request.path, 'http://mock');
     if (pathname === '/v1/records/watch') return this.#watch(searchParams, request);
     try {
+      if (pathname === '/v1/channels/subscribe') return this.#subscribe(searchParams, request);
       const done = await this.#handle(`${request.method} ${pathname}`, searchParams, request);
       if (done instanceof Uint8Array) return respond(200, 'application/octet-stream', done);
       return respond(200, 'application/json', utf8.encode(JSON.stringify(done)));
@@ -105,9 +116,11 @@ export class MockHost implements Host {
         return (await this.#find(address)).bytes;
       case 'GET /v1/records/discover':
         return this.#discover(address);
+      case 'POST /v1/channels/publish':
+        return this.#publish(JSON.parse(new TextDecoder().decode(body)));
       default:
         throw new BzzzError('NOT_SUPPORTED', `the mock backend does not support ${path}`, {
-          why: 'the mock backend supports only signing and versioned records',
+          why: 'the mock backend supports only signing, versioned records and channels',
           hint: 'use the real or hybrid backend',
         });
     }
@@ -224,6 +237,54 @@ export class MockHost implements Host {
       .filter(({ address, pin }) => pin !== null && matchesPattern(pattern, address))
       .map(({ address, version, pin, time }) => ({ address, version, pin, time, writer: PEER }));
     return { found, partial: false, unasked: [], next: null };
+  }
+
+  #publish({ channel, message }: Routes['POST /v1/channels/publish']['body']): Published {
+    checkChannelName(channel);
+    // Only for its errors.
+    messageBytes(message);
+    const time = new Date(this.#clock.wallMs()).toISOString();
+    this.#subscribers.emit({
+      kind: 'message',
+      channel,
+      sender: 'mock',
+      peerId: PEER,
+      time,
+      message,
+    });
+    return { channel, recipients: [], unsupported: [], unreachable: [], warnings: [] };
+  }
+
+  #subscribe(query: Query, { signal }: HostRequest): HostResponse {
+    const channel = query.get('channel') ?? '';
+    checkChannelName(channel);
+    const queue = new BoundedQueue<ChannelMessage>(SUBSCRIBER_QUEUE);
+    const unsubscribe = this.#subscribers.add((one) => {
+      if (one.channel === channel) queue.push(one);
+    });
+    onAbort(() => {
+      unsubscribe();
+      queue.close();
+    }, signal);
+    return streamResponse(200, 'text/event-stream', this.#frames(channelEvents(queue)));
+  }
+
+  /** Formats events, with a heartbeat whenever there is none for a while. */
+  async *#frames(events: AsyncIterator<{ readonly kind: string }>): AsyncGenerator<Uint8Array> {
+    let next = events.next();
+    for (;;) {
+      let cancel = (): void => undefined;
+      const heartbeat = new Promise<void>((done) => {
+        cancel = this.#clock.after(HEARTBEAT_MS, done);
+      });
+      const result = await Promise.race([next, heartbeat]).finally(cancel);
+      if (!result) yield utf8.encode(': alive\n\n');
+      else if (result.done) return;
+      else {
+        yield utf8.encode(`event: ${result.value.kind}\ndata: ${JSON.stringify(result.value)}\n\n`);
+        next = events.next();
+      }
+    }
   }
 
   #watch(query: Query, { headers, signal }: HostRequest): HostResponse {

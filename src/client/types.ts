@@ -7,6 +7,7 @@
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';
+import type { ChannelEvent } from '../base/channel-message.ts';
 import type { BzzzError } from '../base/errors.ts';
 import type { QueuedWrite } from './outbox-policy.ts';
 import type { ClusterRoutes } from './routes/cluster.ts';
@@ -14,6 +15,8 @@ import type { KeysRoutes } from './routes/keys.ts';
 import type { NodeRoutes } from './routes/node.ts';
 import type { RecordsRoutes } from './routes/records.ts';
 import type { SessionsRoutes } from './routes/sessions.ts';
+
+export type { ChannelEvent };
 
 /** All JSON routes of the daemon's API, keyed by `METHOD /path`. */
 export type Routes = ClusterRoutes & KeysRoutes & NodeRoutes & RecordsRoutes & SessionsRoutes;
@@ -162,6 +165,9 @@ export interface NodeEvent {
   readonly id: string | undefined;
 }
 
+export type Published = Routes['POST /v1/channels/publish']['result'];
+export type SubscribeOptions = Omit<WatchOptions, 'after'>;
+
 export type Health = Routes['GET /v1/health']['result'][number];
 export type Metrics = Routes['GET /v1/metrics']['result'][number];
 
@@ -193,6 +199,13 @@ export interface Connector {
   watch(pattern: string, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
   /** Streams a daemon's events. */
   events(options?: EventOptions): AsyncGenerator<NodeEvent, void, undefined>;
+  /** Sends a message to a channel's current subscribers. It is never queued or sent twice. */
+  publish(channel: string, message: string, options?: CallOptions): Promise<Published>;
+  /** Streams the messages that are published on a channel after the event `subscribed`. */
+  subscribe(
+    channel: string,
+    options?: SubscribeOptions,
+  ): AsyncGenerator<ChannelEvent, void, undefined>;
   /** Calls any JSON route. */
   call<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']>;
   /** Lists the outbox, oldest first: pending writes, and dead letters, which have `refused` set. */

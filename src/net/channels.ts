@@ -36,7 +36,15 @@ const MAX_AGE_MS = 30_000;
 /** The latest time that a `Date` can hold. */
 const MAX_TIME_MS = 8.64e15;
 
-export const channelWire = messageCodec(
+interface WireMessage {
+  readonly v: 1;
+  readonly channel: string;
+  /** The sender's wall clock. */
+  readonly timeMs: number;
+  readonly data: Uint8Array;
+}
+
+export const channelWire = messageCodec<WireMessage>(
   'channel message',
   wireObject({
     v: z.literal(1),
@@ -46,8 +54,6 @@ export const channelWire = messageCodec(
   }),
   CHANNEL_MESSAGE_BYTES + 1_024,
 );
-
-type WireMessage = ReturnType<typeof channelWire.decode>;
 
 export interface ChannelsDeps {
   readonly self: PeerId;

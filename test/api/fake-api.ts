@@ -11,6 +11,7 @@ import { downloadBackup, filterPeers, getReadiness } from '../../src/api/operati
 import { type Operations, ROUTES } from '../../src/api/routes.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
+import { Channels } from '../../src/net/channels.ts';
 import type { HostUsage } from '../../src/node/key-usage.ts';
 import type { InviteRequest, JobRequest } from '../../src/node/schemas/schemas.ts';
 import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
@@ -32,7 +33,7 @@ const USAGE: HostUsage = {
   tokens: [{ name: 'ci', usedMs: null }],
 };
 
-function contextOf(fake: FakeNode): NodeContext {
+function contextOf(fake: FakeNode, channels: Channels): NodeContext {
   const members = () => fake.roster().members;
   const entry = async (change: Promise<{ epoch: number }>) => ({ body: await change });
   const context: Fake<NodeContext> = {
@@ -69,6 +70,7 @@ function contextOf(fake: FakeNode): NodeContext {
         remove: (peer: string) => entry(fake.removeMember(peer)),
       },
       network: {
+        channels,
         names: { list: members, removed: () => [], of: (peerId: string) => ({ peerId }) },
         direct: { connected: () => members().map(({ peerId }) => peerId) },
         membershipRequests: { leave: async () => (await fake.leave()).epoch },
@@ -184,7 +186,16 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
 }
 
 export function fakeApi(fake: FakeNode, record: ApiDeps['record'], auditsReads = () => false): Api {
-  const context = async () => contextOf(fake);
+  const channels = new Channels({
+    self: PEER_A as PeerId,
+    clock: systemClock,
+    gossip: { subscribe: () => {}, broadcast: async () => [] },
+    tags: { support: () => 'yes' },
+    members: () => [],
+    nameOf: () => 'ann',
+    clockOffsetMs: () => 0,
+  });
+  const context = async () => contextOf(fake, channels);
   const api = new Api({ clock: systemClock, context, record, auditsReads });
   const stubs = stubsOf(fake);
   const invoke = api.invoke.bind(api);

@@ -63,6 +63,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'POST /v1/leader/transfer': ['/v1/leader/transfer', { to: PEER_B }],
   'POST /v1/leader/step-down': ['/v1/leader/step-down'],
   'POST /v1/notifications/test': ['/v1/notifications/test'],
+  'POST /v1/channels/publish': ['/v1/channels/publish', { channel: 'deploy', message: 'now' }],
   'GET /v1/jobs': ['/v1/jobs'],
   'POST /v1/jobs': ['/v1/jobs', { kind: 'refresh', subject: 'release' }],
   'POST /v1/invitations': ['/v1/invitations', {}],

@@ -88,6 +88,7 @@ it('the row for a refused write names its address', async () => {
 describe('a read', () => {
   const pathOf = (route: string): string => {
     const path = route.slice('GET '.length).replace(':id', 'abcd');
+    if (path.includes('/channels/')) return `${path}?channel=deploy`;
     return /sessions|contents$/.test(path) ? path : `${path}?address=${ADDRESS}`;
   };
 
@@ -102,7 +103,7 @@ describe('a read', () => {
       expect((await h.call(['GET', path], reader)).status).toBe(200);
       expect((await h.call(['GET', path], signer)).code).toMatch(/UNAUTHORISED/);
       expect((await h.call(['GET', path], undefined)).status).toBe(401);
-      const subject = path.includes('?') ? { address: ADDRESS } : {};
+      const subject = path.includes('?address') ? { address: ADDRESS } : {};
       expect(h.auditEvents).toMatchObject([
         { actor: expect.stringContaining('reader'), action, outcome: 'ok', ...subject },
         { actor: expect.stringContaining('signer'), action, outcome: 'refused', ...subject },
@@ -131,9 +132,9 @@ describe('a read', () => {
     ]);
   });
 
-  it('is audited on every record route and every route within a session', () => {
+  it('is audited on every record and channel route, and every route within a session', () => {
     const reading = ALL_ROUTES.map(({ name }) => name).filter((name) =>
-      /^GET \/v1\/(?:records|sessions\/:id\/)/.test(name),
+      /^GET \/v1\/(?:records|channels|sessions\/:id\/)/.test(name),
     );
     expect(Object.keys(READ_ROUTES).sort()).toEqual(reading.sort());
   });

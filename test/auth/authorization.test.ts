@@ -28,6 +28,7 @@ const ALL: readonly (readonly [route: string, scope: Scope])[] = [
   ...['/v1/events', '/v1/records/watch', '/v1/records/content', '/metrics', '/openapi.json'].map(
     (path) => [`GET ${path}`, 'read'] as const,
   ),
+  ['GET /v1/channels/subscribe', 'read'],
   ['GET /readyz', 'open'],
   ['GET /v1/snapshot', 'owner'],
 ];

@@ -58,6 +58,11 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'GET /v1/audit/score': plain,
   'GET /v1/audit/verify': query((n) => ({ since: new Date(Date.now() + n).toISOString() })),
   'GET /v1/backends': plain,
+  'POST /v1/channels/publish': body((n) => ({ channel: `c${n}`, message: hex(n) }), {
+    storedBytes: 1_024,
+    auditRows: 1,
+  }),
+  'GET /v1/channels/subscribe': query((n) => ({ channel: `c${n}` })),
   'POST /v1/backends/:component': body((n) => ({ backend: 'hybrid', percent: n % 100 })),
   'POST /v1/backends/:component/isolate': plain,
   'POST /v1/backends/rollback': body((n) => ({ component: `component-${n}` })),

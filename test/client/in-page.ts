@@ -171,6 +171,14 @@ export class PageConnector implements Connector {
     return this.#follow('events', options);
   }
 
+  publish(...args: Parameters<Connector['publish']>): ReturnType<Connector['publish']> {
+    return this.#ask('publish', ...args);
+  }
+
+  subscribe(...args: Parameters<Connector['subscribe']>): ReturnType<Connector['subscribe']> {
+    return this.#follow('subscribe', ...args);
+  }
+
   call<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']> {
     return this.#ask('call', route, input);
   }
@@ -219,7 +227,10 @@ export class PageConnector implements Connector {
     }
   }
 
-  async *#follow<T>(method: 'watch' | 'events', ...args: unknown[]): AsyncGenerator<T, void> {
+  async *#follow<T>(
+    method: 'watch' | 'events' | 'subscribe',
+    ...args: unknown[]
+  ): AsyncGenerator<T, void> {
     const begin = (bzzz: Connector, [name, given]: [string, unknown[]]): unknown =>
       (bzzz as unknown as Target)[name]?.(...given);
     const stream = await this.#inPage.evaluateHandle(begin, [method, args] as [string, unknown[]]);

@@ -250,7 +250,8 @@ describe('channels on one host', () => {
     expect([missed, oldest, rest.length]).toMatchObject([44, { message: '44' }, 255]);
     left.abort();
     await channels.publish('a', 'more');
-    expect([slow?.size, await Array.fromAsync(gone!)]).toEqual([1, []]);
+    expect(slow?.size).toBe(1);
+    expect(await gone?.[Symbol.asyncIterator]().next()).toMatchObject({ done: true });
   });
 
   it('treat a message from before their start as stale', () => {

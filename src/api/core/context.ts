@@ -99,11 +99,17 @@ export function requireNode(context: DaemonContext): NodeContext {
 /**
  * Returns the threshold-signing service (`Party`), after checking that this host is a member of the
  * cluster. Use it for operations that start a threshold protocol.
- * @throws NOT_A_MEMBER, REMOVED_FROM_ROSTER, or the error with which the cluster refused this host.
+ * @throws the errors of {@link checkMember}.
  */
 export function memberParty(node: Node): Party {
-  const { roster, joinRefusal, party } = node;
-  if (roster.status === 'member') return party;
+  checkMember(node);
+  return node.party;
+}
+
+/** @throws NOT_A_MEMBER, REMOVED_FROM_ROSTER, or the error with which the cluster refused this host. */
+export function checkMember(node: Node): void {
+  const { roster, joinRefusal } = node;
+  if (roster.status === 'member') return;
   const { clusterName } = roster.view;
   if (roster.status === 'removed') throw removedError(node);
   const pending = new BzzzError(

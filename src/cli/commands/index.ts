@@ -42,6 +42,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
     async () => (await import('./content/discover.ts')).addFinding,
   ],
   [['links'], async () => (await import('./decisions.ts')).addDecisions],
+  [['channel'], async () => (await import('./channel.ts')).addChannel],
   [['job'], async () => (await import('./jobs.ts')).addJobs],
   [['backend', 'isolate', 'metrics'], async () => (await import('./backends.ts')).addBackends],
   [['backup', 'restore'], async () => (await import('./backup.ts')).addBackup],

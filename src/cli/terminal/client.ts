@@ -7,11 +7,13 @@
 import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ChannelEvent } from '../../base/channel-message.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
+import { subscription } from '../../client/channels.ts';
 import type { Call } from '../../client/dispatcher.ts';
 import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
 import { hostClock } from '../../client/host-clock.ts';
@@ -290,6 +292,14 @@ export class ControlClient {
       if (one.cursor === from) listed.add(key);
       else listed.clear();
     }
+  }
+
+  /**
+   * Streams a channel's events, and reconnects like `events`.
+   * @throws the same errors as `events`, or BAD_REQUEST.
+   */
+  subscribe(channel: string): AsyncGenerator<ChannelEvent, void, undefined> {
+    return subscription(channel, (path) => this.#stream(path, undefined, true, false));
   }
 
   async *#stream(

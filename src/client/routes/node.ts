@@ -268,6 +268,16 @@ export interface NodeRoutes {
       }[];
     };
   };
+  'POST /v1/channels/publish': {
+    body: { channel: string; message: string };
+    result: {
+      channel: string;
+      recipients: string[];
+      unsupported: string[];
+      unreachable: string[];
+      warnings: string[];
+    };
+  };
   'GET /v1/backends': { result: BackendState[] };
   'POST /v1/backends/rollback': { body: { component?: string }; result: BackendState };
   'POST /v1/backends/{component}': {

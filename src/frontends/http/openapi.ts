@@ -177,6 +177,14 @@ const watch = {
   responses: stream.responses,
 };
 
+const subscription = {
+  operationId: 'getChannelsSubscribe',
+  summary: 'Stream the messages of a channel as server-sent events',
+  ...accessOf('read'),
+  parameters: [{ name: 'channel', in: 'query', required: true, schema: { type: 'string' } }],
+  responses: stream.responses,
+};
+
 const contentOctets = {
   operationId: 'getRecordsContent',
   summary: 'Download the content at an address, regardless of its size',
@@ -244,6 +252,7 @@ export function openApiDocument(routes: readonly Route[], version: string): obje
   const paths: Record<string, Record<string, object>> = {
     '/v1/events': { get: stream },
     '/v1/records/watch': { get: watch },
+    '/v1/channels/subscribe': { get: subscription },
     '/v1/records/content': { get: contentOctets },
     '/v1/snapshot': { get: snapshotOctets },
     '/readyz': { get: readinessProbe },

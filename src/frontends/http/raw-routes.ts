@@ -7,6 +7,7 @@ import { z } from 'zod';
 import type { Api } from '../../api/api.ts';
 import { type Operation, operation } from '../../api/core/operation.ts';
 import { getPrometheusMetrics } from '../../api/operations/backends.ts';
+import { subscribeToChannel } from '../../api/operations/channels.ts';
 import { followEvents, getReadiness } from '../../api/operations/node.ts';
 import { readContent, watchRecords } from '../../api/operations/records.ts';
 import { downloadSnapshot } from '../../api/operations/snapshots.ts';
@@ -121,6 +122,24 @@ export const RAW_ROUTES: readonly RawRoute[] = [
           items: watch[Symbol.asyncIterator](),
           frame: (version) => sseFrame(version.cursor, version.kind, version),
           heartbeat: () => sseHeartbeat(watch.cursor),
+          end: () => undefined,
+        },
+        server.heartbeatMs,
+      );
+      return c.body(body, 200, SSE_HEADERS);
+    },
+  ),
+  rawRoute(
+    '/v1/channels/subscribe',
+    subscribeToChannel,
+    { isEventStream: true },
+    (c, events, server) => {
+      // The events have no ids, because a subscription cannot be resumed.
+      const body = sseBody(
+        {
+          items: events,
+          frame: (event) => sseFrame(undefined, event.kind, event),
+          heartbeat: () => sseHeartbeat(undefined),
           end: () => undefined,
         },
         server.heartbeatMs,

@@ -1,0 +1,89 @@
+/** Runs docs/how-to/channels.md on real daemons, and restarts a daemon under its subscribers. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { connect } from '../../src/client/node/connect.ts';
+import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
+import { freePort } from '../support/free-port.ts';
+import { steps } from '../support/pages.ts';
+
+let cluster: Cluster;
+const children: ChildProcess[] = [];
+
+beforeAll(async () => {
+  cluster = await Cluster.start(1);
+  await cluster.add('persistent', { BZZZ_HTTP_LISTEN: `127.0.0.1:${await freePort()}` });
+  await cluster.meshed();
+});
+afterAll(async () => {
+  for (const child of children) child.kill('SIGKILL');
+  await cluster?.stop();
+});
+
+/** Starts a command that keeps running. Returns a function that gives its output so far. */
+function background(node: TestNode, command: string): () => string {
+  const PATH = `${dirname(bzzzPath)}:${process.env.PATH}`;
+  const env = { ...process.env, ...node.env, PATH };
+  const child = spawn('sh', ['-c', `exec ${command}`], { env, cwd: node.home });
+  children.push(child);
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text));
+  return () => output;
+}
+
+it('subscribers get the messages of another host, also after a restart', async () => {
+  const [attic, office] = [cluster.node(0), cluster.node(1)];
+  const printed = background(attic, steps('channel:subscribe'));
+  background(attic, steps('channel:exec'));
+  const logged = () => readFileSync(join(attic.home, 'deploys.log'), 'utf8');
+  const publishUntilSeen = (message: string) =>
+    until(
+      () => `${message} arrives: ${printed()}`,
+      async () => {
+        await office.post('/v1/channels/publish', { channel: 'deploy', message });
+        return printed().includes(`  n2  ${message}\n`) && logged().includes(`n2: ${message}\n`);
+      },
+      120_000,
+      250,
+    );
+  await publishUntilSeen('ready');
+  expect(await type(office, steps('channel:publish'))).toBe(
+    'Published to deploy on this host and 1 other host.\n',
+  );
+  await until('delivery', () => logged().includes('n2: web 1.4.2\n'));
+
+  await attic.kill('SIGTERM');
+  await until('a warning', async () => {
+    const message = { channel: 'deploy', message: 'missed' };
+    const { warnings } = await office.post<{ warnings: string[] }>('/v1/channels/publish', message);
+    return warnings.includes('not sent to n1: disconnected or congested');
+  });
+  await attic.start();
+  await publishUntilSeen('back');
+  expect(printed()).toContain('warning: reconnected to the daemon; messages may have been lost');
+  expect(printed()).not.toContain('missed');
+  expect(printed().match(/web 1\.4\.2/g)).toHaveLength(1);
+});
+
+it('a token publishes only on its channel, and subscribes only with the scope read', async () => {
+  const office = cluster.node(1);
+  await type(office, steps('channel:token'));
+  const { token } = await office.json<{ token: string }>(['token', 'create', '--may', 'read']);
+  const ci = readFileSync(join(office.home, 'ci.token'), 'utf8').trim();
+  const writer = connect({ backend: 'real', tokens: [ci], timeoutMs: 60_000 });
+  const reader = connect({ backend: 'real', tokens: [token], timeoutMs: 60_000 });
+  try {
+    const events = reader.subscribe('deploy');
+    expect((await events.next()).value).toEqual({ kind: 'subscribed' });
+    const refused = { code: 'UNAUTHORISED' };
+    await expect(reader.publish('deploy', 'no')).rejects.toMatchObject(refused);
+    await expect(writer.publish('other', 'no')).rejects.toMatchObject(refused);
+    await expect(writer.subscribe('deploy').next()).rejects.toMatchObject(refused);
+    await writer.publish('deploy', 'yes');
+    expect((await events.next()).value).toMatchObject({ peerId: office.peerId, message: 'yes' });
+  } finally {
+    await Promise.all([writer.close(), reader.close()]);
+  }
+});
