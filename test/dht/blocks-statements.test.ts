@@ -58,3 +58,18 @@ it("limits the statements of former and fake members to one member's quota", asy
   expect(await keeping.onStatement(member, statement, new AbortController().signal)).toBe(false);
   expect([...kept.keys()].filter((key) => key.includes(never.root))).toEqual([]);
 });
+
+it('loads stored statements without verifying them, but drops misplaced ones', async () => {
+  const signer = await testSigner('self');
+  const disk = memoryKeyValue();
+  const root = contentCid(Uint8Array.of(1)).toString();
+  const { bytes } = signStatement(CLUSTER_ID, signer, { root, keep: true, at: 1 });
+  const unsigned = Uint8Array.from(bytes).fill(0, -64);
+  for (const key of [`w/${root}/${signer.peerId}`, `w/${root}/other`])
+    await disk.put(key, unsigned);
+  const deps = { disk, clusterId: CLUSTER_ID, signer, clock: testClock(), log: quietLogger };
+  const statements = new StatementStore(deps);
+  await statements.open();
+  expect(statements.about(root)).toMatchObject([{ by: signer.peerId, keep: true }]);
+  expect(await disk.get(`w/${root}/other`)).toBeUndefined();
+});

@@ -319,6 +319,8 @@ export class ValidatingDatastore extends LevelDatastore {
   override async delete(key: Key): Promise<void> {
     const path = key.toString();
     if (path.startsWith(RECORDS)) return void (await this.#remove(path));
+    // Otherwise the scan could count a record that is already deleted.
+    if (path.startsWith(PROVIDERS)) await this.#scanned;
     this.#providers.removed(path);
     await super.delete(key);
   }
