@@ -28,6 +28,7 @@ export const CI: readonly string[] = [
   'dht/blocks',
   'dht/blocks-hostile',
   'dht/blocks-rm',
+  'dht/blocks-survey',
   'dht/dht-store',
   'dht/heads',
   'dht/hybrid',

@@ -196,9 +196,6 @@ export const LIMITS = {
   largeChunkBytes: 2 * 1_048_576,
   /** Content that is stored as blocks. Its block list must fit into `contentBytes`. */
   chunkedBytes: 1_024 * 1_048_576,
-  /** All blocks on one node's disk. Any single other member may use `blockShareBytes` of this. */
-  blockStoreBytes: 2 * 1_024 * 1_048_576,
-  blockShareBytes: 512 * 1_048_576,
   /**
    * Large contents that one node pins (keeps stored, as in IPFS). Another member may take at most
    * half of the remaining capacity.
@@ -239,10 +236,6 @@ export const LIMITS = {
   versionEveryMs: 5,
   /** The parents of one version, that is, the concurrent versions that it can merge. */
   versionParents: 64,
-  /** All version records of the cluster. Every host stores them all. */
-  versionStoreBytes: 4 * 1_024 * 1_048_576,
-  /** The total size per host of version contents that are at most `contentBytes` each. */
-  versionContentBytes: 8 * 1_024 * 1_048_576,
   /** The replication factor of DHT records. */
   replication: 5,
   /** A JSON request body. It must fit a hex-encoded message to sign. */

@@ -191,8 +191,23 @@ function content({ status, events }: MetricsInput['content'], text: MetricsText)
     )
     .add(status.incomplete);
   text
-    .gauge('bzzz_contents_waiting', 'Number of large content items that are under-replicated')
+    .gauge(
+      'bzzz_contents_waiting',
+      'Number of large content items that are queued for a replication retry',
+    )
     .add(status.backlog);
+  text
+    .gauge(
+      'bzzz_contents_under_replicated',
+      'Number of large content items on this host that have too few replicas online',
+    )
+    .add(status.underReplicated);
+  text
+    .gauge(
+      'bzzz_contents_below_quorum',
+      'Number of large content items on this host that have fewer replicas online than a quorum',
+    )
+    .add(status.belowQuorum);
   const bytes = text.counter(
     'bzzz_content_bytes_total',
     'Total size of the blocks exchanged with other hosts, in bytes',

@@ -14,7 +14,7 @@ import { LIMITS } from '../base/limits.ts';
 import type { Added } from '../dht/blocks/blocks.ts';
 import { asBlockList } from '../dht/blocks/list.ts';
 import { meets } from '../dht/quorum.ts';
-import type { PutOutcome } from '../dht/store.ts';
+import { refusalsField, type WriteOutcome } from '../dht/refusal.ts';
 
 /** Replicates blocks across members. Implemented in dht/blocks. */
 export interface BlockStorage {
@@ -26,7 +26,7 @@ export interface BlockStorage {
     root: string,
     list?: Uint8Array,
     onProgress?: (bytes: number) => void,
-  ): Promise<PutOutcome>;
+  ): Promise<WriteOutcome>;
   read(list: Uint8Array, signal?: AbortSignal): AsyncIterable<Uint8Array>;
   has(root: string): boolean;
 }
@@ -52,11 +52,12 @@ export async function splitBySize(source: Source): Promise<SizedContent> {
 }
 
 /** Combines the replication outcomes of a block list and its blocks into the weaker of the two. */
-export function weakerOutcome(list: PutOutcome, blocks: PutOutcome): PutOutcome {
+export function weakerOutcome(list: WriteOutcome, blocks: WriteOutcome): WriteOutcome {
   return {
     ack: meets(list.ack, blocks.ack) ? blocks.ack : list.ack,
     holders: list.holders.filter((peer) => blocks.holders.includes(peer)),
     pending: Math.max(list.pending, blocks.pending),
+    ...refusalsField([...(list.refusals ?? []), ...(blocks.refusals ?? [])]),
   };
 }
 

@@ -21,6 +21,7 @@ import type { Clock } from '../base/ports.ts';
 import { requireExactAddress } from '../base/write-address.ts';
 import { asBlockList, type BlockList } from '../dht/blocks/list.ts';
 import { requireAck } from '../dht/quorum.ts';
+import type { WriteOutcome } from '../dht/refusal.ts';
 import type { PutOptions, PutOutcome } from '../dht/store.ts';
 import { type Address, type ConcreteAddress, format, series, type UcxlAddress } from './address.ts';
 import { expandSelf, requireWritable, selfAgent } from './agents.ts';
@@ -140,8 +141,14 @@ export interface StoreOptions extends PutOptions {
   readonly withoutSmall?: boolean;
   /** Called with the pin before anything is stored. It can throw to refuse the content. */
   readonly accept?: (pin: string) => Promise<void>;
-  /** The size of the content, if the client declared it. */
-  readonly size?: number | undefined;
+  /**
+   * Called when large content has been offered to its holders. It can throw to refuse the content,
+   * which is then deleted again.
+   * @returns the outcome to report.
+   */
+  readonly checkReplicas?:
+    | ((outcome: WriteOutcome, size: number) => Promise<WriteOutcome>)
+    | undefined;
   /** Receives the number of bytes of large content that have been replicated. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
 }
@@ -156,7 +163,7 @@ export interface StoredContent {
   readonly small: Uint8Array | undefined;
   /** Whether the content was split into blocks, and this host did not already have it. */
   readonly isNewHere: boolean;
-  readonly outcome: PutOutcome;
+  readonly outcome: WriteOutcome;
 }
 
 /** The result of a read. */
@@ -261,7 +268,7 @@ export class Resolver {
     {
       withoutSmall = false,
       accept: callerAccept,
-      size: _,
+      checkReplicas,
       onProgress,
       ...options
     }: StoreOptions = {},
@@ -273,7 +280,7 @@ export class Resolver {
     };
     const content = await splitBySize(source);
     if (content.form === 'large')
-      return this.#putLarge(target, content.parts, accept, options, onProgress);
+      return this.#putLarge(target, content.parts, accept, options, { onProgress, checkReplicas });
     const small = content.bytes;
     const pin = contentPin(small);
     await accept(pin);
@@ -434,23 +441,26 @@ export class Resolver {
     parts: AsyncIterable<Uint8Array>,
     accept: (pin: string) => Promise<void>,
     options: PutOptions,
-    onProgress: StoreOptions['onProgress'],
+    { onProgress, checkReplicas }: Pick<StoreOptions, 'onProgress' | 'checkReplicas'>,
   ) {
     const blocks = this.#blocks;
     if (blocks === undefined) throw tooLargeForRecord();
     let isNewHere = false;
-    const { root, list } = await blocks.add(parts, async (pin) => {
+    const { root, list, size, undo } = await blocks.add(parts, async (pin) => {
       await accept(pin);
       isNewHere = !blocks.has(pin);
     });
     onProgress?.(0);
-    const placed = await blocks.ensure(root, list, onProgress);
+    const offered = await blocks.ensure(root, list, onProgress);
+    const checked = await checkReplicas?.(offered, size).catch(async (thrown: unknown) => {
+      await undo?.();
+      throw thrown;
+    });
     const { require: required, ...unconditional } = options;
     const written = await this.#reader.write(contentLocation(root), list, unconditional);
-    const reached = weakerOutcome(written, placed);
+    const reached = weakerOutcome(written, checked ?? offered);
     const why = `the complete content is stored on ${counted(reached.holders.length, 'host')}`;
     const outcome = requireAck(`content ${root}`, reached, required, why);
-    const size = asBlockList(list)?.size ?? 0;
     return { target, pin: root, size, small: undefined, isNewHere, outcome };
   }
 

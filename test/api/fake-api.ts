@@ -16,7 +16,7 @@ import type { HostUsage } from '../../src/node/key-usage.ts';
 import type { InviteRequest, JobRequest } from '../../src/node/schemas/schemas.ts';
 import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
 import { systemClock } from '../../src/system/system.ts';
-import { type FakeNode, PEER_A } from './fake-node.ts';
+import { type FakeNode, PEER_A, PEER_B } from './fake-node.ts';
 
 /** Any subset of T. The compiler checks the names of the members, but not their signatures. */
 type Fake<T> = T extends (...args: never[]) => unknown
@@ -31,6 +31,21 @@ const USAGE: HostUsage = {
   credentialCount: 0,
   credentials: [],
   tokens: [{ name: 'ci', usedMs: null }],
+};
+
+const UNDER_REPLICATED = {
+  contents: [
+    {
+      pin: 'bafkreia',
+      size: 70_000,
+      holders: [PEER_A],
+      replicas: 3,
+      belowQuorum: true,
+      refusals: [{ peerId: PEER_B, kind: 'large', reason: 'disk' }],
+      files: [{ address: 'ucxl://shared:files@bzzz:root/release.tar', version: 2 }],
+    },
+  ],
+  unchecked: 0,
 };
 
 function contextOf(fake: FakeNode, channels: Channels): NodeContext {
@@ -112,6 +127,7 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
   };
   const byRoute: { [Name in keyof Operations]?: Stub } = {
     'GET /v1/status': () => fake.status(),
+    'GET /v1/records/under-replicated': () => UNDER_REPLICATED,
     'GET /v1/health': () => fake.health(),
     'GET /v1/doctor': () => fake.diagnose(),
     'GET /v1/peers': ({ query }: Call<{ can?: string }>) => filterPeers(fake.peers(), query.can),

@@ -438,6 +438,13 @@ export function fakeNode(): FakeNode {
       uptimeMs: 61_000,
       logLinesLost: 0,
       recordStoreUsed: 0.12,
+      storage: {
+        capacity: 2 ** 35,
+        used: 70_000,
+        underReplicated: 0,
+        belowQuorum: 0,
+        unchecked: 0,
+      },
       versions: { '0.1.0': 3 },
       backup: { createdAt: null, missing: [], outdated: [] },
       restBlockedBy: [],

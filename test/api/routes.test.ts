@@ -166,6 +166,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'POST /v1/records/announce': ['/v1/records/announce', { address: 'ucxl://a:b@c:d/x' }],
   'GET /v1/records/announcers': [`/v1/records/announcers?address=${ADDRESS}`],
   'GET /v1/records/query': [`/v1/records/query?address=${ADDRESS}`],
+  'GET /v1/records/under-replicated': ['/v1/records/under-replicated'],
   'GET /v1/records/contents': ['/v1/records/contents'],
   'POST /v1/records/rm': ['/v1/records/rm', { content: 'bafkreia' }],
   'GET /v1/backends': ['/v1/backends'],

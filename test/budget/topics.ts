@@ -18,6 +18,7 @@ import {
   recordOfferRpc,
 } from '../../src/dht/anti-entropy/wire.ts';
 import { encodeBlockList } from '../../src/dht/blocks/list.ts';
+import { SURVEY_ROOTS } from '../../src/dht/blocks/survey.ts';
 import { BATCH_RECORDS, storeRpc } from '../../src/dht/kad/replica-batches.ts';
 import { ID_BYTES } from '../../src/dht/storage/record-index.ts';
 import { signSnapshot } from '../../src/election/jobs/snapshot.ts';
@@ -338,6 +339,18 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   'records/repair': ask(
     (n, { honest }) => encode({ v: 1, changed: [honest.peerId], n }),
     (n) => encode({ v: 1, checked: n, whole: 0 }),
+  ),
+  'storage/space': ask(
+    (n) => encode({ isChanged: true, n }),
+    (n) => {
+      const room = { quota: n, capacity: 0 };
+      const large = { quota: 0, share: 0, count: 0 };
+      return encode({ records: room, small: room, large, isDiskFailing: true });
+    },
+  ),
+  'storage/held': ask(
+    (n) => encode({ roots: many(SURVEY_ROOTS, (i) => contentPin(hash(n + i))) }),
+    (n) => encode({ held: many(SURVEY_ROOTS, () => n) }),
   ),
   'mpc/propose': ask(proposeFrame, (n) => mpc.proposeResponse(refusal(n)), {
     // The session history is bounded.

@@ -51,6 +51,30 @@ it.each([
   expect([json.code, JSON.parse(json.stdout).pin, json.stderr]).toEqual([0, 'bafkreia', '']);
 });
 
+it('put warns about hosts that refused a replica', async () => {
+  h.node.set('put', async (address) => ({
+    ...{
+      address,
+      version: 1,
+      pin: 'bafkreia',
+      ack: 'quorum',
+      holders: [PEER_A, PEER_B],
+      pending: 1,
+    },
+    refusals: [{ peerId: PEER_B, kind: 'large', reason: 'capacity' }],
+  }));
+  const ran = await run(['put', 'ucxl://self:a@lab:b/c', '-'], LARGE);
+  expect(ran.code).toBe(0);
+  expect(ran.stderr).toMatch(/on 2 of 3 hosts\nwhy: .* on shelf is full\ntry: .*storage.capacity/);
+});
+
+it('ls --under-replicated lists the files and the cause', async () => {
+  const ran = await run(['ls', '--under-replicated']);
+  expect(ran.stdout).toMatch(/\n1\/3 +no +68.4 KiB .* 2 +release.tar\n$/);
+  expect(ran.stderr).toMatch(/^why: the disk of shelf is full or failing\ntry: free up/);
+  expect((await run(['ls', '--under-replicated', 'handbook'])).code).toBe(2);
+});
+
 it('rm unpins content and shows where it remains, and --list shows the stored content', async () => {
   const listed = await run(['rm', '--list']);
   expect(listed.stdout).toMatch(/bafkreia +70000 .* 2 +12D3KooW..nQ7vQb\n.* unknown\n/);

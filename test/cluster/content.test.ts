@@ -110,7 +110,7 @@ it('a host that exceeds its quota on other hosts gets an error and can free spac
       return two.founder.cli(['put', `ucxl://self:a@lab:b/${name}`, '--file', part]);
     };
     expect(await put('first')).toMatchObject({ code: 0, stderr: '' });
-    expect((await put('second')).stderr).toContain('the content is stored only on this host');
+    expect((await put('second')).stderr).toContain('1 of 2 hosts refused to store it');
     const pins = await two.founder.json<Put[]>(['rm', '--list']);
     for (const { pin } of pins) await two.founder.json(['rm', pin]);
     expect(await put('third')).toMatchObject({ code: 0, stderr: '' });

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Stream } from '@libp2p/interface';
 import type { ClusterId, PeerId } from '../../src/base/brands.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
-import { Blocks, type BlocksOptions } from '../../src/dht/blocks/blocks.ts';
+import { Blocks, type BlocksDeps, type BlocksOptions } from '../../src/dht/blocks/blocks.ts';
 import { BlockCounters } from '../../src/dht/blocks/counters.ts';
 import { blockFetcher, Spool } from '../../src/dht/blocks/spool.ts';
 import type { BlockStream } from '../../src/dht/blocks/wire.ts';
@@ -39,6 +39,9 @@ export interface BlockClusterOptions extends BlocksOptions {
   readonly stepMs?: number;
   /** Whether the nodes announce `mesh/1`. If not, they use the messages of release 0.3. */
   readonly isMesh?: boolean;
+  readonly direct?: (self: PeerId) => NonNullable<BlocksDeps['direct']>;
+  /** Options that are read again at each restart. */
+  readonly overrides?: BlocksOptions;
   /** Nodes that count as removed from the roster. */
   readonly removed?: ReadonlySet<PeerId>;
   /** Whether a node's journal shows that it stored content for which it has no statement. */
@@ -58,7 +61,7 @@ export async function blockCluster(
   const nodes = await cluster(n);
   const members = nodes.map(({ id }) => id);
   const { stepMs = 60_000, stored = () => false, ...rest } = options;
-  const { removed = new Set(), isMesh = true, ...own } = rest;
+  const { removed = new Set(), isMesh = true, direct, overrides, ...own } = rest;
   const all: BlockNode[] = [];
   for (const node of nodes) {
     const streams = new BlockStreams(
@@ -72,16 +75,17 @@ export async function blockCluster(
     const disk = level.root.sub('blocks');
     const open = async (): Promise<Blocks> => {
       const blocks = new Blocks(
-        { ...QUIET, ...own },
+        { ...QUIET, ...own, ...overrides },
         {
           ...basis,
+          ...(direct && { direct: direct(self) }),
           providers,
           net: streams,
           random: systemRandom,
           log: quietLogger,
           disk,
           files: level.blockFiles,
-          tags: { supports: () => isMesh },
+          tags: { supports: () => isMesh, support: () => (isMesh ? 'yes' : 'no') },
           signer: node.signer,
           clusterId: CLUSTER_ID,
           loadFor: (peer, cid) => blockNode.spool.load(peer, cid),

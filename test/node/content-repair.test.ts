@@ -26,7 +26,7 @@ async function contentOf(node: Node, members: readonly Node[]): Promise<Content>
       streams: { host: node.libp2p, gate: { guard: (handler) => handler } },
       disk: node.level.root.sub('blocks'),
       files: node.level.blockFiles,
-      tags: { supports: () => true },
+      tags: { supports: () => true, support: () => 'yes' },
       signer: node.signer,
       clusterId: CLUSTER_ID,
       wasStoredHere: async () => false,

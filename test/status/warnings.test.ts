@@ -2,7 +2,6 @@
 
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { DEFAULT_QUOTAS } from '../../src/dht/capacity.ts';
 import type { ReplacementKeyView } from '../../src/mpc/api/replacements.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import {
@@ -13,6 +12,7 @@ import {
   recordStoreWarnings,
   removedHolderWarnings,
   replacementWarnings,
+  replicaWarnings,
   versionWarnings,
 } from '../../src/status/warnings.ts';
 import { quotaUsage } from '../../src/ucxl/versions/quota.ts';
@@ -73,7 +73,7 @@ it('warns when the space for versions is 80 % full, and names the largest author
   const MIB = 1_048_576;
   expect(warningsAt([ada, 39 * MIB], [bob, 39 * MIB])).toEqual([]);
   const remedy =
-    'and new writes will be rejected at 100%: run `bzzz config set versions.keep 100` to delete old content from this host';
+    'and new writes will be rejected at 100%: raise storage.capacity, or run `bzzz config set versions.keep 100` to delete old content from this host';
   expect(warningsAt([ada, 39 * MIB], [bob, 45 * MIB], ['eve' as PeerId, 8 * MIB])).toEqual([
     `the storage for small content is 92% full (host bob uses the most, 45 MiB), ${remedy}`,
   ]);
@@ -87,17 +87,22 @@ it('warns when the space for large content is 80 % full, here or on another host
   const full = { part: 0.8, largest: { owner: bob, ...share } };
   const left = { root: 'a', at: 0, holders: [ada], storedBy: [] };
   const at = (part: number, taken: number, leftBytes = 0) =>
-    contentWarnings(ada, {
-      usage: { ...full, part },
-      own: {
-        largestShare: () => ({ at: bob, ...share, bytes: taken * DEFAULT_QUOTAS.largeShare }),
-        listOrphaned: () => [{ ...left, size: leftBytes }],
+    contentWarnings(
+      ada,
+      {
+        usage: { ...full, part },
+        own: {
+          bytesByHolder: () => new Map([[bob, taken * 1_000]]),
+          listOrphaned: () => [{ ...left, size: leftBytes }],
+        },
       },
-    });
+      () => 1_000,
+      String,
+    );
   expect(at(0.79, 0.79)).toEqual([]);
   const [here, there] = at(0.8, 0.9);
   expect(here).toMatch(
-    /large content is 80% full.*\(7 items, 410 MiB\) was written by bob: run `bzzz rm --list` on bob/,
+    /large content is 80% full.*\(7 items, 410 MiB\) was written by bob: raise storage.capacity, or run `bzzz rm --list` on bob/,
   );
   expect(there).toMatch(/90% of its large-content quota on bob.*`bzzz rm PIN`/);
   // If the hosts that stored most of it were removed, only this host can free the space.
@@ -106,6 +111,14 @@ it('warns when the space for large content is 80 % full, here or on another host
   expect(left410).toMatch(
     /\(1 item, 410 MiB\) was written by former members.* --list` on this host/,
   );
+});
+
+it('tells content below quorum from other under-replicated content', () => {
+  expect(replicaWarnings({ underReplicated: 0, belowQuorum: 0 })).toEqual([]);
+  expect(replicaWarnings({ underReplicated: 3, belowQuorum: 1 })).toEqual([
+    '1 large file is below quorum: run `bzzz ls --under-replicated`',
+    '2 large files are under-replicated: run `bzzz ls --under-replicated`',
+  ]);
 });
 
 it('suggests archiving before the audit log drops rows, and counts lost rows', () => {

@@ -45,7 +45,17 @@ export const SAMPLE: MetricsInput = {
     ['refused.quota', 0],
   ]),
   content: {
-    status: { usedBytes: 4_096, contents: 3, incomplete: 1, backlog: 2, dropped: 5, damaged: 6 },
+    status: {
+      usedBytes: 4_096,
+      contents: 3,
+      incomplete: 1,
+      backlog: 2,
+      dropped: 5,
+      damaged: 6,
+      underReplicated: 2,
+      belowQuorum: 1,
+      unchecked: 0,
+    },
     events: new Map([
       ['sentBytes', 70],
       ['receivedBytes', 80],

@@ -58,6 +58,7 @@ function setupStatus({ version, clock, startedAt }: SetupContext): s.SetupStatus
     uptimeMs: clock.now() - startedAt,
     logLinesLost: 0,
     recordStoreUsed: 0,
+    storage: { capacity: 0, used: 0, underReplicated: 0, belowQuorum: 0, unchecked: 0 },
     backup: { createdAt: null, missing: [], outdated: [] },
     restBlockedBy: [],
     components: [],
@@ -91,6 +92,7 @@ async function nodeStatus(context: NodeContext): Promise<s.StatusResponse> {
     uptimeMs: Math.round(deps.clock.now() - node.startedAt),
     logLinesLost: logLosses.lines,
     recordStoreUsed: Math.floor(1_000 * node.records.space.fullness.part) / 1_000,
+    storage: storageStatus(node),
     backup: backupStatus(node),
     restBlockedBy: restBlockers(node).map(({ peerId }) => peerId),
     components: healthOf(node),
@@ -101,6 +103,14 @@ async function nodeStatus(context: NodeContext): Promise<s.StatusResponse> {
       ...logWarnings(logLosses),
     ],
   };
+}
+
+function storageStatus({ records, liveSettings }: Node): s.StatusResponse['storage'] {
+  const { usedBytes, underReplicated, belowQuorum, unchecked } = records.content.blocks.status();
+  const { usage } = records.versions.stats;
+  const used = usedBytes + usage.records.bytes + usage.contents.bytes;
+  const capacity = liveSettings.current.storageCapacity;
+  return { capacity, used, underReplicated, belowQuorum, unchecked };
 }
 
 /** Counts hosts by software version. Hosts whose version is unknown are left out. */

@@ -10,6 +10,7 @@ import { allows } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { listUnderReplicated } from '../../node/records/under-replicated.ts';
 import { unsealed, unsealRequest } from '../../node/schemas/encryption-schemas.ts';
 import { writeRequestId } from '../../node/schemas/idempotency-key.ts';
 import * as s from '../../node/schemas/schemas.ts';
@@ -281,6 +282,15 @@ const listContents = operation({
   run: ({ addresses }) => addresses.contents(),
 });
 
+const listShortOfReplicas = operation({
+  summary: 'List the large content on this host that has too few replicas, and its files',
+  scope: 'read',
+  budget: API_BUDGETS.scan,
+  auditRead: 'record.contents',
+  response: s.underReplicated,
+  run: ({ node }) => listUnderReplicated(node.records),
+});
+
 const removeContent = operation({
   summary:
     "Delete large content from all hosts, or only this host's replica if another host wrote it",
@@ -326,5 +336,6 @@ export const recordRoutes = {
   'GET /v1/records/discover': { operation: discover, envelope: 'ucxi' },
   'DELETE /v1/records': { operation: deleteRecord, envelope: 'ucxi' },
   'GET /v1/records/contents': { operation: listContents, envelope: 'ucxi' },
+  'GET /v1/records/under-replicated': { operation: listShortOfReplicas, envelope: 'ucxi' },
   'POST /v1/records/rm': { operation: removeContent, envelope: 'ucxi' },
 } satisfies RouteTable;

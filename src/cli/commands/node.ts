@@ -2,10 +2,12 @@
  * The commands that report on the local node: `status`, `peers`, `health` and `events`.
  * @module
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backendAlias } from '../../base/backend-names.ts';
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
+import { sizeText } from '../../base/size-text.ts';
 import type { Named } from '../../net/members/reference.ts';
 import type { SetupStatusResponse, StatusResponse } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
@@ -41,6 +43,7 @@ const statusText = (s: StatusResponse | SetupStatusResponse, members: readonly N
     ? fields([
         ['cluster', 'none'],
         ['ready', 'no'],
+        ...storageRow(s.storage),
         ['up', durationText(s.uptimeMs)],
         ['version', s.version],
         ...s.warnings.map((text) => ['warning', text] as const),
@@ -74,6 +77,12 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ...restRow(s.restBlockedBy ?? []),
     ...mergeByRemedy(s.warnings).map((text) => ['warning', text] as const),
   ]) + (s.components.length === 0 ? '' : `\n${healthText(s.components)}`);
+
+/** An older daemon reports no storage, and one without a cluster has no capacity. */
+const storageRow = (storage: StatusResponse['storage'] | undefined) =>
+  storage?.capacity
+    ? [['files', `${sizeText(storage.used)} of ${sizeText(storage.capacity)}`] as const]
+    : [];
 
 /** Joins the warnings of the form `problem: remedy` that have the same remedy. */
 function mergeByRemedy(warnings: readonly string[]): readonly string[] {

@@ -36,6 +36,13 @@ export interface NodeRoutes {
           uptimeMs: number;
           logLinesLost: number;
           recordStoreUsed: number;
+          storage: {
+            capacity: number;
+            used: number;
+            underReplicated: number;
+            belowQuorum: number;
+            unchecked: number;
+          };
           backup: {
             createdAt: string | null;
             missing: string[];
@@ -64,6 +71,13 @@ export interface NodeRoutes {
           uptimeMs: number;
           logLinesLost: number;
           recordStoreUsed: number;
+          storage: {
+            capacity: number;
+            used: number;
+            underReplicated: number;
+            belowQuorum: number;
+            unchecked: number;
+          };
           backup: {
             createdAt: string | null;
             missing: string[];

@@ -98,6 +98,11 @@ export interface RecordsRoutes {
       ack: Ack;
       holders: string[];
       pending: number;
+      refusals?: {
+        peerId: string;
+        kind: 'records' | 'small' | 'large';
+        reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk' | 'release';
+      }[];
     };
   };
   'GET /v1/records/contents': {
@@ -108,6 +113,24 @@ export interface RecordsRoutes {
       holders: string[];
       storedBy: string[];
     }[];
+  };
+  'GET /v1/records/under-replicated': {
+    result: {
+      contents: {
+        pin: string;
+        size: number;
+        holders: string[];
+        replicas: number;
+        belowQuorum: boolean;
+        refusals: {
+          peerId: string;
+          kind: 'records' | 'small' | 'large';
+          reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk' | 'release';
+        }[];
+        files: { address: string; version: number }[];
+      }[];
+      unchecked: number;
+    };
   };
   'POST /v1/records/rm': {
     body: { content: string };
@@ -133,7 +156,18 @@ export interface RecordsRoutes {
   };
   'POST /v1/records/announce': {
     body: { address: string };
-    result: { address: string; pin: string; ack: Ack; holders: string[]; pending: number };
+    result: {
+      address: string;
+      pin: string;
+      ack: Ack;
+      holders: string[];
+      pending: number;
+      refusals?: {
+        peerId: string;
+        kind: 'records' | 'small' | 'large';
+        reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk' | 'release';
+      }[];
+    };
   };
   'GET /v1/records/announcers': {
     query: { address: string };

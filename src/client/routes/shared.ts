@@ -398,5 +398,10 @@ export type WriteResult = {
   ack: Ack;
   holders: string[];
   pending: number;
+  refusals?: {
+    peerId: string;
+    kind: 'records' | 'small' | 'large';
+    reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk' | 'release';
+  }[];
   merged?: Version[];
 };

@@ -4,11 +4,14 @@
  * stored, and hourly to replace lost holders.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
+import { toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Random } from '../../base/ports.ts';
 import { fanOut } from '../kad/fan-out.ts';
+import type { Refusal } from '../refusal.ts';
 import { type BlockClient, type HoldResponse, type PartialBlock, partialBlock } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { type BlockList, blockOffset, chunkSize, decodeBlockList } from './list.ts';
@@ -24,6 +27,16 @@ export interface HoldersDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly counters: BlockCounters;
+}
+
+/** What a repair pass already knows about the members. */
+export interface Known {
+  /** Members that count as holders without being asked. */
+  readonly confirmed: ReadonlySet<PeerId>;
+  /** Members that have timed out, and are not asked again. A search adds to this set. */
+  readonly stalled: Set<PeerId>;
+  /** Called for a member that claims to hold the content, but fails verification. */
+  readonly onFalseClaim: (peer: PeerId) => void;
 }
 
 export interface HolderSearch {
@@ -46,6 +59,7 @@ export interface HolderSearch {
   readonly own: (cid: string, scratch?: Uint8Array) => Promise<Uint8Array | undefined>;
   /** Called with the number of bytes that a quorum has so far. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
+  readonly known?: Known | undefined;
 }
 
 export interface HoldersFound {
@@ -53,6 +67,7 @@ export interface HoldersFound {
   readonly held: readonly PeerId[];
   /** Members that deleted the content on purpose. They do not count as missing holders. */
   readonly gone: readonly PeerId[];
+  readonly refusals: readonly Refusal[];
 }
 
 /** Number of blocks to sample from a holder. */
@@ -109,8 +124,8 @@ export class Holders {
   }
 
   async find(search: HolderSearch): Promise<HoldersFound> {
-    const { list, peers, wanted, quorum, signal, own } = search;
-    if (wanted <= 0) return { held: [], gone: [] };
+    const { list, peers, wanted, quorum, signal, own, known } = search;
+    if (wanted <= 0) return { held: [], gone: [], refusals: [] };
     const { client, counters } = this.#deps;
     const blocks = decodeBlockList(list);
     const { size, chunks } = blocks;
@@ -119,6 +134,8 @@ export class Holders {
     const inline = isInline ? await own(chunks[0] ?? '') : undefined;
     const report = progressReporter(search, blocks);
     const recruit = async (peer: PeerId, until: AbortSignal): Promise<HoldResponse> => {
+      if (known?.confirmed.has(peer)) return 'held';
+      if (known?.stalled.has(peer)) return 'refused';
       const onProgress = (have: number): void => report(peer, have);
       const { response, proof } = await client.hold(peer, list, until, {
         nonce,
@@ -129,6 +146,7 @@ export class Holders {
       onProgress(chunks.length);
       if (await verify(peer, proof, until)) return response;
       counters.add('falseHold');
+      known?.onFalseClaim(peer);
       return 'refused';
     };
     const responses = await fanOut<HoldResponse>({
@@ -146,11 +164,17 @@ export class Holders {
         if (count >= wanted) return 'done';
         return count >= quorum ? 'enough' : 'more';
       },
-      onError: () => counters.add('silent'),
+      onError(peer, thrown) {
+        counters.add('silent');
+        if (toBzzzError(thrown).code === 'TIMEOUT') known?.stalled.add(peer);
+      },
     });
     const peersWith = (fields: HoldResponse): readonly PeerId[] =>
       [...responses].filter(([, response]) => response === fields).map(([peer]) => peer);
-    return { held: peersWith('held'), gone: peersWith('gone') };
+    const refusals = (['limit', 'disk'] as const).flatMap((reason) =>
+      peersWith(reason).map((peerId) => ({ peerId, kind: 'large' as const, reason })),
+    );
+    return { held: peersWith('held'), gone: peersWith('gone'), refusals };
   }
 
   #createCheck({ check, own }: HolderSearch, blocks: BlockList): HolderCheck {

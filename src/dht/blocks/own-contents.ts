@@ -7,13 +7,14 @@
  * have a replica are the content's *holders*.
  * @module
  */
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { BlockClient } from './client.ts';
 import { holderOrder } from './holder-order.ts';
+import type { ReplicaLedger } from './replica-ledger.ts';
 import type { Retention } from './retention.ts';
-import type { Share } from './shares.ts';
 import type { StatementStore } from './statement-store.ts';
 import type { BlockStore, Pin } from './store.ts';
 import { notifyMembers, type UnpinResult } from './unpin.ts';
@@ -40,6 +41,7 @@ export interface OwnContentsDeps {
   readonly store: BlockStore;
   readonly statements: StatementStore;
   readonly retention: Retention;
+  readonly ledger: Pick<ReplicaLedger, 'get'>;
   readonly client: BlockClient;
   readonly clock: Clock;
   /**
@@ -49,11 +51,14 @@ export interface OwnContentsDeps {
   readonly wasStoredHere: (root: string) => Promise<boolean>;
 }
 
+const RECENT_WRITES = 1_024;
+
 /** Call `signLegacyStatements` first. */
 export class OwnContents {
   readonly #replication: number;
   readonly #deps: OwnContentsDeps;
-  readonly #holders = new Map<string, readonly PeerId[]>();
+  /** The number of writes of each recently written content that were not undone. */
+  readonly #writes = new BoundedMap<string, { count: number }>(RECENT_WRITES);
 
   /** @param replication number of members that should hold a content. */
   constructor(replication: number, deps: OwnContentsDeps) {
@@ -76,19 +81,20 @@ export class OwnContents {
     }
   }
 
-  /** Records the members that were found to hold the content. */
-  setHolders(root: string, holders: readonly PeerId[]): void {
-    const pin = this.#deps.store.pinned(root);
-    if (pin === undefined) return;
-    const { self, retention } = this.#deps;
-    const isListed =
-      retention.heldFor(pin).includes(self) || retention.orphanedBy(pin) !== undefined;
-    if (isListed) this.#holders.set(root, holders);
-  }
-
-  /** Call after the content was deleted from this node. */
-  forget(root: string): void {
-    this.#holders.delete(root);
+  /**
+   * Call before this node pins content for a write.
+   * @returns a function that undoes the write. It unpins the content only if this node did not want
+   * it before, and every other write of it was undone too.
+   */
+  beginWrite(root: string): (signal: AbortSignal) => Promise<void> {
+    const { self, statements } = this.#deps;
+    const wasWanted = statements.about(root).some(({ by, keep }) => keep && by === self);
+    const writes = this.#writes.get(root) ?? { count: wasWanted ? Number.POSITIVE_INFINITY : 0 };
+    writes.count++;
+    this.#writes.set(root, writes);
+    return async (signal) => {
+      if (--writes.count === 0 && this.#writes.get(root) === writes) await this.unpin(root, signal);
+    };
   }
 
   /** Lists the content that this node stored, largest first. */
@@ -105,21 +111,14 @@ export class OwnContents {
     return this.#listed((pin) => this.#deps.retention.orphanedBy(pin));
   }
 
-  /**
-   * Returns the other member that holds the most bytes of this node's content, and how much that
-   * is.
-   */
-  largestShare(): (Share & { readonly at: PeerId }) | undefined {
-    const shares = new Map<PeerId, Share>();
+  /** Returns how many bytes of this node's content each other member holds. */
+  bytesByHolder(): ReadonlyMap<PeerId, number> {
+    const bytes = new Map<PeerId, number>();
     for (const { size, holders } of this.list()) {
-      for (const peer of holders) {
-        const { bytes, contents } = shares.get(peer) ?? { bytes: 0, contents: 0 };
-        shares.set(peer, { bytes: bytes + size, contents: contents + 1 });
-      }
+      for (const peer of holders) bytes.set(peer, (bytes.get(peer) ?? 0) + size);
     }
-    shares.delete(this.#deps.self);
-    const [largest] = [...shares].sort(([, a], [, b]) => b.bytes - a.bytes);
-    return largest && { at: largest[0], ...largest[1] };
+    bytes.delete(this.#deps.self);
+    return bytes;
   }
 
   /**
@@ -130,12 +129,13 @@ export class OwnContents {
    */
   async unpin(root: string, signal: AbortSignal): Promise<UnpinResult> {
     const { self, members, store, statements, retention } = this.#deps;
+    this.#writes.delete(root);
     const statement = this.#isOwn(root) ? (await statements.add(root, false)).bytes : undefined;
     const pin = store.pinned(root);
     const isOrphaned = pin !== undefined && retention.orphanedBy(pin) !== undefined;
     const others = members().filter((peer) => peer !== self);
     const expected = holderOrder(root, others).slice(0, this.#replication);
-    const holders = new Set([...expected, ...(this.#holders.get(root) ?? [])]);
+    const holders = new Set([...expected, ...(this.#deps.ledger.get(root)?.holders ?? [])]);
     const request = { statement, list: pin?.list };
     const own = (cid: string): Promise<Uint8Array | undefined> => store.get(cid);
     const responses = await notifyMembers(
@@ -165,7 +165,13 @@ export class OwnContents {
       if (storedBy === undefined) continue;
       const known = statements.about(root).filter(({ keep }) => keep);
       const at = (known.find((statement) => statement.by === self) ?? known[0])?.at || undefined;
-      out.push({ root, size, at, holders: this.#holders.get(root) ?? [self], storedBy });
+      out.push({
+        root,
+        size,
+        at,
+        holders: this.#deps.ledger.get(root)?.holders ?? [self],
+        storedBy,
+      });
     }
     return out.sort((a, b) => b.size - a.size);
   }

@@ -21,6 +21,7 @@ import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import { DEFAULT_QUOTAS } from '../capacity.ts';
+import type { Space } from '../peer-space.ts';
 import { type Block, BlockDisk, type BlockFiles } from './block-disk.ts';
 import { type BlockList, chunkSize, decodeBlockList, rootOf } from './list.ts';
 import { type Share, Shares } from './shares.ts';
@@ -330,6 +331,16 @@ export class BlockStore {
     );
   }
 
+  /** Returns the bytes and the pins that are left in a member's quota, and the quota's size. */
+  spaceFor(peer: PeerId): Space['large'] {
+    const { bytes = 0, contents = 0 } = this.#shares.byPeer.get(peer) ?? {};
+    return {
+      quota: Math.max(0, this.#shareBytes - bytes),
+      share: this.#shareBytes,
+      count: Math.max(0, this.#maxPins - this.#pins.size - contents),
+    };
+  }
+
   /** Whether another `size` bytes fit into a member's quota. */
   hasShareFor(peer: PeerId, size: number): boolean {
     return peer === this.#deps.self || this.hasShareForAll((other) => other === peer, size);
@@ -419,5 +430,5 @@ function pinOf(root: string, bytes: Uint8Array): Pin {
 const full = (limit: string): BzzzError =>
   new BzzzError('TOO_LARGE', 'the large content store on this host is full', {
     why: `the limit is ${limit}`,
-    hint: 'find the host that stored the most with `bzzz status`, then run `bzzz rm --list` and `bzzz rm HASH` on it',
+    hint: 'raise storage.capacity, or find the host that stored the most with `bzzz status`, then run `bzzz rm --list` and `bzzz rm HASH` on it',
   });

@@ -11,6 +11,7 @@ import { type Backend, mainBackend } from '../../base/switch.ts';
 import type { LiveSettings } from '../../config/live-settings.ts';
 import type { Blocks } from '../../dht/blocks/blocks.ts';
 import { quotasOf } from '../../dht/capacity.ts';
+import type { PeerSpace } from '../../dht/peer-space.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
@@ -85,11 +86,12 @@ export interface VersionNetworkDeps {
   /** Returns the retention rule for the content of old versions. */
   readonly keep: () => RetentionRule;
   readonly blocks: Pick<Blocks, 'own' | 'unpin'>;
+  readonly peerSpace: PeerSpace;
 }
 
 /** Call this before the network starts, because other hosts may send requests immediately. */
 export function createVersions(deps: VersionNetworkDeps) {
-  const { storage, roster, signer, clock, log, direct, roundTrip, emit, refused } = deps;
+  const { storage, roster, signer, clock, log, direct, roundTrip, emit, refused, peerSpace } = deps;
   const { clusterId } = roster.view;
   const consequence = {
     hybrid: 'writes will be replicated later',
@@ -129,12 +131,22 @@ export function createVersions(deps: VersionNetworkDeps) {
     },
   });
   choice.onChange(() => exchange.resume());
-  const writer = new VersionWriter({ ...storage, exchange, signer, clusterId, clock, members });
+  const writer = new VersionWriter({
+    ...storage,
+    exchange,
+    signer,
+    clusterId,
+    clock,
+    members,
+    peerSpace,
+  });
   const connected = () => direct.connected();
   const versions = new Versions({
     ...storage,
     exchange,
     writer,
+    peerSpace,
+    hasLargeOfSize: (size) => deps.blocks.own.list().some((one) => one.size === size),
     members,
     connected,
     self: signer.peerId,

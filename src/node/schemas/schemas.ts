@@ -7,6 +7,7 @@
  * (local data only), `real` (the network) or `hybrid` (the network, with a local fallback).
  * @module
  */
+
 import { z } from 'zod';
 import { violations } from '../../audit/violations.ts';
 import {
@@ -22,6 +23,7 @@ import {
 import { BACKEND_SYNONYMS, BACKENDS } from '../../base/backend-names.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { healthStatus } from '../../dht/health.ts';
+import { DATA_KINDS, REFUSAL_REASONS } from '../../dht/refusal.ts';
 import { jobField } from '../../election/jobs/types.ts';
 import { LEVELS, REACHES } from '../../net/diagnostics/types.ts';
 import { ROLES } from '../../roster/types.ts';
@@ -76,6 +78,15 @@ export const status = z.strictObject({
   logLinesLost: count,
   /** The used fraction of this host's record store. A warning appears from 0.8. */
   recordStoreUsed: z.number(),
+  storage: z.strictObject({
+    capacity: count.meta({ description: 'The setting storage.capacity, in bytes' }),
+    used: count.meta({ description: 'Bytes of stored files on this host' }),
+    underReplicated: count.meta({
+      description: 'Large content items on this host that have too few replicas online',
+    }),
+    belowQuorum: count.meta({ description: 'Those of them with fewer replicas than a quorum' }),
+    unchecked: count.meta({ description: 'Items whose replicas this host has not checked yet' }),
+  }),
   backup: backupStatus,
   restBlockedBy: z.array(peerId).meta({
     description:
@@ -468,6 +479,13 @@ export const putRequest = z.strictObject({
   readers: readers.optional(),
 });
 
+/** A host that has no space for a replica. */
+const storageRefusal = z.strictObject({
+  peerId,
+  kind: z.enum(DATA_KINDS),
+  reason: z.enum(REFUSAL_REASONS),
+});
+
 export const put = z.strictObject({
   address: z.string(),
   version: count.nullable(),
@@ -475,6 +493,10 @@ export const put = z.strictObject({
   ack,
   holders: z.array(peerId),
   pending: count,
+  refusals: z
+    .array(storageRefusal)
+    .optional()
+    .meta({ description: 'Hosts that refused to store a replica, if any' }),
   merged: z
     .array(version)
     .optional()
@@ -500,6 +522,23 @@ export const content = z.strictObject({
     .meta({ description: 'Hosts that are known to have stored the content' }),
 });
 export type ContentResponse = ViewOf<typeof content>;
+
+/** The large content on this host that has too few replicas. */
+export const underReplicated = z.strictObject({
+  contents: z.array(
+    z.strictObject({
+      pin: z.string(),
+      size: count,
+      holders: z.array(peerId).meta({ description: 'Online hosts that have a replica' }),
+      replicas: count.meta({ description: 'The target number of replicas' }),
+      belowQuorum: z.boolean(),
+      refusals: z.array(storageRefusal),
+      files: z.array(z.strictObject({ address: z.string(), version: count })),
+    }),
+  ),
+  unchecked: count.meta({ description: 'Items whose replicas this host has not checked yet' }),
+});
+export type UnderReplicatedResponse = ViewOf<typeof underReplicated>;
 
 /** The result of a deletion, which writes a tombstone version. */
 export const versionRemoved = put.omit({ pin: true, merged: true });

@@ -29,7 +29,8 @@ import type { KeyValue, WriteOptions } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { WriteBatch } from '../../base/write-batch.ts';
 import { DEFAULT_QUOTAS } from '../../dht/capacity.ts';
-import { authorsToEvict, fits, type QuotaUsage, quotaUsage } from './quota.ts';
+import type { Room } from '../../dht/peer-space.ts';
+import { authorsToEvict, contentRoom, fits, type QuotaUsage, quotaUsage } from './quota.ts';
 import { readNumber, readUsage } from './rows.ts';
 
 export interface ContentStoreOptions {
@@ -48,6 +49,9 @@ const ROW_BYTES = 256;
 const OVERHEAD = 256;
 /** Contents deleted per database batch. */
 const BATCH_SIZE = 256;
+
+/** The bytes that a content counts against its author's quota. */
+export const chargeOf = ({ length }: Uint8Array): number => length + OVERHEAD;
 
 /** The key of a pruned content's tombstone. */
 export const tombstoneKey = (pin: string): string => `g/${pin}`;
@@ -270,6 +274,10 @@ export class ContentStore {
         await commit();
       });
     }
+  }
+
+  roomFor(author: PeerId): Room {
+    return contentRoom(author, this.#used, this.#maxBytes);
   }
 
   /** Whether the quota allows `author` one more content of the maximum size. */

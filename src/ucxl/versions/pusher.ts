@@ -6,9 +6,11 @@
  * pulls the version later.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
-import { errorText } from '../../base/errors.ts';
+import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
+import type { Refusal } from '../../dht/refusal.ts';
 import type { Version } from './version.ts';
 import { decodePushResponse, encodePush, type PushStatus, TOPICS } from './wire.ts';
 
@@ -32,6 +34,7 @@ interface Item {
   readonly version: Version;
   readonly content: Uint8Array | undefined;
   readonly onAck: AckListener;
+  readonly onRefusal: ((refusal: Refusal) => void) | undefined;
 }
 
 interface Message {
@@ -61,10 +64,16 @@ export class Pusher {
    * Pushes a version to all connected members. Resolves when each has answered or failed.
    * @param content the version's content, if it is small.
    * @param onAck is called for each peer that has stored the version.
+   * @param onRefusal is called for each peer that has no space for the version or its content.
    */
-  async push(version: Version, content: Item['content'], onAck: AckListener): Promise<void> {
+  async push(
+    version: Version,
+    content: Item['content'],
+    onAck: AckListener,
+    onRefusal?: Item['onRefusal'],
+  ): Promise<void> {
     const message = this.#open ?? this.#begin();
-    message.items.push({ version, content, onAck });
+    message.items.push({ version, content, onAck, onRefusal });
     message.bytes += version.envelope.length + (content?.length ?? 0);
     const isFull = message.items.length === MAX_PUSH_VERSIONS || message.bytes >= MAX_PUSH_BYTES;
     this.#open = isFull ? undefined : message;
@@ -105,13 +114,18 @@ export class Pusher {
       statuses = decodePushResponse(await direct.request(peer, TOPICS.push, body, timeoutMs(peer)));
     } catch (thrown) {
       log.debug({ peer, error: errorText(thrown) }, 'failed to push a version to host');
+      if (toBzzzError(thrown).code === 'DISK_FAILED')
+        for (const { onRefusal } of items)
+          onRefusal?.({ peerId: peer, kind: 'records', reason: 'disk' });
       return [];
     }
-    for (const [i, { onAck }] of items.entries()) {
+    for (const [i, { onAck, onRefusal }] of items.entries()) {
       const status = statuses[i] ?? 'refused';
+      if (status === 'refused') onRefusal?.({ peerId: peer, kind: 'records', reason: 'limit' });
       if (status === 'early' || status === 'refused') continue;
       this.accepted++;
       const lacksContent = status === 'bare' || status === 'bare held';
+      if (lacksContent) onRefusal?.({ peerId: peer, kind: 'small', reason: 'limit' });
       onAck(peer, { lacksContent, isConfirmed: status === 'held' || status === 'bare held' });
     }
     return items.filter((_, i) => statuses[i] === 'early');

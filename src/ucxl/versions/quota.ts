@@ -15,8 +15,10 @@
  * | a third host | 9/8 of a share per member | a faulty author can fill each host separately |
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
+import type { Room } from '../../dht/peer-space.ts';
 
 /** Where a version came from: a local client, its author's host, or a third host. */
 export type Origin = 'own' | 'author' | 'others';
@@ -65,6 +67,23 @@ export function quotaUsage(used: ReadonlyMap<PeerId, number>, maxBytes: number):
   return { bytes: total, part, largest };
 }
 
+function roomUpTo(factor: number, author: PeerId, used: Usage, maxBytes: number): Room {
+  const share = SHARE * maxBytes;
+  const left = (limit: number, bytes: number) => Math.max(0, Math.floor(factor * limit - bytes));
+  return {
+    quota: left(share, used.get(author) ?? 0),
+    capacity: left(maxBytes, totalUpTo(used, share)),
+  };
+}
+
+/** Returns the space that is left for an author's small contents. */
+export const contentRoom = (author: PeerId, used: Usage, maxBytes: number): Room =>
+  roomUpTo(1, author, used, maxBytes);
+
+/** Returns the space that is left for the version records that an author sends itself. */
+export const recordRoom = (author: PeerId, used: Usage, maxBytes: number): Room =>
+  roomUpTo(TOTAL_LIMIT.author, author, used, maxBytes);
+
 /** Whether `bytes` more fit into both the author's share and the capacity. */
 export function fits(author: PeerId, bytes: number, used: Usage, maxBytes: number): boolean {
   const share = SHARE * maxBytes;
@@ -99,7 +118,7 @@ export function recordQuotaError(
   { maxBytes, members }: RecordLimits,
 ): BzzzError | undefined {
   const share = SHARE * maxBytes;
-  const hint = 'existing versions can still be read, and signing is not affected';
+  const hint = 'run `bzzz config set storage.capacity SIZE` with a larger size on every host';
   if (totalUpTo(used, share) >= TOTAL_LIMIT[origin] * maxBytes) {
     return new BzzzError('BUSY', 'the version store on this host is full', { hint });
   }

@@ -27,6 +27,7 @@ import {
 } from '../../base/reconciliation.ts';
 import type { WriteBatch } from '../../base/write-batch.ts';
 import { DEFAULT_QUOTAS } from '../../dht/capacity.ts';
+import type { Room } from '../../dht/peer-space.ts';
 import { type Address, seriesId } from '../address.ts';
 import { parseSeries } from '../parse.ts';
 import {
@@ -55,6 +56,7 @@ import {
   quotaUsage,
   type RecordLimits,
   recordQuotaError,
+  recordRoom,
 } from './quota.ts';
 import {
   type Content,
@@ -194,6 +196,10 @@ export class VersionStore {
   /** Returns the error that a local write by `author` would get if its quota is used up. */
   quotaError(author: PeerId): BzzzError | undefined {
     return recordQuotaError(author, 'own', this.#used, this.#limits);
+  }
+
+  roomFor(author: PeerId): Room {
+    return recordRoom(author, this.#used, this.#limits.maxBytes);
   }
 
   get #limits(): RecordLimits {

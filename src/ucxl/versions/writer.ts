@@ -11,18 +11,21 @@
  * leader).
  * @module
  */
+
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Signer } from '../../base/ports.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
+import type { Needs, PeerSpace } from '../../dht/peer-space.ts';
 import { meets, outcomeOf, quorumSizes } from '../../dht/quorum.ts';
-import type { Acknowledgement, PutOutcome } from '../../dht/store.ts';
+import { type Refusal, refusalsField, type WriteOutcome } from '../../dht/refusal.ts';
+import type { Acknowledgement } from '../../dht/store.ts';
 import { majority } from '../../roster/entry.ts';
 import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
-import type { ContentStore } from './content-store.ts';
+import { type ContentStore, chargeOf } from './content-store.ts';
 import type { Exchange } from './exchange.ts';
 import type { AckListener } from './pusher.ts';
 import { OWN_RATE, rateLimitError } from './rate-limits.ts';
@@ -32,7 +35,9 @@ import { signVersion, type Version, type VersionBody } from './version.ts';
 
 export interface VersionWriterDeps {
   readonly store: VersionStore;
-  readonly contents: Pick<ContentStore, 'put'>;
+  readonly contents: Pick<ContentStore, 'put' | 'has'>;
+  /** Without it, members that refuse a write count as offline. */
+  readonly peerSpace?: PeerSpace;
   readonly exchange: Pick<Exchange, 'pusher' | 'replicates' | 'reservations'>;
   readonly signer: Signer;
   readonly clusterId: ClusterId;
@@ -77,7 +82,7 @@ export interface WriteOptions {
 
 type Conditions = Pick<WriteOptions, 'ifVersion' | 'replaces'>;
 
-export interface WriteResult extends PutOutcome {
+export interface WriteResult extends WriteOutcome {
   readonly version: Version;
   /** The parents other than the previous latest version, highest first. */
   readonly merged: readonly Version[];
@@ -88,6 +93,14 @@ export interface WriteResult extends PutOutcome {
  * and then on another expect the second host to have the first write.
  */
 const STRAGGLER_WAIT_MS = 200;
+
+/** The bytes that a typical version counts against its author's quota. */
+export const RECORD_BYTES = 1_100;
+
+const needsOf = (content: Uint8Array | undefined): Needs => ({
+  records: RECORD_BYTES,
+  ...(content && { small: chargeOf(content) }),
+});
 
 /** A version that has been stored locally. */
 interface Committed extends Pick<WriteResult, 'version' | 'merged'> {
@@ -109,6 +122,7 @@ export class VersionWriter {
    * @throws NO_QUORUM if too few voters respond to a write with `ifVersion`, or if replication
    * falls short of `require`. If the details include `version`, the write is kept and replicates
    * later.
+   * @throws TOO_LARGE if too many members have no space for the write.
    * @throws BUSY if the quota or the rate limit is exceeded; DISK_FAILED.
    */
   async write(
@@ -119,13 +133,24 @@ export class VersionWriter {
     const at = series(address);
     const isReplicated = options.isReplicated ?? this.#deps.exchange.replicates(at);
     const needsReservation = options.ifVersion !== undefined && isShared(address);
-    const committed = await this.#queue.run(at, () =>
-      needsReservation
+    const committed = await this.#queue.run(at, async () => {
+      if (isReplicated && options.optimistic !== true) await this.#admit(at, input, options);
+      return needsReservation
         ? this.#reserveAndCommit(at, input, options, isReplicated)
-        : this.#commit(at, input, options),
-    );
+        : this.#commit(at, input, options);
+    });
     const outcome = await this.#replicate(committed, input.content, options, isReplicated);
     return { version: committed.version, merged: committed.merged, ...outcome };
+  }
+
+  /** Fails before the version exists if the members are known to have no space for it. */
+  #admit(at: string, input: VersionInput, options: WriteOptions): Promise<void> | undefined {
+    const { peerSpace, contents } = this.#deps;
+    const { pin, content, request } = input;
+    return peerSpace?.admit(needsOf(content), options.require, async (kind) => {
+      if ((await this.earlierAttempt(request, at, input)) !== undefined) return true;
+      return kind === 'small' && pin !== null && contents.has(pin);
+    });
   }
 
   async #commit(at: string, input: VersionInput, conditions: Conditions): Promise<Committed> {
@@ -263,12 +288,15 @@ export class VersionWriter {
     content: Uint8Array | undefined,
     { require: required, optimistic }: WriteOptions,
     isReplicated: boolean,
-  ): Promise<PutOutcome> {
-    const { exchange, signer, clock, members } = this.#deps;
+  ): Promise<WriteOutcome> {
+    const { exchange, signer, clock, members, peerSpace } = this.#deps;
     const all = members();
     const need = quorumSizes(all.length, all.length);
     const holders = [signer.peerId];
     const votes: PeerId[] = [];
+    const refused: Refusal[] = [];
+    const needs = needsOf(content);
+    peerSpace?.charge(needs);
     if (voters !== undefined && (await exchange.reservations.confirms(version, voters))) {
       votes.push(signer.peerId);
     }
@@ -283,7 +311,7 @@ export class VersionWriter {
         end(STRAGGLER_WAIT_MS);
     };
     if (isReplicated) {
-      const pushed = exchange.pusher.push(version, content, onAck);
+      const pushed = exchange.pusher.push(version, content, onAck, (one) => refused.push(one));
       if (optimistic === true && voters === undefined) end(0);
       await Promise.race([pushed, enough.promise]);
     } else if (exchange.replicates(version.at)) {
@@ -291,10 +319,16 @@ export class VersionWriter {
       void exchange.pusher.push(version, content, () => {});
     }
     for (const cancel of timers) cancel();
+    const outcome = outcomeOf(need, signer.peerId, [...holders]);
+    const refusals = refused.length === 0 ? [] : ((await peerSpace?.explain(refused, needs)) ?? []);
+    peerSpace?.requireReplicable('records', refusals, required, {
+      ...outcome,
+      version: version.seq,
+    });
     if (voters !== undefined && !isWon())
       throw await this.#unconfirmedError(version, votes, voters);
-    const outcome = outcomeOf(need, signer.peerId, [...holders]);
-    if (required === undefined || meets(outcome.ack, required)) return outcome;
+    if (required === undefined || meets(outcome.ack, required))
+      return { ...outcome, ...refusalsField(refusals) };
     throw new BzzzError(
       'NO_QUORUM',
       `version ${version.seq} was stored, but only reached acknowledgment level ${outcome.ack}`,

@@ -5,8 +5,10 @@ import * as witness from '../../../src/audit/witness.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { digestsRpc, pushRpc, recordOfferRpc } from '../../../src/dht/anti-entropy/wire.ts';
+import { surveyRpc } from '../../../src/dht/blocks/survey.ts';
 import { kadInit } from '../../../src/dht/kad/kad-init.ts';
 import { storeRpc } from '../../../src/dht/kad/replica-batches.ts';
+import { spaceRpc } from '../../../src/dht/peer-space.ts';
 import {
   type Announcement,
   signAnnouncement,
@@ -251,6 +253,19 @@ export const topics: Record<string, Samples> = {
       v: 1,
       outcomes: ['stored', 'declined', 'invalid', bytes(16)],
     }),
+  },
+  'storage/space': {
+    request: coded(spaceRpc.request, { isChanged: false }),
+    response: coded(spaceRpc.response, {
+      records: { quota: 1, capacity: 2 },
+      small: { quota: 3, capacity: 4 },
+      large: { quota: 5, share: 6, count: 7 },
+      isDiskFailing: false,
+    }),
+  },
+  'storage/held': {
+    request: coded(surveyRpc.request, { roots: ['bafkreia', 'bafkreib'] }),
+    response: coded(surveyRpc.response, { held: [0, 1_234] }),
   },
   'records/repair': {
     request: plain(repairs.orderSchema, { v: 1, changed: [peer] }),

@@ -38,6 +38,8 @@ describe('the Prometheus text', () => {
       'bzzz_contents 3',
       'bzzz_contents_incomplete 1',
       'bzzz_contents_waiting 2',
+      'bzzz_contents_under_replicated 2',
+      'bzzz_contents_below_quorum 1',
       'bzzz_content_bytes_total{direction="sent"} 70',
       'bzzz_content_bytes_total{direction="received"} 80',
       'bzzz_content_events_total{event="served"} 4',

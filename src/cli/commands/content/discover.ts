@@ -24,6 +24,7 @@ import { parseOptionalTime } from '../../terminal/input.ts';
 import { printPages } from '../../terminal/pagination.ts';
 import { table, visible } from '../../terminal/text.ts';
 import { loadEncryption } from './read.ts';
+import { listUnderReplicated } from './under-replicated.ts';
 import { ExecQueue } from './watch-program.ts';
 
 const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
@@ -74,8 +75,19 @@ async function discover(context: Context, pattern: string, options: DiscoverFlag
   await printPages(context, read, (page, isFirst) => foundText(page, nameOf, isFirst), PARTIAL);
 }
 
+interface ListFlags extends DiscoverFlags {
+  readonly underReplicated?: boolean;
+}
+
 /** The daemon sorts by address, so this fetches all pages and then sorts them by path. */
-async function list(context: Context, prefix: string, options: DiscoverFlags): Promise<void> {
+async function list(context: Context, prefix: string, options: ListFlags): Promise<void> {
+  if (options.underReplicated === true) {
+    if (prefix === '' && !options.removed && options.since === undefined)
+      return listUnderReplicated(context);
+    throw new BzzzError('BAD_USAGE', '--under-replicated cannot be combined with a filter', {
+      hint: 'omit the directory, --removed and --since',
+    });
+  }
   const client = await context.client({ waitForStart: true });
   const read = await pageReader(client, prefix, options);
   let page = await read(undefined);
@@ -179,13 +191,12 @@ export function addFinding(program: Command, act: Act): void {
     .command('ls')
     .alias('list')
     .description('List files')
-    .examples('bzzz ls', 'bzzz ls handbook --since 24h')
+    .examples('bzzz ls', 'bzzz ls handbook --since 24h', 'bzzz ls --under-replicated')
     .argument('[prefix]', 'Directory to list, including its subdirectories (default: all files)')
     .option('--removed', 'Include deleted files')
     .option(...SINCE)
-    .action(
-      act<DiscoverFlags>((context, options, [prefix = '']) => list(context, prefix, options)),
-    );
+    .option('--under-replicated', 'List the large files on this host that have too few replicas')
+    .action(act<ListFlags>((context, options, [prefix = '']) => list(context, prefix, options)));
   program
     .command('discover')
     .description('List the addresses that match a pattern, with their latest versions')
