@@ -67,7 +67,7 @@ it('the twelfth host costs O(n) messages, none while it is offline, and may retu
   const requests = countRequests([...members, newcomer]);
   await newcomer.network.start();
   await until('twelve hosts', () => isSettled([...members, newcomer], chain.length + 1));
-  // Longer than the batching of announcements.
+  // Longer than the batching of announcements and roster updates.
   await sleep(2_000);
   expect(announcements).toBeLessThanOrEqual(6 * HOSTS);
   expect(requests()).toBeLessThanOrEqual(300);
