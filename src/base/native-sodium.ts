@@ -1,6 +1,6 @@
 /**
  * Loads libsodium as a native addon on first use. Its Ed25519 operations take half the time of
- * OpenSSL's and of libsodium in WebAssembly, and it encrypts short Noise messages faster. It is
+ * OpenSSL's and of libsodium in WebAssembly, and it encrypts Noise messages faster. It is
  * loaded with `require`, because its callers are synchronous.
  *
  * The addon is prebuilt and does not run everywhere: on Linux x64 it needs glibc 2.33. Each caller
@@ -26,10 +26,11 @@ export interface NativeSodium {
     nonce: Uint8Array,
     key: Uint8Array,
   ): void;
-  crypto_aead_chacha20poly1305_ietf_decrypt(
+  crypto_aead_chacha20poly1305_ietf_decrypt_detached(
     plaintext: Uint8Array,
     unused: null,
     ciphertext: Uint8Array,
+    tag: Uint8Array,
     associated: Uint8Array,
     nonce: Uint8Array,
     key: Uint8Array,

@@ -39,9 +39,8 @@ it.each([
   });
   const stream = await dialer.dialProtocol(listener.getMultiaddrs(), PROTOCOL);
   const chunks = stream[Symbol.asyncIterator]();
-  // With yamux's header and the tag, the middle lengths cross the point where the cipher changes.
   // The last is longer than the 65,535 bytes of one Noise message.
-  for (const length of [1, 16_356, 16_357, 16_372, 16_373, 150_000]) {
+  for (const length of [1, 16_356, 65_000, 150_000]) {
     const sent = randomBytes(length);
     stream.send(sent);
     let echoed = Buffer.alloc(0);
@@ -55,9 +54,9 @@ it.each([
 
 const { addon } = nativeSodium();
 
-it.skipIf(addon === undefined)('encrypts and decrypts short messages with libsodium', async () => {
+it.skipIf(addon === undefined)('encrypts and decrypts messages with libsodium', async () => {
   const encrypt = vi.spyOn(addon!, 'crypto_aead_chacha20poly1305_ietf_encrypt');
-  const decrypt = vi.spyOn(addon!, 'crypto_aead_chacha20poly1305_ietf_decrypt');
+  const decrypt = vi.spyOn(addon!, 'crypto_aead_chacha20poly1305_ietf_decrypt_detached');
   onTestFinished(() => void vi.restoreAllMocks());
   const [dialer, listener] = await Promise.all([host('bzzz'), host('reference')]);
   await dialer.dial(listener.getMultiaddrs());

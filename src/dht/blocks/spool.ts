@@ -10,6 +10,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { free } from '../../base/free.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Random } from '../../base/ports.ts';
 import { BlockClient } from './client.ts';
@@ -203,14 +204,6 @@ async function* parts(file: SpoolFile, size: number): AsyncGenerator<Uint8Array>
   for (let at = 0; at < size; at += LIMITS.chunkBytes) {
     yield file.read(at, Math.min(LIMITS.chunkBytes, size - at), memory);
   }
-}
-
-/**
- * Frees a block's buffer now by detaching it. Otherwise V8 would let about 64 MB of such buffers
- * accumulate before collecting them.
- */
-function free({ buffer }: Uint8Array): void {
-  structuredClone(buffer, { transfer: [buffer as ArrayBuffer] });
 }
 
 const tooLarge = (): BzzzError =>

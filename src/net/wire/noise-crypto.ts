@@ -1,16 +1,27 @@
 /**
  * The value of Noise's `crypto` option: the package's own primitives, except that libsodium does
- * ChaCha20-Poly1305 (RFC 8439) for short messages. It needs a single call, whereas the package
- * creates a `node:crypto` cipher object per message or copies the message to WebAssembly.
+ * ChaCha20-Poly1305 (RFC 8439), in place and with a single call. The package creates a `node:crypto`
+ * cipher object and several buffers per message, and collecting them costs more than the cipher.
  * @module
  */
 import type { ICryptoInterface } from '@chainsafe/libp2p-noise';
 import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto';
 import { nativeSodium } from '../../base/native-sodium.ts';
 
-/** OpenSSL is faster than libsodium for longer messages. */
-const SODIUM_BYTES = 16_384;
 const TAG_BYTES = 16;
+
+type Message = Parameters<ICryptoInterface['chaCha20Poly1305Encrypt']>[0];
+
+/** Fills `target` with the first bytes of a message, which may be in several buffers. */
+function gather(message: Message, target: Uint8Array): Uint8Array {
+  let at = 0;
+  for (const part of message instanceof Uint8Array ? [message] : message) {
+    const taken = part.subarray(0, target.length - at);
+    target.set(taken, at);
+    at += taken.length;
+  }
+  return target;
+}
 
 /** Returns the package's primitives unchanged if the libsodium addon does not load. */
 export function noiseCrypto(): ICryptoInterface {
@@ -19,20 +30,25 @@ export function noiseCrypto(): ICryptoInterface {
   return {
     ...defaultCrypto,
     chaCha20Poly1305Encrypt(data, nonce, associated, key) {
-      if (data.byteLength > SODIUM_BYTES) {
-        return defaultCrypto.chaCha20Poly1305Encrypt(data, nonce, associated, key);
-      }
-      const [input, output] = [data.subarray(), Buffer.allocUnsafe(data.byteLength + TAG_BYTES)];
+      const output = Buffer.allocUnsafe(data.byteLength + TAG_BYTES);
+      const input = gather(data, output.subarray(0, data.byteLength));
       addon.crypto_aead_chacha20poly1305_ietf_encrypt(output, input, associated, null, nonce, key);
       return output;
     },
     chaCha20Poly1305Decrypt(data, nonce, associated, key, into) {
-      if (data.byteLength > SODIUM_BYTES) {
-        return defaultCrypto.chaCha20Poly1305Decrypt(data, nonce, associated, key, into);
-      }
-      const [input, output] = [data.subarray(), into ?? Buffer.alloc(data.byteLength - TAG_BYTES)];
-      addon.crypto_aead_chacha20poly1305_ietf_decrypt(output, null, input, associated, nonce, key);
-      return output;
+      const length = data.byteLength - TAG_BYTES;
+      const text = gather(data, into ?? Buffer.alloc(length));
+      const tag = data.subarray(length);
+      addon.crypto_aead_chacha20poly1305_ietf_decrypt_detached(
+        text,
+        null,
+        text,
+        tag,
+        associated,
+        nonce,
+        key,
+      );
+      return text;
     },
   };
 }
