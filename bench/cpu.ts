@@ -5,13 +5,19 @@ import { mean, round } from './stats.ts';
 
 const tickMs = 1_000 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
-/** Returns a process's user and system time in ms. */
-export function cpuMs({ pid }: { readonly pid: number }): number {
+/** Sums the user and system times that start at `index`, counted after the command name. */
+function statMs(pid: number, index: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   // The command name is in parentheses and may contain spaces.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return (Number(fields[11]) + Number(fields[12])) * tickMs;
+  return (Number(fields[index]) + Number(fields[index + 1])) * tickMs;
 }
+
+/** Returns a process's user and system time in ms. */
+export const cpuMs = ({ pid }: { readonly pid: number }): number => statMs(pid, 11);
+
+/** Returns the CPU time of this process's children that have exited, in ms. */
+export const childrenCpuMs = (): number => statMs(process.pid, 13);
 
 /**
  * Returns how often a process's threads have gone to sleep, and so how often they were woken.

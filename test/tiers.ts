@@ -111,6 +111,7 @@ export const EXTENDED: readonly string[] = [
   'cluster/health',
   'cluster/key-lifecycle',
   'cluster/key-rotation',
+  'cluster/large-files',
   'cluster/load',
   'cluster/npm',
   'cluster/read-after-write',

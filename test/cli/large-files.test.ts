@@ -216,7 +216,9 @@ describe('get', () => {
     });
     const abort = new AbortController();
     const { chunks } = await bzzz.download(ADDRESS, { signal: abort.signal });
-    const aborted = Readable.from(chunks).forEach(() => abort.abort());
+    const aborted = Readable.from(chunks)
+      .map(() => abort.abort())
+      .toArray();
     await expect(aborted).rejects.toMatchObject({ code: 'INTERRUPTED' });
     const stalled = await bzzz.download(ADDRESS, { timeoutMs: 1_500 });
     await expect(buffer(stalled.chunks)).rejects.toMatchObject({ code: 'TIMEOUT' });
