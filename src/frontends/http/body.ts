@@ -136,23 +136,17 @@ async function* streamBody(
 /**
  * Creates a response body with backpressure. It resolves only after the first chunk has been read,
  * so that unreadable content still gets an error response.
- * @param cut closes the connection after a later error, for which Hono might send a plain-text 500.
  * @throws the source's error, if it fails before its first chunk.
  */
 export async function responseStream(
   source: AsyncIterable<Uint8Array>,
-  cut: () => void,
 ): Promise<ReadableStream<Uint8Array>> {
   const chunks = source[Symbol.asyncIterator]();
   let next: IteratorResult<Uint8Array> | undefined = await chunks.next();
-  const fail = (thrown: unknown): never => {
-    cut();
-    throw thrown;
-  };
   return new ReadableStream(
     {
       async pull(controller) {
-        const { value, done } = next ?? (await chunks.next().catch(fail));
+        const { value, done } = next ?? (await chunks.next());
         next = undefined;
         if (done === true) controller.close();
         else controller.enqueue(value);

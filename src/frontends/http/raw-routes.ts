@@ -3,6 +3,7 @@
  * Prometheus metrics, the OpenAPI document and the files of the web UI.
  * @module
  */
+
 import { z } from 'zod';
 import type { Api } from '../../api/api.ts';
 import { type Operation, operation } from '../../api/core/operation.ts';
@@ -12,6 +13,7 @@ import { followEvents, getReadiness } from '../../api/operations/node.ts';
 import { readContent, watchRecords } from '../../api/operations/records.ts';
 import { downloadSnapshot } from '../../api/operations/snapshots.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import { responseStream, SIZE_HEADER, TYPE_HEADER } from './body.ts';
 import { eventStream, parseEventId } from './event-stream.ts';
@@ -91,8 +93,8 @@ export async function sendBytes(
   stream: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<Response> {
+  const body = await responseStream(stream);
   const cut = (): void => void c.env.outgoing.destroy();
-  const body = await responseStream(stream, cut);
   if (signal.aborted) cut();
   else signal.addEventListener('abort', cut, { once: true });
   return c.body(body, 200, { 'content-type': 'application/octet-stream' });
@@ -156,6 +158,8 @@ export const RAW_ROUTES: readonly RawRoute[] = [
     // HTTP/1.0 has no chunked encoding. Without the length, a proxy cannot detect truncation.
     const needsLength = c.env.incoming.httpVersion === '1.0' || c.env.incoming.method === 'HEAD';
     if (needsLength && content.size !== undefined) c.header('content-length', String(content.size));
+    // Otherwise Hono reads ahead, and sends a plain-text 500 if the second block fails.
+    else if ((content.size ?? 0) > LIMITS.chunkBytes) c.header('transfer-encoding', 'chunked');
     return sendBytes(c, content, signal);
   }),
   rawRoute('/readyz', getReadiness, {}, (c, result) => c.json(result, result.ready ? 200 : 503)),
