@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { MIB, writeNoise } from '../support/large-file.ts';
 import { oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
+import { protect } from '../support/recovery.ts';
 
 let cluster: Cluster;
 let file: string;
@@ -33,6 +34,7 @@ it('is encrypted from a pipe, and is readable after the writer is killed', async
 });
 
 it('is saved in a snapshot', async () => {
+  await protect(cluster);
   const snapshot = join(cluster.home, 'lab.snap');
   await cluster.founder.json(['snapshot', 'save', snapshot]);
   const verified = await cluster.founder.json(['snapshot', 'verify', snapshot]);
