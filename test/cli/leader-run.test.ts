@@ -124,3 +124,12 @@ it('waits out a failure of the daemon, but not a removal from the cluster', asyn
   expect(code).toBe(7);
   expect(stderr).toMatch(/^waiting: DRAINING\nerror: REMOVED_FROM_ROSTER\n/);
 });
+
+it('fails at once on a host whose role can never lead', async () => {
+  const { roster } = h.node;
+  const members = roster().members.map((member) => ({ ...member, role: 'observer' as const }));
+  h.node.set('roster', () => ({ ...roster(), members }));
+  onTestFinished(() => h.node.set('roster', roster));
+  const { code, stderr } = await run('--', 'true');
+  expect([code, stderr]).toEqual([7, expect.stringContaining('its role is observer')]);
+});

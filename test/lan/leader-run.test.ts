@@ -17,7 +17,7 @@ if (missing !== undefined) console.warn(`skipped: the tests of leader run: ${mis
 
 const CLOSED_GAP_MS = 4_000;
 const SILENT_GAP_MS = 5_000;
-/** Added to the bounds of gaps, for the longer timeouts of a loaded machine. */
+/** Added to the bounds of gaps, to allow for a loaded machine. */
 const SLACK_MS = 8_000;
 
 /** Logs the term, its process ID and the time, ten times per second. */
