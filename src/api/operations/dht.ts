@@ -4,9 +4,11 @@
  */
 import { z } from 'zod';
 import { API_BUDGETS } from '../../base/budgets.ts';
+import { addressOf } from '../../node/records/content.ts';
 import { contact, replicas } from '../../node/schemas/dht-schemas.ts';
 import * as s from '../../node/schemas/schemas.ts';
-import { contactsOf, replicasOf } from '../../status/dht-views.ts';
+import { contactsOf } from '../../status/routing-table.ts';
+import { parseConcrete } from '../../ucxl/parse.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 const listContacts = operation({
@@ -24,7 +26,10 @@ const findReplicas = operation({
   query: z.strictObject({ address: s.address }),
   response: replicas,
   isExpensive: true,
-  run: ({ node }, { query, signal }) => replicasOf(node, query.address, signal),
+  run: ({ node: { records, roster } }, { query, signal }) => {
+    const target = parseConcrete(addressOf(query.address, roster.view.clusterName));
+    return records.replicas.find(records.resolver.expand(target), signal);
+  },
 });
 
 export const dhtRoutes = {

@@ -28,12 +28,6 @@ export class LocalResults {
     this.#replicas = new LocalReplicas(deps);
   }
 
-  /** The rules by which this host validates records. */
-  get validation(): Pick<LocalResultsDeps, 'rules' | 'recordRules'> {
-    const { rules, recordRules } = this.#deps;
-    return { rules, recordRules };
-  }
-
   /**
    * Returns the valid records at an address, sorted by CID.
    * @throws DISK_FAILED.
