@@ -80,7 +80,9 @@ export function addressServices(
       const source = isDecision ? await checkDecision(limited) : limited;
       const checked = isEncrypted ? await requireEncryptedFor(at, source) : source;
       const write = (options: VersionPutOptions) =>
-        versions.put(resolver, address, checked, options);
+        backends.store.request((selection) =>
+          versions.put(resolver, address, checked, { ...options, selection }),
+        );
       const { merged, ...put } = await writeVersion(sync, at, requested, write);
       return { ...put, ...(merged.length === 0 ? {} : { merged: merged.map(versionOf) }) };
     },
