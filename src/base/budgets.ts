@@ -97,6 +97,7 @@ export const TOPIC_BUDGETS = {
   'records/repair': row(size(4 * KIB, 256), SMALL, RARE),
   'storage/space': row(SMALL, SMALL, RARE),
   'storage/held': row(size(32 * KIB, 512), size(4 * KIB, 512), STEADY),
+  'storage/push': row(size(260 * KIB, 128), size(64 * KIB, 128), STEADY),
   'mpc/propose': row(size(FRAME, 128), size(64 * KIB, 128), BULK),
   'mpc/pieces': row(size(64 * KIB, 128), SMALL, STEADY),
   'mpc/fetch': row(SMALL, size(FRAME, 128), BULK),

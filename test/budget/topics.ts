@@ -17,8 +17,10 @@ import {
   pushRpc,
   recordOfferRpc,
 } from '../../src/dht/anti-entropy/wire.ts';
+import { signStatement } from '../../src/dht/blocks/keep-statement.ts';
 import { encodeBlockList } from '../../src/dht/blocks/list.ts';
 import { SURVEY_ROOTS } from '../../src/dht/blocks/survey.ts';
+import { contentPushRpc } from '../../src/dht/blocks/wire.ts';
 import { BATCH_RECORDS, storeRpc } from '../../src/dht/kad/replica-batches.ts';
 import { ID_BYTES } from '../../src/dht/storage/record-index.ts';
 import { signSnapshot } from '../../src/election/jobs/snapshot.ts';
@@ -356,6 +358,17 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     // The session history is bounded.
     storedBytes: 4_096,
   }),
+  'storage/push': ask(
+    (n, world) => {
+      const bytes = Buffer.alloc(40_000, hash(n));
+      const list = encodeBlockList({ size: bytes.length, chunks: [contentPin(bytes)] });
+      const fields = { root: contentPin(list), keep: true, at: 1 };
+      const words = [signStatement(clusterOf(world), world.mallory.signer, fields).bytes];
+      return contentPushRpc.request.encode({ list, words, nonce: id16(n), bytes });
+    },
+    () => contentPushRpc.response.encode({ t: 'gone', words: junk(64, 256) }),
+    { storedBytes: 41_000 },
+  ),
   'mpc/pieces': ask(
     (n, world) => {
       const chunks = many(8, (i) => contentPin(hash(n * 8 + i)));

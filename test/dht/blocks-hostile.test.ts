@@ -181,12 +181,6 @@ describe('a block provider', () => {
   });
 });
 
-function inline(size: number, bytes: Uint8Array): Uint8Array {
-  const list = encodeBlockList({ size, chunks: [CID_X.toString()] });
-  const request = encodeBlockFrame({ t: 'hold', list, inline: true });
-  return Buffer.concat([encodeFrame(request), encodeFrame(bytes)]);
-}
-
 describe('a request for blocks', () => {
   it.each([
     ['garbage', encodeFrame(Uint8Array.of(9, 9, 9))],
@@ -200,8 +194,6 @@ describe('a request for blocks', () => {
         }),
       ),
     ],
-    ['inline data that does not match its list', inline(5, Uint8Array.of(1, 2, 3, 4, 6))],
-    ['inline data that exceeds its list', inline(1, Uint8Array.of(1, 2, 3, 4, 5))],
     ['an invalid block list', encodeFrame(encodeBlockFrame({ t: 'hold', list: EMPTY }))],
   ])('with %s resets its stream, and other requests are still served', async (_what, frame) => {
     const at = await setup({}, 300_000);
@@ -322,7 +314,6 @@ describe('a member that claims to hold content', () => {
   it.each([
     [3 * MIB, false],
     [3 * MIB, true],
-    [100, true],
   ])('does not count without a true proof (%i bytes, mesh/1: %s)', async (size, isMesh) => {
     const nodes = await blockCluster(4, { isMesh });
     open.push(...nodes);

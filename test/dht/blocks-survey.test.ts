@@ -36,13 +36,16 @@ async function setup(count = COUNT, options: BlockClusterOptions = {}) {
     ...options,
     overrides: timing,
     direct: (self) => ({
-      handle: (_topic, handler) => void handlers.set(self, handler),
+      handle(topic, handler) {
+        if (topic === 'storage/held') handlers.set(self, handler);
+      },
       connected: () => nodes.map(({ id }) => id).filter((id) => id !== self && !offline.has(id)),
       onPeer(listener) {
         if (self === nodes[0]?.id) onPeer = listener;
         return () => {};
       },
-      async request(to, _topic, body) {
+      async request(to, topic, body) {
+        if (topic !== 'storage/held') throw new BzzzError('BUSY', 'use a stream');
         surveys.push(to);
         if (stalling.has(to)) throw new BzzzError('TIMEOUT', 'no response');
         return (await handlers.get(to)!(self, body)) as Uint8Array;

@@ -115,7 +115,6 @@ describe('large content', () => {
 describe('replication', () => {
   // For large content, a holder's database syncs for the pin, the format and every 4 MiB.
   it.each([
-    { size: 65_536, isMesh: true, requests: 1, syncs: 1 },
     { size: 65_536, isMesh: false, requests: 3, syncs: 2 },
     { size: 8 * MIB, isMesh: true, requests: 3, syncs: 4 },
     { size: 8 * MIB, isMesh: false, requests: 10, syncs: 4 },

@@ -9,7 +9,7 @@
  *
  * Replication is pull-based: a member sends the block list, and the holder fetches the blocks that
  * it lacks. An interrupted transfer can therefore resume from any provider, and each holder
- * controls its own rate. Only content of a single block is sent along with its list.
+ * controls its own rate. Only content of a single block is pushed along with its list.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';

@@ -130,8 +130,8 @@ export class Holders {
     const blocks = decodeBlockList(list);
     const { size, chunks } = blocks;
     const { nonce, verify } = this.#createCheck(search, blocks);
-    const isInline = search.check === 'all' && size <= LIMITS.chunkBytes;
-    const inline = isInline ? await own(chunks[0] ?? '') : undefined;
+    const isPushed = search.check === 'all' && size <= LIMITS.chunkBytes;
+    const content = isPushed ? await own(chunks[0] ?? '') : undefined;
     const report = progressReporter(search, blocks);
     const recruit = async (peer: PeerId, until: AbortSignal): Promise<HoldResponse> => {
       if (known?.confirmed.has(peer)) return 'held';
@@ -139,7 +139,7 @@ export class Holders {
       const onProgress = (have: number): void => report(peer, have);
       const { response, proof } = await client.hold(peer, list, until, {
         nonce,
-        inline,
+        content,
         onProgress,
       });
       if (response !== 'held') return response;

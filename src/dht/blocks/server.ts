@@ -9,7 +9,6 @@ import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
 import { deadline } from '../../base/deadline.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { every } from '../../base/task.ts';
 import type { Block } from './block-disk.ts';
@@ -23,8 +22,8 @@ import {
   DATA_BYTES,
   decodeBlockRequest,
   encodeBlockFrame,
+  type PushRequest,
   REQUEST_BYTES,
-  readRaw,
 } from './wire.ts';
 
 export interface ServerOptions {
@@ -128,6 +127,23 @@ export class BlockServer {
     }
   }
 
+  /**
+   * Stores content that a member has pushed.
+   * @throws BAD_MESSAGE unless the bytes are the whole content; DRAINING.
+   */
+  async acceptPush(peer: PeerId, { bytes, ...fields }: PushRequest): Promise<BlockResponse> {
+    const { signal } = this.#stop;
+    if (signal.aborted) throw new BzzzError('DRAINING', 'the daemon is shutting down');
+    const list = decodeBlockList(fields.list);
+    const cid = contentPin(bytes);
+    if (list.size !== bytes.length || list.chunks[0] !== cid) {
+      throw new BzzzError('BAD_MESSAGE', 'the pushed content does not match its block list');
+    }
+    this.#deps.counters.add('served');
+    this.#deps.counters.add('receivedBytes', bytes.length);
+    return this.#hold(peer, { t: 'hold', ...fields }, { list, blocks: [{ cid, bytes }] }, signal);
+  }
+
   async #serve(
     peer: PeerId,
     stream: BlockStream,
@@ -149,22 +165,20 @@ export class BlockServer {
       }
       case 'hold': {
         const list = decodeBlockList(request.list);
-        const blocks = request.inline ? [await this.#receiveInline(list, stream)] : [];
         // Cancel the overall timeout. Fetching large content is slow and has its own timeouts.
         limit.end();
-        return send(stream, await this.#hold(peer, request, { list, blocks }, stream));
+        return send(stream, await this.#holdWithProgress(peer, request, list, stream));
       }
     }
   }
 
-  /** Sends progress messages until the response is known. */
-  async #hold(
+  async #holdWithProgress(
     peer: PeerId,
     request: HoldRequest,
-    { list, blocks }: { readonly list: BlockList; readonly blocks: readonly Block[] },
+    list: BlockList,
     stream: BlockStream,
   ): Promise<BlockResponse> {
-    const { clock, counters, log, countMissing } = this.#deps;
+    const { clock, countMissing } = this.#deps;
     const stop = this.#stop.signal;
     // If the peer goes away, the content is still fetched, but nobody needs the proof.
     const waiting = new AbortController();
@@ -179,36 +193,34 @@ export class BlockServer {
       send(stream, { t: 'progress', have }).catch(() => waiting.abort());
     });
     try {
-      const gone = await this.#deps.hold(peer, request, blocks, stop);
-      if (gone !== undefined) {
-        return request.words ? { t: 'gone', words: gone } : { t: 'refused', code: 'NOT_FOUND' };
-      }
-      if (request.nonce === undefined) return { t: 'held' };
-      return await this.#prove(request.nonce, list, waiting.signal);
-    } catch (thrown) {
-      const { code, message } = toBzzzError(thrown);
-      counters.add('refused');
-      log.debug({ peer, code, reason: message }, 'rejected a request to replicate content');
-      return { t: 'refused', code };
+      return await this.#hold(peer, request, { list, blocks: [] }, waiting.signal);
     } finally {
       endReports();
       stop.removeEventListener('abort', abort);
     }
   }
 
-  /** @throws BAD_MESSAGE unless the stream continues with the content's only block. */
-  async #receiveInline({ size, chunks }: BlockList, stream: BlockStream): Promise<Block> {
-    if (size > LIMITS.chunkBytes) {
-      throw new BzzzError('BAD_MESSAGE', 'inline content must be a single block');
+  /** @param signal aborts only the proof. */
+  async #hold(
+    peer: PeerId,
+    request: HoldRequest,
+    { list, blocks }: { readonly list: BlockList; readonly blocks: readonly Block[] },
+    signal: AbortSignal,
+  ): Promise<BlockResponse> {
+    const { counters, log } = this.#deps;
+    try {
+      const gone = await this.#deps.hold(peer, request, blocks, this.#stop.signal);
+      if (gone !== undefined) {
+        return request.words ? { t: 'gone', words: gone } : { t: 'refused', code: 'NOT_FOUND' };
+      }
+      if (request.nonce === undefined) return { t: 'held' };
+      return await this.#prove(request.nonce, list, signal);
+    } catch (thrown) {
+      const { code, message } = toBzzzError(thrown);
+      counters.add('refused');
+      log.debug({ peer, code, reason: message }, 'rejected a request to replicate content');
+      return { t: 'refused', code };
     }
-    const bytes = new Uint8Array(size);
-    for (let at = 0, length = -1; at < size && length !== 0; at += length) {
-      length = await readRaw(stream, bytes, at);
-    }
-    this.#deps.counters.add('receivedBytes', size);
-    const cid = contentPin(bytes);
-    if (cid === chunks[0]) return { cid, bytes };
-    throw new BzzzError('BAD_MESSAGE', `received block does not match hash ${chunks[0]}`);
   }
 
   async #prove(nonce: Uint8Array, list: BlockList, signal: AbortSignal): Promise<BlockResponse> {

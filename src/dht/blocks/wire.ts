@@ -30,9 +30,11 @@
  * <- {t: "raw"} RAW...
  *
  * -> {t: "hold", list, words?, nonce}           `hold` and `prove` in one request
- * -> {t: "hold", ..., inline: true} RAW         includes the content, which is a single block
  * <- {t: "proof", hash}                         in place of `held`
  * ```
+ *
+ * Content of a single block is *pushed* to them instead: one direct request carries the block along
+ * with the fields of `hold`, and gets the same final response. That avoids opening any stream.
  *
  * `list` is the content's list of blocks. To *pin* content is to keep a replica of it. `wish`,
  * `word` and `words` are the wire names for *keep statements*, in which members sign whether they
@@ -46,6 +48,7 @@ import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { free } from '../../base/free.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { messageCodec, rpc } from '../../base/rpc.ts';
 import { blockLink } from './list.ts';
 import { NONCE_BYTES } from './storage-proof.ts';
 
@@ -77,7 +80,6 @@ const requestSchema = z.discriminatedUnion('t', [
     list: field.bytesUpTo(LIMITS.contentBytes),
     words: words.exactOptional(),
     nonce: field.bytes(NONCE_BYTES).exactOptional(),
-    inline: z.literal(true).exactOptional(),
   }),
   wireObject({ t: z.literal('wish'), word: statement }),
   wireObject({
@@ -110,7 +112,6 @@ export type BlockRequest =
       /** Keep statements. */
       readonly words?: readonly Uint8Array[];
       readonly nonce?: Uint8Array;
-      readonly inline?: true;
     }
   | { readonly t: 'wish'; readonly word: Uint8Array }
   | { readonly t: 'prove'; readonly list: Uint8Array; readonly nonce: Uint8Array };
@@ -130,6 +131,29 @@ export type BlockResponse =
   | { readonly t: 'gone'; readonly words: readonly Uint8Array[] }
   | { readonly t: 'proof'; readonly hash: Uint8Array }
   | { readonly t: 'busy' };
+
+/** Each statement costs the receiver a signature check. Content with more of them is not pushed. */
+export const PUSH_STATEMENTS = 2;
+
+const pushSchema = wireObject({
+  list: field.bytesUpTo(256),
+  words: z.array(statement).max(PUSH_STATEMENTS),
+  nonce: field.bytes(NONCE_BYTES),
+  bytes: field.bytesUpTo(LIMITS.chunkBytes),
+});
+
+export interface PushRequest {
+  readonly list: Uint8Array;
+  readonly words: readonly Uint8Array[];
+  readonly nonce: Uint8Array;
+  readonly bytes: Uint8Array;
+}
+
+export const contentPushRpc = rpc<PushRequest, BlockResponse>(
+  'storage/push',
+  messageCodec('pushed content', pushSchema, LIMITS.chunkBytes + 4_096),
+  messageCodec('block response', responseSchema, LIMITS.blockFrameBytes),
+);
 
 export const encodeBlockFrame = (frame: BlockRequest | BlockResponse): Uint8Array => encode(frame);
 

@@ -5,7 +5,6 @@
  */
 import { CID } from 'multiformats/cid';
 import { BzzzError } from '../../base/errors.ts';
-import { NOTHING_LOST } from '../../base/hints.ts';
 
 const COPY_PIN = 'use the content hash that `bzzz put` printed';
 const SHA2_256 = 0x12;
@@ -80,7 +79,7 @@ export class ProviderLimit {
         why: fits
           ? `this host stores at most ${this.#limit} provider records, and a single host can use at most half of that limit`
           : 'the record is too large',
-        hint: NOTHING_LOST,
+        hint: 'announce the content on another host; it stays readable without a provider record',
       });
     }
     this.found(path);

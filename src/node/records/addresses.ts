@@ -147,10 +147,12 @@ export function addressServices(
       return stored;
     },
     async announcers(address) {
-      const { address: requested, pin } = await open(address);
-      const holders: PeerId[] = [];
-      for await (const peer of backends.store.findProviders(pin)) holders.push(peer);
-      return { address: requested, pin, holders };
+      const { address: requested, pin, size } = await open(address);
+      // The holders of large content need no provider records, but count as its announcers.
+      const isLarge = size > LIMITS.contentBytes;
+      const holders = new Set<PeerId>(isLarge ? await content.blocks.holdersOf(pin) : []);
+      for await (const peer of backends.store.findProviders(pin)) holders.add(peer);
+      return { address: requested, pin, holders: [...holders] };
     },
     query: (address, query) => links.find(address, query),
     contents: () => contentsOf(content),

@@ -5,6 +5,7 @@ import { openStatement, signStatement } from '../../../src/dht/blocks/keep-state
 import { decodeBlockList, encodeBlockList } from '../../../src/dht/blocks/list.ts';
 import {
   type BlockRequest,
+  contentPushRpc,
   decodeBlockRequest,
   decodeBlockResponse,
   encodeBlockFrame,
@@ -47,6 +48,18 @@ const versions = [bytes(9)];
 const contents = [bytes(8)];
 
 export const topics: Record<string, Samples> = {
+  'storage/push': {
+    request: sample(
+      { list: bytes(9), words: [bytes(8)], nonce: bytes(16), bytes: bytes(5) },
+      contentPushRpc.request.encode,
+      contentPushRpc.request.decode,
+    ),
+    response: sample(
+      { t: 'proof', hash: bytes(32) },
+      contentPushRpc.response.encode,
+      contentPushRpc.response.decode,
+    ),
+  },
   'versions/new': {
     request: sample({ versions, contents }, wire.encodePush, wire.decodePush),
     response: sample(
@@ -130,8 +143,8 @@ export const protocols: Record<string, Samples> = {
       { t: 'wish', word: bytes(8) },
       { t: 'prove', list: bytes(9), nonce: bytes(16) },
     ]),
-    'hold with a proof and inline content': sample<BlockRequest>(
-      { t: 'hold', list: bytes(9), words: [bytes(8)], nonce: bytes(16), inline: true },
+    'hold with a proof': sample<BlockRequest>(
+      { t: 'hold', list: bytes(9), words: [bytes(8)], nonce: bytes(16) },
       encodeBlockFrame,
       decodeBlockRequest,
     ),
