@@ -10,6 +10,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { mainBackend } from '../../base/switch.ts';
 import { requireExactAddress } from '../../base/write-address.ts';
 import { format, series } from '../../ucxl/address.ts';
 import { readAll, streamOf } from '../../ucxl/content.ts';
@@ -79,10 +80,17 @@ export function addressServices(
       const limited = limitForOldHosts(bytes, options.size, oldHosts);
       const source = isDecision ? await checkDecision(limited) : limited;
       const checked = isEncrypted ? await requireEncryptedFor(at, source) : source;
-      const write = (options: VersionPutOptions) =>
-        backends.store.request((selection) =>
-          versions.put(resolver, address, checked, { ...options, selection }),
-        );
+      const write = (chosen: VersionPutOptions) =>
+        backends.store.request((selection) => {
+          // The sync backend must not demand replicas of blocks that the dht backend keeps local.
+          const isContentExempt =
+            options.require === undefined && mainBackend(selection) === 'mock';
+          return versions.put(resolver, address, checked, {
+            ...chosen,
+            selection,
+            isContentExempt,
+          });
+        });
       const { merged, ...put } = await writeVersion(sync, at, requested, write);
       return { ...put, ...(merged.length === 0 ? {} : { merged: merged.map(versionOf) }) };
     },

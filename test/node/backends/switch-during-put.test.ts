@@ -66,3 +66,16 @@ it.each([256, 40_000])(
   },
   120_000,
 );
+
+it('a large put between the switches of dht and sync fails only if it asks for a quorum', async () => {
+  select('real');
+  a.node.backends.set('dht', { backend: 'mock', percent: 100 });
+  const put = (options: object) =>
+    a.call('POST', '/v1/records/put', {
+      address: 'ucxl://shared:files@lab:t/between',
+      bytes: Buffer.from(systemRandom.bytes(40_000)).toString('hex'),
+      ...options,
+    });
+  expect(JSON.stringify(await put({}))).toContain('"ack":"local"');
+  await expect(put({ ack: 'quorum' })).rejects.toThrow('NO_QUORUM');
+});
