@@ -172,8 +172,10 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   clock: { via: 'note', request: (n) => new Uint8Array(Float64Array.of(n).buffer).reverse() },
   channel: {
     via: 'gossip',
-    request: (n) =>
-      channelWire.encode({ v: 1, channel: `c${n}`, timeMs: Date.now(), data: random.bytes(8_192) }),
+    request(n, { mallory }) {
+      const timeMs = Math.floor(mallory.node.deps.clock.wallMs());
+      return channelWire.encode({ v: 1, channel: `c${n}`, timeMs, data: random.bytes(8_192) });
+    },
   },
   'dial/back': ask(
     (n) => encode({ v: 1, n }),
