@@ -68,6 +68,10 @@ it('put warns about hosts that refused a replica', async () => {
   expect(ran.stderr).toMatch(/on 2 of 3 hosts\nwhy: .* on shelf is full\ntry: .*storage.capacity/);
 });
 
+it('status shows how much of the capacity is used', async () => {
+  expect((await run(['status'])).stdout).toMatch(/\nfiles +68.4 KiB of 32 GiB\n/);
+});
+
 it('ls --under-replicated lists the files and the cause', async () => {
   const ran = await run(['ls', '--under-replicated']);
   expect(ran.stdout).toMatch(/\n1\/3 +no +68.4 KiB .* 2 +release.tar\n$/);

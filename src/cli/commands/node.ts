@@ -43,7 +43,6 @@ const statusText = (s: StatusResponse | SetupStatusResponse, members: readonly N
     ? fields([
         ['cluster', 'none'],
         ['ready', 'no'],
-        ...storageRow(s.storage),
         ['up', durationText(s.uptimeMs)],
         ['version', s.version],
         ...s.warnings.map((text) => ['warning', text] as const),
@@ -71,6 +70,7 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ...(s.recordStoreUsed === undefined
       ? []
       : [['record store', `${Math.floor(100 * s.recordStoreUsed)} % full`] as const]),
+    ...storageRow(s.storage),
     ['up', durationText(s.uptimeMs)],
     ['version', s.version],
     ...versionsRow(s.versions ?? {}),
@@ -78,11 +78,11 @@ const nodeText = (s: StatusResponse, members: readonly Named[]): string =>
     ...mergeByRemedy(s.warnings).map((text) => ['warning', text] as const),
   ]) + (s.components.length === 0 ? '' : `\n${healthText(s.components)}`);
 
-/** An older daemon reports no storage, and one without a cluster has no capacity. */
+/** An older daemon reports no storage. */
 const storageRow = (storage: StatusResponse['storage'] | undefined) =>
-  storage?.capacity
-    ? [['files', `${sizeText(storage.used)} of ${sizeText(storage.capacity)}`] as const]
-    : [];
+  storage === undefined
+    ? []
+    : [['files', `${sizeText(storage.used)} of ${sizeText(storage.capacity)}`] as const];
 
 /** Joins the warnings of the form `problem: remedy` that have the same remedy. */
 function mergeByRemedy(warnings: readonly string[]): readonly string[] {
