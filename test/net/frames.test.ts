@@ -29,6 +29,15 @@ describe('FrameDecoder', () => {
     );
   });
 
+  it('returns a view only for a large frame that arrives whole', () => {
+    const payloads = [9, 10, 11].map((length) => new Uint8Array(length).fill(length));
+    const bytes = Uint8Array.from(payloads.flatMap((payload) => [...encodeFrame(payload)]));
+    const decoder = new FrameDecoder(100, 10);
+    const frames = [bytes.subarray(0, -1), bytes.subarray(-1)].flatMap((one) => decoder.push(one));
+    expect(frames).toEqual(payloads);
+    expect(frames.map(({ buffer }) => buffer === bytes.buffer)).toEqual([false, true, false]);
+  });
+
   it('copies its input, so reusing the buffer does not change a frame', () => {
     const decoder = new FrameDecoder(LIMIT);
     const chunk = encodeFrame(Uint8Array.of(1, 2, 3));

@@ -11,6 +11,8 @@ import type { FrameStream } from '../../roster/types.ts';
 const HEADER_BYTES = 4;
 /** The stream is reset if more than this many frames are waiting to be read. */
 const WAITING_FRAMES = 64;
+/** `frameStream` does not copy payloads of this size, for which a buffer is costly to allocate. */
+const BULK_BYTES = 32_768;
 
 /** Prefixes each payload with its length, and joins the frames. */
 export function encodeFrames(payloads: readonly Uint8Array[]): Uint8Array {
@@ -27,18 +29,30 @@ export function encodeFrames(payloads: readonly Uint8Array[]): Uint8Array {
 
 export const encodeFrame = (payload: Uint8Array): Uint8Array => encodeFrames([payload]);
 
+function headerOf({ length }: Uint8Array): Uint8Array {
+  const header = new Uint8Array(HEADER_BYTES);
+  new DataView(header.buffer).setUint32(0, length);
+  return header;
+}
+
 /** Initial buffer size for a frame that arrives in chunks. The buffer doubles as needed. */
 const FIRST_BYTES = 1_024;
 
 /** An incremental decoder. It copies its input, because chunks are views into a shared buffer. */
 export class FrameDecoder {
   readonly #maxBytes: number;
+  readonly #viewBytes: number;
   #headerFilled = 0;
   #body = new Uint8Array(0);
   #bodyFilled = 0;
   #length = 0;
 
-  constructor(maxBytes: number) {
+  /**
+   * @param viewBytes a payload of at least this size is not copied if it is within one chunk. The
+   * caller must then not reuse its chunks.
+   */
+  constructor(maxBytes: number, viewBytes = Number.POSITIVE_INFINITY) {
+    this.#viewBytes = viewBytes;
     this.#maxBytes = maxBytes;
   }
 
@@ -68,8 +82,12 @@ export class FrameDecoder {
       }
       const part = chunk.subarray(at, at + this.#length - this.#bodyFilled);
       at += part.length;
-      this.#grow(this.#bodyFilled + part.length);
-      this.#body.set(part, this.#bodyFilled);
+      if (part.length === this.#length && part.length >= this.#viewBytes) {
+        this.#body = new Uint8Array(part.buffer, part.byteOffset, part.length);
+      } else {
+        this.#grow(this.#bodyFilled + part.length);
+        this.#body.set(part, this.#bodyFilled);
+      }
       this.#bodyFilled += part.length;
       if (this.#bodyFilled === this.#length) frames.push(this.#finish());
     }
@@ -113,10 +131,10 @@ export interface ClosableFrameStream extends FrameStream {
 /**
  * Wraps a stream in a promise-based frame reader and writer, for short exchanges. `read` throws
  * PEER_UNREACHABLE if the peer closed the stream. It throws TIMEOUT or TOO_LARGE, and resets the
- * stream, if the peer is too slow or sends too much.
+ * stream, if the peer is too slow or sends too much. Do not modify a frame after writing it.
  */
 export function frameStream(stream: Stream, options: FrameStreamOptions): ClosableFrameStream {
-  const decoder = new FrameDecoder(options.maxBytes);
+  const decoder = new FrameDecoder(options.maxBytes, BULK_BYTES);
   const waiting: Uint8Array[] = [];
   let failure: BzzzError | undefined;
   let wake: (() => void) | undefined;
@@ -180,7 +198,9 @@ export function frameStream(stream: Stream, options: FrameStreamOptions): Closab
     read,
     async write(frame) {
       if (failure !== undefined && stream.status !== 'open') throw failure;
-      if (stream.send(encodeFrame(frame))) return;
+      const isBulk = frame.length >= BULK_BYTES;
+      if (isBulk) stream.send(headerOf(frame));
+      if (stream.send(isBulk ? frame : encodeFrame(frame))) return;
       await drained(stream, options.stepMs);
     },
     close: async () => {
