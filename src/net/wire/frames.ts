@@ -43,7 +43,7 @@ export class FrameDecoder {
   readonly #maxBytes: number;
   readonly #viewBytes: number;
   #headerFilled = 0;
-  #body = new Uint8Array(0);
+  #body: Uint8Array = new Uint8Array(0);
   #bodyFilled = 0;
   #length = 0;
 
