@@ -17,7 +17,7 @@ import type { Piggyback } from './connection-monitor.ts';
 
 export type Position = Pick<Announcement, 'rosterEpoch' | 'term'>;
 
-export const positionSchema = wireObject({
+const positionSchema = wireObject({
   rosterEpoch: field.epoch,
   term: field.term.exactOptional(),
 });

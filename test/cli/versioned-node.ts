@@ -1,5 +1,6 @@
 /** A control server whose addresses are served by real version stores, in memory. */
 
+import { initialState, type SwitchState } from '../../src/base/switch.ts';
 import { addressServices } from '../../src/node/records/addresses.ts';
 import type { Records } from '../../src/node/records/records.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
@@ -41,7 +42,10 @@ export async function serveVersions({ node }: Harness): Promise<VersionedNode> {
       versions.history(parseConcrete(address), limit, before),
   };
   const sync = { serve: (_at: string, work: (backend: string) => unknown) => work('hybrid') };
-  const records = { resolver, versions, reads, sync, content: {} } as unknown as Records;
+  const selection = initialState({ backend: 'hybrid', percent: 100 });
+  const store = { request: (work: (state: SwitchState) => unknown) => work(selection) };
+  const parts = { resolver, versions, reads, sync, backends: { store }, content: {} };
+  const records = parts as unknown as Records;
   const services = addressServices(
     records,
     () => 'lab',

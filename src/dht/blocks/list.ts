@@ -45,7 +45,7 @@ export const blockLink = z.custom<CID>(
 const SMALL_BLOCKS = LIMITS.smallChunksBytes / LIMITS.chunkBytes;
 
 /** The size of a content's block at `index`, unless it is the last. */
-export const blockCapacity = (index: number): number =>
+const blockCapacity = (index: number): number =>
   index < SMALL_BLOCKS ? LIMITS.chunkBytes : LIMITS.largeChunkBytes;
 
 const messageBlockCount = (size: number): number => Math.ceil(size / LIMITS.chunkBytes);

@@ -105,12 +105,12 @@ describe('writing a version', () => {
   };
 
   it('on dht requires a quorum unless the caller specifies otherwise', async () => {
-    expect(await write('real', {})).toEqual([{ require: 'quorum' }]);
+    expect(await write('real', {})).toEqual([{ require: 'quorum', isReplicated: true }]);
     for (const options of [{ require: 'local' }, { optimistic: true }]) {
-      expect(await write('real', options, true)).toEqual([options]);
+      expect(await write('real', options, true)).toEqual([{ ...options, isReplicated: true }]);
     }
-    expect(await write('hybrid', {}, true)).toEqual([{}]);
-    expect(await write('mock', {}, true)).toEqual([{}]);
+    expect(await write('hybrid', {}, true)).toEqual([{ isReplicated: true }]);
+    expect(await write('mock', {}, true)).toEqual([{ isReplicated: false }]);
   });
 
   it('on dht fails up front without a majority, and the error says how to write anyway', async () => {
