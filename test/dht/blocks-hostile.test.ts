@@ -298,6 +298,22 @@ describe('a member that stores large content on others', () => {
     });
   });
 
+  it('cannot occupy all transfers by sending slowly', async () => {
+    const nodes = await blockCluster(3, { replication: 3, stepMs: 120_000 });
+    open.push(...nodes);
+    const [slow, writer, holder] = nodes as [BlockNode, BlockNode, BlockNode];
+    const { serve } = slow;
+    slow.serve = async (peer, stream) => (peer === holder.id ? undefined : serve(peer, stream));
+    for (let i = 0; i < 4; i++) {
+      const list = encodeBlockList({ size: 1, chunks: [contentCid(Uint8Array.of(i)).toString()] });
+      const stream = await slow.streams.open(holder.id, AbortSignal.timeout(20_000));
+      await stream.write(encodeBlockFrame({ t: 'hold', list }));
+    }
+    await until(() => holder.blocks.status().contents === 4);
+    const { root } = await writer.blocks.add([randomContent('honest', 300_000)]);
+    expect((await writer.blocks.ensure(root)).holders).toContain(holder.id);
+  });
+
   it('cannot reserve space for content that it does not have', async () => {
     const nodes = await blockCluster(2, { stepMs: 500 });
     open.push(...nodes);

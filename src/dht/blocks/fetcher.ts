@@ -45,20 +45,21 @@ export interface FetcherDeps {
 /** Maximum numbers of running and of queued requests to hold content. */
 const PARALLEL_CONTENTS = 4;
 const WAITING_CONTENTS = 64;
+/** A slow transfer can take hours, so one member must not get all the slots. */
+const CONTENTS_PER_PEER = 2;
 
 export class ContentFetcher {
   readonly #options: FetcherOptions;
   readonly #deps: FetcherDeps;
   readonly #slots: RequestLimiter;
+  readonly #slotsByPeer = new Map<PeerId, RequestLimiter>();
   /** Running transfers by root CID. */
   readonly #running = new Map<string, Promise<void>>();
 
   constructor(options: FetcherOptions, deps: FetcherDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#slots = new RequestLimiter(PARALLEL_CONTENTS, WAITING_CONTENTS, () =>
-      deps.counters.add('busy'),
-    );
+    this.#slots = this.#limiter(PARALLEL_CONTENTS);
   }
 
   /** Resolves when all running transfers have ended. */
@@ -86,8 +87,12 @@ export class ContentFetcher {
     if (store.complete(pin.root)) return isNew ? onComplete(pin.root) : undefined;
     const missing = (): number => store.missing(pin).length;
     const before = missing();
+    const peerSlots = this.#slotsByPeer.get(peer) ?? this.#limiter(CONTENTS_PER_PEER);
+    this.#slotsByPeer.set(peer, peerSlots);
     try {
-      await this.#slots.run(signal, () => this.pull(pin, peer, signal));
+      await peerSlots.run(signal, () =>
+        this.#slots.run(signal, () => this.pull(pin, peer, signal)),
+      );
       onComplete(pin.root);
     } catch (thrown) {
       // If this request created the pin and no block arrived, undo the pin. A pin that existed
@@ -112,6 +117,10 @@ export class ContentFetcher {
     const { client, clock, random } = this.#deps;
     const sources = this.#sources(root, signal, first);
     return new Transfer(decodeBlockList(list), sources, { client, clock, random });
+  }
+
+  #limiter(parallel: number): RequestLimiter {
+    return new RequestLimiter(parallel, WAITING_CONTENTS, () => this.#deps.counters.add('busy'));
   }
 
   async #fetchInto(pin: Pin, first: PeerId | undefined, signal: AbortSignal): Promise<void> {
