@@ -79,6 +79,7 @@ it.each<[string[], Partial<Options>, RegExp]>([
   [['publish', 'a'], { input: 'x'.repeat(8_193) }, /larger than 8192 bytes/],
   [['publish', 'a', '-'], { input: Uint8Array.of(0xff) }, /not valid UTF-8/],
   [['publish', 'a'], { terminal: true }, /no message specified/],
+  [['publish', 'a'], { input: '' }, /no message specified/],
   [['subscribe', ''], {}, /invalid channel name/],
   [['subscribe', 'a', 'b'], {}, /unexpected argument b/],
   [['subscribe', 'a', '--exec', 'echo hi'], {}, /program echo hi not found/],

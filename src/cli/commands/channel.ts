@@ -23,12 +23,16 @@ import { visible } from '../terminal/text.ts';
 
 async function readMessage({ io }: Context, given: string | undefined): Promise<string> {
   if (given !== undefined && given !== '-') return given;
-  if (given === undefined && io.stdin.isTTY === true) {
+  const bytes =
+    given === undefined && io.stdin.isTTY === true
+      ? new Uint8Array()
+      : await readFileOrStdin('-', io.stdin, CHANNEL_MESSAGE_BYTES, messageTooLarge);
+  // Empty input usually means a forgotten argument or a failed command earlier in the pipeline.
+  if (bytes.length === 0) {
     throw new BzzzError('BAD_USAGE', 'no message specified', {
-      hint: 'pass the message as an argument, or pipe it into the command',
+      hint: 'pass the message as an argument ("" for an empty one), or pipe it into the command',
     });
   }
-  const bytes = await readFileOrStdin('-', io.stdin, CHANNEL_MESSAGE_BYTES, messageTooLarge);
   if (!isUtf8(bytes)) throw notText();
   return Buffer.from(bytes).toString();
 }
