@@ -103,6 +103,8 @@ it.each([
   [['ls', '-l'], 'put it after --'],
   [['--grace', 'soon', '--', 'true'], 'invalid duration "soon" for --grace'],
   [['--'], "missing required argument 'program'"],
+  [[], 'the syntax is bzzz leader run [options] -- <program...>'],
+  [['sleep', '1'], 'as in `bzzz leader run -- sleep 1`'],
 ])('refuses %j, even on a follower', async (args, message) => {
   lead(null);
   expect(await run(...args)).toMatchObject({

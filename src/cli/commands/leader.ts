@@ -80,7 +80,7 @@ function programWords(root: Command, words: readonly string[]): readonly string[
   if (at >= 0 && rawArgs.length - at - 1 === words.length) return words;
   throw new BzzzError('BAD_USAGE', `missing -- before the program ${words[0]}`, {
     why: 'bzzz parses all options before -- as its own',
-    hint: `put the program and its arguments after --, as in \`bzzz leader run -- ${shellQuote(words[0] ?? '')}\``,
+    hint: `put the program and its arguments after --, as in \`bzzz leader run -- ${words.map((word) => shellQuote(word)).join(' ')}\``,
   });
 }
 

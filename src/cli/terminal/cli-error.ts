@@ -35,6 +35,8 @@ const nameOf = (command: Command): string => `bzzz ${pathOf(command)}`.trim();
 
 /** Returns a usage line, such as `bzzz key create <name> --threshold <t> [options]`. */
 function usageLine(command: Command): string {
+  // Everything after `--` is an argument, so the options must come first.
+  if (command.usage().includes(' -- ')) return `${nameOf(command)} ${command.usage()}`;
   const shown = command.options.filter(({ hidden }) => !hidden);
   const isGroup =
     command.parent === null || shown.length + command.registeredArguments.length === 0;
