@@ -70,14 +70,19 @@ function constantsOf(tree: Node): Bindings {
   return found;
 }
 
-/** Returns all source files in a stable order. Each can see the constants of all the others. */
+/**
+ * Returns all source files in a stable order. Each can see the constants of all the others, except
+ * those whose name is defined in several files.
+ */
 export function sources(): readonly Source[] {
   const files = ['src', 'bootstrap'].flatMap((folder) =>
     globSync(`${folder}/**/*.ts`, { cwd: root }),
   );
   const trees = files.sort().map((file) => ({ file, tree: parse(file) }));
   const own = trees.map(({ tree }) => constantsOf(tree));
-  const all = new Map(own.flatMap((one) => [...one]));
+  const all = own
+    .flatMap((one) => [...one])
+    .filter(([name]) => own.filter((one) => one.has(name)).length === 1);
   return trees.map(({ file, tree }, i) => ({
     file,
     tree,
