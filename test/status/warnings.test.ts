@@ -104,7 +104,7 @@ it('warns when the space for large content is 80 % full, here or on another host
   expect(here).toMatch(
     /large content is 80% full.*\(7 items, 410 MiB\) was written by bob: raise storage.capacity, or run `bzzz rm --list` on bob/,
   );
-  expect(there).toMatch(/90% of its large-content quota on bob.*`bzzz rm PIN`/);
+  expect(there).toMatch(/90% of its large-content quota on bob.*`bzzz rm HASH`/);
   // If the hosts that stored most of it were removed, only this host can free the space.
   expect(at(0.8, 0, share.bytes - 1)[0]).toContain('was written by bob');
   const [left410] = at(0.8, 0, share.bytes);
