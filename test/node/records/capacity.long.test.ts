@@ -138,3 +138,15 @@ it('says that a version was stored if hosts refuse it without a forecast', async
     details: { version: expect.any(Number) },
   });
 });
+
+it('needs no space on other hosts for large content that stays local', async () => {
+  await setCapacity(TINY, world.honest, world.mallory);
+  const { backends } = world.target.node;
+  backends.set('dht', { backend: 'mock', percent: 100 });
+  try {
+    const options = { size: LARGE + 1, isContentExempt: true };
+    expect(await put('local', randomBytes(LARGE + 1), options)).toMatchObject({ ack: 'local' });
+  } finally {
+    backends.set('dht', { backend: 'hybrid', percent: 100 });
+  }
+});
