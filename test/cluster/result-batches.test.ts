@@ -1,10 +1,14 @@
 /**
  * A burst of signatures is published in batches. The results must reach every replica, including a
  * host of the previous release, even if their author is killed first. Only `author` and `cosigner` hold
- * the key, so the other hosts get the results by publication alone.
+ * the key, so the other hosts get the results by publication alone. The same cluster also checks
+ * that the old host takes batches of file versions, and answers `dht find`.
  */
+import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { SignResponse } from '../../src/mpc/api/responses.ts';
+import type { ReplicasResponse } from '../../src/node/schemas/dht-schemas.ts';
+import type { PutResponse } from '../../src/node/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS, mapConcurrently } from '../support/records.ts';
@@ -72,6 +76,29 @@ describe.skipIf(missing !== undefined)('the results of a burst of signatures', (
 
   it('reach new and old hosts', async () => {
     await replicatedTo([cosigner, newHost, oldHost], await signAll(author, messages('a', BURST)));
+  }, 300_000);
+
+  it('an old host stores concurrent file writes, and `dht find` sees its replicas', async () => {
+    const put = (name: string | number, bytes: string) =>
+      author.post<PutResponse>(
+        '/v1/records/put',
+        { address: `ucxl://shared:files@lab:burst/${name}`, bytes, ack: 'quorum' },
+        TIMEOUT_MS,
+      );
+    // Some of the versions in a batch have the same content.
+    const small = await Promise.all(Array.from({ length: BURST }, (_, i) => put(i, `0${i % 8}`)));
+    expect(small.flatMap(({ refusals = [] }) => refusals)).toEqual([]);
+    const large = await put('large', randomBytes(600_000).toString('hex'));
+    const { address: result } = await sign(author, 'found');
+    const files = [...small.slice(0, 8), large].map(({ address }) => address);
+    for (const address of [...files, String(result)]) {
+      const path = `/v1/dht/find?${new URLSearchParams({ address })}`;
+      const isOnOldHost = async () => {
+        const { parts } = await newHost.get<ReplicasResponse>(path);
+        return parts.every(({ actual }) => actual.includes(oldHost.peerId));
+      };
+      await until(`${address} on the old host`, isOnOldHost, TIMEOUT_MS, 250);
+    }
   }, 300_000);
 
   it('P2, S6: reach them after their author is killed and restarted', async () => {
