@@ -7,6 +7,7 @@
  * @module
  */
 import { z } from 'zod';
+import { BoundedMap } from '../base/bounded-map.ts';
 import type { Millis, PeerId } from '../base/brands.ts';
 import {
   CHANNEL_MESSAGE_BYTES,
@@ -18,6 +19,7 @@ import {
 } from '../base/channel-message.ts';
 import { field, wireObject } from '../base/codec.ts';
 import { BzzzError, isBadMessage } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { Clock } from '../base/ports.ts';
 import { BoundedQueue } from '../base/queue.ts';
 import { messageCodec } from '../base/rpc.ts';
@@ -81,6 +83,11 @@ export class Channels {
   readonly #subscribers = new Map<string, Set<BoundedQueue<ChannelMessage>>>();
   readonly #bucket = new TokenBuckets(1);
   readonly #createdAt: Millis;
+  /**
+   * Each sender's wall clock minus this host's monotonic clock. It is kept after a disconnect.
+   * Otherwise, the old messages of a sender whose clock is ahead would look fresh again.
+   */
+  readonly #senderClocks = new BoundedMap<PeerId, number>(LIMITS.rosterMembers);
 
   constructor(deps: ChannelsDeps) {
     this.#deps = deps;
@@ -143,8 +150,12 @@ export class Channels {
     const { clock, clockOffsetMs } = this.#deps;
     const message = parse(body);
     if (message === undefined) return false;
-    const ageMs = clock.wallMs() + (clockOffsetMs(from) ?? 0) - message.timeMs;
-    return Math.abs(ageMs) > MAX_AGE_MS || ageMs > clock.now() - this.#createdAt;
+    const now = clock.now();
+    const ownClock = clock.wallMs() - now;
+    const offsetMs = clockOffsetMs(from);
+    if (offsetMs !== undefined) this.#senderClocks.set(from, ownClock + offsetMs);
+    const ageMs = now + (this.#senderClocks.get(from) ?? ownClock) - message.timeMs;
+    return Math.abs(ageMs) > MAX_AGE_MS || ageMs > now - this.#createdAt;
   }
 
   #deliver(from: PeerId, { channel, timeMs, data }: WireMessage): void {

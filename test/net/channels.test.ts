@@ -203,7 +203,7 @@ describe('channels on one host', () => {
   const self = 'self' as PeerId;
 
   function alone() {
-    const time = { now: 0 };
+    const time: { now: number; offsetMs?: number | undefined } = { now: 0 };
     const sent: Uint8Array[] = [];
     let options: LowPriority | undefined;
     const channels = new Channels({
@@ -218,7 +218,7 @@ describe('channels on one host', () => {
       tags: { support: () => 'unknown' },
       members: () => [self],
       nameOf: () => 'ada',
-      clockOffsetMs: () => undefined,
+      clockOffsetMs: () => time.offsetMs,
     });
     const isStale = (ageMs: number) => options?.isStale(self, wire('', 1e9 + time.now - ageMs));
     return { channels, time, sent, isStale };
@@ -260,5 +260,14 @@ describe('channels on one host', () => {
     expect([999, 1_001].map(isStale)).toEqual([false, true]);
     time.now = 100_000;
     expect([-30_001, -30_000, 30_000, 30_001].map(isStale)).toEqual([true, false, false, true]);
+  });
+
+  it('reject a replay after a sender whose clock is ahead has disconnected', () => {
+    const { time, isStale } = alone();
+    Object.assign(time, { now: 1_000, offsetMs: 300_000 });
+    expect(isStale(-300_000)).toBe(false);
+    // This host's clock has reached the time of that message, and gossipsub has forgotten it.
+    Object.assign(time, { now: 301_000, offsetMs: undefined });
+    expect([0, -300_000].map(isStale)).toEqual([true, false]);
   });
 });
