@@ -15,6 +15,7 @@ import type { Replicator } from '../../src/dht/anti-entropy/replicate.ts';
 import {
   digestsRpc,
   PUSH_BYTES,
+  PUSH_RECORDS,
   pushRpc,
   recordOfferRpc,
 } from '../../src/dht/anti-entropy/wire.ts';
@@ -324,6 +325,21 @@ describe('a pass', () => {
     world.handlers.set(`${b.id} records/offer`, handler);
     expect(await a.sync.republish(signal)).toEqual({ hasQuorum: true, needsRetry: true });
     expect(await world.missing(records)).toBe(records.length);
+  });
+
+  it('gives up on a host that delays every response, and continues in the next pass', async () => {
+    const { a, b } = await filled(2, 0);
+    const records = recordsOf(13 * PUSH_RECORDS);
+    for (const { key, value } of records) await a.datastore.store(key, value);
+    const handler = world.handlers.get(`${b.id} records/push`)!;
+    world.handlers.set(`${b.id} records/push`, (from, body) => {
+      world.time.advance(29_000);
+      return handler(from, body);
+    });
+    expect(await a.sync.republish(signal)).toMatchObject({ needsRetry: true });
+    expect(await world.missing(records)).toBe(PUSH_RECORDS);
+    expect(await a.sync.republish(signal)).toMatchObject({ needsRetry: false });
+    expect(await world.missing(records)).toBe(0);
   });
 });
 

@@ -61,9 +61,16 @@ interface Exchange extends SyncPass {
   /** The digests of the handed-off ranges that the peer has accepted completely so far. */
   readonly confirming: Map<number, bigint>;
   declinedCount: number;
+  /** How much longer the pass may wait for this peer. */
+  allowanceMs: number;
 }
 
 const RESPONSE_TIMEOUT_MS = 30_000;
+/**
+ * The total time that a pass waits for one peer. Passes run one at a time, so a peer that responded
+ * just before every timeout could otherwise hold up the repairs for all others for days.
+ */
+const ALLOWANCE_MS = { initial: 300_000, perRequest: 2_000 } as const;
 /** The pause after each offer, which keeps the requests within their budget. */
 export const OFFER_PAUSE_MS = 20;
 /** A record that the peer has evicted or has no space for is not sent again for this long. */
@@ -97,10 +104,15 @@ export class SyncClient {
    */
   async sync(pass: SyncPass, shouldHold: (entry: IndexEntry) => boolean): Promise<void> {
     const { datastore, digests, inventory, random } = this.#deps;
-    const exchange: Exchange = { ...pass, confirming: new Map(), declinedCount: 0 };
+    const exchange: Exchange = {
+      ...pass,
+      confirming: new Map(),
+      declinedCount: 0,
+      allowanceMs: ALLOWANCE_MS.initial,
+    };
     const index = await datastore.index();
     const shared = await digests.with(this.#peer);
-    const response = await this.#call(digestsRpc, { v: 1, root: shared.root }, pass);
+    const response = await this.#call(digestsRpc, { v: 1, root: shared.root }, exchange);
     const differing = new Set(
       response.digests && differingRanges(shared.digests, digestsFromWire(response.digests)),
     );
@@ -200,14 +212,19 @@ export class SyncClient {
     this.#declinedUntil.set(entry, this.#deps.clock.now() + DECLINED_MS);
   }
 
-  #call<Request, Response>(
+  async #call<Request, Response>(
     procedure: Rpc<Request, Response>,
     request: Request,
-    { signal }: SyncPass,
+    exchange: Exchange,
   ): Promise<Response> {
-    signal.throwIfAborted();
-    const response = procedure.call(this.#deps.direct, this.#peer, request, RESPONSE_TIMEOUT_MS);
-    return unlessAborted(signal, response);
+    const { direct, clock } = this.#deps;
+    exchange.signal.throwIfAborted();
+    if (exchange.allowanceMs <= 0) throw new BzzzError('TIMEOUT', 'operation timed out');
+    const sentAt = clock.now();
+    const pending = procedure.call(direct, this.#peer, request, RESPONSE_TIMEOUT_MS);
+    const response = await unlessAborted(exchange.signal, pending);
+    exchange.allowanceMs += ALLOWANCE_MS.perRequest - (clock.now() - sentAt);
+    return response;
   }
 
   #requireCount(actual: number, expected: number): void {
