@@ -9,6 +9,7 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { taggedHashHex } from '../../base/bytes.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
+import { memoizeWeak } from '../../base/memoize.ts';
 import type { Clock } from '../../base/ports.ts';
 import {
   localStatusOf,
@@ -47,8 +48,9 @@ const keyOf = (voters: string, at: string, old: string | null | undefined): stri
   `${voters}/${old ?? at}`;
 
 /** Identifies a voter set. Writer and voter must agree on it for a vote to count. */
-export const hashOfVoters = (voters: readonly PeerId[]): string =>
-  taggedHashHex('ucxl/version/voters', ...voters);
+export const hashOfVoters = memoizeWeak((voters: readonly PeerId[]): string =>
+  taggedHashHex('ucxl/version/voters', ...voters),
+);
 
 /** Keeps reservations in memory only. */
 export class ReservationVoter {
