@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentPin } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -132,6 +132,22 @@ describe('a block file', () => {
     expect(await format()).toBe(2);
   });
 
+  it('shares that reserve with blocks in the database, and rarely measures it', async () => {
+    const now = vi.spyOn(performance, 'now').mockReturnValue(0);
+    onTestFinished(() => now.mockRestore());
+    const free = vi.fn(async () => 64 * 2 ** 20 + 2.5 * SIZE);
+    const store = await opened({}, { files: blockFiles(db, level.root, free) });
+    for (const n of [1, 2, 1]) await add(store, [n]);
+    const refusal = 'not enough disk space';
+    await expect(store.pin(listOf([3]), other, { blocks: [block(3)] })).rejects.toThrow(refusal);
+    store.reserve(block(3).cid, SIZE);
+    await expect(store.put([block(3)], SIZE)).rejects.toThrow(refusal);
+    expect([free.mock.calls.length, store.contents, store.usedBytes]).toEqual([1, 2, 2 * SIZE]);
+    now.mockReturnValue(1_000);
+    await store.put([block(3)], SIZE);
+    expect(free).toHaveBeenCalledTimes(2);
+  });
+
   it('keeps only the blocks that other content uses, which stay readable meanwhile', async () => {
     const store = await opened();
     const first = await add(store, FIVE);
@@ -184,6 +200,12 @@ describe('a block file', () => {
     await expect(store.get(block(1).cid)).rejects.toMatchObject(FAILED);
     expect([store.complete(root), blocksPerFile()]).toEqual([true, [5]]);
   });
+});
+
+it('does not confirm a repeated pin before the first one is durable', async () => {
+  const store = await opened({}, { disk: { ...disk, batch: fail } });
+  const pins = [self, other].map((owner) => store.pin(listOf([1]), owner));
+  expect(await Promise.allSettled(pins)).toMatchObject([{ reason: FAILED }, { reason: FAILED }]);
 });
 
 describe('a start', () => {

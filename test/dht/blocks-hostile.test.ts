@@ -6,6 +6,7 @@ import { CID } from 'multiformats/cid';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentCid } from '../../src/base/codec.ts';
+import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { BlocksOptions } from '../../src/dht/blocks/blocks.ts';
 import { holderOrder } from '../../src/dht/blocks/holder-order.ts';
@@ -371,6 +372,61 @@ describe('a member that claims to hold content', () => {
     expect(outcome).toMatchObject({ ack: 'quorum', pending: 1 });
     expect(writer.blocks.counters.get('falseHold')).toBe(1);
   });
+});
+
+describe('a write behind two long transfers', () => {
+  /** The transfers stall until `resume` is called, because the writer serves none of their blocks. */
+  async function stall() {
+    const nodes = await blockCluster(2, { stepMs: 600_000, client: { requestMs: 600_000 } });
+    open.push(...nodes);
+    const [writer, holder] = nodes as [BlockNode, BlockNode];
+    // Identical blocks are stored and sent once, which keeps long content cheap.
+    const add = (n: number, size: number) => writer.blocks.add([new Uint8Array(size).fill(n)]);
+    const { promise, resolve: resume } = Promise.withResolvers<void>();
+    const { serve } = writer;
+    let pulls = 0;
+    writer.serve = async (peer, stream) => {
+      if (++pulls <= 2) await promise;
+      await serve(peer, stream);
+    };
+    const added = [await add(1, 17 * MIB), await add(2, 17 * MIB)];
+    const long = Promise.all(added.map(({ root }) => writer.blocks.ensure(root)));
+    await until(() => pulls === 2);
+    return { writer, holder, add, long, resume };
+  }
+
+  it('does not wait for them if it is short', async () => {
+    const { writer, holder, add, long, resume } = await stall();
+    const { root } = await add(3, 300_000);
+    expect((await writer.blocks.ensure(root)).holders).toContain(holder.id);
+    expect(holder.blocks.status().incomplete).toBe(2);
+    resume();
+    await long;
+  });
+
+  it('gets a timeout that includes them if it is long', async () => {
+    const { writer, holder, add, long, resume } = await stall();
+    const { root } = await add(3, 17 * MIB);
+    const after = vi.spyOn(steadyClock, 'after');
+    onTestFinished(() => after.mockRestore());
+    const third = writer.blocks.ensure(root);
+    await until(() => after.mock.calls.some(([ms]) => ms === 15_000 + 3 * 17 * 1_024));
+    resume();
+    for (const { holders } of [await third, ...(await long)]) expect(holders).toContain(holder.id);
+  });
+});
+
+it('reads unreadable blocks from another host, and deletes nothing', async () => {
+  const { good, bad, reader, list, bytes } = await setup();
+  const failure = new BzzzError('DISK_FAILED', 'EIO');
+  const read = vi.spyOn(good.level.blockFiles, 'read').mockRejectedValue(failure);
+  const whole = { size: bytes.length, hash: digest(bytes) };
+  expect(await drain(good.blocks.read(list))).toEqual(whole);
+  for (const node of [bad, reader]) await node.blocks.stop();
+  await expect(drain(good.blocks.read(list))).rejects.toBe(failure);
+  read.mockRestore();
+  expect(await drain(good.blocks.read(list))).toEqual(whole);
+  expect(good.blocks.status()).toMatchObject({ damaged: 0, incomplete: 0 });
 });
 
 describe("a node's memory use", () => {

@@ -25,11 +25,24 @@ export interface Block {
   readonly bytes: Uint8Array;
 }
 
+/**
+ * The free disk space that blocks must leave, so that the host can still sign and vote. The checks
+ * are synchronous, and use the last measurement minus the bytes that were taken since.
+ */
+export interface DiskReserve {
+  /** Measures the free space, unless the last measurement is recent. Never rejects. */
+  refresh(): Promise<void>;
+  /** @throws DISK_FAILED if `bytes` more would not leave the reserve. */
+  check(bytes: number): void;
+  /** Like `check`, and counts the bytes as used. */
+  take(bytes: number): void;
+}
+
 /** A folder of numbered, immutable files. All methods throw DISK_FAILED. */
 export interface BlockFiles {
+  /** Applies to the blocks in the database too, which is on the same disk. */
+  readonly reserve: DiskReserve;
   list(): Promise<readonly number[]>;
-  /** Throws unless the disk can take `bytes` more and still has room for the database. */
-  requireSpace(bytes: number): Promise<void>;
   /** Creates a file. It is durable when this resolves. */
   write(id: number, parts: readonly Uint8Array[]): Promise<void>;
   /** Fills `into`. @returns false if the file is missing or too short. */
@@ -130,8 +143,9 @@ export class BlockDisk {
 
   /**
    * Durably stores the blocks that are new, with one commit.
-   * @param rows are written in the same commit. With `database`, it is queued before this returns.
-   * @throws DISK_FAILED.
+   * @param rows are written in the same commit. With `database`, they are queued before this returns,
+   * so the caller must have refreshed the {@link DiskReserve}.
+   * @throws DISK_FAILED, also if the blocks do not leave the reserve.
    */
   async write(
     blocks: readonly Block[],
@@ -192,10 +206,9 @@ export class BlockDisk {
     let file: BlockFile | undefined;
     this.#usedBytes += size;
     try {
-      if (isFile) {
-        await files.requireSpace(size);
-        file = await this.#createFile(blocks);
-      }
+      if (more.length === 0) await files.reserve.refresh();
+      files.reserve.take(size);
+      if (isFile) file = await this.#createFile(blocks);
       const placed = place(blocks, file);
       await disk.batch([...placed.flatMap(rowsOf), ...more], { sync: true });
       for (const { cid, location } of placed) this.#add(cid, location);

@@ -17,7 +17,7 @@ import { holderOrder, SEARCHED_MEMBERS } from './holder-order.ts';
 import { decodeBlockList, rootOf } from './list.ts';
 import type { BlockStore, Pin } from './store.ts';
 import { Transfer } from './transfer.ts';
-import { REQUEST_BYTES } from './wire.ts';
+import { type Lane, laneOf, REQUEST_BYTES } from './wire.ts';
 
 export interface FetcherOptions {
   /**
@@ -42,7 +42,7 @@ export interface FetcherDeps {
   readonly onIncomplete: (root: string) => void;
 }
 
-/** Maximum numbers of running and of queued requests to hold content. */
+/** Maximum numbers of running and of queued requests to hold content, in each lane. */
 const PARALLEL_CONTENTS = 4;
 const WAITING_CONTENTS = 64;
 /** A slow transfer can take hours, so one member must not get all the slots. */
@@ -51,15 +51,18 @@ const CONTENTS_PER_PEER = 2;
 export class ContentFetcher {
   readonly #options: FetcherOptions;
   readonly #deps: FetcherDeps;
-  readonly #slots: RequestLimiter;
-  readonly #slotsByPeer = new Map<PeerId, RequestLimiter>();
+  readonly #slots: Readonly<Record<Lane, RequestLimiter>>;
+  readonly #slotsByPeer = new Map<`${Lane} ${PeerId}`, RequestLimiter>();
   /** Running transfers by root CID. */
   readonly #running = new Map<string, Promise<void>>();
 
   constructor(options: FetcherOptions, deps: FetcherDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#slots = this.#limiter(PARALLEL_CONTENTS);
+    this.#slots = {
+      short: this.#limiter(PARALLEL_CONTENTS),
+      long: this.#limiter(PARALLEL_CONTENTS),
+    };
   }
 
   /** Resolves when all running transfers have ended. */
@@ -87,11 +90,12 @@ export class ContentFetcher {
     if (store.complete(pin.root)) return isNew ? onComplete(pin.root) : undefined;
     const missing = (): number => store.missing(pin).length;
     const before = missing();
-    const peerSlots = this.#slotsByPeer.get(peer) ?? this.#limiter(CONTENTS_PER_PEER);
-    this.#slotsByPeer.set(peer, peerSlots);
+    const lane = laneOf(pin.size);
+    const peerSlots = this.#slotsByPeer.get(`${lane} ${peer}`) ?? this.#limiter(CONTENTS_PER_PEER);
+    this.#slotsByPeer.set(`${lane} ${peer}`, peerSlots);
     try {
       await peerSlots.run(signal, () =>
-        this.#slots.run(signal, () => this.pull(pin, peer, signal)),
+        this.#slots[lane].run(signal, () => this.pull(pin, peer, signal)),
       );
       onComplete(pin.root);
     } catch (thrown) {

@@ -138,6 +138,7 @@ export class Holders {
       if (known?.stalled.has(peer)) return 'refused';
       const onProgress = (have: number): void => report(peer, have);
       const { response, proof } = await client.hold(peer, list, until, {
+        size,
         nonce,
         content,
         onProgress,
@@ -149,10 +150,12 @@ export class Holders {
       known?.onFalseClaim(peer);
       return 'refused';
     };
+    // Waiting behind this node's earlier requests must not use up the timeout.
+    const ahead = Math.max(0, ...peers.map((peer) => client.bytesAhead(peer, size)));
     const responses = await fanOut<HoldResponse>({
       peers,
       width: wanted,
-      timeoutMs: FETCH_START_MS + size / MIN_FETCH_BYTES_PER_MS,
+      timeoutMs: FETCH_START_MS + (ahead + size) / MIN_FETCH_BYTES_PER_MS,
       graceMs: this.#options.graceMs,
       clock: this.#deps.clock,
       signal,

@@ -101,6 +101,8 @@ export class BlockStore {
   /** The number of pins and reservations that refer to each block. */
   readonly #refs = new Map<string, number>();
   readonly #pins = new Map<string, Pin>();
+  /** The commit of each pin that is not durable yet. */
+  readonly #pinning = new Map<Pin, Promise<void>>();
   /** Includes every pin with missing blocks. `#isComplete` removes the others. */
   readonly #unfinished = new Set<Pin>();
   readonly #shares = new Shares();
@@ -209,7 +211,7 @@ export class BlockStore {
 
   /**
    * Pins content, unless it is already pinned. Add its other blocks with `put`. The one synced
-   * commit is queued before this returns.
+   * commit is queued before this returns, so refresh the disk reserve first.
    * @throws BAD_MESSAGE; TOO_LARGE if the store or the owner's quota is full; DISK_FAILED.
    */
   async pin(
@@ -218,20 +220,28 @@ export class BlockStore {
     { blocks = [], rows = [] }: WithPin = {},
   ): Promise<Pin> {
     const root = rootOf(list);
+    const { reserve } = this.#deps.files;
     const known = this.#pins.get(root);
     if (known !== undefined) {
-      await this.#write(blocks, 'database', rows);
+      reserve.check(this.#missingBytes(known));
+      await Promise.all([this.#write(blocks, 'database', rows), this.#pinning.get(known)]);
       return known;
     }
     const pin: Pin = { root, list, owner, ...decodeBlockList(list) };
     this.#requireTrueSizes(pin);
     this.#requireCapacity(pin);
+    // Refuse content that would fill the disk before any of it is fetched.
+    reserve.check(this.#missingBytes(pin) + list.length);
     this.#adopt(pin);
+    const commit = this.#write(blocks, 'database', [pinRow(list, owner), ...rows]);
+    this.#pinning.set(pin, commit);
     try {
-      await this.#write(blocks, 'database', [pinRow(list, owner), ...rows]);
+      await commit;
     } catch (thrown) {
       await this.unpin(root);
       throw thrown;
+    } finally {
+      this.#pinning.delete(pin);
     }
     return pin;
   }
@@ -307,14 +317,16 @@ export class BlockStore {
     throw new BzzzError('BAD_MESSAGE', `the block list of ${pin.root} states a false size`);
   }
 
+  #missingBytes(pin: Pin): number {
+    return this.missing(pin).reduce((sum, i) => sum + chunkSize(pin, i), 0);
+  }
+
   #requireCapacity(pin: Pin): void {
     if (this.#pins.size >= this.#maxPins) {
       throw full(`${this.#maxPins} items`);
     }
     let wantedBytes = 0;
-    for (const other of [pin, ...this.incomplete()]) {
-      for (const i of this.missing(other)) wantedBytes += chunkSize(other, i);
-    }
+    for (const other of [pin, ...this.incomplete()]) wantedBytes += this.#missingBytes(other);
     if (this.usedBytes + wantedBytes > this.#maxBytes) throw full(`${this.#maxBytes} bytes`);
     if (this.#isRelayed(pin)) {
       if (this.#fits(this.#shares.relayed, pin.size)) return;

@@ -59,6 +59,14 @@ export const DATA_BYTES = LIMITS.blockFrameBytes - 256;
 export const PULL_BLOCKS = 16;
 export const REQUEST_BYTES = PULL_BLOCKS * LIMITS.chunkBytes;
 
+/**
+ * Requests to hold content are queued in two lanes, on both sides. That avoids head-of-line
+ * blocking of short transfers by those that take minutes.
+ */
+export type Lane = 'short' | 'long';
+export const laneOf = (contentBytes: number): Lane =>
+  contentBytes > 4 * REQUEST_BYTES ? 'long' : 'short';
+
 const index = z
   .int()
   .min(0)
