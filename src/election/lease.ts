@@ -13,7 +13,7 @@ import type { PeerId } from '../base/brands.ts';
 import { majority } from '../roster/entry.ts';
 import type { Leader } from './machine/types.ts';
 
-/** The duration of a lease in election timeouts. Two outlast any stall that the election survives. */
+/** The duration of a lease in election timeouts. Two outlast a stall of one timeout. */
 export const LEASE_TIMEOUTS = 2;
 
 /** Its times are relative, because the holder has its own monotonic clock. */
