@@ -248,9 +248,9 @@ async function sendUnacknowledged(topic: Topic, count: number, send: () => Promi
 }
 
 describe('a member', () => {
-  // These run last because their effects persist: the announcements supersede mallory's real ones,
-  // and the jobs keep running.
-  const last: readonly Topic[] = ['announce', 'announce/sync', 'jobs/submit'];
+  // These run last because their effects persist: the false clock makes mallory's channel messages
+  // stale, the announcements supersede the real ones, and the jobs keep running.
+  const last: readonly Topic[] = ['clock', 'announce', 'announce/sync', 'jobs/submit'];
   const first = (Object.keys(TOPIC_BUDGETS) as Topic[]).filter((topic) => !last.includes(topic));
 
   it.each([...first, ...last])('floods %s', async (topic) => {
