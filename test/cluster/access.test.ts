@@ -61,7 +61,7 @@ describe('a client with a token gets the same signature as a local command', () 
   it.skipIf(!hasGo)('with Go', () => signs(steps('access:go', place)));
 });
 
-const put = (base: string, body: Uint8Array<ArrayBuffer> | string): Promise<Response> =>
+const put = (base: string, body: Uint8Array<ArrayBuffer> | Blob | string): Promise<Response> =>
   fetch(`${base}/v1/records/put?address=${PAGE}`, {
     method: 'POST',
     headers: { ...headers, ...OCTETS },
@@ -86,7 +86,8 @@ print(connection.getresponse().status)`;
   });
 
   it('fetch', async () => {
-    const response = await put(daemon, new Uint8Array(70_000_000));
+    const mib = new Blob([new Uint8Array(1_048_576)]);
+    const response = await put(daemon, new Blob(Array(1_025).fill(mib)));
     expect([response.status, await response.text()]).toEqual([
       413,
       expect.stringContaining('TOO_LARGE'),
@@ -153,6 +154,7 @@ console.log(JSON.stringify([
     const signed = await call('POST /v1/sign', '', { key: 'release', message: 'ab', fresh: true });
     const queries: Record<string, string> = {
       '/readyz': '?verbose',
+      '/v1/dht/find': at,
       '/v1/keys/{name}/export': '?format=ssh',
       '/v1/records/contents': '',
       '/v1/records/under-replicated': '',
