@@ -1,4 +1,4 @@
-/** Generates the tables of budgets in docs/reference/peer-requests.md: `npm run generate budgets`. */
+/** Generates the tables of budgets in docs/internals/peer-requests.md: `npm run generate budgets`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { AGENT_BUDGETS, type Budget, type Size, TOPIC_BUDGETS } from '../../src/base/budgets.ts';
@@ -6,7 +6,7 @@ import { root } from '../root.ts';
 import { ALL_ROUTES } from './all-routes.ts';
 import { replaceSection } from './section.ts';
 
-export const PAGE = 'docs/reference/peer-requests.md';
+export const PAGE = 'docs/internals/peer-requests.md';
 
 const count = (n: number): string => n.toLocaleString('en-US');
 

@@ -9,7 +9,7 @@
  * still send messages of that size.
  *
  * When you add a row, also add a generator of test requests for it in `test/budget`. Then run
- * `npm run generate budgets`, which updates docs/reference/peer-requests.md.
+ * `npm run generate budgets`, which updates docs/internals/peer-requests.md.
  * @module
  */
 import { LIMITS } from './limits.ts';

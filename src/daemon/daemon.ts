@@ -311,7 +311,7 @@ const isLateWrite = (thrown: unknown): boolean =>
 
 /**
  * Exits on an unhandled error, because the node's state is then unknown (invariant P4 in
- * docs/reference/invariants.md).
+ * docs/internals/invariants.md).
  */
 function dieOnUnhandled(log: Logger): void {
   const die = (thrown: unknown): void => {

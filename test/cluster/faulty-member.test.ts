@@ -9,7 +9,7 @@ import { AGENT_BUDGETS } from '../../src/base/budgets.ts';
 import { projectRoot } from '../support/cluster.ts';
 import { faultyMember, type Trial } from '../support/faulty/trial.ts';
 
-const DOCUMENTED = readFileSync(join(projectRoot, 'docs/reference/peer-requests.md'), 'utf8')
+const DOCUMENTED = readFileSync(join(projectRoot, 'docs/internals/peer-requests.md'), 'utf8')
   .split('\n')
   .filter((line) => /^\| (?:Notes on )?`/.test(line))
   .flatMap((row) => (row.split('|')[1] ?? '').match(/(?<=`)[a-z/-]+(?=`)/g) ?? [])
@@ -27,7 +27,7 @@ beforeAll(async () => {
 });
 
 describe('with a faulty member', () => {
-  it('every protocol and topic in docs/reference/peer-requests.md was misused', () => {
+  it('every protocol and topic in docs/internals/peer-requests.md was misused', () => {
     expect(DOCUMENTED.length).toBeGreaterThan(30);
     expect(notMisused(trial.told)).toEqual([]);
   });

@@ -1,4 +1,4 @@
-/** Checks that docs/reference/peer-requests.md lists every peer request, each with a test. */
+/** Checks that docs/internals/peer-requests.md lists every peer request, each with a test. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -14,7 +14,7 @@ const rows = currentPage()
   .flatMap((section) => section.split('\n'))
   .filter((line) => line.startsWith('| ') && !/^\| (?:---|Protocol|Topic) \|/.test(line));
 
-it('docs/reference/peer-requests.md lists the current budgets; `npm run generate budgets` updates it', () => {
+it('docs/internals/peer-requests.md lists the current budgets; `npm run generate budgets` updates it', () => {
   expect(currentPage()).toBe(generatedPage());
 });
 

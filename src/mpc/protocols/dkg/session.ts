@@ -298,7 +298,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     const proposal: DkgProposal = this.signed.proposal;
     if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.context.self)?.role)) {
       // A host with this role keeps its share only in memory, but its attestation must survive a
-      // restart (invariant K4 in docs/reference/invariants.md).
+      // restart (invariant K4 in docs/internals/invariants.md).
       const imported = proposal.kind === 'keygen' ? proposal.imported?.groupKey : undefined;
       const held = this.context.shares.memory.putPending(this.sid, share, imported);
       checkPending(suite, held, attestation);

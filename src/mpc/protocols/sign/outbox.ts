@@ -1,7 +1,7 @@
 /**
  * An outbox that keeps signing results (records of finished signatures) on disk until they are
  * published in the DHT. A client gets a signature only after it is in the outbox, so the signature
- * survives a crash of this process (invariant P2 in docs/reference/invariants.md). Reads of a DHT address
+ * survives a crash of this process (invariant P2 in docs/internals/invariants.md). Reads of a DHT address
  * also consult the outbox, so a result can be found as soon as the client has it.
  *
  * Rows are written without fsync. They survive a process crash, and other hosts have the result if
