@@ -1,7 +1,6 @@
 /** `npm run generate`: updates the files that are derived from the source. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import * as budgets from './generate/budgets.ts';
 import { clientTypes } from './generate/client-types.ts';
 import * as messages from './generate/messages/page.ts';
 import { DASHBOARD, dashboard } from './generate/metrics/dashboard.ts';
@@ -15,10 +14,6 @@ const GENERATORS: Subcommands<{ files(): Iterable<readonly [path: string, text: 
   noun: 'generator',
   usage: 'npm run generate [NAME...]\n\nUpdates the named generated files, or all of them.',
   choices: {
-    budgets: {
-      summary: `The tables in ${budgets.PAGE}`,
-      files: () => [[budgets.PAGE, budgets.generatedPage()]],
-    },
     'client-types': { summary: 'The types in src/client/routes', files: clientTypes },
     messages: { summary: messages.PAGE, files: () => [[messages.PAGE, messages.messagesPage()]] },
     metrics: {

@@ -8,8 +8,8 @@
  * response. The rates are far above honest use. Never lower a size limit, because older releases
  * still send messages of that size.
  *
- * When you add a row, also add a generator of test requests for it in `test/budget`. Then run
- * `npm run generate budgets`, which updates docs/internals/peer-requests.md.
+ * When you add a row, also add a generator of test requests for it in `test/budget`, and list a
+ * new topic in test/budget/README.md. docs/internals/peer-requests.md states the rates of the API.
  * @module
  */
 import { LIMITS } from './limits.ts';

@@ -5,16 +5,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { AGENT_BUDGETS } from '../../src/base/budgets.ts';
 import { projectRoot } from '../support/cluster.ts';
 import { faultyMember, type Trial } from '../support/faulty/trial.ts';
 
-const DOCUMENTED = readFileSync(join(projectRoot, 'docs/internals/peer-requests.md'), 'utf8')
+const DOCUMENTED = readFileSync(join(projectRoot, 'test/budget/README.md'), 'utf8')
   .split('\n')
   .filter((line) => /^\| (?:Notes on )?`/.test(line))
-  .flatMap((row) => (row.split('|')[1] ?? '').match(/(?<=`)[a-z/-]+(?=`)/g) ?? [])
-  // Members cannot reach the ssh-agent.
-  .filter((name) => !Object.hasOwn(AGENT_BUDGETS, name));
+  .flatMap((row) => (row.split('|')[1] ?? '').match(/(?<=`)[a-z/-]+(?=`)/g) ?? []);
 
 const notMisused = (told: Trial['told']): readonly string[] =>
   DOCUMENTED.filter((name) => !Object.keys(told).some((what) => what.includes(name)));
@@ -27,7 +24,7 @@ beforeAll(async () => {
 });
 
 describe('with a faulty member', () => {
-  it('every protocol and topic in docs/internals/peer-requests.md was misused', () => {
+  it('every protocol and topic in test/budget/README.md was misused', () => {
     expect(DOCUMENTED.length).toBeGreaterThan(30);
     expect(notMisused(trial.told)).toEqual([]);
   });
