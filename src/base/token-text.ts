@@ -24,6 +24,14 @@ const PREFIX = 'bzzz-token1';
 const PARTS = /^bzzz-token1\.([0-9a-f]{16})\.([\w-]{43})\.([A-Za-z0-9+/]{43}=)\.(\S+)$/;
 const BEARER = /^([0-9a-f]{16})\.([A-Za-z0-9_-]{43})$/;
 
+/** The environment variables of clients. The daemon ignores them. */
+export const TOKEN_VARIABLES = ['BZZZ_TOKEN', 'BZZZ_TOKEN_FILE', 'BZZZ_ENDPOINT'] as const;
+
+export const isToken = (text: string): boolean => PARTS.test(text);
+
+/** Whether a text holds a token, even a damaged one, and so must not be quoted in an error. */
+export const containsToken = (text: string): boolean => /bzzz-token1\.[0-9a-f]+\./.test(text);
+
 export const formatToken = ({ id, secret, pin, endpoints }: TokenText): string =>
   [PREFIX, id, secret, pin, endpoints.join(',')].join('.');
 

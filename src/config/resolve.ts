@@ -5,6 +5,7 @@
  */
 import { BzzzError } from '../base/errors.ts';
 import type { HostContext, Setting } from '../base/setting.ts';
+import { TOKEN_VARIABLES } from '../base/token-text.ts';
 import type { Config, EffectiveConfig, Origin, SettingKey } from './config.ts';
 import { SETTING_LIST, SETTINGS } from './config.ts';
 import { nearest } from './nearest.ts';
@@ -158,9 +159,10 @@ function fromEnvironment(
     const key = byName.get(name);
     if (raw === '' && key !== undefined) empty.set(key, `env ${name}`);
     if (raw === undefined || raw === '' || !ENV_PREFIX.test(name)) continue;
+    if (TOKEN_VARIABLES.some((variable) => variable === name)) continue;
     if (key === undefined && (CHILD_VARIABLES.has(name) || isKubernetesVariable(name, raw)))
       continue;
-    if (key === undefined) problems.push(unknownSetting(`env ${name}`, name, byName.keys()));
+    if (key === undefined) problems.push(unknownSetting(`env ${name}`, name, [...byName.keys(), ...TOKEN_VARIABLES]));
     else given.set(key, { raw, origin: { layer: 'env', label: `env ${name}` } });
   }
   return given;

@@ -7,6 +7,7 @@ import type { Backend } from '../base/backend-names.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { ConnectOptions } from '../client/node/connect.ts';
 import { readTokens } from '../client/node/token-file.ts';
+import { endpointsFromEnv, tokensFromEnv } from '../client/node/token-variables.ts';
 import type { Config } from '../config/config.ts';
 
 export { BzzzError } from '../base/errors.ts';
@@ -27,7 +28,8 @@ type Settings = Pick<
 /**
  * Converts settings to client options: `connect(await fromSettings())`.
  * @param settings defaults to the values from this process's `RUSTLE_...` environment variables and
- * from the `connector` section of the configuration file.
+ * from the `connector` section of the configuration file. `BZZZ_TOKEN`, `BZZZ_TOKEN_FILE` and
+ * `BZZZ_ENDPOINT` override those defaults.
  * @throws BAD_CONFIG for bad settings, or for the mock backend when `NODE_ENV=production`;
  * LOOSE_PERMISSIONS if other users can read the token file.
  */
@@ -44,12 +46,14 @@ export async function fromSettings(settings?: Settings): Promise<ConnectOptions>
       },
     );
   }
+  const env = settings === undefined ? process.env : {};
+  const endpoints = endpointsFromEnv(env);
   return {
     backend,
-    endpoints: config.connectorEndpoints,
+    endpoints: endpoints.length > 0 ? endpoints : config.connectorEndpoints,
     timeoutMs: config.connectorTimeout,
     retryAttempts: config.connectorRetryAttempts,
-    tokens: await readTokens(config.connectorTokenFile),
+    tokens: await tokensFromEnv(env, config.connectorTokenFile),
   };
 }
 

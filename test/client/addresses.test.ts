@@ -177,7 +177,7 @@ describe.concurrent('a host with several addresses', () => {
       why: expect.stringMatching(
         `^${mute}: no response.*connection refused; ${foreign} is not the host`,
       ),
-      hint: expect.stringMatching(/`endpoints` option, RUSTLE_BZZZ_ENDPOINTS/),
+      hint: expect.stringMatching(/`endpoints` option, BZZZ_ENDPOINT/),
     });
   });
 

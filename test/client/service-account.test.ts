@@ -185,7 +185,7 @@ describe.skipIf(!canSwitchUser)('a service account', () => {
     ["a third user's", 'LOOSE_PERMISSIONS', () => tokenFile('third', 0o640, UID + 1, UID)],
   ])('is told the variable to set if its token file is %s', async (_, code, file) => {
     expect(await run(AS_USER, { RUSTLE_TOKEN_FILE: file() }, 'tokens')).toMatchObject({
-      tokens: { code, hint: expect.stringContaining('RUSTLE_TOKEN_FILE') },
+      tokens: { code, hint: expect.stringContaining('BZZZ_TOKEN_FILE') },
     });
   });
 

@@ -17,11 +17,11 @@ import { visible } from '../terminal/text.ts';
 /** Ctrl-C arrives through the context's signal. */
 const STOP_SIGNALS = ['SIGTERM', 'SIGHUP'] as const;
 
-/** Returns a client for each token's host, or one for `--endpoint`. The agent does the retrying. */
-function connectHosts(tokens: readonly string[], endpoint: string | undefined) {
+/** Returns a client for each token's host, or for each given endpoint. The agent does the retrying. */
+function connectHosts(tokens: readonly string[], endpoints: readonly string[]) {
   const options = { backend: 'real', retryAttempts: 0 } as const;
-  if (endpoint !== undefined) {
-    return [{ name: endpoint, connector: connect({ ...options, tokens, endpoints: [endpoint] }) }];
+  if (endpoints.length > 0) {
+    return endpoints.map((name) => ({ name, connector: connect({ ...options, tokens, endpoints: [name] }) }));
   }
   return tokens.map((token) => ({
     name: parseToken(token).endpoints[0] ?? '',
@@ -37,7 +37,7 @@ export async function serveAgent(
 ): Promise<void> {
   const address: SocketAddress = { path, access: 'owner', option: '--listen' };
   await checkSocketPath(address);
-  const hosts = connectHosts(await context.tokens(), context.options.endpoint);
+  const hosts = connectHosts(await context.tokens(), await context.endpoints());
   const report = (text: string): void => void context.io.err.write(`${visible(text)}\n`);
   const agent = new RemoteAgent(hosts, { clock, report });
   const ended = new AbortController();

@@ -19,7 +19,7 @@ const UNRESTRICTED =
   'warning: without --may, the assistant can sign and write files; use `--may read` to prevent this, or `--may read,sign,write` to hide this warning\n';
 
 async function serve(context: Context, given: readonly string[] | undefined): Promise<void> {
-  checkOneStdin(['-', context.options.tokenFile]);
+  checkOneStdin(['-', context.options.tokenFile ?? context.io.env.BZZZ_TOKEN_FILE]);
   const may = given ?? KINDS;
   if (given === undefined) context.io.err.write(UNRESTRICTED);
   const unknown = may.find((kind) => !KINDS.includes(kind));
@@ -28,7 +28,7 @@ async function serve(context: Context, given: readonly string[] | undefined): Pr
       'BAD_USAGE',
       `invalid value "${unknown}" for --may: expected one of ${KINDS.join(', ')}`,
       {
-        hint: 'to restrict access to one key or address, use a token: `bzzz token create --may sign:KEY`',
+        hint: 'to restrict access to one key or address, use a token: `bzzz token create --name NAME --may sign:KEY`',
       },
     );
   }

@@ -307,14 +307,14 @@ export function addSetup(program: Command, act: Act): void {
     .command('init')
     .description('Create a cluster')
     .examples('bzzz init --cluster lab');
-  settingOptions(initCommand, ['cluster', 'nodeName']).action(act((context) => init(context)));
+  settingOptions(initCommand, ['cluster', 'nodeName']).action(act((context) => init(context.withoutTokenVariables())));
 
   program
     .command('join')
     .description('Join a cluster with an invitation')
     .examples('bzzz join bzzz1abc', 'bzzz join -')
     .argument('<invitation>', 'Invitation printed by `bzzz invite`, or - to read it from stdin')
-    .action(act((context, _options, [text = '']) => join(context, text)));
+    .action(act((context, _options, [text = '']) => join(context.withoutTokenVariables(), text)));
 
   const inviteCommand = program
     .command('invite')

@@ -4,6 +4,8 @@
  * @module
  */
 export { CLIENT_HEADER } from '../../base/token-text.ts';
+export { readTokens } from '../../client/node/token-file.ts';
+export { endpointsFromEnv, hasTokenVariables, tokenFileFromEnv, tokensFromEnv } from '../../client/node/token-variables.ts';
 export { isGiven } from '../../config/config.ts';
 export { loadConfig } from '../../config/load.ts';
 export {

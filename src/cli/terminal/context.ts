@@ -5,6 +5,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
+import { TOKEN_VARIABLES } from '../../base/token-text.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import type { EffectiveConfig, SettingKey } from '../../config/config.ts';
 import type { RawValue } from '../../config/values.ts';
@@ -54,7 +55,7 @@ const INIT_HINT =
   'run `bzzz init --cluster NAME` or `bzzz join INVITATION`, then start `bzzz daemon`';
 /** The client package cannot start a daemon. */
 const TOKEN_HINT =
-  'pass API tokens with --token-file FILE, or set RUSTLE_TOKEN_FILE; this package (bzzz-client) includes no daemon';
+  'pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon';
 /** The timeout of a call without `--timeout`. */
 const CALL_MS = 30_000;
 /**
@@ -106,6 +107,13 @@ export class Context {
   /** Returns a copy whose calls are aborted by `signal`. */
   withSignal(signal: AbortSignal): Context {
     return new Context(this.options, this.#flags, signal, this.io);
+  }
+
+  /** Returns a copy that ignores `BZZZ_TOKEN` and its relatives, for setting up this host. */
+  withoutTokenVariables(): Context {
+    const env = { ...this.io.env };
+    for (const name of TOKEN_VARIABLES) delete env[name];
+    return new Context(this.options, this.#flags, this.signal, { ...this.io, env });
   }
 
   get json(): boolean {
@@ -224,15 +232,21 @@ export class Context {
   }
 
   /**
-   * Whether the command goes to a remote host. In the full package only `--endpoint` and
-   * `--token-file` select one. The client library's settings are deliberately ignored there, so that
-   * a command such as `leave` cannot reach the wrong host. The client package also uses the
-   * configured token file, unless a local daemon is named.
+   * Whether the command goes to a remote host. The first rule that applies decides:
+   *
+   * 1. `--endpoint` and `--token-file` select a remote host.
+   * 2. `--socket` and `--data-dir` select a local daemon.
+   * 3. `BZZZ_TOKEN`, `BZZZ_TOKEN_FILE` and `BZZZ_ENDPOINT` select a remote host. They override
+   *    `BZZZ_DATA_DIR`, so that a command that is given a token never runs with the owner's rights.
+   * 4. The client package uses the client library's token file, unless a local daemon is named. The
+   *    full package ignores that setting, as earlier releases did.
    */
   async isRemote(effective?: EffectiveConfig): Promise<boolean> {
-    const { endpoint, tokenFile } = this.options;
+    const { endpoint, tokenFile, socket, dataDir } = this.options;
     if (endpoint !== undefined || tokenFile !== undefined) return true;
-    const { isNodeNamed } = await import('./connection.ts');
+    if (socket !== undefined || dataDir !== undefined) return false;
+    const { hasTokenVariables, isNodeNamed } = await import('./connection.ts');
+    if (hasTokenVariables(this.io.env)) return true;
     const settings = effective ?? (await this.settings());
     return (
       settings.config.connectorTokenFile !== undefined &&
@@ -242,20 +256,33 @@ export class Context {
   }
 
   /**
-   * Reads the tokens in `--token-file`, or else in the configured token file.
+   * Reads the tokens in `--token-file`, or else those that the environment or the settings name.
    * @throws BAD_USAGE if there are none.
    */
   async tokens(): Promise<readonly string[]> {
-    const { readTokens } = await import('../../client/node/token-file.ts');
-    const file = this.options.tokenFile ?? (await this.settings()).config.connectorTokenFile;
-    const tokens = await readTokens(file);
+    const { readTokens, tokenFileFromEnv, tokensFromEnv } = await import('./connection.ts');
+    const { env } = this.io;
+    const file =
+      this.options.tokenFile ??
+      tokenFileFromEnv(env) ??
+      (await this.settings()).config.connectorTokenFile;
+    const tokens = await (this.options.tokenFile === undefined
+      ? tokensFromEnv(env, file)
+      : readTokens(file));
     if (tokens.length > 0) return tokens;
     throw new BzzzError('BAD_USAGE', 'an API token is required to connect to a remote host', {
       ...(file === undefined
         ? {}
         : { why: `there is no token in ${file === '-' ? 'standard input' : file}` }),
-      hint: 'run `bzzz token create --may read` on the remote host, then pass the token with --token-file FILE',
+      hint: 'run `bzzz token create --name NAME --may read` on the remote host, then pass the token with --token-file FILE or BZZZ_TOKEN',
     });
+  }
+
+  /** The addresses in `--endpoint` or `BZZZ_ENDPOINT`, which replace those in the tokens. */
+  async endpoints(): Promise<readonly string[]> {
+    const { endpoint } = this.options;
+    const { endpointsFromEnv } = await import('./connection.ts');
+    return endpoint === undefined ? endpointsFromEnv(this.io.env) : [endpoint];
   }
 
   /** Returns the host at `--endpoint` or of the first token, if the command goes to a remote host. */
@@ -266,8 +293,7 @@ export class Context {
   async #remoteEndpoints(effective?: EffectiveConfig): Promise<readonly Endpoint[]> {
     if (!(await this.isRemote(effective))) return [];
     const { readEndpoints } = await import('../../client/node/endpoints.ts');
-    const { endpoint } = this.options;
-    return readEndpoints(endpoint === undefined ? [] : [endpoint], await this.tokens(), []);
+    return readEndpoints(await this.endpoints(), await this.tokens(), []);
   }
 
   /**

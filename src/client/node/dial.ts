@@ -52,7 +52,7 @@ const lastSuccess = new WeakMap<Endpoint, Success>();
 
 /** A hint on how to configure other addresses, in a program and in the CLI. */
 export const SET_ENDPOINTS =
-  'set the `endpoints` option, RUSTLE_BZZZ_ENDPOINTS or the --endpoint flag';
+  'set the `endpoints` option, BZZZ_ENDPOINT or the --endpoint flag';
 
 /** @throws DAEMON_UNREACHABLE, in which case nothing was sent; the reason of the signal. */
 export async function dial(endpoint: Endpoint, options: DialOptions = {}): Promise<Connection> {
@@ -156,7 +156,7 @@ async function dialSockets(
   throw new BzzzError('DAEMON_UNREACHABLE', `cannot connect to ${name}`, {
     why: causes.map(errorText).join('; '),
     hint: isDenied
-      ? "add this user to the socket's group, or set the `tokens` option or RUSTLE_TOKEN_FILE"
+      ? "add this user to the socket's group, or set the `tokens` option or BZZZ_TOKEN_FILE"
       : 'start the daemon, or specify its socket with the `endpoints` option or BZZZ_CONTROL_SOCKET',
     cause: causes.at(-1),
     details: { sent: false, endpoint: name },

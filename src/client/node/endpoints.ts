@@ -12,7 +12,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import { bearerOf, parseToken } from '../../base/token-text.ts';
+import { bearerOf, containsToken, parseToken } from '../../base/token-text.ts';
 
 /** One address of a daemon. */
 export type Target =
@@ -40,9 +40,9 @@ export interface Endpoint {
 const HTTP_PORTS = { 'http:': 80, 'https:': 443 } as const;
 
 const badEndpoint = (text: string): BzzzError =>
-  new BzzzError('BAD_REQUEST', `invalid endpoint ${text}`, {
+  new BzzzError('BAD_REQUEST', `invalid endpoint ${containsToken(text) ? '(an API token)' : text}`, {
     why: 'an endpoint must be a socket path, unix:PATH, or an http or https URL',
-    hint: 'set the `endpoints` option or --endpoint to a value such as /run/bzzz/control.sock or http://HOST:PORT',
+    hint: 'set the `endpoints` option, BZZZ_ENDPOINT or --endpoint to a value such as /run/bzzz/control.sock or http://HOST:PORT',
   });
 
 function parseTarget(text: string): Target {

@@ -5,9 +5,10 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
+import { containsToken } from '../../base/token-text.ts';
 import { checkPrivate, readSecret } from './secret-file.ts';
 
-const NAME_ANOTHER = 'specify a different file with RUSTLE_TOKEN_FILE or --token-file';
+const NAME_ANOTHER = 'specify a different file with BZZZ_TOKEN_FILE or --token-file';
 
 /**
  * Returns the tokens, one per line. Lines that begin with `#` are comments.
@@ -16,6 +17,13 @@ const NAME_ANOTHER = 'specify a different file with RUSTLE_TOKEN_FILE or --token
  */
 export async function readTokens(path: string | undefined): Promise<readonly string[]> {
   if (path === undefined) return [];
+  // The error may end up in a log, so it must not repeat the token.
+  if (containsToken(path)) {
+    throw new BzzzError('BAD_CONFIG', 'token file not found', {
+      why: 'the value is a token, not the path of a file',
+      hint: `put the token in BZZZ_TOKEN, or ${NAME_ANOTHER}`,
+    });
+  }
   const bytes = await readSecret(path, {
     what: 'token file',
     maxBytes: 65_536,
@@ -24,10 +32,8 @@ export async function readTokens(path: string | undefined): Promise<readonly str
     isReread: true,
   });
   if (bytes === undefined) {
-    // The message may end up in a log, so it must not repeat a token.
-    const isToken = /bzzz-token1\.[0-9a-f]+\./.test(path);
-    throw new BzzzError('BAD_CONFIG', `token file ${isToken ? '' : `${path} `}not found`, {
-      why: isToken ? 'the value is a token, not the path of a file' : 'no such file or directory',
+    throw new BzzzError('BAD_CONFIG', `token file ${path} not found`, {
+      why: 'no such file or directory',
       hint: `save the output of \`bzzz token create\` to this file with mode 600, or ${NAME_ANOTHER}`,
     });
   }

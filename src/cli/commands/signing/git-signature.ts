@@ -88,7 +88,7 @@ async function findClusterKey(
   } catch (thrown) {
     // Leave file errors for ssh-keygen to report.
     const { code, message } = toBzzzError(thrown);
-    if (code !== 'BUSY' && code !== 'TIMEOUT') return undefined;
+    if (code !== 'BUSY' && code !== 'TIMEOUT' && code !== 'NO_TOKEN') return undefined;
     const { agentPath } = await import('../../../frontends/ssh-agent/sockets.ts');
     const agent = agentPath((await findSocket(await context.settings())).path);
     if (code === 'TIMEOUT' && context.io.env.SSH_AUTH_SOCK === agent) throw thrown;

@@ -1,0 +1,55 @@
+/**
+ * Reads the environment variables that give a client its API tokens and endpoints. They are not
+ * settings: the daemon never parses them, so a token cannot end up in `config show`, a support
+ * bundle or a log, and a malformed one cannot stop a daemon that inherits it.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import { expandHome, unquoted } from '../../base/setting-values.ts';
+import { isToken, TOKEN_VARIABLES } from '../../base/token-text.ts';
+import { homeDirectory } from './home.ts';
+import { readTokens } from './token-file.ts';
+
+type Variables = Readonly<Record<string, string | undefined>>;
+
+/** An empty variable counts as unset, as it does for settings. */
+const read = (env: Variables, name: (typeof TOKEN_VARIABLES)[number]): string =>
+  unquoted(env[name] ?? '');
+
+/** Whether the environment selects a remote host. */
+export const hasTokenVariables = (env: Variables): boolean =>
+  TOKEN_VARIABLES.some((name) => read(env, name) !== '');
+
+/** The addresses in `BZZZ_ENDPOINT`, which are separated by commas. */
+export const endpointsFromEnv = (env: Variables): readonly string[] =>
+  read(env, 'BZZZ_ENDPOINT')
+    .split(',')
+    .map((endpoint) => endpoint.trim())
+    .filter((endpoint) => endpoint !== '');
+
+/**
+ * Returns the tokens in `BZZZ_TOKEN`, or else those in the file that `BZZZ_TOKEN_FILE` names, or
+ * else those in `fallbackFile`.
+ * @throws BAD_CONFIG, which never quotes a token; the errors of {@link readTokens}.
+ */
+export async function tokensFromEnv(
+  env: Variables,
+  fallbackFile: string | undefined,
+): Promise<readonly string[]> {
+  const text = read(env, 'BZZZ_TOKEN');
+  if (text === '') return readTokens(tokenFileFromEnv(env) ?? fallbackFile);
+  // `$(cat FILE)` keeps the comments and line endings of a token file.
+  const tokens = text.replaceAll(/^\s*#.*/gm, '').match(/\S+/g) ?? [];
+  if (tokens.length > 0 && tokens.every(isToken)) return tokens;
+  throw new BzzzError('BAD_CONFIG', 'BZZZ_TOKEN does not contain a complete API token', {
+    why: 'it must contain the output of `bzzz token create`, or several tokens separated by whitespace',
+    hint: 'copy the token again, or use BZZZ_TOKEN_FILE for the path of a token file',
+  });
+}
+
+/** The path in `BZZZ_TOKEN_FILE`, unless `BZZZ_TOKEN` overrides it. */
+export function tokenFileFromEnv(env: Variables): string | undefined {
+  const path = read(env, 'BZZZ_TOKEN_FILE');
+  if (path === '' || read(env, 'BZZZ_TOKEN') !== '') return undefined;
+  return expandHome(path, homeDirectory(env) ?? '~');
+}
