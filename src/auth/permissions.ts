@@ -5,7 +5,7 @@
  */
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { Permission } from './scope.ts';
+import { EVERY_KEY, type Permission } from './scope.ts';
 
 export interface PermissionDeps {
   /**
@@ -39,7 +39,9 @@ function parsePermission(
       ? { scope, key: null, name: '' }
       : { scope, key: resolveKey(of), name: of };
   }
-  if (scope === 'decrypt' && of !== undefined) return { scope, key: resolveKey(of), name: of };
+  if (scope === 'decrypt' && of !== undefined) {
+    return { scope, key: of === '*' ? EVERY_KEY : resolveKey(of), name: of };
+  }
   if (scope === 'write') return { scope, address: of === undefined ? null : canonicalPattern(of) };
   const isPlain =
     scope === 'read' || scope === 'approve' || scope === 'replace' || scope === 'operate';

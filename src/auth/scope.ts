@@ -9,7 +9,7 @@
  * | `open` | liveness and readiness probes |
  * | `read` | reading everything except settings and the audit log |
  * | `sign` | signing with one key, or with all keys |
- * | `decrypt` | encrypting to and decrypting with one key; no other scope includes it |
+ * | `decrypt` | encrypting to and decrypting with one key, or with all keys; no other scope includes it |
  * | `write` | writing records at some or all addresses |
  * | `approve` | approving and denying signatures and decryptions |
  * | `replace` | approving and denying host replacements; the daemon's group does not have it |
@@ -33,6 +33,12 @@ export type Scope =
   | 'replace'
   | 'operate'
   | 'owner';
+
+/**
+ * The key ID that is stored for `decrypt:*`. Release 0.3 cannot read a null key in this scope. It reads
+ * this ID, and finds no key with it.
+ */
+export const EVERY_KEY = '0'.repeat(64) as KeyId;
 
 export type Permission =
   | { readonly scope: 'read' | 'approve' | 'replace' | 'operate' }
@@ -177,7 +183,7 @@ function checkCovered(grant: Pick<TokenGrant, 'token' | 'may'>, target: Target):
 function covers(permission: Permission, target: Target): boolean {
   if ('key' in permission && 'key' in target) {
     const isSameScope = permission.scope === (target.scope ?? 'sign');
-    return isSameScope && (permission.key === null || permission.key === target.key);
+    return isSameScope && [null, EVERY_KEY, target.key].includes(permission.key);
   }
   if (permission.scope !== 'write' || !('address' in target)) return false;
   const { address } = permission;

@@ -56,11 +56,15 @@ it('requires decrypt:KEY for the key that the ciphertext selects', async () => {
   const { call, ciphertext } = await setUp();
   const decrypt = (may: string) => call(may, 'POST /v1/decrypt', { ciphertext, label });
   expect(await decrypt('decrypt:release')).toMatchObject({ plaintext, key });
+  expect(await decrypt('decrypt:*')).toMatchObject({ plaintext, key });
   for (const may of ['read,sign,write,approve,operate', 'sign,sign:release,decrypt:files']) {
     await expect(decrypt(may)).rejects.toMatchObject(unauthorized);
   }
   await expect(decrypt('decrypt')).rejects.toMatchObject({ code: 'BAD_USAGE' });
-  const signing = call('decrypt:release,sign:files', 'POST /v1/sign', { key, message: '00' });
+  const signing = call('decrypt:release,decrypt:*,sign:files', 'POST /v1/sign', {
+    key,
+    message: '00',
+  });
   await expect(signing).rejects.toMatchObject(unauthorized);
 });
 
