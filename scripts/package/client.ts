@@ -33,7 +33,7 @@ const DAEMON_SOURCES = [
   'src/daemon/daemon.ts',
   'src/storage/store.ts',
   'src/storage/setup.ts',
-  'src/cli/demo/demo.ts',
+  'src/cli/local-cluster/cluster.ts',
   'src/cli/doctor/examine.ts',
   // Offline use of backups needs the daemon's protocols, and the Argon2 of its Node runtime.
   'src/cli/offline/share-set.ts',

@@ -19,10 +19,10 @@ import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.
 const INTERRUPT_MS = 500;
 const INTERRUPT_DEMO_MS = 15_000;
 /** Commands that handle signals themselves. */
-const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'edit', 'run']);
+const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'dev', 'edit', 'run']);
 
 const GROUPS: HelpGroups = {
-  'Get started': ['demo', 'init', 'invite', 'join', 'daemon', 'status'],
+  'Get started': ['dev', 'demo', 'init', 'invite', 'join', 'daemon', 'status'],
   'Keys and signing': [
     'key',
     'sign',

@@ -137,6 +137,11 @@ export class Program {
     return exit;
   }
 
+  /** The process ID of a `direct` program. */
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
   get isRunning(): boolean {
     return this.#child.exitCode === null && this.#child.signalCode === null;
   }

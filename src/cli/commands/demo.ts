@@ -23,7 +23,7 @@ To stop and delete the cluster:
 }
 
 async function endDemo(context: Context, folder: string): Promise<void> {
-  const { endDemo: end } = await import('../demo/end.ts');
+  const { endDemo: end } = await import('../local-cluster/end-demo.ts');
   const ended = await end(folder);
   context.result(
     ended,
@@ -34,7 +34,7 @@ async function endDemo(context: Context, folder: string): Promise<void> {
 export function addDemo(program: Command, act: Act): void {
   program
     .command('demo')
-    .description('Run a demo cluster on this machine')
+    .description('Demonstrate signing and failover on a temporary cluster')
     .examples('bzzz demo', 'bzzz demo --keep', 'bzzz demo --end /tmp/bzzz-demo-x1Y2z3')
     .option('--nodes <n>', 'Number of holders, from 5 to 10', '5')
     .option('--keep', 'Leave the cluster running after the demo')
@@ -49,7 +49,7 @@ export function addDemo(program: Command, act: Act): void {
         // The progress lines are the command's output, except with `--json`.
         const print = (line: string): void =>
           context.json ? context.inform(line) : context.data(`${line}\n`);
-        const { runDemo } = await import('../demo/demo.ts');
+        const { runDemo } = await import('../local-cluster/demo.ts');
         const { signal } = context;
         const report = await runDemo({ nodes, keep: options.keep === true, signal, print });
         if (context.json) context.result(report, () => '');

@@ -54,6 +54,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['queue'], async () => (await import('./queue.ts')).addQueue],
   [['mcp'], async () => (await import('./mcp.ts')).addMcp],
   [['config'], async () => (await import('./config.ts')).addConfig],
+  [['dev'], async () => (await import('./dev.ts')).addDev],
   [['demo'], async () => (await import('./demo.ts')).addDemo],
   [['completion'], async () => (await import('./completion.ts')).addCompletion],
   [['version'], async () => (await import('./version.ts')).addVersion],

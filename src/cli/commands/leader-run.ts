@@ -3,8 +3,7 @@
  * program, the clock and this process's signals.
  * @module
  */
-import { constants } from 'node:os';
-import { BzzzError, type ErrorCode, systemCode, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
 import { MachineRunner } from '../../base/machine-runner.ts';
 import { Timer } from '../../base/task.ts';
 import { hostClock } from '../../client/host-clock.ts';
@@ -16,12 +15,12 @@ import {
   type SupervisorState,
   stepSupervisor,
 } from '../../election/supervisor.ts';
-import { checkRunnable, type Exit } from '../../system/exit-status.ts';
 import { Program } from '../../system/program.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { FATAL_SIGNALS } from '../terminal/fatal-signals.ts';
 import { visible } from '../terminal/text.ts';
+import { cannotRun, cannotRun, checkProgram, checkProgram, exitCodeOf, exitCodeOf } from '../terminal/user-program.ts';
 
 export interface LeaderProgram {
   readonly file: string;
@@ -41,15 +40,15 @@ const FATAL: readonly ErrorCode[] = [
   'NOT_A_VOTER',
   'REMOVED_FROM_ROSTER',
   'NOT_SUPPORTED',
+  // The daemon was replaced by an older release, which lacks the route.
+  'NOT_FOUND',
 ];
 
 /** Runs the program whenever this host leads, and returns its exit code once it exits by itself. */
 export async function runAsLeader(context: Context, program: LeaderProgram): Promise<number> {
-  await checkRunnable(program.file, context.io.env).catch((thrown: unknown) => {
-    throw cannotRun(program.file, thrown);
-  });
+  await checkProgram(program.file, context.io.env);
   // Unlike later requests, the first one must succeed, so that a wrong socket or token is noticed.
-  await requestLease(await context.client({ waitForStart: true }));
+  await (await context.client({ waitForStart: true })).invoke('GET /v1/leader/lease');
   const done = new AbortController();
   // The client's warnings would be written while the program runs, and could block.
   const silent = context.withErrors({ write: () => true }).withSignal(done.signal);
@@ -135,7 +134,7 @@ class Supervisor {
 
   async #ask(): Promise<Input> {
     try {
-      return { type: 'response', status: await requestLease(this.#client) };
+      return { type: 'response', status: await this.#client.invoke('GET /v1/leader/lease') };
     } catch (thrown) {
       const error = toBzzzError(thrown);
       if (FATAL.includes(error.code)) return { type: 'quit', result: error };
@@ -165,37 +164,4 @@ class Supervisor {
     );
     return undefined;
   }
-}
-
-async function requestLease(client: ControlClient) {
-  try {
-    return await client.invoke('GET /v1/leader/lease');
-  } catch (thrown) {
-    if (toBzzzError(thrown).code !== 'NOT_FOUND') throw thrown;
-    throw new BzzzError('NOT_SUPPORTED', 'the daemon does not support `bzzz leader run`', {
-      why: 'the running daemon is an older version',
-      hint: 'upgrade and restart the daemon',
-    });
-  }
-}
-
-function cannotRun(file: string, thrown: unknown): BzzzError {
-  const code = systemCode(thrown);
-  if (code === 'EACCES') {
-    return new BzzzError('BAD_USAGE', `program ${file} is not executable`, {
-      why: 'it is not a regular file, or this user may not run it',
-      hint: 'check its path and permissions',
-    });
-  }
-  if (code !== 'ENOENT') return toBzzzError(thrown);
-  return new BzzzError('BAD_USAGE', `program ${file} not found`, {
-    why: 'the program runs directly, without a shell',
-    hint: 'pass the program and its arguments separately, as in -- sh -c "..."',
-  });
-}
-
-/** Like a shell, returns 128 plus the number of a signal. */
-function exitCodeOf({ code, signal }: Exit): number {
-  const named = Object.entries(constants.signals).find(([name]) => name === signal)?.[1];
-  return code ?? 128 + (named ?? Number(/\d+/.exec(signal ?? '')?.[0] ?? 0));
 }

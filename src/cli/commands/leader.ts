@@ -6,7 +6,6 @@
 
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { shellQuote } from '../../base/shell-quote.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
@@ -14,6 +13,7 @@ import type { Command } from '../terminal/examples.ts';
 import { idWithName, membersToShow, nameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { fields, table } from '../terminal/text.ts';
+import { programWords } from '../terminal/user-program.ts';
 
 async function leader(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
@@ -68,20 +68,6 @@ async function stepDown(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const ended = await client.invoke('POST /v1/leader/step-down');
   context.result(ended, (e) => fields([['ended term', e.term]]));
-}
-
-/**
- * Returns the program and its arguments. They must all follow `--`, because bzzz would otherwise take
- * options such as `--quiet` from them without notice.
- */
-function programWords(root: Command, words: readonly string[]): readonly string[] {
-  const { rawArgs } = root as Command & { readonly rawArgs: readonly string[] };
-  const at = rawArgs.indexOf('--');
-  if (at >= 0 && rawArgs.length - at - 1 === words.length) return words;
-  throw new BzzzError('BAD_USAGE', `missing -- before the program ${words[0]}`, {
-    why: 'bzzz parses all options before -- as its own',
-    hint: `put the program and its arguments after --, as in \`bzzz leader run -- ${words.map((word) => shellQuote(word)).join(' ')}\``,
-  });
 }
 
 async function run(context: Context, grace: string, words: readonly string[]): Promise<number> {
@@ -139,8 +125,7 @@ export function addLeader(program: Command, act: Act): void {
     .action(
       act<{ grace: string }>(async (context, { grace }, args) => {
         warnOfHistory(context);
-        const words = args.flat().filter((word) => word !== undefined);
-        return run(context, grace, programWords(program, words));
+        return run(context, grace, programWords(program, 'leader run', args));
       }),
     );
 }

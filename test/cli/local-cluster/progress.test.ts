@@ -1,6 +1,6 @@
 /** The demo keeps printing progress during long steps. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { Progress } from '../../../src/cli/demo/progress.ts';
+import { Progress } from '../../../src/cli/local-cluster/progress.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

@@ -5,13 +5,14 @@
  */
 import { createPublicKey, verify } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { availableParallelism, loadavg } from 'node:os';
 import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { KeyView, SignResponse } from '../../mpc/api/responses.ts';
 import type { StatusResponse } from '../../node/schemas/schemas.ts';
 import { installationRoot } from '../../system/version.ts';
-import { DemoCluster, type DemoNode, eventually } from './cluster.ts';
+import { eventually, LocalCluster, type LocalNode } from './cluster.ts';
 import { Progress } from './progress.ts';
 
 export interface DemoOptions {
@@ -50,6 +51,9 @@ const KEY = 'demo';
 const VOTERS = 5;
 /** Each signature has a chance of at least one in six that a host stores no copy of it. */
 const MAX_EXTRA_SIGNATURES = 60;
+/** The base election timeout, which is multiplied by the load per core. */
+const ELECTION_MS = 1_000;
+const LONGEST_ELECTION_MS = 20_000;
 
 /**
  * @throws BAD_USAGE for an invalid number of nodes, INTERRUPTED, or the error of the step that
@@ -66,7 +70,7 @@ export async function runDemo(options: DemoOptions): Promise<DemoReport> {
   const end = keep ? 'cluster' : 'temporary cluster';
   print(`Starting a ${end} on this machine: ${nodes} hosts and an observer`);
   const progress = new Progress(print);
-  const cluster = await DemoCluster.create();
+  const cluster = await LocalCluster.create('demo', electionTiming());
   let stays = false;
   try {
     const aborted = new Promise<never>((_, reject) => {
@@ -88,15 +92,25 @@ export async function runDemo(options: DemoOptions): Promise<DemoReport> {
   }
 }
 
+/**
+ * Scales the election timeout with the load. On a busy machine a healthy leader can be silent for
+ * so long that the normal timeout would cause endless elections.
+ */
+function electionTiming(): Record<string, string> {
+  const waiting = Math.ceil((loadavg()[0] ?? 0) / availableParallelism());
+  const ms = Math.min(LONGEST_ELECTION_MS, ELECTION_MS * (1 + waiting));
+  return { BZZZ_ELECTION_TIMEOUT: `${ms}ms`, BZZZ_HEARTBEAT_INTERVAL: `${ms / 10}ms` };
+}
+
 class Demo {
-  readonly #cluster: DemoCluster;
+  readonly #cluster: LocalCluster;
   readonly #options: DemoOptions;
   readonly #started = performance.now();
   readonly #threshold: number;
   readonly #progress: Progress;
   #keyId = '';
 
-  constructor(cluster: DemoCluster, options: DemoOptions, progress: Progress) {
+  constructor(cluster: LocalCluster, options: DemoOptions, progress: Progress) {
     this.#cluster = cluster;
     this.#options = options;
     this.#progress = progress;
@@ -158,7 +172,7 @@ class Demo {
     return this.#options.keep ? { ...report, folder: this.#cluster.folder } : report;
   }
 
-  async #formCluster(): Promise<DemoNode> {
+  async #formCluster(): Promise<LocalNode> {
     this.#progress.setStep('creating the cluster on node1');
     const founder = await this.#cluster.createFounder();
     this.#progress.setStep('inviting and starting the other hosts');
@@ -211,12 +225,12 @@ class Demo {
     return key;
   }
 
-  #requestSignature(node: DemoNode, message: Uint8Array): Promise<SignResponse> {
+  #requestSignature(node: LocalNode, message: Uint8Array): Promise<SignResponse> {
     const json = { key: this.#keyId, message: Buffer.from(message).toString('hex') };
     return node.client.invoke('POST /v1/sign', { json });
   }
 
-  #sign(node: DemoNode, message: Uint8Array): Promise<SignResponse> {
+  #sign(node: LocalNode, message: Uint8Array): Promise<SignResponse> {
     // A repeated request returns the same signature.
     return this.#withRetries('signing', () => this.#requestSignature(node, message));
   }
@@ -275,7 +289,7 @@ class Demo {
    * Demonstrates a DHT lookup. The signers and the five hosts nearest to a result all store it, which
    * may be every host. The demo then signs other messages until a host is left out.
    */
-  async #resolveWithoutCopy(requester: DemoNode, first: SignResponse): Promise<void> {
+  async #resolveWithoutCopy(requester: LocalNode, first: SignResponse): Promise<void> {
     for (let extra = 0; extra <= MAX_EXTRA_SIGNATURES; extra++) {
       const { address } =
         extra === 0 ? first : await this.#sign(requester, Buffer.from(`message ${extra}`));
@@ -292,7 +306,7 @@ class Demo {
   }
 
   /** Resolves a result on a host without a copy. Returns undefined if there is no such host. */
-  async #lookUp(requester: DemoNode, address: string): Promise<string | undefined> {
+  async #lookUp(requester: LocalNode, address: string): Promise<string | undefined> {
     this.#progress.setStep('resolving the signature on a host without a copy');
     const query = { address };
     const { expected, actual } = await eventually(
@@ -315,7 +329,7 @@ class Demo {
     return `${node.name} has no copy of the signature, and resolved it through the DHT (${size} bytes from ${from})`;
   }
 
-  async #resolveAt(observer: DemoNode, address: string): Promise<void> {
+  async #resolveAt(observer: LocalNode, address: string): Promise<void> {
     this.#progress.setStep('resolving the address on the observer');
     // Poll, because a record reaches the DHT only after the client has its response. If the node
     // that should publish the record was killed, another node takes over.
@@ -328,7 +342,7 @@ class Demo {
     this.#print(`  ${address}`);
   }
 
-  #node(i: number): DemoNode {
+  #node(i: number): LocalNode {
     const node = this.#cluster.nodes[i];
     if (node === undefined) throw new BzzzError('INTERNAL', `the demo has no host ${i + 1}`);
     return node;

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { DEMO_FOLDER, endDemo } from '../../../src/cli/demo/end.ts';
+import { DEMO_FOLDER, endDemo } from '../../../src/cli/local-cluster/end-demo.ts';
 import { exists } from '../../../src/storage/datadir.ts';
 
 async function folderWithHost(prefix: string): Promise<string> {

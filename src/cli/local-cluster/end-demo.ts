@@ -12,9 +12,10 @@ import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../../storage/datadir.ts';
 import { openStore } from '../../storage/store.ts';
 import { ControlClient } from '../terminal/client.ts';
+import { folderPrefix } from './cluster.ts';
 
 /** The prefix of a demo folder's name. */
-export const DEMO_FOLDER = 'bzzz-demo-';
+export const DEMO_FOLDER = folderPrefix('demo');
 
 const CALL_MS = 10_000;
 /** The timeout for a daemon to stop. It lets running protocol sessions finish before it exits. */

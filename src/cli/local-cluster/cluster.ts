@@ -1,22 +1,21 @@
 /**
- * A temporary cluster for `bzzz demo`. Its daemons are child processes that listen on the loopback
- * interface and keep their data in one temporary folder. None of them may outlive the demo unless
- * `--keep` was given.
+ * A temporary cluster for `bzzz dev` and `bzzz demo`. Its daemons are child processes that listen on
+ * free ports of the loopback interface and keep their data in one temporary folder. They end with
+ * this process unless they are released.
  * @module
  */
 
-import { mkdir, mkdtemp, open, readFile, rm } from 'node:fs/promises';
-import { createServer } from 'node:net';
-import { availableParallelism, loadavg, tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { mkdtemp, open, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { systemReason } from '../../base/system-reason.ts';
 import type { StatusResponse } from '../../node/schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { Program } from '../../system/program.ts';
 import { installationRoot } from '../../system/version.ts';
 import { ControlClient } from '../terminal/client.ts';
-import { DEMO_FOLDER } from './end.ts';
 
 /** The timeout of one call to a daemon. */
 const CALL_MS = 90_000;
@@ -29,38 +28,38 @@ const WAIT_MS = 600_000;
 const POLL_MS = 50;
 /** The longest polling interval. Frequent polling would take CPU time from the daemons. */
 const SLOWEST_POLL_MS = 250;
-/** The base election timeout, which is multiplied by the load per core. */
-const ELECTION_MS = 1_000;
-const LONGEST_ELECTION_MS = 20_000;
-/**
- * These ports are below the ephemeral range, so that an outgoing connection cannot take a node's
- * port.
- */
-const FIRST_PORT = 24_000;
-const LAST_PORT = 31_000;
 
-/** One daemon of the demo. */
-export class DemoNode {
+/** Settings of a daemon, as environment variables. */
+type Settings = Readonly<Record<string, string>>;
+
+/** One daemon of the cluster. */
+export class LocalNode {
   readonly name: string;
   /** The data directory. */
   readonly dir: string;
   readonly client: ControlClient;
   peerId = '';
-  readonly #port: number;
-  readonly #electionMs: number;
+  readonly #settings: Settings;
+  /** Aborts when the cluster is removed, which may happen while the node is starting. */
+  readonly #removed: AbortSignal;
   #child: Program | undefined;
+  #spawning: Promise<unknown> = Promise.resolve();
 
-  constructor(name: string, dir: string, port: number, electionMs: number) {
+  constructor(name: string, dir: string, settings: Settings, removed: AbortSignal) {
     this.name = name;
-    this.#electionMs = electionMs;
     this.dir = dir;
-    this.#port = port;
-    const { socket } = dataDirPaths(dir);
+    this.#settings = settings;
+    this.#removed = removed;
     this.client = new ControlClient({
-      socketPath: socket,
+      socketPath: dataDirPaths(dir).socket,
       timeoutMs: CALL_MS,
       connectRetryMs: 10_000,
+      signal: removed,
     });
+  }
+
+  get pid(): number | undefined {
+    return this.#child?.pid;
   }
 
   get running(): boolean {
@@ -73,17 +72,13 @@ export class DemoNode {
    * lines.
    */
   async command(args: readonly string[], input = ''): Promise<void> {
-    const child = await this.#spawn([...args, '--json'], input, 'ignore');
-    const { code } = await child.exited;
-    if (code !== 0) {
-      throw new BzzzError('INTERNAL', `${this.name}: bzzz ${args[0]} exited with code ${code}`);
-    }
+    const { code } = await (await this.#spawn(args, input)).exited;
+    if (code !== 0) throw await this.#failure(`bzzz ${args[0]} failed`);
   }
 
-  /** Starts the daemon. Its log goes to a file next to the data directory. */
+  /** Starts the daemon. */
   async start(): Promise<void> {
-    await using log = await open(`${this.dir}.log`, 'a', 0o600);
-    this.#child = await this.#spawn(['daemon'], '', log.fd);
+    await this.#spawn(['daemon'], '');
   }
 
   /** Detaches the daemon, so that it keeps running after this process exits. */
@@ -94,7 +89,7 @@ export class DemoNode {
   /** Waits until the node is a cluster member that is ready to sign. */
   async ready(): Promise<void> {
     const status = await eventually(`waiting for ${this.name} to become ready`, async () => {
-      if (!this.running) throw new BzzzError('INTERNAL', await this.#exitMessage());
+      if (!this.running) throw await this.#failure('the daemon exited');
       const now = (await this.client.invoke('GET /v1/status')) as StatusResponse;
       return now.ready ? now : undefined;
     });
@@ -107,71 +102,100 @@ export class DemoNode {
 
   /** Sends a terminating signal and waits for the process to exit. */
   async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+    await this.#spawning;
     const child = this.#child;
     if (child === undefined || !this.running) return;
+    child.signal('SIGCONT');
     child.signal(signal);
     await child.exited;
   }
 
-  #spawn(args: readonly string[], input: string, output: number | 'ignore'): Promise<Program> {
-    return Program.start(join(installationRoot(), 'bin/bzzz'), args, {
-      input,
-      stdout: output,
-      stderr: output,
-      leftovers: 'keep',
-      direct: true,
-      // A separate process session (setsid) lets a detached daemon outlive the terminal.
-      isolated: output !== 'ignore',
-      env: {
-        ...withoutSettings(process.env),
-        BZZZ_DATA_DIR: this.dir,
-        BZZZ_LISTEN: `/ip4/127.0.0.1/tcp/${this.#port}`,
-        BZZZ_MDNS_ENABLED: 'false',
-        BZZZ_NODE_NAME: this.name,
-        BZZZ_ELECTION_TIMEOUT: `${this.#electionMs}ms`,
-        BZZZ_HEARTBEAT_INTERVAL: `${this.#electionMs / 10}ms`,
-      },
-    });
+  /** Runs bzzz with its output in a log file next to the data directory. */
+  #spawn(args: readonly string[], input: string): Promise<Program> {
+    this.#removed.throwIfAborted();
+    const started = (async () => {
+      await using log = await open(`${this.dir}.log`, 'a', 0o600);
+      this.#child = await Program.start(join(installationRoot(), 'bin/bzzz'), args, {
+        input,
+        stdout: log.fd,
+        stderr: log.fd,
+        leftovers: 'keep',
+        direct: true,
+        // A separate process session (setsid) keeps Ctrl-C away, and lets a daemon outlive the terminal.
+        isolated: true,
+        env: {
+          ...withoutSettings(process.env),
+          BZZZ_DATA_DIR: this.dir,
+          BZZZ_LISTEN: '127.0.0.1:0',
+          BZZZ_MDNS_ENABLED: 'false',
+          BZZZ_NODE_NAME: this.name,
+          ...this.#settings,
+        },
+      });
+      return this.#child;
+    })();
+    this.#spawning = Promise.allSettled([started]);
+    return started;
   }
 
-  async #exitMessage(): Promise<string> {
+  async #failure(what: string): Promise<BzzzError> {
     const log = await readFile(`${this.dir}.log`, 'utf8');
-    return `${this.name} exited; last log lines: ${log.trim().split('\n').slice(-3).join(' ')}`;
+    return new BzzzError('INTERNAL', `cannot start ${this.name}: ${what}`, {
+      why: `its log ends with: ${log.trim().split('\n').slice(-3).join(' ')}`,
+      hint: 'check that $TMPDIR is a writable directory with a short path and free space',
+    });
   }
 }
 
 type Role = 'persistent' | 'observer';
 
-/** All daemons of the demo, and their folder. */
-export class DemoCluster {
+/** Returns the prefix of the name of a cluster's folder. */
+export const folderPrefix = (cluster: string): string => `bzzz-${cluster}-`;
+
+/** All daemons of the cluster, and their folder. */
+export class LocalCluster {
   readonly folder: string;
-  readonly nodes: DemoNode[] = [];
-  #port = FIRST_PORT + (process.pid % 200) * 32;
-  readonly #electionMs = electionMs();
+  readonly nodes: LocalNode[] = [];
+  readonly #name: string;
+  readonly #settings: Settings;
+  readonly #removed = new AbortController();
 
-  private constructor(folder: string) {
+  private constructor(name: string, folder: string, settings: Settings) {
+    this.#name = name;
     this.folder = folder;
+    this.#settings = settings;
   }
 
-  static async create(): Promise<DemoCluster> {
-    return new DemoCluster(await mkdtemp(join(tmpdir(), DEMO_FOLDER)));
+  /** @param settings apply to all daemons. */
+  static async create(name: string, settings: Settings = {}): Promise<LocalCluster> {
+    const parent = resolve(tmpdir());
+    const folder = await mkdtemp(join(parent, folderPrefix(name))).catch((cause: unknown) => {
+      throw new BzzzError('BAD_CONFIG', `cannot create a directory in ${parent}`, {
+        why: systemReason(cause),
+        hint: 'set TMPDIR to a writable directory',
+        cause,
+      });
+    });
+    return new LocalCluster(name, folder, settings);
   }
 
-  /** Starts the first host, which creates the cluster. */
-  async createFounder(): Promise<DemoNode> {
-    const founder = await this.#add('node1');
-    await founder.command(['init', '--cluster', 'demo']);
+  /**
+   * Starts the first host, which creates the cluster.
+   * @param settings apply only to this host.
+   */
+  async createFounder(settings: Settings = {}): Promise<LocalNode> {
+    const founder = this.#add('node1', settings);
+    await founder.command(['init', '--cluster', this.#name]);
     await founder.start();
     await founder.ready();
     return founder;
   }
 
   /** Invites and starts further hosts. Does not wait until they are ready. */
-  async join(founder: DemoNode, hosts: Readonly<Record<string, Role>>): Promise<void> {
-    const invited: [DemoNode, Role][] = [];
-    for (const [name, role] of Object.entries(hosts)) invited.push([await this.#add(name), role]);
+  async join(founder: LocalNode, hosts: Readonly<Record<string, Role>>): Promise<void> {
     await Promise.all(
-      invited.map(async ([node, role]) => {
+      Object.entries(hosts).map(async ([name, role]) => {
+        const node = this.#add(name);
         const { client } = founder;
         const call = { json: { role } };
         const { invitation } = await client.invoke('POST /v1/invitations', call);
@@ -206,28 +230,16 @@ export class DemoCluster {
    * @param keep whether to keep their files.
    */
   async remove(keep: boolean): Promise<void> {
-    for (const node of this.nodes) node.signal('SIGCONT');
+    this.#removed.abort(new BzzzError('INTERRUPTED', 'the cluster was removed'));
     await Promise.all(this.nodes.map((node) => node.end(keep ? 'SIGTERM' : 'SIGKILL')));
     if (!keep) await rm(this.folder, { recursive: true, force: true });
   }
 
-  async #add(name: string): Promise<DemoNode> {
-    const dir = join(this.folder, name);
-    await mkdir(dir, { mode: 0o700 });
-    const node = new DemoNode(name, dir, await this.#freePort(), this.#electionMs);
+  #add(name: string, own: Settings = {}): LocalNode {
+    const settings = { ...this.#settings, ...own };
+    const node = new LocalNode(name, join(this.folder, name), settings, this.#removed.signal);
     this.nodes.push(node);
     return node;
-  }
-
-  async #freePort(): Promise<number> {
-    while (this.#port < LAST_PORT) {
-      const port = this.#port++;
-      if (await isFree(port)) return port;
-    }
-    throw new BzzzError('INTERNAL', `no free port up to ${LAST_PORT} for the demo`, {
-      why: 'other programs are using these ports',
-      hint: 'free some ports; to stop an earlier demo, run `bzzz demo --end DIR`',
-    });
   }
 }
 
@@ -258,24 +270,8 @@ export async function eventually<T>(what: string, probe: () => Promise<T | undef
   throw new BzzzError('TIMEOUT', `timed out after ${WAIT_MS / 1_000} s while ${what}`, { cause });
 }
 
-/**
- * Scales the election timeout with the load. On a busy machine a healthy leader can be silent for
- * so long that the normal timeout would cause endless elections.
- */
-function electionMs(): number {
-  const waiting = Math.ceil((loadavg()[0] ?? 0) / availableParallelism());
-  return Math.min(LONGEST_ELECTION_MS, ELECTION_MS * (1 + waiting));
-}
-
 /** Removes the settings of the user's own node from the environment. */
-function withoutSettings(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+export function withoutSettings(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const foreign = /^(?:BZZZ|RUSTLE)_/;
   return Object.fromEntries(Object.entries(env).filter(([name]) => !foreign.test(name)));
 }
-
-const isFree = (port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const probe = createServer();
-    probe.once('error', () => resolve(false));
-    probe.listen(port, '127.0.0.1', () => probe.close(() => resolve(true)));
-  });

@@ -1,0 +1,39 @@
+/**
+ * The `dev` command, which runs a temporary cluster for development and tests.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import type { Act } from '../terminal/command.ts';
+import type { Command } from '../terminal/examples.ts';
+import { parseInteger } from '../terminal/input.ts';
+import { programWords } from '../terminal/user-program.ts';
+
+function parsePort(text: string | undefined): number {
+  const port = text === undefined ? 0 : parseInteger('--port', text);
+  if (port >= 0 && port <= 65_535) return port;
+  throw new BzzzError('BAD_USAGE', `--port must be between 0 and 65535, got ${port}`);
+}
+
+export function addDev(program: Command, act: Act): void {
+  program
+    .command('dev')
+    .description('Run a temporary cluster of three hosts on this machine, or a program against it')
+    .usage('[options] [ -- <program...>]')
+    .examples('bzzz dev', 'bzzz dev -- bash', 'bzzz dev --port 8200 -- npm test')
+    .argument(
+      '[program...]',
+      'Run this program with the variables set, and exit with its exit code',
+    )
+    .option(
+      '--port <port>',
+      'Port of the HTTP and transit APIs on 127.0.0.1 (default: a free port)',
+    )
+    .action(
+      act<{ port?: string }>(async (context, options, args) => {
+        const words = programWords(program, 'dev', args);
+        const port = parsePort(options.port);
+        const { runDev } = await import('../local-cluster/dev.ts');
+        return runDev(context, port, words);
+      }),
+    );
+}

@@ -1,0 +1,158 @@
+/**
+ * Implements `bzzz dev`: three daemons and a token, which last until a signal arrives or the user's
+ * program exits.
+ * @module
+ */
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { delimiter, join } from 'node:path';
+import { isatty } from 'node:tty';
+import { BzzzError } from '../../base/errors.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
+import { systemReason } from '../../base/system-reason.ts';
+import { parseToken } from '../../base/token-text.ts';
+import { Program } from '../../system/program.ts';
+import { installationRoot } from '../../system/version.ts';
+import type { Context } from '../terminal/context.ts';
+import { FATAL_SIGNALS } from '../terminal/fatal-signals.ts';
+import { visible } from '../terminal/text.ts';
+import { cannotRun, checkProgram, exitCodeOf } from '../terminal/user-program.ts';
+import { eventually, LocalCluster, withoutSettings } from './cluster.ts';
+
+type Variables = Readonly<Record<string, string>>;
+
+const SCOPES = ['operate', 'sign', 'decrypt:*', 'write', 'approve', 'replace'];
+/** These would send a Vault client somewhere other than VAULT_ADDR. */
+const VAULT_REDIRECTS = /^VAULT_(?:AGENT_ADDR|PROXY_ADDR|HTTP_PROXY|NAMESPACE)$/;
+
+/**
+ * @param port the port of the HTTP listener, or 0 for a free one.
+ * @param words the program and its arguments. Without them, the cluster runs until a signal arrives.
+ * @returns the exit code.
+ */
+export async function runDev(
+  context: Context,
+  port: number,
+  words: readonly string[],
+): Promise<number> {
+  const [file, ...args] = words;
+  const env = programEnvironment(context.io.env);
+  if (file !== undefined) await checkProgram(file, env);
+  if (port !== 0) await checkPort(port);
+  using signals = new Signals();
+  const cluster = await LocalCluster.create('dev');
+  try {
+    context.inform('Starting three hosts...');
+    const started = await Promise.race([start(cluster, port), signals.received]);
+    if (typeof started === 'string') return exitCodeOf({ code: null, signal: started });
+    if (file !== undefined) {
+      context.inform(`${summary(cluster)}\nThe cluster is deleted when ${visible(file)} exits.`);
+      return await runProgram(file, args, { ...env, ...started }, signals);
+    }
+    printVariables(context, cluster, started);
+    await signals.received;
+    return 0;
+  } finally {
+    await cluster.remove(false);
+  }
+}
+
+/** Catches the signals that would end this process before it has deleted the cluster. */
+class Signals implements Disposable {
+  /** Set while the terminal delivers Ctrl-C to the user's program, which decides what it means. */
+  ignoresKeyboard = false;
+  readonly #first = Promise.withResolvers<NodeJS.Signals>();
+  readonly received = this.#first.promise;
+  /** Keeps this process alive even if the user kills all daemons. */
+  readonly #timer = setInterval(() => undefined, 3_600_000);
+  readonly #handle = (signal: NodeJS.Signals): void => {
+    const isKeyboard = signal === 'SIGINT' || signal === 'SIGQUIT';
+    if (!(isKeyboard && this.ignoresKeyboard)) this.#first.resolve(signal);
+  };
+
+  constructor() {
+    for (const signal of FATAL_SIGNALS) process.on(signal, this.#handle);
+  }
+
+  [Symbol.dispose](): void {
+    clearInterval(this.#timer);
+    for (const signal of FATAL_SIGNALS) process.off(signal, this.#handle);
+  }
+}
+
+/** Starts the daemons, and returns the variables that point clients at the first one. */
+async function start(cluster: LocalCluster, port: number): Promise<Variables> {
+  const founder = await cluster.createFounder({ BZZZ_HTTP_LISTEN: `127.0.0.1:${port}` });
+  await cluster.join(founder, { node2: 'persistent', node3: 'persistent' });
+  await cluster.waitForMesh();
+  await eventually('waiting for three voters', async () => {
+    const views = await Promise.all(
+      cluster.nodes.map(({ client }) => client.invoke('GET /v1/status')),
+    );
+    return views.every(({ voters }) => voters === views.length) || undefined;
+  });
+  const json = { name: 'dev', may: SCOPES };
+  const { token } = await founder.client.invoke('POST /v1/tokens', { json });
+  for (const { dir, pid } of cluster.nodes) await writeFile(`${dir}.pid`, `${pid}\n`);
+  return {
+    BZZZ_DATA_DIR: founder.dir,
+    BZZZ_TOKEN: token,
+    VAULT_ADDR: `http://${parseToken(token).endpoints[0]}`,
+    VAULT_TOKEN: token,
+  };
+}
+
+const summary = ({ folder }: LocalCluster): string =>
+  `node1, node2 and node3 are running. Their data and logs are in ${visible(folder)}.`;
+
+function printVariables(context: Context, cluster: LocalCluster, variables: Variables): void {
+  const hosts = cluster.nodes.map(({ name, dir, pid }) => ({ name, dataDir: dir, pid }));
+  const lines = Object.entries(variables).map(
+    ([name, value]) => `export ${name}=${shellQuote(value)}`,
+  );
+  context.inform(`${summary(cluster)}\nTo use the cluster, run this in another terminal:\n`);
+  context.result(
+    { folder: cluster.folder, hosts, variables },
+    () => `${lines.join('\n')}\n`,
+    () => lines,
+  );
+  context.inform('\nPress Ctrl-C to delete the cluster and all its keys.');
+}
+
+/** Hides the user's real cluster and Vault server from the program, and lets it find this bzzz. */
+function programEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const kept = Object.entries(withoutSettings(env)).filter(([name]) => !VAULT_REDIRECTS.test(name));
+  const PATH = [join(installationRoot(), 'bin'), env.PATH ?? '/usr/bin:/bin'].join(delimiter);
+  return { ...Object.fromEntries(kept), PATH };
+}
+
+async function runProgram(
+  file: string,
+  args: readonly string[],
+  env: NodeJS.ProcessEnv,
+  signals: Signals,
+): Promise<number> {
+  signals.ignoresKeyboard = [0, 1, 2].some(isatty);
+  const program = await Program.start(file, args, { env, leftovers: 'stop' }).catch(
+    (thrown: unknown) => {
+      throw cannotRun(file, thrown);
+    },
+  );
+  const end = await Promise.race([program.exited, signals.received]);
+  await program.stop();
+  return exitCodeOf(typeof end === 'string' ? { code: null, signal: end } : end);
+}
+
+/** A daemon would keep running without its listener, and retry. */
+async function checkPort(port: number): Promise<void> {
+  const probe = createServer().listen(port, '127.0.0.1');
+  await once(probe, 'listening').catch((cause: unknown) => {
+    throw new BzzzError('BAD_USAGE', `cannot listen on 127.0.0.1:${port}`, {
+      why: systemReason(cause),
+      hint: 'choose another --port, or omit it to use a free port',
+      cause,
+    });
+  });
+  await once(probe.close(), 'close');
+}
