@@ -20,7 +20,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { FATAL_SIGNALS } from '../terminal/fatal-signals.ts';
 import { visible } from '../terminal/text.ts';
-import { cannotRun, cannotRun, checkProgram, checkProgram, exitCodeOf, exitCodeOf } from '../terminal/user-program.ts';
+import { cannotRun, checkProgram, exitCodeOf } from '../terminal/user-program.ts';
 
 export interface LeaderProgram {
   readonly file: string;

@@ -23,8 +23,16 @@ import { eventually, LocalCluster, withoutSettings } from './cluster.ts';
 type Variables = Readonly<Record<string, string>>;
 
 const SCOPES = ['operate', 'sign', 'decrypt:*', 'write', 'approve', 'replace'];
-/** These would send a Vault client somewhere other than VAULT_ADDR. */
-const VAULT_REDIRECTS = /^VAULT_(?:AGENT_ADDR|PROXY_ADDR|HTTP_PROXY|NAMESPACE)$/;
+/** These variables take precedence over ours, and would send a client to the user's real servers. */
+const REDIRECTS = [
+  'BZZZ_TOKEN',
+  'BZZZ_TOKEN_FILE',
+  'BZZZ_ENDPOINT',
+  'BZZZ_CONTROL_SOCKET',
+  'BZZZ_CONFIG',
+  'VAULT_AGENT_ADDR',
+  'VAULT_PROXY_ADDR',
+];
 
 /**
  * @param port the port of the HTTP listener, or 0 for a free one.
@@ -97,7 +105,6 @@ async function start(cluster: LocalCluster, port: number): Promise<Variables> {
   for (const { dir, pid } of cluster.nodes) await writeFile(`${dir}.pid`, `${pid}\n`);
   return {
     BZZZ_DATA_DIR: founder.dir,
-    BZZZ_TOKEN: token,
     VAULT_ADDR: `http://${parseToken(token).endpoints[0]}`,
     VAULT_TOKEN: token,
   };
@@ -108,9 +115,10 @@ const summary = ({ folder }: LocalCluster): string =>
 
 function printVariables(context: Context, cluster: LocalCluster, variables: Variables): void {
   const hosts = cluster.nodes.map(({ name, dir, pid }) => ({ name, dataDir: dir, pid }));
-  const lines = Object.entries(variables).map(
-    ([name, value]) => `export ${name}=${shellQuote(value)}`,
-  );
+  const lines = [
+    `unset ${REDIRECTS.join(' ')}`,
+    ...Object.entries(variables).map(([name, value]) => `export ${name}=${shellQuote(value)}`),
+  ];
   context.inform(`${summary(cluster)}\nTo use the cluster, run this in another terminal:\n`);
   context.result(
     { folder: cluster.folder, hosts, variables },
@@ -122,7 +130,7 @@ function printVariables(context: Context, cluster: LocalCluster, variables: Vari
 
 /** Hides the user's real cluster and Vault server from the program, and lets it find this bzzz. */
 function programEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  const kept = Object.entries(withoutSettings(env)).filter(([name]) => !VAULT_REDIRECTS.test(name));
+  const kept = Object.entries(withoutSettings(env)).filter(([name]) => !REDIRECTS.includes(name));
   const PATH = [join(installationRoot(), 'bin'), env.PATH ?? '/usr/bin:/bin'].join(delimiter);
   return { ...Object.fromEntries(kept), PATH };
 }
