@@ -54,8 +54,7 @@ describe('a healthy cluster', () => {
     expect(await type('cellar', `set +e\n${steps('trouble:look')}`)).toMatch(/^ready +yes/m);
     const found = await type('cellar', `set +e\n${steps('doctor:run')}true`);
     expect(found).toMatch(/^HOST +OUTBOUND +INBOUND/m);
-    const watched = await type('cellar', steps('operations:watch'));
-    expect(watched).toMatch(/^fallback_events +\d/m);
+    expect(await type('cellar', 'bzzz metrics')).toMatch(/^fallback_events +\d/m);
     const isolated = await type('cellar', steps('operations:isolate'));
     expect(isolated).toMatch(/^dht +hybrid +(?:mock|local) +yes/m);
     const socket = { '~/.local/share/bzzz/control.sock': host('cellar').socketPath };

@@ -50,7 +50,7 @@ async function boot(
     const local = lines
       .replaceAll(/\/(?:run|etc\/bzzz)\//g, `${node.home}/`)
       .replaceAll('/var/lib/bzzz', node.dataDir)
-      .replaceAll(/ -[ou] bzzz|^sudo systemctl .*/gm, '')
+      .replaceAll(/ -[ou] bzzz|^ *sudo systemctl .*/gm, '')
       .replaceAll('systemd-creds', `systemd-creds --tpm2-device=swtpm:host=127.0.0.1,port=${port}`);
     return await type(node, local).finally(() => send(port, SHUTDOWN));
   } finally {
@@ -95,7 +95,7 @@ it.skipIf(['swtpm', 'systemd-creds', 'openssl'].some(lacks))(
     const updated = { isUpdated: true };
     await boot(node, steps('tpm:seal', { 'openssl rand -hex 24': `echo ${offlineCopy}` }), updated);
     const unit = steps('tpm:unit');
-    const [, name, path] = /^LoadCredentialEncrypted=(\w+):(.+)$/m.exec(unit) ?? [];
+    const [, name, path] = /^ *LoadCredentialEncrypted=(\w+):(.+)$/m.exec(unit) ?? [];
     expect(unit).toContain(`BZZZ_KEY_PASSPHRASE_FILE=/run/credentials/bzzz.service/${name}\n`);
     await boot(
       node,

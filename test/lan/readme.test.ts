@@ -1,5 +1,5 @@
 /**
- * The README's steps for networks without multicast. test/daemons/lan.test.ts covers the LAN steps.
+ * The manual's steps for networks without multicast. test/daemons/lan.test.ts covers the LAN steps.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { until } from '../support/cluster.ts';
@@ -19,8 +19,10 @@ describe.skipIf(missing !== undefined)('the steps without multicast', () => {
 
   it('form a cluster through a bootstrap node, and survive its permanent loss', async () => {
     const observer = hosts.at(5);
-    const forObserver = invitationIn(await hosts.at(0).type(steps('bootstrap:founder')));
-    await observer.type(steps('bootstrap:node'), { INVITATION: forObserver });
+    const noMdns = 'export BZZZ_MDNS_ENABLED=false\n';
+    const founder = steps('lan:founder', { invite: 'invite --role observer' });
+    const forObserver = invitationIn(await hosts.at(0).type(noMdns + founder));
+    await observer.type(noMdns + steps('lan:member'), { INVITATION: forObserver });
     const BOOTSTRAP = `${hosts.lan.address(5)}:4750`;
     let lastStart = 0;
     for (const i of [1, 2, 3, 4]) {
