@@ -107,7 +107,11 @@ describe.skipIf(lacksSsh())('the ssh-agent with standard tools', () => {
     await type('git init -q; git add note; git config --global user.name Ada');
     await type('git config --global user.email ada@lab');
     await type(`git config --global gpg.ssh.allowedSignersFile ${file('signers')}`);
-    await type(steps('ssh:git'));
+    await type(`
+      bzzz key export desk --format ssh --out ~/.ssh/desk.pub
+      git config --global gpg.format ssh
+      git config --global user.signingKey ~/.ssh/desk.pub
+      git commit -S`);
     await type('git verify-commit HEAD; git tag -s -m First v1; git verify-tag v1');
   });
 
@@ -144,7 +148,9 @@ describe.skipIf(lacksSsh())('the ssh-agent with standard tools', () => {
 
   it('ssh-keygen issues a certificate that a server trusting the key accepts', async () => {
     await type("ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519");
-    await type(steps('ssh:certificate', { deploy: sshd.user }));
+    await type(`
+      bzzz key export desk --format ssh --out desk.pub
+      ssh-keygen -Us desk.pub -I guest -n ${sshd.user} -V +8h ~/.ssh/id_ed25519.pub`);
     const options = ['-o', `IdentityFile=${file('.ssh/id_ed25519')}`];
     expect(await sshd.login('none', 'echo in', ...options)).toMatchObject({ code: 0 });
     rmSync(file('.ssh/id_ed25519-cert.pub'));

@@ -56,7 +56,7 @@ describe("a key restricted to one user's certificates", () => {
   });
 });
 
-describe('the examples in docs/reference/signing-policy.md', () => {
+describe('messages built without the `cert` commands or `--format jws`', () => {
   const read = (name: string): Buffer => readFileSync(join(cluster.founder.home, name));
   const publicKeyOf = async (name: string): Promise<KeyObject> =>
     createPublicKey(await type(cluster.founder, `bzzz key export ${name} --format pem`));
@@ -71,7 +71,11 @@ describe('the examples in docs/reference/signing-policy.md', () => {
       openssl x509 -req -in server.csr -CA draft-ca.pem -CAkey draft.key -days 30 \\
         -extfile extensions -outform der -out draft.der
     `;
-    const example = steps('policy:x509');
+    // Replaces the draft's Ed25519 signature, which is its last 64 bytes.
+    const example = `bzzz key create tls --threshold 2 --parties 3 --allow 'x509:dns=*.lab,wildcard=no,max=30d,purpose=server'
+      openssl asn1parse -inform der -in draft.der -strparse 4 -noout -out tbs.der
+      bzzz sign tls --file tbs.der --out tbs.sig
+      head -c -64 draft.der | cat - tbs.sig > certificate.der`;
     await type(cluster.founder, draft('wiki.lab') + example);
     const certificate = new X509Certificate(read('certificate.der'));
     expect(certificate.subjectAltName).toBe('DNS:wiki.lab');
@@ -86,7 +90,12 @@ describe('the examples in docs/reference/signing-policy.md', () => {
   });
 
   it('issue a JSON Web Token, but only for an allowed audience', async () => {
-    const example = steps('policy:jws');
+    const example = `bzzz key create tokens --threshold 2 --parties 3 --allow jws:iss=lab,aud=wiki,max=1h,claim=none
+      encode() { basenc --base64url -w0 | tr -d =; }
+      header=$(printf '{"alg":"EdDSA"}' | encode)
+      claims=$(printf '{"iss":"lab","aud":"wiki","exp":%d}' $(($(date +%s) + 3600)) | encode)
+      bzzz sign tokens --message "$header.$claims" --out token.sig
+      echo "$header.$claims.$(encode < token.sig)" > token.jwt`;
     await type(cluster.founder, example);
     const [header, claims = '', signature = ''] = read('token.jwt').toString().trim().split('.');
     const payload: unknown = JSON.parse(Buffer.from(claims, 'base64url').toString());

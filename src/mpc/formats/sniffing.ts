@@ -11,8 +11,8 @@
  * `raw`.
  *
  * Each condition is documented with its reasoning and its assumptions about verifiers.
- * docs/reference/signing-policy.md repeats the conditions for operators, so update that page with this code. All
- * conditions assume that a verifier trusts only data that the signature covers.
+ * All conditions assume that a verifier trusts only data that the signature covers.
+ * `npm run bench -- false-refusals` counts how often harmless messages meet a condition.
  *
  * OpenPGP and minisign sign hashes, and any bytes of the right length could be a hash. These two
  * formats have no usable condition, so a key's rules may not allow either of them together with

@@ -3,7 +3,26 @@
  * bzzz may report "valid" only if every tool for the format does. If they all do, bzzz must report
  * "valid" or "unsupported".
  *
- * TEST_HISTORIES and TEST_SEED control the randomly generated OpenPGP key histories.
+ * The test prints the number of cases. TEST_HISTORIES sets the number of random OpenPGP key
+ * histories, and TEST_SEED sets the seed.
+ *
+ * Where sqv 1.1 and gpgv 2.2 disagree, bzzz follows the stricter tool:
+ *
+ * | Case                                                        | sqv     | gpgv    | bzzz        |
+ * | ----------------------------------------------------------- | ------- | ------- | ----------- |
+ * | Key or subkey revoked as compromised or for no known reason | rejects | accepts | invalid     |
+ * | Signed after the key expired, was superseded or was retired | rejects | accepts | invalid     |
+ * | Signed before that                                          | accepts | accepts | warning     |
+ * | Signature dated in the future, even by seconds              | rejects | accepts | invalid     |
+ * | Signature expired, or older than the key                    | rejects | rejects | invalid     |
+ * | Subkey without a valid binding or back signature            | rejects | rejects | invalid     |
+ * | Signing flag lost, or subkey binding expired, after signing | accepts | rejects | invalid     |
+ * | One good signature, and a bad one from a key in the file    | accepts | rejects | invalid     |
+ * | Signature older than every self-signature                   | rejects | accepts | unsupported |
+ * | No usage flags, or SHA-1 in a signature or self-signature   | rejects | accepts | unsupported |
+ * | Unknown critical subpacket or notation                      | rejects | rejects | unsupported |
+ *
+ * If one of several signers' keys is missing, sqv, apt and bzzz accept, and gpgv exits with 2.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
