@@ -10,39 +10,35 @@ import { blocksOf, steps } from '../support/pages.ts';
 
 /** Stands in for the reader, who needs a moment between two steps. */
 const untilReady = (hosts: number): string =>
-  `until [ "$(bzzz --data-dir attic peers 2>/dev/null | grep -c ' ready ')" = ${hosts} ]; do sleep 0.2; done`;
+  `until [ "$(bzzz peers | grep -c ' ready ')" = ${hosts} ]; do sleep 0.2; done`;
 
-const SCRIPT = [
-  steps('tutorial:prepare'),
-  steps('tutorial:init'),
-  'until bzzz --data-dir attic status >/dev/null 2>&1; do sleep 0.2; done',
-  steps('tutorial:join'),
-  untilReady(2),
-  `until [ "$(bzzz --data-dir attic peers | grep -c ' yes  *ready ')" = 2 ]; do sleep 0.2; done`,
+/** What the reader types into the shell that `bzzz dev` opens. */
+const TYPED = [
   steps('tutorial:peers'),
   steps('tutorial:key'),
   steps('tutorial:sign'),
   steps('tutorial:verify'),
-  steps('tutorial:one-down'),
-  steps('tutorial:two-down').replace('\n', `\n${untilReady(0)}\n`),
-  steps('tutorial:restart'),
-  untilReady(2),
   steps('tutorial:rotate'),
-  steps('tutorial:clean'),
+  steps('tutorial:one-down').replace('\n', `\n${untilReady(1)}\n`),
+  steps('tutorial:two-down').replace('\n', `\n${untilReady(0)}\n`),
+  'exit 0',
 ].join('\n');
+
+const SCRIPT = `${steps('tutorial:start').trimEnd()} <<'END'\n${TYPED}\nEND\n`;
 
 /** Removes what differs between runs: IDs, keys, measurements, and which host was chosen. */
 const shapeOf = (line: string): string =>
   line
     .replaceAll(/12D3KooW\S+|\b[0-9a-f]{64}\b|[\d.]+ms\b.*/g, '*')
-    .replaceAll(/\b(?:attic|cellar|office)\b/g, 'HOST')
+    .replaceAll(/\bnode\d\b/g, 'HOST')
     .replaceAll(/ +/g, ' ')
     .trim();
 
-it('the tutorial prints what it shows, and leaves nothing behind', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'bzzz-tutorial-'));
+it('the tutorial prints what it shows, and deletes its cluster', async () => {
+  const home = mkdtempSync(join(tmpdir(), 'bzzz-'));
   const shell = spawn('sh', ['-c', `exec 2>&1\n${SCRIPT}`], {
-    env: { PATH: `${dirname(bzzzPath)}:${process.env.PATH}`, HOME: home, BZZZ_GROUP_SOCKET: 'off' },
+    env: { PATH: `${dirname(bzzzPath)}:${process.env.PATH}`, HOME: home, TMPDIR: home },
+    cwd: home,
     stdio: ['ignore', 'pipe', 'inherit'],
     detached: true,
   });
@@ -66,5 +62,5 @@ it('the tutorial prints what it shows, and leaves nothing behind', async () => {
   }
   expect(output.match(/^error: /gm), output).toHaveLength(1);
   expect(code).toBe(0);
-  expect(readdirSync(home)).not.toContain('bzzz-tutorial');
+  expect(readdirSync(home).filter((name) => name.startsWith('bzzz-dev-'))).toEqual([]);
 });
