@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { clientTypes } from './generate/client-types.ts';
-import * as messages from './generate/messages/page.ts';
+import * as messages from './generate/messages.ts';
 import { DASHBOARD, dashboard } from './generate/metrics/dashboard.ts';
 import * as metrics from './generate/metrics/page.ts';
 import * as routes from './generate/routes.ts';

@@ -55,7 +55,7 @@ export const ERRORS = {
     'upgrade bzzz on this host',
   ]),
   SESSION_FAILED: kind(1, 502, [
-    'the participating hosts did not complete the session',
+    'the hosts did not complete the session',
     'run `bzzz session show ID` for details',
   ]),
   ROSTER_FORK: kind(1, 500, ['two hosts have conflicting rosters', SETTLE_FORK]),
@@ -115,8 +115,8 @@ export const ERRORS = {
     'see docs/reference/ucxl-addresses.md for the address syntax',
   ]),
   INVALID_COMPOSITION: kind(2, 400, [
-    'the role counts do not match the requested number of holders',
-    'specify --parties N, and make sure that the --role counts add up to N',
+    'the number of holders or their roles are invalid',
+    'specify the number of holders with --parties N; any --role counts must add up to N',
   ]),
   INVALID_THRESHOLD: kind(2, 400, [
     'the threshold must be an integer between 2 and the number of holders',
@@ -250,7 +250,7 @@ export const ERRORS = {
     'check that BZZZ_KEY_PASSPHRASE_FILE points to the correct file',
   ]),
   UNAUTHORISED: kind(7, 403, [
-    'the daemon is running as a different user',
+    'the caller does not have permission for this operation',
     'run the command as the same user as the daemon, or as root with `sudo bzzz ...`',
   ]),
   NO_TOKEN: kind(7, 401, [

@@ -30,14 +30,12 @@ const texts: readonly Text[] = ['src', 'bootstrap'].flatMap((folder) =>
 );
 
 /**
- * Returns the text to check. Help texts mention other commands by name, so only their hints count.
+ * Returns the text to check. Help texts mention other commands by name, so only their hints count,
+ * including those that continue on further lines.
  */
 const hintsOf = ({ file, code }: Text): string =>
   file.startsWith('src/cli/commands/')
-    ? code
-        .split('\n')
-        .filter((line) => line.includes('hint'))
-        .join('\n')
+    ? (code.match(/^.*hint.*(?:(?<=[:=+(])\n.*|\n\s*[?:] .*)*/gim) ?? []).join('\n')
     : code;
 
 /**
