@@ -126,6 +126,7 @@ export const TOPIC_BUDGETS = {
   'versions/follow': row(SMALL, size(FRAME, 16_384), BULK),
   'versions/ids': row(size(4 * KIB, 512), size(FRAME, 16_384), BULK),
   'versions/get': row(size(256 * KIB, 4_096), size(FRAME, 4_096), BULK),
+  'versions/erased': row(size(128 * KIB, 2_048), SMALL, BULK),
   'versions/claim': row(SMALL, size(128 * KIB, 128), BULK),
 } as const satisfies Record<string, Budget>;
 

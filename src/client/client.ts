@@ -29,6 +29,7 @@ import type {
   Metrics,
   NodeEvent,
   Published,
+  Purged,
   RouteInput,
   Routes,
   Signature,
@@ -147,6 +148,10 @@ export class Client implements Connector {
 
   rm(address: string, options: WriteOptions = {}): Promise<Written> {
     return this.#records.write('rm', address, new Uint8Array(), options);
+  }
+
+  purge(address: string, options: CallOptions = {}): Promise<Purged> {
+    return this.#records.purge(address, options);
   }
 
   watch(pattern: string, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, undefined> {

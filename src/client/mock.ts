@@ -23,7 +23,7 @@ import { toHex } from './hex.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
 import type { SeenVersion } from './seen-versions.ts';
 import { onAbort } from './signals.ts';
-import type { Published, Routes } from './types.ts';
+import type { Published, Purged, Routes } from './types.ts';
 
 /** A placeholder that looks like a peer id. */
 const PEER = '12D3KooWMockMockMockMockMockMockMockMockMockMockMock';
@@ -44,6 +44,7 @@ interface Version extends SeenVersion {
   readonly bytes: Uint8Array;
   readonly request: string;
   readonly time: string;
+  isPurged?: true;
 }
 
 type Generated = Awaited<ReturnType<typeof crypto.subtle.generateKey>>;
@@ -59,6 +60,9 @@ const notFound = (what: string): BzzzError =>
   new BzzzError('NOT_FOUND', `nothing is stored at ${what}`, {
     hint: 'write content to the address first',
   });
+
+const canonicalOf = async (address: string): Promise<string | undefined> =>
+  canonicalAddress(usesSelf(address) ? expandSelf(await agentOf(PEER), address) : address);
 
 /** Each client has its own mock, which starts empty. */
 export class MockHost implements Host {
@@ -107,6 +111,8 @@ export class MockHost implements Host {
         return this.#write(address, query, body ?? new Uint8Array());
       case 'DELETE /v1/records':
         return this.#write(address, query, undefined);
+      case 'POST /v1/records/purge':
+        return this.#purge(JSON.parse(new TextDecoder().decode(body)).address);
       case 'GET /v1/records/get':
       case 'GET /v1/records/resolve': {
         const { bytes, ...found } = await this.#find(address);
@@ -197,6 +203,25 @@ export class MockHost implements Host {
     return { ...document, address: chosen, pin: version.pin, holders: [PEER] };
   }
 
+  async #purge(given: string): Promise<Purged> {
+    const address = await canonicalOf(given);
+    const own = this.#versions.filter((one) => one.address === address);
+    if (address === undefined || own.length === 0) throw notFound(given);
+    const purged = own.filter(({ pin }) => pin !== null);
+    const isNew = purged.some(({ isPurged }) => isPurged !== true);
+    if (isNew) await this.#write(address, new URLSearchParams(), undefined);
+    for (const one of purged) one.isPurged = true;
+    const pins = new Set(purged.flatMap(({ pin }) => pin ?? []));
+    const kept = [...pins].flatMap((pin) => {
+      const live = this.#versions.filter((one) => one.pin === pin && one.isPurged !== true);
+      const addresses = [...new Set(live.map((one) => one.address))];
+      return live.length === 0 ? [] : { pin, addresses };
+    });
+    const counts = { versions: purged.length, contents: pins.size - kept.length };
+    const version = own.length + Number(isNew);
+    return { address, version, ...counts, kept, erased: [PEER], pending: [], old: [] };
+  }
+
   #add(version: Omit<Version, 'n' | 'time'>): Version {
     const time = new Date(this.#clock.wallMs()).toISOString();
     const added = { ...version, n: this.#versions.length + 1, time };
@@ -206,11 +231,9 @@ export class MockHost implements Host {
   }
 
   async #find(address: string) {
-    const canonical = canonicalAddress(
-      usesSelf(address) ? expandSelf(await agentOf(PEER), address) : address,
-    );
+    const canonical = await canonicalOf(address);
     const found = this.#versions.findLast(
-      (one) => one.address === canonical || one.pin === address,
+      (one) => one.address === canonical || (one.pin === address && one.isPurged !== true),
     );
     if (found === undefined) throw notFound(address);
     const { version, pin, bytes, time } = found;

@@ -1,5 +1,5 @@
 /**
- * The client's `get`, `put`, `rm` and `watch` for versioned records at `ucxl://` addresses. The
+ * The client's `get`, `put`, `rm`, `purge` and `watch` for versioned records at `ucxl://` addresses. The
  * client provides read-your-writes and monotonic reads across daemons, by rejecting responses that
  * are older than a version it has seen. With the `hybrid` backend it works offline: reads come from
  * a cache, and writes wait in a durable queue, the *outbox*.
@@ -42,6 +42,7 @@ import type {
   CallOptions,
   Content,
   Download,
+  Purged,
   Routes,
   UploadOptions,
   WatchEvent,
@@ -88,11 +89,20 @@ const BYTES_PER_MS = 1_000;
 /** The default time that a transfer may take without progress. */
 const IDLE_MS = 30_000;
 
+/** How long a daemon waits for the other hosts to erase purged content. */
+const PURGE_WAIT_MS = 15_000;
+
+const stillQueued = (address: string): BzzzError =>
+  new BzzzError('TIMEOUT', `an earlier write to ${address} is still in the outbox`, {
+    why: 'no daemon has accepted the earlier write yet',
+    hint: 'try again when a daemon is reachable, or drop the earlier write',
+  });
+
 export class Records {
   readonly #deps: RecordsDeps;
   readonly outbox: Outbox;
   readonly #newest = new SeenVersions();
-  readonly #cache = new BoundedMap<string, Content>(CACHE_ENTRIES);
+  #cache = new BoundedMap<string, Content>(CACHE_ENTRIES);
   /**
    * The host that accepted the last write to each address. Other hosts may not have that write yet.
    */
@@ -177,14 +187,38 @@ export class Records {
     await this.outbox.load();
     if (!(await this.#waitForEarlierWrites(address, options))) {
       if (this.#deps.isHybrid && queue) return queue();
-      throw new BzzzError('TIMEOUT', `an earlier write to ${address} is still in the outbox`, {
-        why: 'no daemon has accepted the earlier write yet',
-        hint: 'try again when a daemon is reachable, or drop the earlier write',
-      });
+      throw stillQueued(address);
     }
     const canWait = this.#deps.isHybrid && !usesSelf(address);
     const call: Call<Written> = this.#writeCall(write, content, options);
     return this.#deps.run(call, canWait ? queue : undefined);
+  }
+
+  async purge(given: string, options: CallOptions): Promise<Purged> {
+    requireExactAddress(given);
+    const { signal, timeoutMs = this.#deps.timeoutMs + PURGE_WAIT_MS } = options;
+    const address = await this.#expandSelf(given, options);
+    await this.outbox.load();
+    // A queued write would store its content after the purge.
+    if (!(await this.#waitForEarlierWrites(address, options))) throw stillQueued(address);
+    try {
+      const done = await this.#deps.run<Purged>({
+        // A retry could erase a version that was written in the meantime.
+        kind: 'other',
+        method: 'POST',
+        path: '/v1/records/purge',
+        body: new TextEncoder().encode(JSON.stringify({ address })),
+        headers: () => ({ 'content-type': 'application/json' }),
+        signal,
+        timeoutMs,
+        read: async (response) => (await readJson(response)) as Purged,
+      });
+      this.#newest.note(address, done.version);
+      return done;
+    } finally {
+      // The content may also be cached under its hash or a version number.
+      this.#cache = new BoundedMap(CACHE_ENTRIES);
+    }
   }
 
   async *watch(given: string, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {

@@ -165,6 +165,7 @@ export interface NodeEvent {
   readonly id: string | undefined;
 }
 
+export type Purged = Routes['POST /v1/records/purge']['result'];
 export type Published = Routes['POST /v1/channels/publish']['result'];
 export type SubscribeOptions = Omit<WatchOptions, 'after'>;
 
@@ -195,6 +196,11 @@ export interface Connector {
   download(address: string, options?: CallOptions): Promise<Download>;
   /** Deletes a record by writing a version without content (a tombstone). */
   rm(address: string, options?: WriteOptions): Promise<Written>;
+  /**
+   * Erases the content of all versions of an address on every host. This cannot be undone, needs the
+   * owner's socket, and is never queued.
+   */
+  purge(address: string, options?: CallOptions): Promise<Purged>;
   /** Streams the new versions of all addresses that match a pattern. */
   watch(pattern: string, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
   /** Streams a daemon's events. */

@@ -13,7 +13,7 @@ import { PROBE, PROBE_TTL_MS } from './probe.ts';
 import type { Namespace } from './store.ts';
 
 /** The reasons for rejecting a record. They are also metric labels. */
-export const REFUSALS = ['key', 'namespace', 'size', 'invalid', 'quota'] as const;
+export const REFUSALS = ['key', 'namespace', 'size', 'invalid', 'quota', 'purged'] as const;
 export type Refusal = (typeof REFUSALS)[number];
 
 /** The rules that apply to one key. */

@@ -37,6 +37,8 @@ export interface Store {
    * @throws DISK_FAILED, in which case some of those rows may remain.
    */
   sweep(namespace: string): Promise<void>;
+  /** Like `sweep`, for the rows with these database keys, which must have the same length. */
+  sweepRows(keys: readonly string[]): Promise<void>;
   /**
    * The reason why writes are currently refused, such as a full disk. Undefined if they are
    * accepted.
@@ -123,6 +125,7 @@ export async function openStore(
     root,
     blockFiles: blockFiles(path, root),
     sweep: (namespace) => sweeps.run(prefixOf(namespace)),
+    sweepRows: (keys) => sweeps.runFor(keys),
     writeError,
     filterKeys: (options) => filter.enable(options),
     freeBytes: () => freeBytes(path),

@@ -1,6 +1,6 @@
 /**
  * Forces LevelDB compaction to purge deleted rows from the database files. The keystore uses this
- * to erase destroyed shares.
+ * to erase destroyed shares, and the file store to erase purged content.
  *
  * LevelDB deletes a row by writing a tombstone. The value stays in its table file until a
  * compaction processes both, and a range compaction rewrites only tables that overlap newer ones. A
@@ -31,8 +31,28 @@ export interface Sweeper {
    * @throws DISK_FAILED.
    */
   run(prefix: string): Promise<void>;
+  /**
+   * Like `run`, for single rows. It rewrites only the tables around them, unless there are many.
+   * @param keys of equal length.
+   */
+  runFor(keys: readonly string[]): Promise<void>;
   /** Resolves when no sweep is running, whether or not the last one failed. */
   idle(): Promise<void>;
+}
+
+/** Above this many rows, one sweep of their whole range replaces a sweep for each. */
+const MAX_SINGLE_ROWS = 8;
+
+/**
+ * Returns prefixes that cover the keys. None is a whole key, because a sweep deletes the row that
+ * has its prefix as the key, and a row may have been written again.
+ */
+function prefixesOf(keys: readonly string[]): readonly string[] {
+  const prefixes = keys.map((key) => key.slice(0, -1));
+  if (prefixes.length <= MAX_SINGLE_ROWS) return prefixes;
+  let common = prefixes[0] ?? '';
+  for (const prefix of prefixes) while (!prefix.startsWith(common)) common = common.slice(0, -1);
+  return [common];
 }
 
 /** @param settled resolves when the database is not being reopened. */
@@ -54,13 +74,17 @@ export function sweeper(db: Database, settled: () => Promise<void>): Sweeper {
     await compact();
   };
   const queue = new SerialQueue();
+  const run: Sweeper['run'] = (prefix) =>
+    queue
+      .run(() => sweep(prefix))
+      .catch((thrown: unknown) => {
+        throw toBzzzError(thrown, 'DISK_FAILED');
+      });
   return {
-    run: (prefix) =>
-      queue
-        .run(() => sweep(prefix))
-        .catch((thrown: unknown) => {
-          throw toBzzzError(thrown, 'DISK_FAILED');
-        }),
+    run,
+    async runFor(keys) {
+      for (const prefix of prefixesOf(keys)) await run(prefix);
+    },
     idle: () => queue.idle(),
   };
 }

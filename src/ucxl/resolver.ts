@@ -52,6 +52,7 @@ import {
 import { findKind, type RecordRules, requireKind, type VerifiedRecord } from './records.ts';
 import {
   contentGone,
+  contentPurged,
   expired,
   gone,
   hasPin,
@@ -351,6 +352,7 @@ export class Resolver {
     if (this.#versions !== undefined && this.hasVersions(target)) {
       return this.#findVersion(this.#versions, target, options);
     }
+    if (kind === undefined) await this.#requireNotPurged(target);
     const result = await this.#readFor(target, kind, options);
     const hasQuorum = (result.certain ?? result.majority) !== false;
     if (options.strict === true && !hasQuorum) {
@@ -390,9 +392,10 @@ export class Resolver {
     target: ConcreteAddress,
     options: ReadOptions,
   ): Promise<FoundContent> {
-    const { version, siblings } = await versions.find(target);
+    const { version, siblings, purgedBy } = await versions.find(target);
     const { pin, seq, type, author, timeMs } = version;
     if (pin === null) throw gone(target, version, siblings);
+    if (purgedBy !== undefined) throw contentPurged(target, { version, marker: purgedBy });
     const pinned: ConcreteAddress = { ...target, query: {}, temporal: { form: 'pin', cid: pin } };
     const found = await this.#find(pinned, options).catch((thrown: unknown) => {
       const { code, details } = toBzzzError(thrown);
@@ -412,6 +415,12 @@ export class Resolver {
       ...(target.query.siblings === true ? { siblings } : {}),
     };
     return { ...found, meta, version };
+  }
+
+  /** @throws GONE if the pinned content was purged, even if a host still has it. */
+  async #requireNotPurged(target: ConcreteAddress): Promise<void> {
+    const purged = await this.#versions?.purgedContent(pinnedLocation(target).suffix);
+    if (purged !== undefined) throw contentPurged(target, purged);
   }
 
   /** @throws GONE if this host has pruned the pinned content. */

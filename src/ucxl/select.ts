@@ -26,7 +26,7 @@ import { invalidAddress } from './address-error.ts';
 import type { RecordKind } from './kinds.ts';
 import type { VerifiedRecord } from './records.ts';
 import { formatTemporal } from './temporal.ts';
-import type { VersionMetadata } from './version-reader.ts';
+import type { Purged, VersionMetadata } from './version-reader.ts';
 
 /** The version number of every immutable record. */
 const ONLY_VERSION = 1;
@@ -142,17 +142,37 @@ export function notFoundUncertain(address: ConcreteAddress): BzzzError {
  */
 export function gone(
   address: ConcreteAddress,
-  { seq, author, timeMs }: VersionMetadata,
+  { seq, author, timeMs, isPurge }: VersionMetadata,
   conflicting: readonly VersionMetadata[] = [],
 ): BzzzError {
   const back = series(address);
   const siblings = conflicting.map((one) => {
     return { version: one.seq, pin: one.pin, type: one.type, author: one.author };
   });
+  const details = { version: seq, writer: author, ...(siblings.length === 0 ? {} : { siblings }) };
+  if (isPurge === true) {
+    return new BzzzError('GONE', `${format(address)} was purged`, {
+      why: `${author} erased the content of all versions at ${new Date(timeMs).toISOString()} (version ${seq})`,
+      hint: PURGED_HINT,
+      details: { ...details, purged: true },
+    });
+  }
   return new BzzzError('GONE', `${format(address)} was deleted`, {
     why: `${author} deleted the record at ${new Date(timeMs).toISOString()} (version ${seq})`,
     hint: `run \`bzzz history ${shellQuote(back)}\` to list the earlier versions, which are still available`,
-    details: { version: seq, writer: author, ...(siblings.length === 0 ? {} : { siblings }) },
+    details,
+  });
+}
+
+const PURGED_HINT =
+  'purged content cannot be recovered from the cluster; store it again if you need it';
+
+/** GONE for a version whose content was erased by `bzzz rm --purge`. */
+export function contentPurged(address: ConcreteAddress, { version, marker }: Purged): BzzzError {
+  return new BzzzError('GONE', `the content at ${format(address)} was purged`, {
+    why: `${marker.author} erased the content of version ${version.seq} at ${new Date(marker.timeMs).toISOString()}`,
+    hint: PURGED_HINT,
+    details: { version: version.seq, writer: version.author, purged: true },
   });
 }
 

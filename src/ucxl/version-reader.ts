@@ -16,12 +16,22 @@ export interface VersionMetadata {
   readonly pin: string | null;
   readonly size: number;
   readonly type: string;
+  /** Set on a deletion that purged the earlier versions. */
+  readonly isPurge?: true;
+}
+
+/** A purged version, and the marker that purged it. */
+export interface Purged {
+  readonly version: VersionMetadata;
+  readonly marker: VersionMetadata;
 }
 
 export interface FoundVersion {
   readonly version: VersionMetadata;
   /** The versions that conflict with the latest one, for an address with `?siblings`. */
   readonly siblings: readonly VersionMetadata[];
+  /** The marker that purged the version, if any. */
+  readonly purgedBy?: VersionMetadata | undefined;
 }
 
 export interface VersionReader {
@@ -36,6 +46,8 @@ export interface VersionReader {
    * content.
    */
   prunedVersion(pin: string): Promise<VersionMetadata | undefined>;
+  /** Returns undefined unless all versions that reference this content are purged. */
+  purgedContent(pin: string): Promise<Purged | undefined>;
   /** The members that are not connected. */
   readonly unreachable: readonly PeerId[];
   /** Whether other members may have newer versions. */

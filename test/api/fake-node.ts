@@ -581,6 +581,17 @@ export function fakeNode(): FakeNode {
       note('read', [address, how], streamOf(Uint8Array.of(0, 255, 10))),
     unseal: async (address, preamble) =>
       note('unseal', [address, preamble], Uint8Array.of(1, 2, 3)),
+    purge: async (address) =>
+      note('purge', [address], {
+        address,
+        version: 3,
+        versions: 2,
+        contents: 2,
+        kept: [],
+        erased: [PEER_A],
+        pending: [PEER_B],
+        old: [],
+      }),
     removeVersion: async (address, options) =>
       note('removeVersion', [address, options], {
         address,

@@ -571,6 +571,10 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       versions.encodeGetRequest({ ids: versionIds(n).slice(0, 8), pins: [contentPin(hash(n))] }),
     () => versions.encodeGetResponse({ done: 1, versions: junk(1, 4_000), contents: [] }),
   ),
+  'versions/erased': ask(
+    (n) => encode({ marker: hex(n), pins: many(1_024, (i) => contentPin(hash(n + i))) }),
+    () => encode({ isErased: true }),
+  ),
   'versions/claim': ask(
     (n) =>
       versions.encodeReserveRequest({

@@ -156,6 +156,10 @@ export class PageConnector implements Connector {
     return this.#ask('rm', address, options);
   }
 
+  purge(address: string, options?: CallOptions): ReturnType<Connector['purge']> {
+    return this.#ask('purge', address, options);
+  }
+
   async *watch(
     pattern: string,
     options?: WatchOptions,

@@ -182,7 +182,7 @@ describe('content with a corrupt block and no other reachable holder', () => {
 
   it('rejects a name that is not a pin', async () => {
     await open(1);
-    await expect(removeContent(at(0), 'beach.mp4')).rejects.toMatchObject({
+    await expect(removeContent(at(0), {} as never, 'beach.mp4')).rejects.toMatchObject({
       message: 'beach.mp4 does not identify any content',
       hint: expect.stringContaining('bzzz rm --list'),
     });

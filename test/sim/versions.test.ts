@@ -4,6 +4,8 @@ import { simulate, versionsHold } from './campaigns.ts';
 
 it('upholds A1, A2, A5, A8 and A9 for 200 seeds', () => versionsHold({ from: 1, seeds: 200 }));
 
+it('upholds A10 for 20 seeds with purges', () => versionsHold({ from: 1_000_001, seeds: 20 }));
+
 it('is deterministic for a given seed', async () => {
   const flags = ['--seeds', '1', '--from', '3', '--trace'];
   const [first, second] = await Promise.all([

@@ -31,6 +31,7 @@ export const INVARIANTS = [
   'A5',
   'A8',
   'A9',
+  'A10',
   /** Properties of a key's history, which the simulator in keys/ defines. */
   'ROLLBACK',
   'EPOCH',

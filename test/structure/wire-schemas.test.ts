@@ -60,6 +60,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/storage/host-keys.ts',
     'src/ucxl/versions/admission.ts',
     'src/ucxl/versions/content-store.ts',
+    'src/ucxl/versions/purges.ts',
     'src/ucxl/versions/store.ts',
   ],
   'is between a host and its own clients': [

@@ -61,11 +61,11 @@ export function createNodeContext(
   unwrapper: KeyUnwrapper,
 ): NodeContext {
   const { roster, records, network } = node;
-  const oldHosts = (): readonly string[] =>
+  const oldHosts = () =>
     [...roster.view.members.values()]
       .filter(({ peerId }) => network.announcer.latest(peerId) !== undefined)
       .filter(({ peerId }) => !network.tags.supports(peerId, 'mesh/1'))
-      .map(({ name, peerId }) => name ?? peerId);
+      .map(({ name, peerId }) => ({ peerId, name: name ?? peerId }));
   return {
     ...daemon,
     node,

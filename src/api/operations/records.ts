@@ -13,6 +13,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { listUnderReplicated } from '../../node/records/under-replicated.ts';
 import { unsealed, unsealRequest } from '../../node/schemas/encryption-schemas.ts';
 import { writeRequestId } from '../../node/schemas/idempotency-key.ts';
+import { type PurgeResponse, purged, purgeRequest } from '../../node/schemas/purge-schemas.ts';
 import * as s from '../../node/schemas/schemas.ts';
 import type { PutRequest } from '../../node/schemas/services.ts';
 import { countParam, decodeField, flagParam, validate } from '../core/input.ts';
@@ -273,6 +274,22 @@ const deleteRecord = operation({
     hideEarlierWrite(call, addresses.removeVersion(call.query.address, writeOptions(call))),
 });
 
+const purgeRecord = operation({
+  summary: 'Erase the content of all versions of an address on every host',
+  scope: 'owner',
+  // Purging a directory takes one call for each file.
+  budget: API_BUDGETS.work,
+  audit: {
+    action: 'record.purge',
+    describe: (_call: unknown, result: PurgeResponse | undefined) => ({
+      details: result === undefined ? {} : { version: result.version, versions: result.versions },
+    }),
+  },
+  body: purgeRequest,
+  response: purged,
+  run: ({ addresses }, { body }) => addresses.purge(body.address),
+});
+
 const listContents = operation({
   summary: 'List content larger than 32 KiB that this host can delete, largest first',
   scope: 'read',
@@ -335,6 +352,7 @@ export const recordRoutes = {
   'GET /v1/records/history': { operation: getHistory, envelope: 'ucxi' },
   'GET /v1/records/discover': { operation: discover, envelope: 'ucxi' },
   'DELETE /v1/records': { operation: deleteRecord, envelope: 'ucxi' },
+  'POST /v1/records/purge': { operation: purgeRecord, envelope: 'ucxi' },
   'GET /v1/records/contents': { operation: listContents, envelope: 'ucxi' },
   'GET /v1/records/under-replicated': { operation: listShortOfReplicas, envelope: 'ucxi' },
   'POST /v1/records/rm': { operation: removeContent, envelope: 'ucxi' },

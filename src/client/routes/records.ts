@@ -52,6 +52,7 @@ export interface RecordsRoutes {
       type: string;
       deleted: boolean;
       dropped?: true;
+      purged?: true;
       id?: string;
       parents?: string[];
       siblings: {
@@ -63,6 +64,7 @@ export interface RecordsRoutes {
         type: string;
         deleted: boolean;
         dropped?: true;
+        purged?: true;
         id?: string;
         parents?: string[];
       }[];
@@ -103,6 +105,19 @@ export interface RecordsRoutes {
         kind: 'records' | 'small' | 'large';
         reason: 'quota' | 'capacity' | 'count' | 'limit' | 'disk' | 'release';
       }[];
+    };
+  };
+  'POST /v1/records/purge': {
+    body: { address: string };
+    result: {
+      address: string;
+      version: number;
+      versions: number;
+      contents: number;
+      kept: { pin: string; addresses: string[] }[];
+      erased: string[];
+      pending: string[];
+      old: string[];
     };
   };
   'GET /v1/records/contents': {

@@ -366,6 +366,7 @@ export type Version = {
   type: string;
   deleted: boolean;
   dropped?: true;
+  purged?: true;
 };
 
 export type WriteBody = {

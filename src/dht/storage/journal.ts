@@ -119,8 +119,8 @@ export class Journal {
   }
 
   /**
-   * Deletes records that this node is evicting from its replicas. If they stayed in the journal,
-   * they would be republished.
+   * Deletes records that this node is evicting or erasing from its replicas. If they stayed in the
+   * journal, they would be republished.
    */
   async drop(records: readonly Stored[]): Promise<void> {
     const names = records.map(({ namespace, suffix }) => `${namespace}/${suffix}`);

@@ -79,6 +79,8 @@ export interface DatastoreDeps {
   readonly unpublished?: (rule: Rule) => Uint8Array | undefined;
   /** Looks up a valid value that this node keeps in another store. Peers can read it too. */
   readonly elsewhere?: (rule: Rule) => Promise<Uint8Array | undefined>;
+  /** Whether a valid value is purged content, which must not be stored again. */
+  readonly isPurged?: (rule: Rule, value: Uint8Array) => boolean;
 }
 
 /** Pass this to libp2p as `datastore`. It does not close the database. */
@@ -225,7 +227,7 @@ export class ValidatingDatastore extends LevelDatastore {
     return (await this.stored(key)) !== undefined;
   }
 
-  /** Deletes a record. Use this only for health checks. */
+  /** Deletes a record. Peers send it again, unless it is a health check or purged content. */
   async drop(key: Uint8Array): Promise<void> {
     await this.#remove(datastoreKey(KAD_PREFIX, key));
   }
@@ -380,6 +382,7 @@ export class ValidatingDatastore extends LevelDatastore {
     key: Uint8Array,
     value: Uint8Array,
   ): Promise<Uint8Array> {
+    if (this.#deps.isPurged?.(rule, value)) throw refused('purged', 'the content was purged');
     const raw = await this.#raw(path);
     const current = this.#checked(key, this.#parse(path, raw)?.value);
     const merged = current === undefined ? value : this.#deps.rules.merge(rule, current, value);

@@ -32,19 +32,20 @@ import {
   type EncryptedContentDeps,
   requireEncryptedFor,
 } from './encrypted-content.ts';
-import { limitForOldHosts, type OldHosts } from './old-hosts.ts';
+import { limitForOldHosts } from './old-hosts.ts';
 import type { Records } from './records.ts';
 import { writeVersion } from './sync-backends.ts';
 
 /**
  * @param cluster returns the cluster's name, which is needed to expand a bare pin into an address.
  * @param identity unwraps the keys of content that was encrypted for this host.
+ * @param oldHosts returns the members that run release 0.3.
  */
 export function addressServices(
   records: Records,
   cluster: () => string,
   identity: Pick<EncryptedContentDeps, 'clusterId' | 'opener'>,
-  oldHosts: OldHosts,
+  oldHosts: () => readonly { readonly peerId: PeerId; readonly name: string }[],
 ): AddressServices {
   const { resolver, versions, announcements, content, reads, sync, backends, links } = records;
   const encrypted = new EncryptedContent({ ...identity, resolver, versions });
@@ -77,7 +78,9 @@ export function addressServices(
       const isEncrypted = options.readers === 'some' || options.type === ENCRYPTED_TYPE;
       const requested = isEncrypted ? ({ ...options, readers: 'some' } as const) : options;
       const isDecision = !isEncrypted && options.type === DECISION_TYPE;
-      const limited = limitForOldHosts(bytes, options.size, oldHosts);
+      const limited = limitForOldHosts(bytes, options.size, () =>
+        oldHosts().map(({ name }) => name),
+      );
       const source = isDecision ? await checkDecision(limited) : limited;
       const checked = isEncrypted ? await requireEncryptedFor(at, source) : source;
       const write = (chosen: VersionPutOptions) =>
@@ -98,12 +101,25 @@ export function addressServices(
       const remove = (options: VersionPutOptions) => versions.remove(resolver, address, options);
       return writeVersion(sync, seriesOf(address), options, remove);
     },
+    purge: async (address) =>
+      records.purger.purge(
+        resolver.writable(address),
+        oldHosts().map(({ peerId }) => peerId),
+      ),
     async history(address, { limit, before }) {
       const entries = await reads.history(address, limit, before);
       const entryView = async (one: Version) => {
-        const isDropped = one.pin !== null && (await versions.prunedVersion(one.pin)) !== undefined;
-        const dropped = isDropped ? ({ dropped: true } as const) : {};
-        return { ...versionOf(one), id: one.id, parents: one.parents, ...dropped };
+        const { id, parents, pin, isPurge } = one;
+        const isPurged = isPurge === true || (await versions.isPurged(one));
+        const isDropped =
+          pin !== null && (isPurged || (await versions.prunedVersion(pin)) !== undefined);
+        return {
+          ...versionOf(one),
+          id,
+          parents,
+          ...(isDropped && { dropped: true as const }),
+          ...(isPurged && { purged: true as const }),
+        };
       };
       return Promise.all(
         entries.map(async ({ version, siblings }) => ({
@@ -164,7 +180,7 @@ export function addressServices(
     },
     query: (address, query) => links.find(address, query),
     contents: () => contentsOf(content),
-    remove: (target) => removeContent(content, target),
+    remove: (target) => removeContent(content, versions, target),
   };
 }
 

@@ -7,6 +7,7 @@
 
 import { BzzzError } from '../../base/errors.ts';
 import type { Service } from '../../base/ports.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
 import { requireExactAddress } from '../../base/write-address.ts';
 import type { Repairer } from '../../dht/anti-entropy/repair.ts';
 import { Blocks, type BlocksDeps, type BlocksOptions } from '../../dht/blocks/blocks.ts';
@@ -15,8 +16,10 @@ import { blockFetcher, Spool, type SpoolDeps } from '../../dht/blocks/spool.ts';
 import type { Providers } from '../../dht/kad/providers.ts';
 import { BlockStreams, type BlockStreamsDeps } from '../../net/block-streams.ts';
 import type { Address } from '../../ucxl/address.ts';
+import { pathOfAddress } from '../../ucxl/file-paths.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { parseTemporal } from '../../ucxl/temporal.ts';
+import type { Versions } from '../../ucxl/versions/versions.ts';
 import type { ContentResponse, RemoveContentResponse } from '../schemas/schemas.ts';
 
 export interface ContentDeps extends Omit<BlocksDeps, 'net' | 'loadFor'> {
@@ -88,15 +91,36 @@ export const contentsOf = ({ blocks }: Pick<Content, 'blocks'>): readonly Conten
 /**
  * Releases large content, so that its blocks can be deleted.
  * @param target a pin, or an address that contains one.
- * @throws BAD_REQUEST if it is neither; the errors of `Blocks.unpin`.
+ * @throws BAD_REQUEST if it is neither; NOT_FOUND for small or purged content; the errors of `Blocks.unpin`.
  */
 export async function removeContent(
   { blocks }: Pick<Content, 'blocks'>,
+  versions: Pick<Versions, 'addressesWith' | 'content' | 'purgedContent'>,
   target: string,
 ): Promise<RemoveContentResponse> {
   requireExactAddress(target);
   const pin = pinOf(target);
+  if ((await versions.purgedContent(pin)) !== undefined) {
+    throw new BzzzError('NOT_FOUND', `content ${pin} has already been purged`, {
+      hint: 'no action is needed',
+    });
+  }
+  if ((await versions.content(pin)) !== undefined)
+    throw smallContentError(pin, await versions.addressesWith(pin, MAX_NAMED_FILES));
   return { pin, ...(await blocks.unpin(pin)) };
+}
+
+const MAX_NAMED_FILES = 5;
+
+/** The code is that of release 0.3, which looked only for large content. */
+function smallContentError(pin: string, addresses: readonly string[]): BzzzError {
+  const files = addresses.map((at) => pathOfAddress(at) ?? at);
+  const owners = files.join(', ') || 'a file';
+  return new BzzzError('NOT_FOUND', `content ${pin} cannot be deleted by its hash`, {
+    why: `content of up to 32 KiB is stored on every host with the versions of its file, and this content belongs to ${owners}`,
+    hint: `run \`bzzz rm --purge ${shellQuote(files[0] ?? 'PATH')}\` to erase all versions of the file`,
+    details: { addresses },
+  });
 }
 
 const isBarePin = (target: string): boolean => /^bafkrei/i.test(target);

@@ -21,7 +21,7 @@ export interface DecisionLinksDeps {
   /** A storage namespace that nothing else uses. */
   readonly kv: KeyValue;
   readonly store: VersionStore;
-  readonly versions: Pick<Versions, 'find' | 'isStale'>;
+  readonly versions: Pick<Versions, 'find' | 'isPurged' | 'isStale'>;
   readonly resolver: Pick<Resolver, 'resolve' | 'expand'>;
   readonly clock: Clock;
 }
@@ -44,12 +44,19 @@ export class DecisionLinks {
         } catch (thrown) {
           // Only a disk failure fails the query. After any other error the result is marked as
           // partial, and the next query tries to read this record again.
-          if (toBzzzError(thrown).code === 'DISK_FAILED') throw thrown;
-          return undefined;
+          const { code, details } = toBzzzError(thrown);
+          if (code === 'DISK_FAILED') throw thrown;
+          // Purged content will never arrive, and has no links.
+          return details.purged === true ? new Uint8Array() : undefined;
         }
       },
     });
     this.#walks = new LinkWalks(this.#index, clock);
+  }
+
+  /** Deletes the parts of purged records that the index has copied. */
+  forgetPurged(): Promise<void> {
+    return this.#index.forget((version) => this.#deps.versions.isPurged(version));
   }
 
   /**

@@ -16,7 +16,9 @@ import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
 import { ContentStore } from '../../ucxl/versions/content-store.ts';
+import { Eraser, type OtherCopies } from '../../ucxl/versions/eraser.ts';
 import { Exchange } from '../../ucxl/versions/exchange.ts';
+import { Purges } from '../../ucxl/versions/purges.ts';
 import { Retention, type RetentionRule } from '../../ucxl/versions/retention.ts';
 import { VersionStore } from '../../ucxl/versions/store.ts';
 import { verifyVersions } from '../../ucxl/versions/version.ts';
@@ -31,6 +33,7 @@ export interface VersionStorage {
   readonly store: VersionStore;
   readonly contents: ContentStore;
   readonly wantList: WantList;
+  readonly purges: Purges;
   /** The database namespace that holds all of this state. */
   readonly kv: KeyValue;
 }
@@ -64,7 +67,9 @@ export async function openVersionStorage(
     mayWrite: (author, { agent }) =>
       roster.view.statusOf(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
   });
-  return { kv, store, contents, wantList: await WantList.open({ kv, store, contents }) };
+  const wantList = await WantList.open({ kv, store, contents });
+  const purges = await Purges.open({ kv, store, contents, nextTurn });
+  return { kv, store, contents, wantList, purges };
 }
 
 export interface VersionNetworkDeps {
@@ -87,6 +92,7 @@ export interface VersionNetworkDeps {
   readonly keep: () => RetentionRule;
   readonly blocks: Pick<Blocks, 'own' | 'unpin'>;
   readonly peerSpace: PeerSpace;
+  readonly copies: OtherCopies;
 }
 
 /** Call this before the network starts, because other hosts may send requests immediately. */
@@ -141,8 +147,10 @@ export function createVersions(deps: VersionNetworkDeps) {
     peerSpace,
   });
   const connected = () => direct.connected();
+  const eraser = new Eraser({ ...storage, clock, log, copies: deps.copies });
   const versions = new Versions({
     ...storage,
+    eraser,
     exchange,
     writer,
     peerSpace,
@@ -164,5 +172,5 @@ export function createVersions(deps: VersionNetworkDeps) {
       isStoring: () => versions.isStoring,
     },
   });
-  return { exchange, versions, sync, olderDisks: diskRollbacks, retention };
+  return { exchange, versions, sync, olderDisks: diskRollbacks, retention, eraser };
 }

@@ -393,7 +393,12 @@ export const version = z.strictObject({
   type: z.string().meta({ description: 'Media type specified by the author' }),
   deleted: z.boolean(),
   dropped: z.literal(true).optional().meta({
-    description: 'Whether this host has pruned the content. Other hosts may still have it.',
+    description:
+      'Whether this host has pruned or purged the content. Other hosts may still have it.',
+  }),
+  purged: z.literal(true).optional().meta({
+    description:
+      'Whether the content was purged, or for a deletion, whether it is the purge itself',
   }),
 });
 export type VersionResponse = ViewOf<typeof version>;

@@ -6,6 +6,7 @@
  */
 import type { LinkQuery } from '../../ucxl/decisions/follow-links.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
+import type { PurgeResponse } from './purge-schemas.ts';
 import type {
   AnnounceResponse,
   AnnouncersResponse,
@@ -127,6 +128,11 @@ export interface AddressServices {
    * @throws NOT_FOUND, GONE, CONFLICT.
    */
   removeVersion(address: string, options: WriteRequest): Promise<DeleteResponse>;
+  /**
+   * Erases the content of all versions of an address on every host.
+   * @throws NOT_FOUND; REFUSED_BY_POLICY for another host's address.
+   */
+  purge(address: string): Promise<PurgeResponse>;
   /**
    * Returns the latest versions of an address, oldest first.
    * @throws NOT_FOUND.

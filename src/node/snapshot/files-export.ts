@@ -100,7 +100,8 @@ class FileExport {
   }
 
   async *#items(): AsyncGenerator<FileItem> {
-    const { store, contentRecords, self } = this.#records.files;
+    const { store, purges, contentRecords, self } = this.#records.files;
+    await purges.settle();
     for (let n = 0; n < this.#end; ) {
       const batch = await readBatch(store, n, Math.min(BATCH_SIZE, this.#end - n));
       if (batch.length === 0) yield this.#corrupt('a version record');
@@ -110,15 +111,18 @@ class FileExport {
     }
     // Content without a version was announced, or stored by the first release.
     for await (const bytes of contentRecords()) {
-      yield { t: 'record', bytes };
       const pin = contentPin(bytes);
+      if (purges.isRevoked(pin)) continue;
+      yield { t: 'record', bytes };
       if (this.#contents.has(pin) || asBlockList(bytes) === undefined) continue;
       yield* this.#large(pin, bytes, self);
     }
   }
 
   async *#batch(versions: readonly Version[]): AsyncGenerator<FileItem> {
-    const small = await this.#smallContents(versions);
+    const { purges } = this.#records.files;
+    const revoked = new Set(versions.map(({ pin }) => pin).filter((pin) => purges.isRevoked(pin)));
+    const small = await this.#smallContents(versions.filter(({ pin }) => !revoked.has(pin)));
     for (const version of versions) {
       const { id, pin, envelope } = version;
       if (!this.#isIntact(version)) {
@@ -128,7 +132,9 @@ class FileExport {
       if (pin !== null && !this.#contents.has(pin)) {
         this.#contents.add(pin);
         const bytes = small.get(pin);
-        if (bytes === undefined) yield* this.#fromRecordStore(pin, version);
+        // A restored host derives the purge from its marker, which is an ordinary version.
+        if (revoked.has(pin)) yield { t: 'pruned', pin, statements: [] };
+        else if (bytes === undefined) yield* this.#fromRecordStore(pin, version);
         else yield* this.#content(pin, bytes, version);
       }
       this.#versions.add(id);

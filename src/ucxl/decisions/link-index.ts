@@ -115,6 +115,27 @@ export class LinkIndex {
     });
   }
 
+  /**
+   * Deletes the rows of the decisions that match. The next update indexes their addresses again.
+   * @throws DISK_FAILED.
+   */
+  forget(matches: (version: { at: string; id: VersionId }) => Promise<boolean>): Promise<void> {
+    const { kv } = this.#deps;
+    const prefix = keys.decision('');
+    return this.#queue.run(async () => {
+      for await (const [key, value] of kv.entries(prefix)) {
+        const at = key.slice(prefix.length);
+        const { version, links } = decode('decision index row', rowSchema, value, ROW_BYTES);
+        if (!(await matches({ at, id: version }))) continue;
+        const batch = new WriteBatch(kv);
+        batch.del(key);
+        for (const [to] of links) batch.del(keys.linksTo(to) + at);
+        batch.put(keys.missing(at), EMPTY);
+        await kv.batch(batch.ops);
+      }
+    });
+  }
+
   /** Returns undefined if the address holds no decision. */
   async summary(at: string): Promise<DecisionSummary | undefined> {
     return this.#row(this.#deps.kv, at);

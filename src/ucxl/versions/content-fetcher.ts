@@ -16,6 +16,7 @@ import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { fanOut } from '../../dht/kad/fan-out.ts';
 import type { ContentStore } from './content-store.ts';
+import type { Purges } from './purges.ts';
 import { SyncClient, type SyncDeps } from './sync-client.ts';
 import type { Want, WantList } from './want-list.ts';
 import { MAX_WANTS } from './wire.ts';
@@ -23,6 +24,7 @@ import { MAX_WANTS } from './wire.ts';
 export interface ContentFetcherDeps extends SyncDeps {
   readonly contents: ContentStore;
   readonly wantList: WantList;
+  readonly purges?: Pick<Purges, 'settle'>;
 }
 
 /** Pause between background batches, which lets other work go first. */
@@ -146,11 +148,15 @@ export class ContentFetcher {
     }
   }
 
-  /** Filters out wants whose content has since arrived, or been deleted by the retention policy. */
+  /** Filters out wants whose content has since arrived, or been pruned or purged. */
   async #stillMissing(wants: readonly Want[]): Promise<readonly Want[]> {
-    const { contents } = this.#deps;
+    const { contents, purges } = this.#deps;
+    // The versions that just arrived may have purged a content, or made it live again.
+    if (purges !== undefined) await purges.settle();
     const isResolved = async ({ pin }: Want): Promise<boolean> =>
-      (await contents.has(pin)) || (await contents.tombstone(pin)) !== undefined;
+      contents.refuses(pin) ||
+      (await contents.has(pin)) ||
+      (await contents.tombstone(pin)) !== undefined;
     const resolved = await Promise.all(wants.map(isResolved));
     return wants.filter((_, i) => resolved[i] === false);
   }

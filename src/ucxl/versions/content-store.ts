@@ -56,8 +56,10 @@ export const chargeOf = ({ length }: Uint8Array): number => length + OVERHEAD;
 /** The key of a pruned content's tombstone. */
 export const tombstoneKey = (pin: string): string => `g/${pin}`;
 
+export const contentKey = (pin: string): string => `c/${pin}`;
+
 const keys = {
-  content: (pin: string) => `c/${pin}`,
+  content: contentKey,
   metadata: (pin: string) => `k/${pin}`,
   tombstone: tombstoneKey,
   author: (peer: PeerId) => `b/${peer}`,
@@ -136,6 +138,7 @@ export class ContentStore {
    * Set after a failed write, which may still have reached the disk. Usage must then be reloaded.
    */
   #needsReload = false;
+  #isRefused: (pin: string) => boolean = () => false;
 
   private constructor(kv: KeyValue, options: ContentStoreOptions, used: Map<PeerId, number>) {
     this.#kv = kv;
@@ -158,6 +161,15 @@ export class ContentStore {
 
   async has(pin: string): Promise<boolean> {
     return (await this.#kv.get(keys.metadata(pin))) !== undefined;
+  }
+
+  /** Sets which contents are refused, unless they come with a new version. */
+  refuse(isRefused: (pin: string) => boolean): void {
+    this.#isRefused = isRefused;
+  }
+
+  refuses(pin: string): boolean {
+    return this.#isRefused(pin);
   }
 
   /** If the content was pruned, returns the feed offset of a version that references it. */
@@ -245,7 +257,7 @@ export class ContentStore {
       for (const bytes of contents) {
         const pin = contentPin(bytes);
         const by = authors.get(pin);
-        if (by === undefined || bytes.length > LIMITS.contentBytes) continue;
+        if (by === undefined || bytes.length > LIMITS.contentBytes || this.refuses(pin)) continue;
         const outcome = await batch.addContent(pin, bytes, by);
         if (outcome !== 'known') result[outcome === 'added' ? 'added' : 'overQuota'].push(pin);
       }

@@ -54,6 +54,7 @@ export type Content = Pick<Version, 'pin' | 'type'>;
 export const rowKeys = {
   feed: (n: number) => `f/${padded(n)}`,
   id: (id: VersionId | string) => `i/${id}`,
+  history: (sid: string) => `h/${sid}/`,
   ofSeq: (sid: string, seq: number) => `h/${sid}/${padded(seq)}/`,
   ranked: (sid: string, { seq, id }: Rank) => `h/${sid}/${padded(seq)}/${id}`,
   headsOf: (sid: string) => `o/${sid}/`,

@@ -74,7 +74,7 @@ export interface VersionStoreDeps {
   /** A dedicated database namespace. */
   readonly kv: KeyValue;
   /** Must use the same `kv`. */
-  readonly contents: Pick<ContentStore, 'transaction' | 'quotaError'>;
+  readonly contents: Pick<ContentStore, 'transaction' | 'quotaError' | 'refuses'>;
   readonly clusterId: ClusterId;
   readonly random: Random;
   readonly mayWrite: AdmissionContext['mayWrite'];
@@ -86,7 +86,7 @@ export interface VersionStoreDeps {
   readonly maxBytes?: number;
 }
 
-/** `lacksContent` marks a stored version whose content exceeded the quota or was pruned. */
+/** `lacksContent` marks a stored version whose content exceeded the quota, or was deleted. */
 export type AddResult = Admission & { readonly lacksContent?: true };
 
 interface PendingWrite {
@@ -353,6 +353,7 @@ export class VersionStore {
   ): Promise<boolean> {
     const { pin, author } = version;
     if (pin === null || state === 'early' || state === 'refused') return false;
+    if (state === 'known' && this.#deps.contents.refuses(pin)) return true;
     // A replay must not restore a pruned content, or its sender could fill any author's quota.
     if (state === 'known' && ((await batch.isPruned(pin)) || !this.#isAuthorized(version)))
       return true;
@@ -491,6 +492,12 @@ export class VersionStore {
   /** Yields all versions of an address that have this sequence number. */
   async *withNumber(at: string, seq: number): AsyncGenerator<Version> {
     yield* this.#listed(rowKeys.ofSeq(seriesId(at), seq));
+  }
+
+  /** Yields the feed offsets of all versions of an address, in ascending rank. */
+  async *offsetsOf(at: string): AsyncGenerator<number> {
+    for await (const [, row] of this.#deps.kv.entries(rowKeys.history(seriesId(at))))
+      yield readNumber(row);
   }
 
   /** Returns the version that arrived first among those with this address and sequence number. */

@@ -3,7 +3,7 @@
  *
  * ```
  * envelope("bzzz/<clusterId>/version/1",
- *          {v: 1, at, seq, parents, time, pin, size, type, request?})        DAG-CBOR
+ *          {v: 1, at, seq, parents, time, pin, size, type, request?, purge?})   DAG-CBOR
  * ```
  *
  * Versions form a Merkle DAG, like Git commits. A version's id is a hash of its author and payload,
@@ -42,6 +42,11 @@ export interface VersionBody {
   readonly type: string;
   /** The client's idempotency key in hex. A retry with the same key creates no second version. */
   readonly request?: string;
+  /**
+   * Set on a deletion that also erases the content of earlier versions (purge-rule.ts). Release 0.3
+   * stores and relays it as a plain deletion.
+   */
+  readonly isPurge?: true;
 }
 
 export interface Version extends VersionBody {
@@ -70,6 +75,8 @@ const schema = wireObject({
   size: z.int().min(0).max(LIMITS.chunkedBytes),
   type: field.text(TYPE_BYTES),
   request: field.bytes(REQUEST_BYTES).exactOptional(),
+  // Release 0.3 accepts any value here, and all hosts must accept the same versions.
+  purge: z.unknown().optional(),
 });
 
 const domainOf = (clusterId: ClusterId): string => `bzzz/${clusterId}/version/1`;
@@ -83,7 +90,7 @@ export const areDuplicates = (a: Version, b: Version): boolean =>
 
 /** @throws BAD_MESSAGE if the record is too large. */
 export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionBody): Version {
-  const { at, seq, parents, timeMs, pin, size, type, request } = body;
+  const { at, seq, parents, timeMs, pin, size, type, request, isPurge } = body;
   const payload = encode({
     v: 1,
     at,
@@ -94,6 +101,7 @@ export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionB
     pin: pin === null ? null : CID.parse(pin),
     parents: parents.map((id) => fromHex(id)),
     ...(request === undefined ? {} : { request: fromHex(request) }),
+    ...(isPurge && { purge: true }),
   });
   return read(signer.seal(domainOf(clusterId), payload), { signer: signer.peerId, payload });
 }
@@ -124,7 +132,7 @@ function read(
   id = taggedHashHex(ID_TAG, signer, payload) as VersionId,
 ): Version {
   const body = decode('version', schema, payload, LIMITS.versionBytes);
-  const { at, seq, size, type, time, pin, parents, request } = body;
+  const { at, seq, size, type, time, pin, parents, request, purge } = body;
   return {
     id,
     author: signer,
@@ -137,5 +145,6 @@ function read(
     pin: pin === null ? null : `b${toBase32(pin.bytes)}`,
     parents: parents.map((id) => toHex(id) as VersionId),
     ...(request === undefined ? {} : { request: toHex(request) }),
+    ...(purge === true && pin === null && { isPurge: true as const }),
   };
 }

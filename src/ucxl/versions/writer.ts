@@ -27,6 +27,7 @@ import { type Address, series } from '../address.ts';
 import { isShared } from '../agents.ts';
 import { type ContentStore, chargeOf } from './content-store.ts';
 import type { Exchange } from './exchange.ts';
+import type { Purges } from './purges.ts';
 import type { AckListener } from './pusher.ts';
 import { OWN_RATE, rateLimitError } from './rate-limits.ts';
 import type { Content } from './rows.ts';
@@ -36,6 +37,7 @@ import { signVersion, type Version, type VersionBody } from './version.ts';
 export interface VersionWriterDeps {
   readonly store: VersionStore;
   readonly contents: Pick<ContentStore, 'put' | 'has'>;
+  readonly purges?: Pick<Purges, 'markerOf'>;
   /** Without it, members that refuse a write count as offline. */
   readonly peerSpace?: PeerSpace;
   readonly exchange: Pick<Exchange, 'pusher' | 'replicates' | 'reservations'>;
@@ -48,7 +50,7 @@ export interface VersionWriterDeps {
 }
 
 /** The fields of a new version that the caller chooses. */
-export type VersionInput = Pick<VersionBody, 'pin' | 'size' | 'type' | 'request'> & {
+export type VersionInput = Pick<VersionBody, 'pin' | 'size' | 'type' | 'request' | 'isPurge'> & {
   /** The content, if it is small enough to be pushed with the version. `pin` is its hash. */
   readonly content?: Uint8Array;
 };
@@ -122,6 +124,7 @@ export class VersionWriter {
    * @throws NO_QUORUM if too few voters respond to a write with `ifVersion`, or if replication
    * falls short of `require`. If the details include `version`, the write is kept and replicates
    * later.
+   * @throws GONE if the request repeats a write that was purged.
    * @throws TOO_LARGE if too many members have no space for the write.
    * @throws BUSY if the quota or the rate limit is exceeded; DISK_FAILED.
    */
@@ -210,14 +213,22 @@ export class VersionWriter {
    * different address counts only if this host wrote it. Otherwise any member could make a write
    * fail by reusing its request id.
    * @param content the content, if it is already known.
+   * @throws GONE if that version was purged, because a retry must not store its content again.
    */
   async earlierAttempt(
     request: string | undefined,
     at: string,
     content?: Content,
   ): Promise<Version | undefined> {
-    const { store, signer } = this.#deps;
+    const { store, signer, purges } = this.#deps;
     const before = request === undefined ? undefined : await store.ofRequest(request, at, content);
+    if (before?.at === at && purges !== undefined && (await purges.markerOf(before))) {
+      throw new BzzzError('GONE', `this write to ${at} was already applied, and then purged`, {
+        why: `the same idempotency key created version ${before.seq}`,
+        hint: 'to store the content again, use a new --request value or Idempotency-Key header',
+        details: { version: before.seq, purged: true },
+      });
+    }
     return before?.at === at || before?.author === signer.peerId ? before : undefined;
   }
 
@@ -251,7 +262,7 @@ export class VersionWriter {
 
   #sign(at: string, input: VersionInput, heads: readonly Version[]): Version {
     const { signer, clusterId, clock } = this.#deps;
-    const { pin, size, type, request } = input;
+    const { pin, size, type, request, isPurge } = input;
     return signVersion(signer, clusterId, {
       at,
       pin,
@@ -261,6 +272,7 @@ export class VersionWriter {
       parents: heads.map(({ id }) => id),
       seq: 1 + (heads[0]?.seq ?? 0),
       ...(request === undefined ? {} : { request }),
+      ...(isPurge && { isPurge }),
     });
   }
 

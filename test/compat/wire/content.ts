@@ -12,6 +12,7 @@ import {
 } from '../../../src/dht/blocks/wire.ts';
 import { signEvent } from '../../../src/mpc/sessions/events.ts';
 import { encodeEvents, eventsKind } from '../../../src/mpc/sessions/events-kind.ts';
+import { erasedRpc } from '../../../src/node/records/purge.ts';
 import { series, seriesId } from '../../../src/ucxl/address.ts';
 import { encodeCovered, readPreamble } from '../../../src/ucxl/encrypted/preamble.ts';
 import { eventsAddress } from '../../../src/ucxl/protocol-addresses.ts';
@@ -29,6 +30,7 @@ import { ada } from '../../roster/support.ts';
 import {
   bytes,
   clusterId,
+  coded,
   peer,
   type Samples,
   sample,
@@ -113,6 +115,10 @@ export const topics: Record<string, Samples> = {
       wire.encodeGetResponse,
       wire.decodeGetResponse,
     ),
+  },
+  'versions/erased': {
+    request: coded(erasedRpc.request, { marker: id, pins: ['bafkreia'] }),
+    response: coded(erasedRpc.response, { isErased: true }),
   },
   'versions/claim': {
     request: sample(

@@ -11,7 +11,7 @@ import { byRank, type Version } from '../../../src/ucxl/versions/version.ts';
 import type { WriteResult } from '../../../src/ucxl/versions/writer.ts';
 import { type Invariant, Violation } from '../violation.ts';
 import type { Host } from './host.ts';
-import { type ExpectedState, expectedStateOf } from './model.ts';
+import { type ExpectedState, expectedStateOf, purgedAmong } from './model.ts';
 import type { Process, Service } from './process.ts';
 import { numbered, type WriteRequest, writeTo } from './requests.ts';
 import type { World } from './world.ts';
@@ -37,6 +37,8 @@ interface Acknowledged {
 
 /** How many version numbers per address are looked up on each host. */
 const SAMPLED_NUMBERS = 3;
+/** Long enough for a host to ask again for the contents that no peer had. */
+const CONTENT_SYNC_MS = 3_700_000;
 /** How many requests are retried at the end. */
 const SAMPLED_RETRIES = 3;
 
@@ -185,7 +187,30 @@ export class Checker {
         this.fail('A1', `${owner.name} forked its own history at ${at}`);
       }
     }
+    if (this.#world.hasPurges) await this.#checkPurges(services, versions);
     await this.#checkRetries(services, versions);
+  }
+
+  /** Checks that all hosts have erased exactly the contents whose versions are all purged. */
+  async #checkPurges(services: readonly Service[], versions: readonly Version[]): Promise<void> {
+    await this.#world.run(CONTENT_SYNC_MS);
+    const purged = purgedAmong(versions);
+    const live = new Set(versions.filter((one) => !purged.has(one)).map(({ pin }) => pin));
+    for (const [i, { purges, contents }] of services.entries()) {
+      for (const version of versions) {
+        const { at, seq, pin } = version;
+        if (pin === null) continue;
+        const what = `version ${seq} of ${at} on h${i + 1}`;
+        if (((await purges?.markerOf(version)) !== undefined) !== purged.has(version))
+          this.fail('A10', `${what} is ${purged.has(version) ? 'not ' : ''}purged`);
+        const isStored = (await contents.get(pin)) !== undefined;
+        if (!live.has(pin) && (isStored || purges?.isErased(pin) !== true))
+          this.fail('A10', `the content of ${what} is not erased`);
+        const isLost = !isStored && this.stats.disks === 0;
+        if (live.has(pin) && (isLost || purges?.isRevoked(pin) === true))
+          this.fail('A10', `the content of ${what} is lost`);
+      }
+    }
   }
 
   async #checkAddress(
@@ -233,10 +258,11 @@ export class Checker {
       const numbers = responses.map((response) => response?.seq).join();
       this.fail('A9', `one request id maps to versions ${numbers} at ${responses[0]?.at}`);
     }
+    const purgedAt = new Set(versions.filter(({ isPurge }) => isPurge).map(({ at }) => at));
     const { rng, sharedAddresses: pages } = this.#world;
     // A lost disk silently takes with it the versions that no other host had.
     const writes = this.#succeeded.filter(({ at, request = '', ifVersion }) => {
-      const isKnown = pages.includes(at) && requests.has(request);
+      const isKnown = pages.includes(at) && requests.has(request) && !purgedAt.has(at);
       return isKnown && (ifVersion === undefined || this.stats.disks === 0);
     });
     for (const write of rng.shuffled(writes).slice(0, SAMPLED_RETRIES)) {

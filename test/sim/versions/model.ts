@@ -29,6 +29,26 @@ export function expectedStateOf(versions: readonly Version[]): ExpectedState {
   return { latest, heads: heads.map(({ id }) => id), mainline: mainlineOf(latest, versions) };
 }
 
+/** Returns the versions that are purged, by the definition in purge-rule.ts. */
+export function purgedAmong(versions: readonly Version[]): ReadonlySet<Version> {
+  const byId = new Map(versions.map((version) => [version.id, version]));
+  const ancestorsOf = (version: Version): ReadonlySet<Version> => {
+    const found = new Set([version]);
+    for (const { parents } of found) for (const id of parents) found.add(byId.get(id)!);
+    return found;
+  };
+  const purgedBy = (marker: Version): readonly Version[] => {
+    const earlier = ancestorsOf(marker);
+    const times = [...earlier].filter(({ isPurge }) => isPurge).map(({ timeMs }) => timeMs);
+    const others = versions.filter(
+      (one) => one.at === marker.at && one.pin !== null && !ancestorsOf(one).has(marker),
+    );
+    const before = others.filter((one) => earlier.has(one) || one.timeMs <= Math.max(...times));
+    return others.filter((one) => before.some(({ pin }) => pin === one.pin));
+  };
+  return new Set(versions.filter(({ isPurge }) => isPurge).flatMap(purgedBy));
+}
+
 function mainlineOf(latest: Version, versions: readonly Version[]): readonly Version[] {
   const byId = new Map(versions.map((version) => [version.id, version]));
   const mainline = [latest];

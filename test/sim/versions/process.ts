@@ -6,7 +6,9 @@ import { millis } from '../../../src/base/brands.ts';
 import type { Clock, Logger } from '../../../src/base/ports.ts';
 import { selfAgent } from '../../../src/ucxl/agents.ts';
 import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
+import { Eraser } from '../../../src/ucxl/versions/eraser.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
+import { Purges } from '../../../src/ucxl/versions/purges.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
 import { WantList } from '../../../src/ucxl/versions/want-list.ts';
 import { VersionWriter } from '../../../src/ucxl/versions/writer.ts';
@@ -27,6 +29,7 @@ export interface Service {
   readonly contents: ContentStore;
   readonly exchange: Exchange;
   readonly writer: VersionWriter;
+  readonly purges?: Purges;
 }
 
 export class Process implements DiskUser {
@@ -102,8 +105,11 @@ export class Process implements DiskUser {
       },
     });
     const wantList = await WantList.open({ kv, store, contents });
+    const purges = world.hasPurges && (await Purges.open({ kv, store, contents, nextTurn }));
+    const purging = purges ? { purges } : {};
     const log = this.#logger();
     const exchange = new Exchange({
+      ...purging,
       signer,
       clusterId,
       store,
@@ -123,6 +129,7 @@ export class Process implements DiskUser {
       refused: (peer, reason) => checker.fail('A5', `${host.name} refuses ${peer}: ${reason}`),
     });
     const writer = new VersionWriter({
+      ...purging,
       store,
       contents,
       exchange,
@@ -132,7 +139,7 @@ export class Process implements DiskUser {
       members: () => world.hosts.map(({ id }) => id).filter((id) => host.knows(id)),
     });
     await this.lives();
-    this.service = { store, contents, exchange, writer };
+    this.service = { store, contents, exchange, writer, ...purging };
     store.onAdded((version) => {
       checker.watch(this, version.at).catch(() => {
         // The world has already recorded the violation, and will end the run.
@@ -140,6 +147,8 @@ export class Process implements DiskUser {
     });
     await checker.started(this);
     exchange.start();
+    const copies = { delete: nextTurn, sweep: nextTurn };
+    if (purges) new Eraser({ purges, contents, copies, clock, log }).start();
     world.net.begin(host);
   }
 

@@ -1,4 +1,4 @@
-/** The version simulator's client workload: writes, deletions, reads and retries. */
+/** The version simulator's client workload: writes, deletions, purges, reads and retries. */
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
@@ -14,6 +14,7 @@ export interface WriteRequest {
   readonly text: string | null;
   readonly request?: string;
   readonly ifVersion?: number;
+  readonly isPurge?: true;
 }
 
 /** Sends one random request to a random host. */
@@ -45,12 +46,13 @@ const isAllowed = (at: string, privateAddress: string): boolean =>
 
 async function newWrite(world: World, { store }: Service, at: string): Promise<WriteRequest> {
   const { rng } = world;
+  if (world.hasPurges && rng.chance(0.15)) return { at, text: null, isPurge: true };
   const latest = (await store.latest(parseSeries(at)))?.seq ?? 0;
   const request = toHex(Uint8Array.from({ length: 16 }, () => rng.below(256)));
   return {
     at,
     // Use few distinct texts, so that clients sometimes write the same content.
-    text: rng.chance(0.15) ? null : `text ${rng.below(200)}`,
+    text: rng.chance(0.15) ? null : `text ${rng.below(world.hasPurges ? 12 : 200)}`,
     ...(rng.chance(0.7) ? { request } : {}),
     ...(rng.chance(world.plan.conditional)
       ? { ifVersion: rng.chance(0.8) ? latest : rng.below(9) }
@@ -70,6 +72,8 @@ export function write(process: Process, input: WriteRequest): void {
       checker.checkAcknowledged(process, input, written, since);
     } catch (thrown) {
       const { code } = toBzzzError(thrown);
+      // The retry of a purged write is refused.
+      if (code === 'GONE' && world.hasPurges && input.request !== undefined) return;
       const isExpected =
         code === 'CONFLICT' || (code === 'NO_QUORUM' && input.at !== host.privateAddress);
       if (input.ifVersion === undefined || !isExpected) throw thrown;
@@ -83,11 +87,11 @@ export function writeTo(
   { writer }: Pick<Service, 'writer'>,
   write: WriteRequest,
 ): Promise<WriteResult> {
-  const { at, text, request, ifVersion } = write;
+  const { at, text, request, ifVersion, isPurge } = write;
   const content = utf8Bytes(text ?? '');
   const version = {
     ...(text === null
-      ? { pin: null, size: 0, type: '' }
+      ? { pin: null, size: 0, type: '', ...(isPurge && { isPurge }) }
       : { pin: contentCid(content).toString(), size: content.length, type: 'text/plain', content }),
     ...(request === undefined ? {} : { request }),
   };

@@ -16,6 +16,9 @@ import type { WriteRequest } from './requests.ts';
 /** A run with more events than this is assumed to be in an endless loop. */
 const MAX_EVENTS = 100_000;
 
+/** Higher seeds also purge. The lower ones are unchanged, because mutants record some of them. */
+const LAST_SEED_WITHOUT_PURGES = 1_000_000;
+
 const SIGNERS: readonly Signer[] = await Promise.all(
   Array.from({ length: 6 }, (_, i) => testSigner(`host ${i}`)),
 );
@@ -33,6 +36,7 @@ export class World {
   readonly writes: WriteRequest[] = [];
   readonly lines: string[] = [];
   readonly traces: boolean;
+  readonly hasPurges: boolean;
   /** While true, there are no crashes, losses or delays. */
   peaceful = true;
   crashes = 0;
@@ -43,6 +47,7 @@ export class World {
   /** @param traces whether to record a trace, which is slow. */
   constructor(seed: number, traces: boolean) {
     this.traces = traces;
+    this.hasPurges = seed > LAST_SEED_WITHOUT_PURGES;
     this.rng = createRng(seed);
     this.plan = planOf(this.rng);
     this.net = new Network(this);

@@ -11,6 +11,7 @@ import type { Rate } from '../../../src/base/token-buckets.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
+import { Purges } from '../../../src/ucxl/versions/purges.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
 import { verifyVersions } from '../../../src/ucxl/versions/version.ts';
 import { Versions, type VersionsDeps } from '../../../src/ucxl/versions/versions.ts';
@@ -64,6 +65,7 @@ export interface TestHost {
   readonly store: VersionStore;
   readonly contents: ContentStore;
   readonly wantList: WantList;
+  readonly purges: Purges;
   readonly exchange: Exchange;
   readonly writer: VersionWriter;
   readonly refused: string[];
@@ -139,6 +141,7 @@ export class TestLan {
       ...(maxBytes === undefined ? {} : { maxBytes }),
     });
     const wantList = await WantList.open({ kv: disk, store, contents });
+    const purges = await Purges.open({ kv: disk, store, contents, nextTurn });
     const others = (): readonly PeerId[] =>
       this.hosts.map((host) => host.signer.peerId).filter((peer) => peer !== self);
     const refused: string[] = [];
@@ -149,6 +152,7 @@ export class TestLan {
       store,
       contents,
       wantList,
+      purges,
       clock: this.clock,
       signer,
       log: quietLogger,
@@ -188,6 +192,7 @@ export class TestLan {
     const writer = new VersionWriter({
       store,
       contents,
+      purges,
       exchange,
       signer,
       clusterId: CLUSTER,
@@ -198,7 +203,7 @@ export class TestLan {
     const kill = (): void => {
       lifecycle.isOver = true;
     };
-    const parts = { store, contents, wantList, exchange, writer };
+    const parts = { store, contents, wantList, purges, exchange, writer };
     const host = { name, kv, kill, signer, ...parts, refused, forks, rollbacks };
     this.hosts.push(host);
     return host;
@@ -282,5 +287,6 @@ export function versionsOf(
   const self = host.signer.peerId;
   const members = (): readonly PeerId[] => lan.hosts.map(({ signer }) => signer.peerId);
   const connected = (): readonly PeerId[] => members().filter((peer) => peer !== self);
-  return new Versions({ ...host, self, members, connected, nextTurn, ...deps });
+  const eraser = { protectWrite: async () => () => {} };
+  return new Versions({ ...host, eraser, self, members, connected, nextTurn, ...deps });
 }

@@ -1,0 +1,140 @@
+/**
+ * The purge operation. It writes a purge marker (src/ucxl/versions/purges.ts), and then polls the
+ * members until they have erased the contents. The polling only informs the operator: every host
+ * acts on the marker by itself, whenever it arrives.
+ * @module
+ */
+import { z } from 'zod';
+import type { PeerId, VersionId } from '../../base/brands.ts';
+import { field, wireObject } from '../../base/codec.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Clock, Direct } from '../../base/ports.ts';
+import { messageCodec, rpc } from '../../base/rpc.ts';
+import type { TagSupport } from '../../base/tags.ts';
+import { type ConcreteAddress, format, series } from '../../ucxl/address.ts';
+import type { Exchange } from '../../ucxl/versions/exchange.ts';
+import type { Versions } from '../../ucxl/versions/versions.ts';
+import type { PurgeResponse } from '../schemas/purge-schemas.ts';
+import type { MemberBackends } from './member-backends.ts';
+import { writeVersion } from './sync-backends.ts';
+import type { VersionStorage } from './versions.ts';
+
+const MAX_PINS = 1_024;
+
+const erasedRequest = wireObject({
+  marker: field.hash<VersionId>(),
+  pins: z.array(z.string().max(64)).max(MAX_PINS),
+});
+
+/** Asks whether a member has a purge marker, and has erased these contents. */
+export const erasedRpc = rpc(
+  'versions/erased',
+  messageCodec('erasure query', erasedRequest, 131_072),
+  messageCodec('erasure report', wireObject({ isErased: z.boolean() }), 4_096),
+);
+
+export interface PurgerDeps extends Pick<VersionStorage, 'store' | 'purges'> {
+  readonly self: PeerId;
+  readonly clock: Clock;
+  readonly direct: Pick<Direct, 'request' | 'handle'>;
+  readonly tags: Pick<TagSupport, 'supports'>;
+  readonly members: () => readonly PeerId[];
+  readonly versions: Pick<Versions, 'purge'>;
+  readonly exchange: Pick<Exchange, 'syncPeers'>;
+  readonly sync: MemberBackends;
+}
+
+/** A host that takes longer is reported as pending. */
+const WAIT_MS = 10_000;
+const POLL_MS = { first: 25, max: 400 } as const;
+/** The number of other files that are named for each shared content. */
+const MAX_SHARING_FILES = 10;
+
+/** Serves members' requests from construction on. */
+export class Purger {
+  readonly #deps: PurgerDeps;
+
+  constructor(deps: PurgerDeps) {
+    this.#deps = deps;
+    erasedRpc.handle(deps.direct, async (_from, { marker, pins }) => ({
+      isErased: await this.#isErasedHere(marker, pins),
+    }));
+  }
+
+  /**
+   * Idempotent: without new versions, it only reports the progress of the last purge.
+   * @param old the members that run release 0.3.
+   * @throws BAD_REQUEST if the address selects a content; the errors of `Versions.purge`.
+   */
+  async purge(target: ConcreteAddress, old: readonly PeerId[]): Promise<PurgeResponse> {
+    const { versions, purges, sync, members, clock } = this.#deps;
+    const at = series(target);
+    if (target.temporal.form === 'pin') {
+      throw new BzzzError('BAD_REQUEST', `cannot purge a single version: ${format(target)}`, {
+        why: 'a purge erases all versions of a file',
+        hint: 'omit the content hash from the address',
+      });
+    }
+    const { marker, purged, pins } = await writeVersion(sync, at, {}, async (options) => ({
+      ...(await versions.purge(target, options)),
+      ack: options.isReplicated === true ? ('one' as const) : ('local' as const),
+    }));
+    const revoked: string[] = [];
+    const kept: { pin: string; addresses: readonly string[] }[] = [];
+    for (const pin of pins) {
+      if (purges.isRevoked(pin)) revoked.push(pin);
+      else kept.push({ pin, addresses: await purges.addressesWith(pin, MAX_SHARING_FILES) });
+    }
+    const hosts = members().filter((peer) => !old.includes(peer));
+    const endMs = clock.now() + WAIT_MS;
+    const isErased = await Promise.all(
+      hosts.map((peer) => this.#waitFor(peer, marker.id, revoked, endMs)),
+    );
+    return {
+      address: at,
+      version: marker.seq,
+      versions: purged,
+      contents: revoked.length,
+      kept,
+      erased: hosts.filter((_, i) => isErased[i]),
+      pending: hosts.filter((_, i) => !isErased[i]),
+      old,
+    };
+  }
+
+  async #isErasedHere(marker: VersionId, pins: readonly string[]): Promise<boolean> {
+    const { store, purges } = this.#deps;
+    return pins.every((pin) => purges.isErased(pin)) && store.has(marker);
+  }
+
+  /** @returns whether the host has erased the contents by `endMs`. */
+  async #waitFor(
+    peer: PeerId,
+    marker: VersionId,
+    pins: readonly string[],
+    endMs: number,
+  ): Promise<boolean> {
+    const { self, clock, exchange } = this.#deps;
+    let [from, delayMs]: [number, number] = [0, POLL_MS.first];
+    while (peer === self || exchange.syncPeers().includes(peer)) {
+      if (await this.#ask(peer, marker, pins.slice(from, from + MAX_PINS))) {
+        from += MAX_PINS;
+        if (from >= pins.length) return true;
+        continue;
+      }
+      if (clock.now() >= endMs) break;
+      await new Promise<void>((resolve) => void clock.after(delayMs, resolve));
+      delayMs = Math.min(2 * delayMs, POLL_MS.max);
+    }
+    return false;
+  }
+
+  async #ask(peer: PeerId, marker: VersionId, pins: string[]): Promise<boolean> {
+    const { self, direct, tags } = this.#deps;
+    if (peer === self) return this.#isErasedHere(marker, pins);
+    if (!tags.supports(peer, 'mesh/1')) return false;
+    // A member that does not respond counts as pending.
+    const report = await erasedRpc.call(direct, peer, { marker, pins }).catch(() => undefined);
+    return report?.isErased === true;
+  }
+}

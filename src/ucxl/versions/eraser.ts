@@ -1,0 +1,145 @@
+/**
+ * Erases revoked contents (purges.ts) from this host, in rounds. A round deletes every copy, has the
+ * database rewrite the files that held them, and only then records the contents as erased. After a
+ * crash or a failure, the next round therefore repeats the work.
+ *
+ * Large content is replicated before its version is written, so a write of revoked bytes is
+ * *protected* from erasure until its version has had time to make them live again.
+ * @module
+ */
+import { errorText } from '../../base/errors.ts';
+import { CHECK_DISK } from '../../base/hints.ts';
+import type { Cancel, Env } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
+import { Task } from '../../base/task.ts';
+import type { ContentStore } from './content-store.ts';
+import type { Purges, Revoked } from './purges.ts';
+
+/** The places besides the small content store in which a host can have a content. */
+export interface OtherCopies {
+  /** @throws DISK_FAILED. */
+  delete(pin: string): Promise<void>;
+  /**
+   * Removes all traces of deleted contents from caches and from the files on disk.
+   * @throws DISK_FAILED.
+   */
+  sweep(contents: readonly Revoked[]): Promise<void>;
+}
+
+export interface EraserDeps extends Pick<Env, 'clock' | 'log'> {
+  readonly purges: Purges;
+  readonly contents: Pick<ContentStore, 'drop'>;
+  readonly copies: OtherCopies;
+}
+
+const RETRY_MS = 30_000;
+/** How long a replica that another host has sent may wait for its version. */
+const REPLICA_GRACE_MS = 600_000;
+
+/** Erases in the background between `start` and `stop`. */
+export class Eraser {
+  readonly #deps: EraserDeps;
+  readonly #task: Task;
+  /** Keeps a write from starting while its content is being deleted. */
+  readonly #deletions = new SerialQueue();
+  /** The number of running writes of each content. */
+  readonly #writes = new Map<string, number>();
+  /** The timers that end the protection of replicas. */
+  readonly #replicas = new Map<string, Cancel>();
+
+  constructor(deps: EraserDeps) {
+    this.#deps = deps;
+    this.#task = new Task(deps.clock, async ({ signal, sleep, wait }) => {
+      while (!signal.aborted) {
+        try {
+          await this.#round(signal);
+          await wait();
+        } catch (thrown) {
+          const fields = { error: errorText(thrown), hint: CHECK_DISK };
+          deps.log.warn(fields, 'failed to erase purged content; retrying');
+          await sleep(RETRY_MS);
+        }
+      }
+    });
+    deps.purges.changes.add(() => this.#task.wake());
+  }
+
+  start(): void {
+    this.#task.start();
+  }
+
+  async stop(): Promise<void> {
+    for (const cancel of this.#replicas.values()) cancel();
+    await this.#task.stop();
+  }
+
+  /**
+   * Protects the content of a local write.
+   * @returns a function to call when the write has ended.
+   * @throws DISK_FAILED.
+   */
+  async protectWrite(pin: string): Promise<() => void> {
+    const { purges } = this.#deps;
+    if (purges.isRevoked(pin)) await purges.expectCopy(pin);
+    this.#writes.set(pin, (this.#writes.get(pin) ?? 0) + 1);
+    if (purges.isRevoked(pin)) await this.#deletions.idle();
+    return () => {
+      const left = (this.#writes.get(pin) ?? 1) - 1;
+      if (left === 0) this.#writes.delete(pin);
+      else this.#writes.set(pin, left);
+      if (purges.isRevoked(pin)) this.#task.wake();
+    };
+  }
+
+  /**
+   * Protects a replica of revoked content, which another host says that it is writing again.
+   * @throws DISK_FAILED.
+   */
+  async protectReplica(pin: string): Promise<void> {
+    const { clock, purges } = this.#deps;
+    if (!this.#replicas.has(pin)) {
+      const end = (): void => {
+        this.#replicas.delete(pin);
+        this.#task.wake();
+      };
+      this.#replicas.set(pin, clock.after(REPLICA_GRACE_MS, end));
+    }
+    await purges.expectCopy(pin);
+  }
+
+  async #round(signal: AbortSignal): Promise<void> {
+    const { purges, copies } = this.#deps;
+    await purges.settle();
+    const deleted: Revoked[] = [];
+    for (const content of purges.unerased) {
+      if (await this.#delete(content.pin, signal)) deleted.push(content);
+    }
+    if (deleted.length === 0 || signal.aborted) return;
+    await copies.sweep(deleted);
+    await purges.markErased(deleted);
+  }
+
+  /** @returns false if the content must stay for now. */
+  async #delete(pin: string, signal: AbortSignal): Promise<boolean> {
+    const { purges, contents, copies } = this.#deps;
+    const isDue = (): boolean =>
+      purges.isRevoked(pin) && !this.#writes.has(pin) && !this.#replicas.has(pin);
+    // A version that has not been applied yet may need the content.
+    const isSafe = (): boolean => purges.isSettled && isDue();
+    while (isDue() && !signal.aborted) {
+      await purges.settle();
+      const isDeleted = await this.#deletions.run(async () => {
+        let isKept = false;
+        await contents.drop([pin], undefined, () => {
+          isKept = !isSafe();
+          return isKept;
+        });
+        if (isKept || !isSafe()) return false;
+        await copies.delete(pin);
+        return true;
+      });
+      if (isDeleted) return true;
+    }
+    return false;
+  }
+}
