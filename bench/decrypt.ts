@@ -9,22 +9,27 @@
  * Each result is the median over the rounds of the latency ratio, with its 95 % confidence interval.
  * A comparison is skipped if its program is missing. Options: `--rounds N`, `--mib N`, `--calls N`
  * (requests to the daemon in each turn).
+ *
+ * `--files MIB` runs another scenario instead. It encrypts and decrypts a file of that size once in
+ * each way, with `bzzz` and with age, and reports the time and the peak memory from /usr/bin/time.
+ * The files are in `$TMPDIR`, which should be on a disk.
  */
 import { randomBytes } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { bzzzPath, Cluster, run } from '../test/support/cluster.ts';
+import { bzzzPath, Cluster, run, type TestNode } from '../test/support/cluster.ts';
 import { freePort } from '../test/support/free-port.ts';
 import { lacks } from '../test/support/programs.ts';
 import { interleave } from './interleave.ts';
-import { medianOf, quantiles, report, timed } from './stats.ts';
+import { medianOf, quantiles, report, round, timed } from './stats.ts';
 
 const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '30' },
     mib: { type: 'string', default: '100' },
     calls: { type: 'string', default: '25' },
+    files: { type: 'string' },
   },
 });
 const rounds = Number(values.rounds);
@@ -39,15 +44,60 @@ interface Comparison {
   threshold(): Promise<number>;
 }
 
-const cluster = await Cluster.start(2);
-try {
-  const port = await freePort();
-  const node = await cluster.add('persistent', { BZZZ_HTTP_LISTEN: `127.0.0.1:${port}` });
-  await cluster.meshed();
-  for (const suite of ['tdh2', 'x25519', 'ed25519']) {
-    const limits = { perMinute: 60_000 };
-    await node.post('/v1/keys', { name: suite, suite, threshold: 2, parties: 3, limits });
+/** Each case has a shell line, in which `%` is the command, and the arguments for bzzz and for age. */
+const FILE_CASES = [
+  ['encrypt file', '% --out cipher', 'encrypt x25519 --file plain', '-e -R to plain'],
+  ['decrypt file', '% --out copy', 'decrypt x25519 --file cipher', '-d -i local.key cipher'],
+  [
+    'decrypt file to pipe',
+    '% | cmp - plain',
+    'decrypt x25519 --file cipher',
+    '-d -i local.key cipher',
+  ],
+  ['encrypt pipe', 'cat plain | % | cat > cipher', 'encrypt x25519', '-e -R to'],
+  ['decrypt pipe', 'cat cipher | % | cmp - plain', 'decrypt x25519', '-d -i local.key'],
+  ['encrypt slow reader', 'cat plain | % | (sleep 5; cat > cipher)', 'encrypt x25519', '-e -R to'],
+  [
+    'decrypt slow reader',
+    'cat cipher | % | (sleep 5; cmp - plain)',
+    'decrypt x25519',
+    '-d -i local.key',
+  ],
+  ['encrypt armor', '% --out cipher', 'encrypt x25519 --armor --file plain', '-e -a -R to plain'],
+  ['decrypt armor', '% --out copy', 'decrypt x25519 --file cipher', '-d -i local.key cipher'],
+] as const;
+
+async function measureFiles(node: TestNode, mib: number): Promise<void> {
+  const sh = async (line: string): Promise<void> => {
+    const options = { env: node.env, cwd: node.home };
+    const { code, stderr } = await run('bash', ['-eo', 'pipefail', '-c', line], options);
+    if (code !== 0) throw new Error(`${line} exited with ${code}\n${stderr}`);
+  };
+  await sh(`head -c ${mib}M /dev/urandom > plain`);
+  const programs = lacks('age') ? (['bzzz'] as const) : (['bzzz', 'age'] as const);
+  for (const program of programs) {
+    if (program === 'age') await sh('age-keygen -o local.key; age-keygen -y local.key > to');
+    for (const [name, line, ours, theirs] of FILE_CASES) {
+      // age takes its options before the input, and does not sync its output.
+      const [, out] = /^% --out (\w+)$/.exec(line) ?? [];
+      const ageLine = out ? `% -o ${out} ${theirs}` : line.replace('%', `% ${theirs}`);
+      const command = program === 'age' ? ageLine : line.replace('%', `% ${ours}`);
+      const path = program === 'age' ? program : `'${bzzzPath}'`;
+      await sh(command.replace('%', `/usr/bin/time -o usage -f '%e %U %S %M' ${path}`));
+      if (out === 'copy') await sh('cmp plain copy; rm copy');
+      const usage = readFileSync(join(node.home, 'usage'), 'utf8').split(' ').map(Number);
+      const [seconds, user = 0, system = 0, peakKib = 0] = usage;
+      const cost = {
+        seconds,
+        cpuSeconds: round(user + system),
+        peakMib: round(peakKib / 1_024, 0),
+      };
+      report('decrypt', { scenario: name, program, mib, ...cost });
+    }
   }
+}
+
+async function compareLatencies(node: TestNode, port: number): Promise<void> {
   const { token } = await node.post<{ token: string }>('/v1/tokens', { may: ['decrypt:tdh2'] });
 
   /** Runs a program, whose arguments contain no spaces, and returns its duration in ms. */
@@ -115,9 +165,9 @@ try {
   }
 
   const cases = comparisons.flatMap(({ baseline, threshold }) => [baseline, threshold]);
-  const latencies = await interleave(cases, WARM_UP_ROUNDS + rounds, async (measure, round) => {
+  const latencies = await interleave(cases, WARM_UP_ROUNDS + rounds, async (measure, index) => {
     const ms = await measure();
-    return round < WARM_UP_ROUNDS ? [] : [ms];
+    return index < WARM_UP_ROUNDS ? [] : [ms];
   });
   for (const { name, target, baseline, threshold } of comparisons) {
     const [base, ours] = [latencies.get(baseline)!, latencies.get(threshold)!];
@@ -129,6 +179,19 @@ try {
       target,
     });
   }
+}
+
+const cluster = await Cluster.start(2);
+try {
+  const port = await freePort();
+  const node = await cluster.add('persistent', { BZZZ_HTTP_LISTEN: `127.0.0.1:${port}` });
+  await cluster.meshed();
+  for (const suite of ['tdh2', 'x25519', 'ed25519']) {
+    const limits = { perMinute: 60_000 };
+    await node.post('/v1/keys', { name: suite, suite, threshold: 2, parties: 3, limits });
+  }
+  if (values.files === undefined) await compareLatencies(node, port);
+  else await measureFiles(node, Number(values.files));
 } finally {
   await cluster.stop();
 }

@@ -8,13 +8,11 @@ import * as nodeModule from 'node:module';
 import { errorLine } from '../base/error-line.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { Channel } from '../frontends/age-plugin/channel.ts';
-import { runPlugin, STATE_MACHINES } from '../frontends/age-plugin/plugin.ts';
+import { APPROVAL_MS, runPlugin, STATE_MACHINES } from '../frontends/age-plugin/plugin.ts';
 import { Context } from './terminal/context.ts';
 import { failureLines } from './terminal/failure-text.ts';
 import { visible } from './terminal/text.ts';
 
-/** How long a decryption waits for approval. */
-const APPROVAL_MS = 600_000;
 /** The client waits longer than the daemon, whose error names the missing approvers. */
 const CALL_MS = APPROVAL_MS + 5_000;
 

@@ -23,10 +23,12 @@ const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'dev', 'edit', 'r
 
 const GROUPS: HelpGroups = {
   'Get started': ['dev', 'demo', 'init', 'invite', 'join', 'daemon', 'status'],
-  'Keys and signing': [
+  'Keys, signing and encryption': [
     'key',
     'sign',
     'verify',
+    'encrypt',
+    'decrypt',
     'cert',
     'approve',
     'deny',

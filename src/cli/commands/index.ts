@@ -28,6 +28,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['key'], async () => (await import('./keys.ts')).addKeys],
   [['recovery'], async () => (await import('./recovery.ts')).addRecovery],
   [['sign', 'verify'], async () => (await import('./signing/signing.ts')).addSigning],
+  [['encrypt', 'decrypt'], async () => (await import('./encryption/encryption.ts')).addEncryption],
   [['cert'], async () => (await import('./certificates/cert.ts')).addCertificates],
   [['agent'], async () => (await import('./agent.ts')).addAgent],
   [['git-sign'], async () => (await import('./signing/git-sign.ts')).addGitSign],

@@ -41,6 +41,8 @@ type StateMachine = (
   deps: PluginDeps,
 ) => Promise<void>;
 
+/** How long a decryption waits for approval. */
+export const APPROVAL_MS = 600_000;
 /** A decryption that needs no approval takes a few milliseconds. */
 const SLOW_MS = 2_000;
 const WAITING = "waiting for the key's holders; `bzzz session ls` on a holder shows the request";
@@ -94,7 +96,7 @@ async function withNotice<T>(channel: Channel, request: Promise<T>): Promise<T> 
  * Whether a host failed before it asked the holders. Their verdict is final: the next host would wait
  * for them again, and its own request would count as its operator's approval.
  */
-function mayFailOver({ code, details }: BzzzError): boolean {
+export function mayFailOver({ code, details }: BzzzError): boolean {
   // A connection can also break while the request waits for approval.
   if (code === 'DAEMON_UNREACHABLE') return details.sent === false;
   return (

@@ -1,7 +1,8 @@
-/** The inputs of `offline decrypt`. age files are written by the independent typage library. */
+/** The file formats of `encrypt` and `decrypt`. age files are checked against the typage library. */
 import { randomBytes } from 'node:crypto';
 import {
   armor,
+  Decrypter,
   Encrypter,
   generateX25519Identity,
   identityToRecipient,
@@ -9,8 +10,13 @@ import {
 } from 'age-encryption';
 import { describe, expect, it } from 'vitest';
 import { ChunkReader } from '../../../src/base/chunk-reader.ts';
-import { readAgeFile } from '../../../src/cli/offline/age-file.ts';
-import { readSavedCiphertext } from '../../../src/cli/offline/saved-ciphertext.ts';
+import {
+  armor as armorParts,
+  encryptAgeFile,
+  readAgeFile,
+} from '../../../src/cli/ciphertext/age-file.ts';
+import { readSavedCiphertext } from '../../../src/cli/ciphertext/saved-ciphertext.ts';
+import { decodeKey } from '../../../src/mpc/protection/recovery-key.ts';
 import { encrypt, isValidHeader } from '../../../src/mpc/protocols/decrypt/tdh2.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import { systemRandom } from '../../../src/system/system.ts';
@@ -57,6 +63,22 @@ describe('an age file', () => {
     },
   );
 
+  // With one recipient, the sizes 40 and 48,952 fill the last line and the last block of the armor.
+  it.each([0, 40, 48_952, 65_535, 65_536, 65_537, 131_072])(
+    'of %i bytes is written so that typage reads it',
+    async (size) => {
+      const [plain, identity] = [randomBytes(size), await generateX25519Identity()];
+      const recipients = [decodeKey('age', await identityToRecipient(identity))!];
+      const parts = () => encryptAgeFile(new ChunkReader(sourceOf(plain, 4_099)()), recipients);
+      const decrypter = new Decrypter();
+      decrypter.addIdentity(identity);
+      const text = Buffer.concat(await all(armorParts(parts()))).toString();
+      for (const file of [Buffer.concat(await all(parts())), armor.decode(text)]) {
+        expect(plain.equals(await decrypter.decrypt(file))).toBe(true);
+      }
+    },
+  );
+
   it('is rejected with the cause if it is damaged', async () => {
     const { file, open } = await ageFile(131_072);
     const text = armor.encode(file);
@@ -73,6 +95,7 @@ describe('an age file', () => {
       [Buffer.from(text.slice(0, -100)), 'truncated'],
       [Buffer.from(text.replace('\n', '\n!')), 'base64'],
       [Buffer.from(text + text), 'more data follows'],
+      [Buffer.from(`${text}x`), 'more data follows'],
     ];
     for (const [bytes, why] of cases) {
       await expect(open(bytes)).rejects.toMatchObject({

@@ -20,10 +20,10 @@ const SHARE_BYTES = 8_192;
  * The client waits this much longer than the daemon's timeout. The daemon's error names the hosts
  * that did not sign, whereas a client-side timeout cannot.
  */
-const GRACE_MS = 10_000;
+export const GRACE_MS = 10_000;
 
 /** How long a person at a terminal waits for approval, unless `--timeout` is given. */
-const APPROVAL_MS = 3_600_000;
+export const TERMINAL_APPROVAL_MS = 3_600_000;
 
 /** The assumed transfer rate between hosts on a slow link or under load. */
 const SLOW_BYTES_PER_MS = 500;
@@ -81,7 +81,7 @@ export async function requestSignature(
   const times = signTimeouts(context);
   const waitsLonger =
     times.server === undefined && context.showsProgress && (await mayNeedApproval(client, key));
-  const waitMs = waitsLonger ? APPROVAL_MS : times.server;
+  const waitMs = waitsLonger ? TERMINAL_APPROVAL_MS : times.server;
   const query = { key, fresh: fresh ? 1 : undefined, meta, hash, path };
   const body =
     file === undefined && preimage === undefined

@@ -9,7 +9,7 @@ import { signatureToDer } from '../../../mpc/suites/ecdsa-encoding.ts';
 import { suiteOf } from '../../../mpc/suites/index.ts';
 import { systemRandom } from '../../../system/system.ts';
 import { openKey } from '../../offline/open-key.ts';
-import { prepareOutput } from '../../offline/output.ts';
+import { prepareOfflineOutput } from '../../offline/output.ts';
 import { signEcdsa, signFrost } from '../../offline/protocols.ts';
 import type { SourceOptions } from '../../offline/sources.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -59,7 +59,7 @@ export async function signOffline(
   checkOptions(format, options);
   const isBinary = format === 'raw' || format === 'der';
   const besideInput = isBinary || format === 'jws' ? undefined : defaultOutOf(format, options.file);
-  const output = await prepareOutput(context, options.out ?? besideInput, options);
+  const output = await prepareOfflineOutput(context, options.out ?? besideInput, options);
   const create = await prepare(context, dash, options);
   using quorum = await openKey(context, nameOrId, 'sign', options);
   const { key, files } = quorum;
@@ -82,7 +82,7 @@ export async function signOffline(
   });
   const file = output.path ?? null;
   const isPrinted = !context.json && (!isBinary || options.out !== undefined);
-  if (file === null && isPrinted) return output.write([bytes]);
+  if (file === null && isPrinted) return void (await output.write([bytes]));
   if (file !== null) await output.write([bytes]);
   const hex = toHex(bytes);
   const content = isBinary ? { signature: hex } : file === null && { text: bytes.toString() };

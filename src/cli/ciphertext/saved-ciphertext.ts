@@ -3,19 +3,31 @@
  * or within other text, as the JSON of a request or response, as base64, or in binary.
  * @module
  */
+
+import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pastedText, unquoted } from '../../mpc/formats/files/pasted-text.ts';
-import { type Ciphertext, parseCiphertext } from '../../mpc/protocols/decrypt/tdh2.ts';
+import {
+  type Ciphertext,
+  isValidHeader,
+  keyHintOf,
+  parseCiphertext,
+} from '../../mpc/protocols/decrypt/tdh2.ts';
 
 /** Holds the largest ciphertext and its associated data, even as base64 in UTF-16. */
 export const MAX_SAVED_BYTES = 1_048_576;
+
+export interface SavedCiphertext extends Ciphertext {
+  /** The binary encoding. */
+  readonly bytes: Uint8Array;
+}
 
 /** The version byte with which a binary ciphertext starts. */
 const VERSION = 1;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** @throws BAD_USAGE. */
-function decodeAssociatedData(text: string): Uint8Array {
+export function decodeAssociatedData(text: string): Uint8Array {
   const digits = text
     .split(/[\r\n]/)
     .map((line) => line.trim())
@@ -72,14 +84,16 @@ export function readSavedCiphertext(
   bytes: Uint8Array,
   name: string,
   associatedData: string | undefined,
-): Ciphertext {
+): SavedCiphertext {
   const fail = (why: string, hint: string): BzzzError =>
     new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, { why, hint });
   const saved = bytes[0] === VERSION ? undefined : readText(bytes);
   const [first, ...more] = saved?.values.map((value) => Buffer.from(value, 'base64')) ?? [bytes];
   if (first === undefined || bytes.length > MAX_SAVED_BYTES) {
     throw fail(
-      bytes.length === 0 ? 'it is empty' : 'it is not an age file or a ciphertext',
+      bytes.length === 0
+        ? 'it is empty'
+        : 'it does not look encrypted: it is not an age file or a ciphertext',
       'specify an age file, or a file with a ciphertext such as vault:v1:...',
     );
   }
@@ -88,9 +102,18 @@ export function readSavedCiphertext(
   }
   const data = decodeAssociatedData(associatedData ?? saved?.associatedData ?? '');
   const ciphertext = parseCiphertext(first, data);
-  if (ciphertext !== undefined) return ciphertext;
+  if (ciphertext !== undefined) return { ...ciphertext, bytes: first };
   throw fail(
     'the ciphertext is truncated, or was not created by bzzz',
     'save the complete ciphertext, exactly as bzzz returned it',
   );
+}
+
+/** Checks a ciphertext with the public key alone. The proof covers the body and the associated data. */
+export function checkCiphertext(
+  publicKey: Uint8Array,
+  { keyHint, header }: Ciphertext,
+): 'valid' | 'invalid' | 'other key' {
+  if (!equalBytes(keyHintOf(publicKey), keyHint)) return 'other key';
+  return isValidHeader(publicKey, header) ? 'valid' : 'invalid';
 }

@@ -1,25 +1,40 @@
 /**
- * Reads age v1 files (https://c2sp.org/age) as a stream, in binary or ASCII armor. The header lists
- * the file key, encrypted to each recipient. The payload uses the STREAM construction, and no chunk
- * is released before it has been authenticated.
+ * Reads and writes age v1 files (https://c2sp.org/age) as a stream, in binary or ASCII armor. The
+ * header lists the file key, encrypted to each recipient. The payload uses the STREAM construction,
+ * and no chunk is released before it has been authenticated.
+ *
+ * The library `age-encryption` cannot stream armor, and its cipher is JavaScript, which is several
+ * times slower than OpenSSL's. The tests use it as an independent implementation.
  * @module
  */
-import { createDecipheriv, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto';
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHmac,
+  hkdfSync,
+  randomBytes,
+  timingSafeEqual,
+} from 'node:crypto';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { fileText, utf16Of } from '../../base/file-text.ts';
+import { unpaddedBase64 } from '../../frontends/age-plugin/channel.ts';
+import { wrapFileKey } from '../../frontends/age-plugin/wrap.ts';
 import { TAG_BYTES } from '../../mpc/protocols/decrypt/aead.ts';
 import type { Stanza } from '../../mpc/protocols/decrypt/age.ts';
 
 const MAGIC = 'age-encryption.org/';
 const BEGIN = '-----BEGIN AGE ENCRYPTED FILE-----';
 const END = '-----END AGE ENCRYPTED FILE-----';
-/** How much other text may precede or follow the armor. */
+/** How much other text may precede the armor. */
 const MARGIN_BYTES = 4_096;
 /** Enough for 10,000 X25519 recipients. */
 const MAX_HEADER_BYTES = 1_048_576;
+const FILE_KEY_BYTES = 16;
 const NONCE_BYTES = 16;
 const CHUNK_BYTES = 65_536;
+/** The bytes in one line of armor, which has 64 columns. */
+const LINE_BYTES = 48;
 
 export interface AgeFile {
   /** The stanzas of the X25519 recipients. */
@@ -39,17 +54,23 @@ const damaged = (name: string, why: string): BzzzError =>
 
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
+export const isBinaryAgeFile = (start: Uint8Array): boolean =>
+  latin1(start.subarray(0, MAGIC.length)) === MAGIC;
+
+/** Whether the first bytes of a file are those of an age file, binary or armored. */
+export const startsAgeFile = (start: Uint8Array): boolean =>
+  isBinaryAgeFile(start) || fileText(start).includes(BEGIN);
+
 /**
  * Reads the header of an age file.
  * @param name names the input in errors.
  * @returns undefined, without consuming anything, if the input is not an age file.
- * @throws NOT_DECRYPTABLE if the header is malformed.
+ * @throws NOT_DECRYPTABLE if the header is malformed, or the file needs a passphrase.
  */
 export async function readAgeFile(input: ChunkReader, name: string): Promise<AgeFile | undefined> {
   const start = await input.peek(MARGIN_BYTES);
-  const isBinary = latin1(start).startsWith(MAGIC);
-  if (!isBinary && !fileText(start).includes(BEGIN)) return undefined;
-  const reader = isBinary ? input : new ChunkReader(dearmor(input, name));
+  if (!startsAgeFile(start)) return undefined;
+  const reader = isBinaryAgeFile(start) ? input : new ChunkReader(dearmor(input, name));
   const text = latin1(await reader.peek(MAX_HEADER_BYTES));
   if (text.startsWith(`${MAGIC}v1\r`)) {
     throw damaged(name, 'it is a binary age file whose line endings were converted');
@@ -59,6 +80,12 @@ export async function readAgeFile(input: ChunkReader, name: string): Promise<Age
     throw damaged(name, 'its age header is truncated, malformed or not of version 1');
   }
   const header = await reader.take(footer.index + footer[0].length);
+  if (latin1(header).includes('\n-> scrypt ')) {
+    throw new BzzzError('NOT_DECRYPTABLE', `${name} is encrypted with a passphrase`, {
+      why: 'such an age file has no recipients, so no key can decrypt it',
+      hint: 'run `age --decrypt FILE`, which asks for the passphrase',
+    });
+  }
   // Other stanzas need no parsing, because the MAC covers them.
   const stanzas = [
     ...latin1(header).matchAll(/^-> X25519 ([A-Za-z0-9+/]{43})\n([A-Za-z0-9+/]{43})$/gm),
@@ -69,9 +96,7 @@ export async function readAgeFile(input: ChunkReader, name: string): Promise<Age
   return {
     stanzas,
     async *decrypt(fileKey) {
-      const mac = createHmac('sha256', derive(fileKey, '', 'header'))
-        .update(header.subarray(0, footer.index + '\n---'.length))
-        .digest();
+      const mac = headerMac(fileKey, header.subarray(0, footer.index + '\n---'.length));
       if (!timingSafeEqual(mac, Buffer.from(footer[1] ?? '', 'base64'))) {
         throw damaged(name, 'its age header was modified');
       }
@@ -87,6 +112,51 @@ export async function readAgeFile(input: ChunkReader, name: string): Promise<Age
 
 const derive = (fileKey: Uint8Array, salt: Uint8Array | string, info: string): Uint8Array =>
   new Uint8Array(hkdfSync('sha256', fileKey, salt, info, 32));
+
+const headerMac = (fileKey: Uint8Array, header: Uint8Array | string): Buffer =>
+  createHmac('sha256', derive(fileKey, '', 'header'))
+    .update(header)
+    .digest();
+
+/** An 11-byte big-endian counter, and a flag that marks the last chunk. */
+function chunkNonce(index: number, isLast: boolean): Uint8Array {
+  const nonce = Buffer.alloc(12);
+  nonce.writeBigUInt64BE(BigInt(index), 3);
+  nonce[11] = isLast ? 1 : 0;
+  return nonce;
+}
+
+/**
+ * Encrypts the input under a new file key, and yields the binary age file.
+ * @param recipients X25519 public keys.
+ */
+export async function* encryptAgeFile(
+  input: ChunkReader,
+  recipients: readonly Uint8Array[],
+): AsyncGenerator<Uint8Array> {
+  // If the input is unreadable, fail before anything is written.
+  await input.peek(1);
+  const fileKey = randomBytes(FILE_KEY_BYTES);
+  const stanzas = recipients
+    .map((recipient) => wrapFileKey(recipient, fileKey))
+    .map(({ share, body }) => `-> X25519 ${unpaddedBase64(share)}\n${unpaddedBase64(body)}\n`);
+  const header = `${MAGIC}v1\n${stanzas.join('')}---`;
+  const mac = unpaddedBase64(headerMac(fileKey, header));
+  const nonce = randomBytes(NONCE_BYTES);
+  const key = derive(fileKey, nonce, 'payload');
+  fileKey.fill(0);
+  try {
+    yield Buffer.concat([Buffer.from(`${header} ${mac}\n`), nonce]);
+    for (let index = 0, isLast = false; !isLast; index++) {
+      const chunk = await input.take(CHUNK_BYTES);
+      isLast = await input.isAtEnd();
+      const cipher = createCipheriv('chacha20-poly1305', key, chunkNonce(index, isLast));
+      yield Buffer.concat([cipher.update(chunk), cipher.final(), cipher.getAuthTag()]);
+    }
+  } finally {
+    key.fill(0);
+  }
+}
 
 async function* decryptPayload(
   reader: ChunkReader,
@@ -113,10 +183,7 @@ function decryptChunk(
 ): Uint8Array | undefined {
   // Only an empty file has an empty chunk.
   if (chunk.length < TAG_BYTES + (index === 0 ? 0 : 1)) return undefined;
-  const nonce = Buffer.alloc(12);
-  nonce.writeBigUInt64BE(BigInt(index), 3);
-  nonce[11] = isLast ? 1 : 0;
-  const cipher = createDecipheriv('chacha20-poly1305', key, nonce);
+  const cipher = createDecipheriv('chacha20-poly1305', key, chunkNonce(index, isLast));
   cipher.setAuthTag(chunk.subarray(-TAG_BYTES));
   const plain = cipher.update(chunk.subarray(0, -TAG_BYTES));
   try {
@@ -126,6 +193,22 @@ function decryptChunk(
     // `final` throws only if the tag is wrong.
     plain.fill(0);
     return undefined;
+  }
+}
+
+/** Encodes a binary age file in the armor, which is strict PEM (RFC 7468). */
+export async function* armor(file: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const reader = new ChunkReader(file);
+  try {
+    await reader.peek(1);
+    yield Buffer.from(`${BEGIN}\n`);
+    while (!(await reader.isAtEnd())) {
+      const digits = Buffer.from(await reader.take(1_024 * LINE_BYTES)).toString('base64');
+      yield Buffer.from(digits.replaceAll(/.{1,64}/g, '$&\n'), 'latin1');
+    }
+    yield Buffer.from(`${END}\n`);
+  } finally {
+    await reader.close();
   }
 }
 
@@ -146,10 +229,10 @@ async function* dearmor(input: ChunkReader, name: string): AsyncGenerator<Uint8A
     if (end >= 0) {
       const rest = text.slice(end) + (await read());
       if (!rest.startsWith(END)) break;
-      if (rest.includes(BEGIN) || rest.length > MARGIN_BYTES) {
+      if (/[^\s>]/.test(rest.slice(END.length)) || !(await input.isAtEnd())) {
         throw new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${name}`, {
-          why: 'more data follows the first age file in it',
-          hint: 'save each age file separately',
+          why: 'more data follows the end of the age file',
+          hint: `save the text up to the line ${END} in a file of its own`,
         });
       }
       yield Buffer.from(digits, 'base64');

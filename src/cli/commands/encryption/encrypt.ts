@@ -1,0 +1,136 @@
+/**
+ * `bzzz encrypt`. An age file is encrypted in this process, with the public key. A `tdh2` ciphertext
+ * is created by the daemon, as in the transit API. No holder is asked.
+ * @module
+ */
+import { toBase64 } from '../../../base/base64.ts';
+import { ChunkReader } from '../../../base/chunk-reader.ts';
+import { counted } from '../../../base/counted.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { wrapFileKey } from '../../../frontends/age-plugin/wrap.ts';
+import type { KeyView } from '../../../mpc/api/responses.ts';
+import { decodeKey } from '../../../mpc/protection/recovery-key.ts';
+import { armor, encryptAgeFile, startsAgeFile } from '../../ciphertext/age-file.ts';
+import {
+  checkAgeOptions,
+  checkJsonOutput,
+  type DecryptOptions,
+} from '../../ciphertext/encrypted-input.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
+import { confirmOverwrite, type ExistingFile } from '../../terminal/output-file.ts';
+import { type Output, prepareOutput, readParts } from '../../terminal/stream-files.ts';
+import { fields } from '../../terminal/text.ts';
+import { findDecryptionKey } from './hosts.ts';
+
+export interface EncryptOptions extends DecryptOptions {
+  readonly armor?: boolean;
+  readonly recipient?: readonly string[];
+}
+
+const isEncrypted = ({ head }: ExistingFile): boolean =>
+  startsAgeFile(head) || Buffer.from(head).toString('latin1').startsWith('vault:v');
+
+/** @throws BAD_USAGE. The error omits the text, which may be a private key. */
+function recipientOf(text: string): Uint8Array {
+  const recipient = decodeKey('age', text.trim());
+  try {
+    // This rejects points of small order.
+    if (recipient !== undefined && wrapFileKey(recipient, new Uint8Array())) return recipient;
+  } catch {
+    // The error below covers this case.
+  }
+  throw new BzzzError('BAD_USAGE', 'invalid value for --recipient', {
+    hint: 'specify an X25519 recipient (age1...), as printed by `age-keygen -y FILE`',
+  });
+}
+
+function ageFile(
+  key: KeyView,
+  input: ChunkReader,
+  output: Output,
+  options: EncryptOptions,
+): AsyncIterable<Uint8Array> {
+  checkAgeOptions(options, `key ${key.name} writes age files`);
+  if (output.isTerminal && !options.armor) {
+    throw new BzzzError('BAD_USAGE', 'refusing to write binary data to the terminal', {
+      hint: 'specify --out FILE, or --armor for text',
+    });
+  }
+  const others = (options.recipient ?? []).map(recipientOf);
+  const file = encryptAgeFile(input, [Buffer.from(key.publicKey, 'hex'), ...others]);
+  return options.armor ? armor(file) : file;
+}
+
+async function transitCiphertext(
+  client: ControlClient,
+  key: KeyView,
+  input: ChunkReader,
+  { label = '', associatedData = '', recipient, file = 'stdin' }: EncryptOptions,
+): Promise<Uint8Array> {
+  const hint =
+    'use a key of the suite x25519: `bzzz key create NAME --suite x25519 --threshold T --parties N`';
+  if (recipient !== undefined) {
+    throw new BzzzError('BAD_USAGE', `--recipient does not work with tdh2 key ${key.name}`, {
+      why: 'a tdh2 ciphertext has only one recipient',
+      hint,
+    });
+  }
+  const { decodeAssociatedData } = await import('../../ciphertext/saved-ciphertext.ts');
+  const data = toBase64(decodeAssociatedData(associatedData));
+  const plaintext = await input.take(LIMITS.plaintextBytes + 1);
+  if (plaintext.length > LIMITS.plaintextBytes) {
+    const name = file === '-' ? 'stdin' : file;
+    throw new BzzzError('TOO_LARGE', `${name} is too large for tdh2 key ${key.name}`, {
+      why: `a tdh2 key encrypts at most ${LIMITS.plaintextBytes} bytes, and an x25519 key any size`,
+      hint,
+    });
+  }
+  const { ciphertext, transitVersion = 1 } = await client.invoke('POST /v1/keys/:name/encrypt', {
+    params: { name: key.keyId },
+    json: { plaintext: toBase64(plaintext), label, associatedData: data },
+  });
+  return Buffer.from(`vault:v${transitVersion}:${ciphertext}\n`);
+}
+
+/** Data that is encrypted to a key that never decrypts again is lost. */
+function checkUsable({ name, status }: KeyView): void {
+  if (status !== 'retired' && status !== 'pending') return;
+  throw new BzzzError('REFUSED_BY_POLICY', `cannot encrypt to key ${name}, which is ${status}`, {
+    why: 'the data might never be decryptable',
+    hint: `use another key, or check this one with \`bzzz key show ${name}\``,
+  });
+}
+
+export async function encrypt(
+  context: Context,
+  nameOrId: string,
+  options: EncryptOptions,
+): Promise<void> {
+  const { file: source = '-' } = options;
+  const output = await prepareOutput(context, options.out, { inputs: [source], secret: false });
+  checkJsonOutput(context, output, 'ciphertext');
+  const { key, hosts } = await findDecryptionKey(context, nameOrId, 'encrypt');
+  checkUsable(key);
+  const { path: file } = output;
+  // The prompt would consume the input if that is stdin.
+  if (file !== undefined && source !== '-') await confirmOverwrite(context, file, isEncrypted);
+  const input = new ChunkReader(readParts(context, source));
+  let bytes: number;
+  try {
+    bytes = await output.write(
+      key.suite === 'x25519'
+        ? ageFile(key, input, output, options)
+        : [await transitCiphertext(hosts[0], key, input, options)],
+    );
+  } finally {
+    await input.close();
+  }
+  if (file === undefined) return;
+  context.result(
+    { key: key.name, keyId: key.keyId, suite: key.suite, bytes, file },
+    () => fields([['written to', `${file} (${counted(bytes, 'byte')})`]]),
+    () => [file],
+  );
+}

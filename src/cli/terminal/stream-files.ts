@@ -1,0 +1,175 @@
+/**
+ * The input and output of commands that stream data of any size between files and pipes. An output
+ * file is replaced only when the result is complete, so a failure leaves it as it was.
+ * @module
+ */
+
+import { once } from 'node:events';
+import { createReadStream, fstatSync, type Stats, writeFileSync } from 'node:fs';
+import { access, constants, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { Writable } from 'node:stream';
+import { BzzzError, systemCode } from '../../base/errors.ts';
+import { checkUnread, isStdin } from '../../client/node/secret-file.ts';
+import { isWrittenDirectly, replaceFile } from '../../system/user-file.ts';
+import { withByteProgress } from './byte-progress.ts';
+import type { Context } from './context.ts';
+import { beforeFatalSignal } from './fatal-signals.ts';
+import { failure, fileOptions } from './output-file.ts';
+import { SLOW_MS } from './while-waiting.ts';
+
+type Parts = AsyncIterable<Uint8Array> | readonly Uint8Array[];
+
+export interface Output {
+  /** Undefined for standard output. */
+  readonly path: string | undefined;
+  /** False for standard output, pipes and devices, where written bytes cannot be taken back. */
+  readonly isAtomic: boolean;
+  readonly isTerminal: boolean;
+  /**
+   * @returns the number of bytes.
+   * @throws DISK_FAILED, or any error of `parts`.
+   */
+  write(parts: Parts): Promise<number>;
+}
+
+const READ_BYTES = 262_144;
+const OTHER_FILE = 'specify another file with --out';
+
+/** Returns undefined if the path cannot be inspected. Opening it later reports the reason. */
+export const tryStat = (path: string): Promise<Stats | undefined> =>
+  stat(path).catch(() => undefined);
+
+/** Returns undefined for a stream without a descriptor, as in tests. */
+const descriptorOf = (stream: object): number | undefined =>
+  'fd' in stream && typeof stream.fd === 'number' ? stream.fd : undefined;
+
+function statStream(stream: object): Stats | undefined {
+  const fd = descriptorOf(stream);
+  return fd === undefined ? undefined : fstatSync(fd);
+}
+
+/**
+ * Reads a file, or stdin if `path` is `-`.
+ * @throws NOT_FOUND, DISK_FAILED; BAD_USAGE if stdin has already supplied a secret.
+ */
+export async function* readParts(context: Context, path: string): AsyncGenerator<Uint8Array> {
+  checkUnread(path);
+  const name = isStdin(path) ? 'stdin' : path;
+  const info = isStdin(path) ? statStream(context.io.stdin) : await tryStat(path);
+  // Node would read a directory on stdin as an empty file.
+  if (info?.isDirectory()) {
+    throw new BzzzError('BAD_USAGE', `${name} is a directory`, {
+      hint: 'specify a file; to encrypt a directory, pipe it through `tar -c DIRECTORY`',
+    });
+  }
+  try {
+    const stream = isStdin(path)
+      ? context.io.stdin
+      : createReadStream(path, { highWaterMark: READ_BYTES });
+    if ('isTTY' in stream && stream.isTTY) context.inform('reading stdin; press Ctrl-D to end');
+    for await (const part of stream) yield typeof part === 'string' ? Buffer.from(part) : part;
+  } catch (cause) {
+    const code = systemCode(cause) === 'ENOENT' ? 'NOT_FOUND' : 'DISK_FAILED';
+    throw new BzzzError(code, `cannot read ${name}`, { cause, hint: 'check the path' });
+  }
+}
+
+export const refuseOverwrite = (path: string, why: string): BzzzError =>
+  new BzzzError('CONFLICT', `refusing to overwrite ${path}`, { why, hint: OTHER_FILE });
+
+/** Whether the output is a regular file that is also an input. */
+async function isInput(
+  { io }: Context,
+  output: Stats | undefined,
+  inputs: readonly string[],
+): Promise<boolean> {
+  if (!output?.isFile()) return false;
+  for (const input of inputs) {
+    const other = isStdin(input) ? statStream(io.stdin) : await tryStat(input);
+    if (other?.dev === output.dev && other.ino === output.ino) return true;
+  }
+  return false;
+}
+
+/**
+ * Checks the destination before any work is done.
+ * @param options.inputs the files that the command reads, with `-` for stdin.
+ * @throws BAD_USAGE for a directory; CONFLICT for an input; DISK_FAILED.
+ */
+export async function prepareOutput(
+  context: Context,
+  path: string | undefined,
+  { inputs, secret }: { readonly inputs: readonly string[]; readonly secret: boolean },
+): Promise<Output> {
+  const { out } = context.io;
+  if (path === undefined || path === '-' || path === '/dev/stdout') {
+    if (await isInput(context, statStream(out), inputs)) {
+      throw new BzzzError('CONFLICT', 'stdout is redirected to a file that the command reads', {
+        hint: OTHER_FILE,
+      });
+    }
+    const isTerminal = out.isTTY === true;
+    const write = measured(context, !isTerminal, (parts) => writeStdout(context, parts));
+    return { path: undefined, isAtomic: false, isTerminal, write };
+  }
+  const fail = failure(path, { hint: OTHER_FILE });
+  const found = await tryStat(path);
+  if (found?.isDirectory() || path === '' || path.endsWith('/')) {
+    throw new BzzzError('BAD_USAGE', `--out "${path}" is not a file name`, { hint: OTHER_FILE });
+  }
+  if (await isInput(context, found, inputs)) {
+    throw refuseOverwrite(path, 'the command reads this file');
+  }
+  const isAtomic = !(await isWrittenDirectly(path).catch(fail));
+  if (isAtomic) await access(found ? path : dirname(path), constants.W_OK).catch(fail);
+  const write = measured(context, isAtomic, (parts) =>
+    replaceFile(path, parts, {
+      ...fileOptions(context, path, { secret, umask: true }),
+      onExit: (cleanUp) => beforeFatalSignal(cleanUp, () => false),
+    }).catch(fail),
+  );
+  return { path, isAtomic, isTerminal: path === '/dev/tty', write };
+}
+
+/** Counts the bytes that `write` consumes, and shows the count if it takes long. */
+const measured =
+  ({ showsProgress, io }: Context, mayShow: boolean, write: (parts: Parts) => Promise<void>) =>
+  (parts: Parts): Promise<number> =>
+    withByteProgress(
+      { showsProgress: showsProgress && mayShow, io },
+      'written',
+      async (show) => {
+        let bytes = 0;
+        async function* counting(): AsyncGenerator<Uint8Array> {
+          for await (const part of parts) {
+            yield part;
+            bytes += part.length;
+            show(bytes);
+          }
+        }
+        await write(counting());
+        return bytes;
+      },
+      SLOW_MS,
+    );
+
+/** Waits for a slow reader. Node would otherwise queue all the parts in memory. */
+async function writeStdout({ io: { out }, signal }: Context, parts: Parts): Promise<void> {
+  const info = statStream(out);
+  // Node's stream ignores a short write to a file, which is how a full disk first shows.
+  const isDisk = info?.isFile() || (info?.isCharacterDevice() && !out.isTTY);
+  const fd = isDisk ? descriptorOf(out) : undefined;
+  for await (const part of parts) {
+    signal.throwIfAborted();
+    if (fd === undefined) {
+      if (out.write(part) === false && out instanceof Writable) await once(out, 'drain');
+      continue;
+    }
+    try {
+      writeFileSync(fd, part);
+    } catch (thrown) {
+      failure('stdout', { hint: 'free some disk space, and run the command again' })(thrown);
+    }
+  }
+}
