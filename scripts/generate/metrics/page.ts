@@ -27,7 +27,9 @@ export function allMetrics(): readonly Metric[] {
 
 /** Shortens a help text for the table, in which "Total number of" would start half of the rows. */
 const description = (help: string): string =>
-  help.replace(/^(?:Total number|Number) of (\w)/, (_, first: string) => first.toUpperCase());
+  help
+    .replace(/^(?:Total number|Number) of (\w)/, (_, first: string) => first.toUpperCase())
+    .replace(/,? and of /, ', and ');
 
 export function metricsPage(): string {
   const rows = allMetrics().map(({ name, help, labels }) => {
