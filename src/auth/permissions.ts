@@ -1,10 +1,11 @@
 /**
  * Parses the permissions of a token as an operator types them: `read`, `sign:release`,
- * `write:ucxl://shared:notes@lab:any/**`.
+ * `write:handbook/`, `write:ucxl://shared:notes@lab:any/**`.
  * @module
  */
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import { hasLiteralStar, isPlainPath, patternOfGlob } from '../ucxl/file-paths.ts';
 import { EVERY_KEY, type Permission } from './scope.ts';
 
 export interface PermissionDeps {
@@ -21,13 +22,23 @@ export interface PermissionDeps {
 }
 
 const EXPECTED =
-  'read, sign, sign:KEY, decrypt:KEY, write, write:ADDRESS, approve, replace or operate';
+  'read, sign, sign:KEY, decrypt:KEY, write, write:PATH, approve, replace or operate';
 
 /** @throws BAD_USAGE for an unknown scope, and the errors of `deps`. */
 export const parsePermissions = (
   texts: readonly string[],
   deps: PermissionDeps,
 ): readonly Permission[] => texts.map((text) => parsePermission(text.trim(), deps));
+
+/** A plain path is stored as an address pattern, which release 0.3 can read too. */
+function addressPattern(text: string): string {
+  if (!isPlainPath(text)) return text;
+  if (!hasLiteralStar(text)) return patternOfGlob(text);
+  throw new BzzzError('BAD_USAGE', `invalid scope "write:${text}"`, {
+    why: '"*" and "**" are wildcards only as whole names',
+    hint: 'specify a file, or a directory such as write:handbook/',
+  });
+}
 
 function parsePermission(
   text: string,
@@ -42,7 +53,9 @@ function parsePermission(
   if (scope === 'decrypt' && of !== undefined) {
     return { scope, key: of === '*' ? EVERY_KEY : resolveKey(of), name: of };
   }
-  if (scope === 'write') return { scope, address: of === undefined ? null : canonicalPattern(of) };
+  if (scope === 'write') {
+    return { scope, address: of === undefined ? null : canonicalPattern(addressPattern(of)) };
+  }
   const isPlain =
     scope === 'read' || scope === 'approve' || scope === 'replace' || scope === 'operate';
   if (isPlain && of === undefined) return { scope };

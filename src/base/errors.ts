@@ -5,6 +5,7 @@
  */
 import { CHECK_VERSIONS, SETTLE_FORK } from './hints.ts';
 import { LIMITS } from './limits.ts';
+import { sizeText } from './size-text.ts';
 import { systemAdvice, systemReason } from './system-reason.ts';
 
 /**
@@ -396,7 +397,7 @@ export const isBadMessage = (thrown: unknown): thrown is BzzzError =>
  * @param what names the content in the message.
  */
 export const contentTooLarge = (what = 'content'): BzzzError =>
-  new BzzzError('TOO_LARGE', `${what} exceeds the limit of ${LIMITS.chunkedBytes} bytes`, {
+  new BzzzError('TOO_LARGE', `${what} exceeds the limit of ${sizeText(LIMITS.chunkedBytes)}`, {
     hint: 'store the content elsewhere and store only its digest in bzzz',
   });
 

@@ -60,6 +60,11 @@ export interface FileOptions extends LockOptions {
   readonly create?: boolean | undefined;
   /** Also replace a file that this user cannot write, if its directory allows it. */
   readonly force?: boolean | undefined;
+  /**
+   * The file is part of a copied tree. A new file is not locked, which would start a process for
+   * each one. A file with hard links is replaced, so that nothing outside the tree changes.
+   */
+  readonly inTree?: boolean | undefined;
   /** Registers the removal of temporary files, for a process that may end without unwinding. */
   readonly onExit?: ((cleanUp: () => void) => Cancel) | undefined;
   /** Called if the system or the file system has no locks. */
@@ -175,7 +180,7 @@ export class UserFile implements AsyncDisposable {
       const isFaithful =
         old === undefined ||
         isExposed ||
-        (before?.nlink === 1 && (await copyAttributes(old.file, file)));
+        ((before?.nlink === 1 || this.#options.inTree) && (await copyAttributes(old.file, file)));
       if (isFaithful || old.readOnly !== undefined) {
         if (!isFaithful) await file.chmod((before?.mode ?? 0o600) & 0o777);
         await this.#checkUnchanged();
@@ -204,7 +209,7 @@ export class UserFile implements AsyncDisposable {
       ? undefined
       : await lockFile(target.path, false, this.#options);
     this.#lock = this.#old;
-    if (this.#old !== undefined) return true;
+    if (this.#old !== undefined || this.#options.inTree) return true;
     // A lock file stands in for a file that does not exist yet. One that a killed process has left
     // is unlocked, and is reused.
     const name = createHash('sha256').update(basename(target.path)).digest('hex').slice(0, 12);

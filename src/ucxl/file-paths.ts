@@ -49,6 +49,32 @@ const NOT_A_PATH = [
 /** Whether a user means `text` as a plain path, rather than as an address or a content hash. */
 export const isPlainPath = (text: string): boolean => !NOT_A_PATH.some((form) => form.test(text));
 
+/** Whether a path can only be a directory: it ends with a slash, `.` or `..`. */
+export const isDirectoryPath = (path: string): boolean =>
+  path !== '' && /(?:^|\/)\.{0,2}$/.test(path);
+
+/**
+ * Resolves `.` and `..`, and drops leading and repeated slashes, as a file system does. The working
+ * directory is always the root. A directory keeps its trailing slash, and the root becomes `.`.
+ * @throws INVALID_ADDRESS for a URL, or a path that leads above the root.
+ */
+export function normalizePath(path: string): string {
+  if (path.includes('://')) {
+    throw invalidPath(path, 'it looks like a URL', 'specify a path, or a ucxl:// address');
+  }
+  const names: string[] = [];
+  for (const name of path.split('/')) {
+    if (name === '' || name === '.') continue;
+    if (name !== '..') names.push(name);
+    else if (names.pop() === undefined) {
+      const hint = 'specify a path in the file store, such as handbook/page.md';
+      throw invalidPath(path, 'its ".." leads above the root', hint);
+    }
+  }
+  if (!isDirectoryPath(path)) return names.join('/');
+  return names.length === 0 ? '.' : `${names.join('/')}/`;
+}
+
 /**
  * Returns the address of the file at a plain path.
  * @throws INVALID_ADDRESS.
@@ -68,6 +94,48 @@ export function addressOfPath(path: string): string {
 export const patternOfPrefix = (prefix: string): string => `${encodePath(prefix)}/**`;
 
 /**
+ * Returns the address of a file or directory, given its path relative to a directory's address.
+ * @throws INVALID_ADDRESS.
+ */
+export const addressBelow = (directory: string, path: string): string =>
+  encodePath(path, directory);
+
+const BELOW = '/*/**';
+
+/** Returns the pattern for all files below a directory's address, but not a file at that address. */
+export const patternBelow = (directory: string): string => `${directory}${BELOW}`;
+
+const isWildcard = (name: string): boolean => name === '*' || name === '**';
+
+/**
+ * Returns the pattern of a path in which the names `*` and `**` are wildcards. A directory, such as
+ * `handbook/`, matches all files below it.
+ * @throws INVALID_ADDRESS.
+ */
+export function patternOfGlob(glob: string): string {
+  const pattern = encodePath(normalizePath(glob), FILE_ROOT, isWildcard);
+  return isDirectoryPath(glob) ? patternBelow(pattern) : pattern;
+}
+
+/** Whether a name contains a `*` that is not a wildcard, as in `*.md`. */
+export const hasLiteralStar = (glob: string): boolean =>
+  glob.split('/').some((name) => name.includes('*') && !isWildcard(name));
+
+/** The inverse of {@link patternOfGlob}. Returns undefined if no glob has this pattern. */
+export function globOfPattern(pattern: string): string | undefined {
+  if (!pattern.startsWith(`${FILE_ROOT}/`)) return undefined;
+  const encoded = pattern.endsWith(BELOW) ? pattern.slice(0, 1 - BELOW.length) : pattern;
+  try {
+    const glob = decodePath(encoded.slice(FILE_ROOT.length + 1)) || '/';
+    if (patternOfGlob(glob) !== pattern) return undefined;
+    return isPlainPath(glob) ? glob : `./${glob}`;
+  } catch {
+    // The pattern contains invalid base64, or a name that is not allowed.
+    return undefined;
+  }
+}
+
+/**
  * Returns the plain path of an address in canonical form, ignoring its version selector. The result
  * is in NFC, contains no control characters, and satisfies {@link isPlainPath}. It never starts
  * with `-`, because scripts pass it to commands that would take it as an option.
@@ -77,7 +145,7 @@ export function pathOfAddress(address: string): string | undefined {
   if (!address.startsWith(`${FILE_ROOT}/`)) return undefined;
   const encoded = address.slice(FILE_ROOT.length + 1).replace(/^[*~^][^/]*\//, '');
   try {
-    const path = encoded.replaceAll(/(?<=^|\/)(?:xc--[^/]*\/)*xu--[^/]*/g, decodeName);
+    const path = decodePath(encoded);
     // Any host can write any address. Accepting only the canonical encoding ensures that two
     // addresses never have the same path.
     if (addressOfPath(path) !== `${FILE_ROOT}/${encoded}`) return undefined;
@@ -88,7 +156,11 @@ export function pathOfAddress(address: string): string | undefined {
   }
 }
 
-function encodePath(path: string): string {
+function encodePath(
+  path: string,
+  directory = FILE_ROOT,
+  isKept: (name: string) => boolean = () => false,
+): string {
   if (path.startsWith('/')) {
     throw invalidPath(
       path,
@@ -102,23 +174,20 @@ function encodePath(path: string): string {
     .split('/')
     .filter((name) => name !== '' && name !== '.');
   for (const name of names) checkName(path, name);
-  const segments = names.map(encodeName);
-  if (segments.join('/').length > ENCODED_PATH_BYTES) {
+  const segments = names.map((name) => (isKept(name) ? name : encodeName(name)));
+  const address = [directory, ...segments].join('/');
+  if (address.length - FILE_ROOT.length - 1 > ENCODED_PATH_BYTES) {
     const rule = `its encoded form exceeds the limit of ${ENCODED_PATH_BYTES} bytes`;
     throw invalidPath(path, rule, 'use shorter names or fewer directories');
   }
-  return [FILE_ROOT, ...segments].join('/');
+  return address;
 }
+
+const decodePath = (encoded: string): string =>
+  encoded.replaceAll(/(?<=^|\/)(?:xc--[^/]*\/)*xu--[^/]*/g, decodeName);
 
 function checkName(path: string, name: string): void {
   if (name === '..') throw invalidPath(path, 'it contains ".."', 'specify the path without ".."');
-  if (name.includes('*')) {
-    throw invalidPath(
-      path,
-      'it contains "*"',
-      'remove the "*"; to list or watch several files, specify their directory',
-    );
-  }
   const [forbidden] = FORBIDDEN.exec(name) ?? [];
   if (forbidden !== undefined) {
     const code = (forbidden.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
@@ -161,5 +230,6 @@ function invalidPath(path: string, rule: string, hint: string): BzzzError {
   return new BzzzError('INVALID_ADDRESS', `invalid path "${shown}": ${rule}`, {
     why: 'an argument that does not start with ucxl:// is a path in the file store',
     hint,
+    details: { allowed: rule },
   });
 }

@@ -89,7 +89,7 @@ describe('put', () => {
 
   it('refuses more than 1 GiB without sending it', async () => {
     await truncate(file, LIMITS.chunkedBytes + 1);
-    const refused = { code: 2, stderr: expect.stringContaining('limit of 1073741824 bytes') };
+    const refused = { code: 2, stderr: expect.stringContaining('limit of 1 GiB') };
     expect(await cli(['put', ADDRESS, '--file', file])).toMatchObject(refused);
     expect(await withIo(['put', ADDRESS, '-'], { stdin: await redirected(0) })).toMatchObject(
       refused,

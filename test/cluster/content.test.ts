@@ -83,7 +83,7 @@ it('content that is too large for JSON or for storage gets a clear error', async
   await truncate(huge, 2 ** 30 + 1);
   const refused = await node.cli(['put', 'ucxl://self:a@lab:b/d', '--file', huge]);
   expect(refused).toMatchObject({ code: 2 });
-  expect(refused.stderr).toContain('1073741824');
+  expect(refused.stderr).toContain('limit of 1 GiB');
 });
 
 it('rm deletes content everywhere after every host that stored it has unpinned it', async () => {

@@ -1,9 +1,23 @@
 /** The file commands with plain paths, on real daemons and with a token. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import {
+  chmodSync,
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join, relative } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { TOOLS } from '../../src/cli/mcp/tools.ts';
 import { run as runCli } from '../../src/cli/run.ts';
+import { ControlClient } from '../../src/cli/terminal/client.ts';
 import type { HistoryEntryView } from '../../src/node/schemas/schemas.ts';
 import { FILE_ROOT } from '../../src/ucxl/file-paths.ts';
 import { inProcess, type Ran, start } from '../cli/harness.ts';
@@ -185,7 +199,7 @@ it('all commands work with a token on a machine without a daemon', async () => {
   expect((await writer('put', path, '-')).code).toBe(0);
   const { stderr } = await writer('put', 'other.md', '-');
   expect(stderr).toContain('does not allow writing to other.md');
-  expect(stderr).toContain(`write:${FILE_ROOT}/other.md`);
+  expect(stderr).toContain(`--may 'write:remote/**,write:other.md'`);
 
   const laptop = await tokenFor('read,write');
   expect((await laptop('edit', path)).stderr).toBe('');
@@ -194,4 +208,217 @@ it('all commands work with a token on a machine without a daemon', async () => {
   expect((await laptop('ls', 'remote', '-q')).stdout).toBe(`${path}\n`);
   expect((await laptop('rm', path)).code).toBe(0);
   expect((await laptop('history', path, '-q')).stdout).toMatch(/^(?:bafkrei\w+\n){2}removed\n$/);
+});
+
+describe('directories', () => {
+  type Files = Readonly<Record<string, string | Buffer>>;
+  /** Creates a local directory with these files. */
+  function local(files: Files = {}): string {
+    const root = mkdtempSync(join(a.home, 'tree-'));
+    for (const [path, content] of Object.entries(files)) {
+      mkdirSync(dirname(join(root, path)), { recursive: true });
+      writeFileSync(join(root, path), content);
+    }
+    return root;
+  }
+  const filesIn = (root: string): Files =>
+    Object.fromEntries(
+      readdirSync(root, { recursive: true, withFileTypes: true })
+        .filter((entry) => entry.isFile())
+        .map((entry) => join(entry.parentPath, entry.name))
+        .map((file) => [relative(root, file), readFileSync(file, 'utf8')]),
+    );
+  const summary = async (...args: string[]) => (await output(a, ...args)).trim().split('\n').at(-1);
+  const listed = (path: string) => output(a, 'ls', path, '-q');
+  async function fails(code: number, text: string, ...args: string[]): Promise<Ran> {
+    const ran = await run(a, args);
+    expect([ran.code, ran.stderr], args.join(' ')).toEqual([code, expect.stringContaining(text)]);
+    return ran;
+  }
+
+  it.each(['site', 'ucxl://self:site@lab:web', 'ucxl://n1:site@lab:www/a/'])(
+    'round-trip through %s, and only changes are copied again',
+    async (target) => {
+      const names = ['Büro/50% #1?.md', '[a] *.md', '*/**', '-', `${'語'.repeat(85)}/x`, 'xu--a'];
+      const files = {
+        ...Object.fromEntries(names.map((name) => [name, name])),
+        empty: '',
+        large: 'x'.repeat(1_100_000),
+      };
+      const [source, out] = [local(files), join(local(), 'new/dir')];
+      expect(await summary('put', target, '--file', source)).toMatch(/\/: 8 files copied$/);
+      expect(await summary('get', target, '--out', out)).toMatch(/\/: 8 files copied$/);
+      expect(filesIn(out)).toEqual(files);
+      expect((await listed(target)).trim().split('\n')).toHaveLength(8);
+
+      writeFileSync(join(source, 'empty'), 'changed');
+      chmodSync(join(out, 'empty'), 0o750);
+      const again = JSON.parse(await output(a, 'put', target, '--file', source, '--json'));
+      expect([again.copied, again.unchanged.length]).toMatchObject([[{ version: 2 }], 7]);
+      expect(await summary('get', target, '--out', out)).toMatch(/1 file copied, 7 unchanged$/);
+      expect(filesIn(out)).toEqual(filesIn(source));
+      expect(statSync(join(out, 'empty')).mode & 0o777).toBe(0o750);
+
+      const before = new Date().toISOString();
+      expect(await summary('rm', '-r', target)).toMatch(/8 files deleted$/);
+      expect(await listed(target)).toBe('');
+      const restored = local();
+      await output(a, 'get', target, '--at', before, '--out', restored);
+      expect(filesIn(restored)).toEqual(filesIn(source));
+    },
+  );
+
+  it('are named as such by the commands that need a file', async () => {
+    await put(a, '/dir//x/../page.md', 'text');
+    for (const command of ['get', 'history', 'diff', 'resolve', 'rm', 'edit', 'links']) {
+      const code = /edit|links/.test(command) ? 2 : 4;
+      await fails(code, 'dir/ is a directory', command, 'dir');
+      await fails(2, 'dir/ is a directory', command, './dir/');
+      await fails(2, '/ is a directory', command, '.');
+      await fails(2, 'dir/page.md is not a directory', command, 'dir/page.md/');
+    }
+    await fails(4, 'bzzz get dir/ --out DIR', 'get', 'dir');
+    await fails(4, 'bzzz rm -r dir/', 'rm', 'dir');
+    await fails(4, 'does not expand "*"', 'rm', '-r', 'dir/*');
+    await fails(2, 'add a file name', 'put', 'dir/', '-');
+    for (const path of ['/', '.', 'dir/x/..']) await fails(2, 'refusing', 'rm', '-r', path);
+    await fails(2, 'no file name', 'rm', '-r', '');
+    await fails(2, 'search pattern', 'rm', '-r', 'ucxl://any:any@any:any');
+    await fails(2, 'does not match', 'rm', '-r', '/', '--yes', 'dir');
+    await fails(2, 'with a directory', 'rm', '-r', 'dir', '--if-version', '1');
+    for (const path of ['/dir', 'dir/*', 'dir/**', 'dir/.']) {
+      expect(await listed(path)).toBe('dir/page.md\n');
+    }
+  });
+
+  it('take a single file under its own name', async () => {
+    const [source, out] = [local({ 'a b.txt': 'text' }), local()];
+    await output(a, 'put', 'named/', '--file', join(source, 'a b.txt'));
+    await output(a, 'put', 'named/sub/', '--copy', 'named/a b.txt');
+    await output(a, 'get', 'named/sub/a b.txt', '--out', out);
+    await output(a, 'get', 'named/a b.txt', '--out', `${out}/new/`);
+    expect(filesIn(out)).toEqual({ 'a b.txt': 'text', 'new/a b.txt': 'text' });
+  });
+
+  it('can have the same path as a file', async () => {
+    await put(a, 'both/x/inner', 'inner');
+    expect((await run(a, ['put', 'both/x', '-'], 'outer')).stderr).toContain('both a file and');
+    expect(await output(a, 'get', 'both/x')).toBe('outer');
+    expect(await listed('both/x/')).toBe('both/x/inner\n');
+    const out = local();
+    const { stdout } = await fails(
+      8,
+      '1 file copied, 1 failed',
+      'get',
+      'both',
+      '--out',
+      out,
+      '--json',
+    );
+    expect(JSON.parse(stdout).error.details).toMatchObject({
+      copied: [{ path: 'both/x/inner' }],
+      failed: [{ path: 'both/x', code: 'CONFLICT' }],
+    });
+    await output(a, 'rm', '-r', 'both/x/');
+    expect(await listed('both')).toBe('both/x\n');
+    await fails(8, 'both/x is a file', 'put', 'both', '--file', local({ a: '', 'x/y': '' }));
+    await fails(8, 'both/x is a file', 'put', 'both/x/y', '--file', local({ a: '' }));
+    await put(a, 'both/x/inner', 'inner');
+    expect(await summary('rm', '-r', 'both/x')).toBe('both/x/: 2 files deleted');
+  });
+
+  it('are checked before the first write, and special files are reported', async () => {
+    const source = local({ ok: '', 'bad\n': '', 'u\u0308': '', '\u00fc': '', huge: '' });
+    truncateSync(join(source, 'huge'), 2 ** 30 + 1);
+    symlinkSync('ok', join(source, 'link'));
+    mkdirSync(join(source, 'empty'));
+    spawnSync('mkfifo', [join(source, 'pipe')]);
+    await fails(2, 'nothing was copied, because of 3 problems', 'put', 'checked', '--file', source);
+    expect(await listed('checked')).toBe('');
+    const exclude = ['bad*', '/huge', '\u00fc'].flatMap((name) => ['--exclude', name]);
+    const { stdout, stderr } = await run(a, ['put', 'checked', '--file', source, ...exclude]);
+    expect(stdout).toBe('copied  checked/ok\nchecked/: 1 file copied, 3 skipped\n');
+    expect(stderr).toMatch(/empty directory\n.*symbolic link\n.*not a regular file\n$/);
+  });
+
+  it('are never written outside the target', async () => {
+    await output(a, 'put', 'jail', '--file', local({ a: 'new', 'sub/b': 'new' }));
+    // This is the encoding of `../escaped`, which is not a valid name.
+    await put(a, `${FILE_ROOT}/jail/xu--.._Lw_escaped`, 'new');
+    await put(a, `${FILE_ROOT}/jail/xu--../escaped`, 'new');
+    const outside = local({ a: 'old' });
+    const out = join(outside, 'out');
+    mkdirSync(out);
+    for (const [name, target] of [
+      ['a', '../a'],
+      ['sub', '..'],
+    ] as const) {
+      symlinkSync(target, join(out, name));
+      await fails(8, 'is a symbolic link', 'get', 'jail', '--out', out);
+      if (name === 'a') await fails(8, 'is a symbolic link', 'get', 'jail/a', '--out', out);
+      unlinkSync(join(out, name));
+      expect(filesIn(outside)).toEqual({ a: 'old' });
+    }
+    linkSync(join(outside, 'a'), join(out, 'a'));
+    expect(await summary('get', 'jail', '--out', out)).toBe('jail/: 2 files copied, 2 skipped');
+    expect(filesIn(outside)).toEqual({ a: 'old', 'out/a': 'new', 'out/sub/b': 'new' });
+  });
+
+  it('are encrypted with --for, and never decrypted in the store by accident', async () => {
+    const [source, out] = [local({ a: 'one', b: 'two' }), local()];
+    const store = (...args: string[]) => summary('put', 'vault', '--file', source, ...args);
+    expect(await store('--for', 'self')).toBe('vault/: 2 files copied');
+    expect(await store('--for', 'self')).toBe('vault/: 0 files copied, 2 unchanged');
+    await put(a, 'vault/public', 'text');
+    await arrived(b, 'vault/public', 'text');
+    await expect
+      .poll(async () => (await run(b, ['get', 'vault', '--out', local()])).stderr, POLL)
+      .toContain('1 file copied, 2 failed');
+    await output(a, 'get', 'vault', '--out', out, '--sealed');
+    expect(await summary('get', 'vault', '--out', out)).toMatch(/2 files copied, 1 unchanged/);
+    expect(await summary('get', 'vault', '--out', out)).toMatch(/3 unchanged/);
+    expect([filesIn(out).a, statSync(join(out, 'a')).mode & 0o777]).toEqual(['one', 0o600]);
+    expect(await store()).toMatch(/2 unchanged/);
+    writeFileSync(join(source, 'b'), 'changed');
+    await fails(7, 'nothing was copied', 'put', 'vault', '--file', source);
+    expect(await store('--for', 'self')).toMatch(/1 file copied, 1 unchanged/);
+    expect(await store('--for', 'n2')).toMatch(/2 files copied/);
+    expect(await store('--for', 'all')).toMatch(/2 files copied/);
+  });
+
+  it('report a partial copy, which a rerun completes', async () => {
+    const tokenFor = async (may: string): Promise<string[]> => {
+      const file = join(local(), 'token');
+      await output(a, 'token', 'create', '--may', may, '--out', file);
+      return ['--token-file', file];
+    };
+    const names = Array.from({ length: 30 }, (_, i) => [`${i < 3 ? 'a' : 'b'}/${i}`, `${i}`]);
+    const args = ['put', 'scoped', '--file', local(Object.fromEntries(names))];
+    const narrow = await tokenFor('write:scoped/a/');
+    const { stdout } = await fails(7, 'not attempted', ...args, ...narrow, '--json');
+    const { copied, failed, remaining } = JSON.parse(stdout).error.details;
+    expect([copied.length, failed.length + remaining.length]).toEqual([3, 27]);
+    const wide = await tokenFor('read,write:/scoped/**');
+    expect(await summary(...args, ...wide)).toBe('scoped/: 27 files copied, 3 unchanged');
+    expect(await summary('get', 'scoped', '--out', local(), ...wide)).toMatch(/30 files copied/);
+    expect(await summary('rm', '-r', 'scoped', ...wide)).toMatch(/30 files deleted/);
+
+    expect(await output(a, 'token', 'ls', '--full')).toMatch(/write:scoped\/a\/\s/);
+    expect(await output(a, 'token', 'ls', '--json')).toContain(`"write:${FILE_ROOT}/scoped/**"`);
+    await fails(2, 'whole names', 'token', 'create', '--may', 'write:scoped/*.md');
+  });
+
+  it('and plain paths work in the MCP tools', async () => {
+    const client = new ControlClient({ socketPath: a.socketPath, timeoutMs: 60_000 });
+    const call = async (name: string, input: object) =>
+      TOOLS.find((tool) => tool.name === name)?.call(client, input, {} as never);
+    await call('put', { address: 'mcp/a b.md', text: 'text' });
+    expect(await call('get', { address: '/mcp/a b.md' })).toMatchObject({ text: 'text' });
+    expect(await call('find', { pattern: 'mcp/' })).toMatchObject({
+      found: [{ path: 'mcp/a b.md' }],
+    });
+    for (const name of ['get', 'history', 'put']) {
+      await expect(call(name, { address: 'mcp' })).rejects.toThrow('mcp/ is a directory');
+    }
+  });
 });

@@ -4,8 +4,11 @@ import { expect, it } from 'vitest';
 import {
   addressOfPath,
   FILE_ROOT,
+  globOfPattern,
   isPlainPath,
+  normalizePath,
   pathOfAddress,
+  patternOfGlob,
   patternOfPrefix,
 } from '../../src/ucxl/file-paths.ts';
 import { parse, parseSeries } from '../../src/ucxl/parse.ts';
@@ -22,6 +25,7 @@ it.each([
   ['a_b c', 'xu--a_Xw_b_IA_c'],
   ['~~1/50%#?^', 'xu--_fn4_1/xu--50_JSM.Xg_'],
   ['xu--a', 'xu--xu--a'],
+  ['*/*.md', 'xu--_Kg_/xu--_Kg_.md'],
   ['a'.repeat(129), `xc--${'a'.repeat(124)}/xu--aaaaa`],
 ])('maps %s to a fixed address and back', (path, encoded) => {
   expect(addressOfPath(path)).toBe(`ucxl://shared:files@bzzz:root/${encoded}`);
@@ -59,6 +63,42 @@ it('treats NFC, NFD and ./ as one name', () => {
   expect(addressOfPath('./Bu\u0308ro/./plan.md')).toBe(addressOfPath('B\u00fcro/plan.md'));
 });
 
+it.each([
+  ['/a//b', 'a/b'],
+  ['./a/x/../b', 'a/b'],
+  ['a/b/..', 'a/'],
+  ['a/.', 'a/'],
+  ['a//', 'a/'],
+  ['/', '.'],
+  ['a/..', '.'],
+  ['...', '...'],
+  ['', ''],
+])('normalizes %j to %j', (path, normal) => {
+  expect(normalizePath(path)).toBe(normal);
+});
+
+it.each(['..', '/../a', 'a/../../a', 'https://example.org/a'])('cannot normalize %s', (path) => {
+  expect(() => normalizePath(path)).toThrow('invalid path');
+});
+
+it.each([
+  ['handbook/', ['handbook/a', 'handbook/a/b'], ['handbook', 'handbook2/a']],
+  ['handbook/**', ['handbook', 'handbook/a/b'], ['handbook2']],
+  ['Büro/*/a b', ['Büro/x/a b'], ['Büro/a b', 'Büro/x/y/a b']],
+  ['handbook', ['handbook'], ['handbook/a']],
+  ['/', ['a', 'a/b'], []],
+])('maps the glob %s to a pattern and back', (glob, matches, others) => {
+  const pattern = patternOfGlob(glob);
+  const isMatch = (path: string) =>
+    matchesPattern(parse(pattern), parseSeries(addressOfPath(path)));
+  expect([...matches, ...others].filter(isMatch)).toEqual(matches);
+  expect(globOfPattern(pattern)).toBe(glob);
+});
+
+it('finds no glob for a name that is a literal star', () => {
+  expect(globOfPattern(addressOfPath('a/*'))).toBeUndefined();
+});
+
 it('never returns a path that a command would take as an option', () => {
   expect(pathOfAddress(addressOfPath('--out=/home/ada/.profile'))).toBe(
     './--out=/home/ada/.profile',
@@ -81,7 +121,6 @@ it.each([
   ['a//b', '"//"'],
   ['ucx://a:b@c:d/x', '"//"'],
   ['a/../b', '".."'],
-  ['*.md', '"*"'],
   ['a.md\r', 'U+000D'],
   ['a\u202egpj.exe', 'U+202E'],
   ['B\ufffdro', 'U+FFFD'],

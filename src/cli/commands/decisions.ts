@@ -9,10 +9,11 @@ import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { addressArgument } from '../terminal/file-arguments.ts';
+import { displayName, FILE_ARGUMENT } from '../terminal/file-arguments.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { printPages } from '../terminal/pagination.ts';
 import { table } from '../terminal/text.ts';
+import { newFileArgument } from './content/directories.ts';
 
 interface LinksFlags {
   readonly type?: string;
@@ -33,7 +34,7 @@ function linksText({ found }: LinksResponse, isFirst: boolean): string {
     type,
     status ?? '',
     kind ?? '',
-    address,
+    displayName(address),
   ]);
   // Addresses are never shortened, so that they can be copied.
   return table(isFirst ? HEAD : [], rows, Number.POSITIVE_INFINITY);
@@ -41,7 +42,7 @@ function linksText({ found }: LinksResponse, isFirst: boolean): string {
 
 async function links(context: Context, given: string, options: LinksFlags): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const address = await addressArgument(client, given);
+  const address = await newFileArgument(client, given);
   const depth =
     options.depth === undefined ? undefined : `${parseInteger('--depth', options.depth)}`;
   const back = options.back === true ? 'true' : undefined;
@@ -60,7 +61,7 @@ export function addDecisions(program: Command, act: Act): void {
       'bzzz links ucxl://shared:decisions@lab:web/store',
       'bzzz links ucxl://shared:decisions@lab:web/store --back --depth 9 --type depends-on',
     )
-    .argument('<address>', 'Record address')
+    .argument('<address>', FILE_ARGUMENT)
     .option('--back', 'Show incoming links instead of outgoing links')
     .option('--depth <n>', 'Maximum number of links to follow (default: 1)')
     .option('--type <type>', `Filter by link type: ${LINK_TYPES.join(', ')}`)

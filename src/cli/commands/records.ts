@@ -7,6 +7,8 @@
 import { BzzzError } from '../../base/errors.ts';
 import type { RemoveContentResponse, ResolveResponse } from '../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
+import { isPlainPath } from '../../ucxl/file-paths.ts';
+import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
@@ -20,6 +22,7 @@ import {
 import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { fields, table } from '../terminal/text.ts';
+import { withFileArgument } from './content/directories.ts';
 import { VERSION_FORMS } from './content/find-version.ts';
 import { type GetOptions, get } from './content/get.ts';
 import { readersOf } from './content/read.ts';
@@ -60,6 +63,7 @@ const HAS_PIN = /(?:^|\/\*=)bafkrei/;
 
 interface RemoveOptions extends WriteFlags {
   readonly list?: boolean;
+  readonly recursive?: boolean;
   readonly yes?: string;
 }
 
@@ -98,14 +102,33 @@ async function remove(
     );
     return;
   }
+  if (isPlainPath(what) || !HAS_PIN.test(what)) return removeFiles(context, client, what, options);
   const address = await addressArgument(client, what);
-  if (!HAS_PIN.test(address)) return removeVersion(context, address, options);
   warnIgnored(context, { ack, ifVersion, request }, 'for a content hash');
   await confirm(context, options.yes, () => unpinPrompt(client, address));
   const json = { content: address };
   const done = await client.invoke('POST /v1/records/rm', { json });
   const names = await memberNames(context, client);
   context.result(done, (r) => removedText(context, r, names));
+}
+
+async function removeFiles(
+  context: Context,
+  client: ControlClient,
+  what: string,
+  options: RemoveOptions,
+): Promise<void> {
+  if (options.recursive === true) {
+    const { removeTree, treeToRemove } = await import('./content/remove-tree.ts');
+    const tree = await treeToRemove(client, what, options);
+    if (tree !== undefined) return removeTree(context, client, tree, options);
+  }
+  await withFileArgument(
+    client,
+    what,
+    (address) => removeVersion(context, address, options),
+    (quoted) => `delete it and all its files with \`bzzz rm -r ${quoted}\``,
+  );
 }
 
 const removedText = (context: Context, r: RemoveContentResponse, names: Names): string => {
@@ -123,24 +146,29 @@ const removedText = (context: Context, r: RemoveContentResponse, names: Names): 
 export function addRecords(program: Command, act: Act): void {
   program
     .command('get')
-    .description('Write the content of a file or record to stdout')
+    .description('Write a file or record to stdout, or copy a directory tree')
     .examples(
       'bzzz get handbook/page.md',
       'bzzz get handbook/page.md --at 7',
       'bzzz get images/disk.img --out disk.img',
+      'bzzz get handbook --out ./handbook',
       'bzzz get ucxl://attic:config@lab:web/site.conf',
     )
     .argument('<path>', FILE_ARGUMENT)
     .option('--at <version>', `Version to read: ${VERSION_FORMS} (default: latest)`)
-    .option('--out <file>', 'Write to a file, which is replaced only when the content is complete')
+    .option(
+      '--out <file>',
+      'Write to a file or into a directory; a file is replaced only when it is complete',
+    )
     .option('--fast', 'Return the first valid replica (immutable records are always read this way)')
     .option('--sealed', 'Print the stored bytes without decrypting them')
     .action(act<GetOptions>((context, options, [path = '']) => get(context, path, options)));
   program
     .command('rm')
-    .description('Delete a file, or permanently delete large content')
-    .examples('bzzz rm handbook/page.md', 'bzzz rm --list')
+    .description('Delete a file or directory, or permanently delete large content')
+    .examples('bzzz rm handbook/page.md', 'bzzz rm -r handbook/drafts', 'bzzz rm --list')
     .argument('[path]', 'Path, ucxl:// address or content hash')
+    .option('-r, --recursive', 'Delete a directory and all files below it')
     .option('--list', 'List the large content that this host can delete')
     .option(...ACK)
     .option(...IF_VERSION)
@@ -158,8 +186,9 @@ export function addRecords(program: Command, act: Act): void {
     .action(
       act(async (context, _o, [path = '']) => {
         const client = await context.client({ waitForStart: true });
-        const address = await addressArgument(client, path);
-        const found = await client.invoke('GET /v1/records/resolve', { query: { address } });
+        const found = await withFileArgument(client, path, (address) =>
+          client.invoke('GET /v1/records/resolve', { query: { address } }),
+        );
         const readers =
           found.type === ENCRYPTED_TYPE ? await readersOf(client, found.pin) : undefined;
         const nameOf = await namesOrIds(context, client);

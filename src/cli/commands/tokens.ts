@@ -3,6 +3,7 @@
  * scoped access to this host's API over HTTPS.
  * @module
  */
+import { withPlainPath } from '../../auth/scope.ts';
 import { parseToken } from '../../base/token-text.ts';
 import type { TokenView } from '../../node/schemas/token-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -44,7 +45,7 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
     return;
   }
   context.inform(
-    `created token ${created.name} with scopes ${created.may.join(', ')}, valid until ${created.expiresAt}`,
+    `created token ${created.name} with scopes ${created.may.map(withPlainPath).join(', ')}, valid until ${created.expiresAt}`,
   );
   context.inform('keep this token secret; it will not be shown again');
   context.result(
@@ -58,7 +59,7 @@ const tokenText = (token: TokenView & { readonly file: string }): string =>
   fields([
     ['written to', token.file],
     ['name', token.name],
-    ['scopes', token.may.join(', ')],
+    ['scopes', token.may.map(withPlainPath).join(', ')],
     ['expires', token.expiresAt],
   ]);
 
@@ -75,7 +76,7 @@ async function list(context: Context): Promise<void> {
           one.id,
           one.expiresAt,
           one.suspended ? 'suspended' : (one.usedAt ?? 'never'),
-          one.may.join(', '),
+          one.may.map(withPlainPath).join(', '),
         ]),
         context.tableWidth,
       ),
@@ -136,11 +137,11 @@ export function addTokens(program: Command, act: Act): void {
     .description('Create an API token for this host')
     .examples(
       'bzzz token create --may read,sign:release --name ci --ttl 30d',
-      "bzzz token create --may 'write:ucxl://shared:notes@lab:any/**' --out notes.token",
+      'bzzz token create --may read,write:handbook/ --out notes.token',
     )
     .requiredOption(
       '--may <scopes>',
-      'Comma-separated scopes: read, sign, sign:KEY, decrypt:KEY, write, write:ADDRESS, approve, replace, operate',
+      'Comma-separated scopes: read, sign, sign:KEY, decrypt:KEY, write, write:PATH, approve, replace, operate',
       commaList,
     )
     .option('--name <name>', 'Name of the token in the audit log and in `token ls`')

@@ -4,7 +4,10 @@
  * @module
  */
 import { z } from 'zod';
+import { isPlainPath } from '../../ucxl/file-paths.ts';
+import { newFileArgument, withFileArgument } from '../commands/content/directories.ts';
 import type { ControlClient } from '../terminal/client.ts';
+import { patternArgument, withPath } from '../terminal/file-arguments.ts';
 import type { SignRequests } from './sign-requests.ts';
 
 /** The groups of tools that `--may` selects. */
@@ -38,7 +41,7 @@ const unicode = z
   .refine((value) => value.isWellFormed(), 'valid Unicode text, without lone surrogates');
 const key = unicode.min(1).describe('Key name or ID');
 const address = unicode.describe(
-  'Record address, such as ucxl://shared:notes@PROJECT:handbook/page.md, where PROJECT is any project name',
+  'File path, such as handbook/page.md, or record address, such as ucxl://shared:notes@PROJECT:handbook/page.md, where PROJECT is any project name',
 );
 const message = unicode.describe('Message as text');
 const pending = z.looseObject({ status: z.literal('pending') });
@@ -59,6 +62,12 @@ function asText({ bytes, ...meta }: ContentResponse): object {
     return { ...meta, bytes };
   }
 }
+
+const USE_FIND = (): string => 'list its files with the find tool';
+
+/** Calls `use` with the address of a file, which may be given as a plain path. */
+const atFile = <T>(client: ControlClient, text: string, use: (address: string) => Promise<T>) =>
+  isPlainPath(text) ? withFileArgument(client, text, use, USE_FIND) : use(text);
 
 export const TOOLS: readonly Tool[] = [
   tool({
@@ -99,26 +108,35 @@ export const TOOLS: readonly Tool[] = [
     doc: 'List the addresses that match a pattern, with the latest version of each',
     input: z.strictObject({
       pattern: unicode.describe(
-        'Address pattern, such as ucxl://any:any@any:any/**, where `any` matches any name',
+        'Directory, such as handbook/, or address pattern, such as ucxl://any:any@any:any/**, where `any` matches any name',
       ),
       after: z.string().optional().describe('The `next` cursor from the previous page'),
     }),
-    call: (client, { pattern, after }) =>
-      client.invoke('GET /v1/records/discover', { query: { address: pattern, after } }),
+    async call(client, { pattern, after }) {
+      const address = isPlainPath(pattern) ? await patternArgument(client, pattern) : pattern;
+      const page = await client.invoke('GET /v1/records/discover', { query: { address, after } });
+      return { ...page, found: page.found.map(withPath) };
+    },
   }),
   tool({
     name: 'get',
     kind: 'read',
     doc: 'Read the latest content of a record, or the version that the address selects',
     input: z.strictObject({ address }),
-    call: async (client, query) => asText(await client.invoke('GET /v1/records/get', { query })),
+    call: (client, input) =>
+      atFile(client, input.address, async (address) =>
+        asText(await client.invoke('GET /v1/records/get', { query: { address } })),
+      ),
   }),
   tool({
     name: 'history',
     kind: 'read',
     doc: 'List the versions of a record, oldest first, with their number, time, author and size',
     input: z.strictObject({ address }),
-    call: (client, query) => client.invoke('GET /v1/records/history', { query }),
+    call: (client, input) =>
+      atFile(client, input.address, (address) =>
+        client.invoke('GET /v1/records/history', { query: { address } }),
+      ),
   }),
   tool({
     name: 'sign',
@@ -146,7 +164,13 @@ export const TOOLS: readonly Tool[] = [
           'Write only if this is the latest version; use 0 if the record must not exist yet',
         ),
     }),
-    call: (client, { text, ...body }) =>
-      client.invoke('POST /v1/records/put', { json: { ...body, bytes: text, encoding: 'utf8' } }),
+    async call(client, { text, ...body }) {
+      const address = isPlainPath(body.address)
+        ? await newFileArgument(client, body.address, USE_FIND)
+        : body.address;
+      return client.invoke('POST /v1/records/put', {
+        json: { ...body, address, bytes: text, encoding: 'utf8' },
+      });
+    },
   }),
 ];

@@ -4,16 +4,18 @@
  * agent (its first name) may be a host name.
  * @module
  */
-import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, ERRORS, toBzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { agentOf } from '../../client/agents.ts';
 import { matchesMember, resolveMember } from '../../net/members/reference.ts';
 import {
   addressOfPath,
   FILE_ROOT,
+  isDirectoryPath,
   isPlainPath,
+  normalizePath,
   pathOfAddress,
-  patternOfPrefix,
+  patternOfGlob,
 } from '../../ucxl/file-paths.ts';
 import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';
@@ -26,11 +28,16 @@ export const FILE_ARGUMENT = 'Path, such as handbook/page.md, or ucxl:// address
  * @throws INVALID_ADDRESS; CONFLICT for an ambiguous host name.
  */
 export const addressArgument = async (client: ControlClient, text: string): Promise<string> =>
-  isPlainPath(text) ? addressOfPath(text) : expandHostName(client, text);
+  isPlainPath(text) ? addressOfPath(normalizePath(text)) : expandHostName(client, text);
 
-/** Like {@link addressArgument}, but a plain path also matches the files below it. */
-export const patternArgument = async (client: ControlClient, text: string): Promise<string> =>
-  isPlainPath(text) ? patternOfPrefix(text) : expandHostName(client, text);
+/**
+ * Like {@link addressArgument}, but a plain path can contain wildcards, and also matches the files
+ * below it.
+ */
+export async function patternArgument(client: ControlClient, text: string): Promise<string> {
+  if (!isPlainPath(text)) return expandHostName(client, text);
+  return isDirectoryPath(text) ? patternOfGlob(text) : `${patternOfGlob(text)}/**`;
+}
 
 /** Agents with a fixed meaning. A host cannot take one over by choosing it as its name. */
 const RESERVED_AGENT = /^(?:self|shared|any|leader|mpc|roster|[ng]-[a-z2-7]{32})$/i;
@@ -64,6 +71,13 @@ export const withSelector = (address: string, selector: string): string =>
 /** Returns the plain path of an address if it has one, and otherwise the address. */
 export const displayName = (address: string): string => pathOfAddress(address) ?? address;
 
+/** Returns the last name in an argument, or undefined for a content hash or an address without a path. */
+export function fileNameOf(text: string): string | undefined {
+  if (isPlainPath(text)) return normalizePath(text).normalize('NFC').split('/').findLast(Boolean);
+  const path = /^ucxl:\/\/[^/]*\/([^?#]*[^/?#])/i.exec(text)?.[1];
+  return path && pathOfAddress(`${FILE_ROOT}/${path}`)?.split('/').at(-1);
+}
+
 /** Adds the field `path` to a result whose address has a plain path. */
 export function withPath<T extends { readonly address: string }>(
   result: T,
@@ -83,7 +97,8 @@ const IN_TEXT = new RegExp(`(?<!:)${FILE_ROOT}(?:/[*~^][^/\\s]*)?/[\\w./-]+(?:\\
 /** Matches an address that is an argument in a suggested command. */
 const IN_COMMAND = new RegExp(`(?<= )('?)(${FILE_ROOT}/[\\w./-]+)\\1`, 'g');
 
-const CHECK_PATH = 'check the path with `bzzz ls`; it must name a file, not a directory';
+const CHECK_PATH = 'check the path with `bzzz ls`';
+export const NO_WILDCARDS = 'specify a file or a directory; this command does not expand "*"';
 
 /** Replaces addresses with their plain paths in an error, except with `--json` or `--full`. */
 export function withPlainPaths(context: Context, thrown: unknown): unknown {
@@ -93,12 +108,13 @@ export function withPlainPaths(context: Context, thrown: unknown): unknown {
   if (context.json || context.full || isAboutSyntax || !hasAddress) return thrown;
   const plain = (text: string): string =>
     text.replaceAll(IN_TEXT, (address) => displayName(address.replace('?siblings', '')));
-  // Directories are not records. A `why` means that the cause is known to be another.
+  // The daemon sends the default reason. Any other means that the cause is known.
   const isAbsent =
     code === 'NOT_FOUND' &&
-    why === undefined &&
+    (why ?? ERRORS.NOT_FOUND.means) === ERRORS.NOT_FOUND.means &&
     message.startsWith(`no record found at ${FILE_ROOT}/`);
-  const advice = isAbsent ? CHECK_PATH : hint;
+  const check = plain(message).includes('*') ? NO_WILDCARDS : CHECK_PATH;
+  const advice = isAbsent ? check : hint;
   return new BzzzError(code, plain(message), {
     ...(why === undefined ? {} : { why: plain(why) }),
     hint: advice.replaceAll(IN_COMMAND, (_all, _quote, address) =>

@@ -101,7 +101,7 @@ export async function requireSafeOverwrite(
 }
 
 export interface OutputOptions
-  extends Pick<FileOptions, 'mode' | 'umask' | 'secret' | 'create' | 'force'> {
+  extends Pick<FileOptions, 'mode' | 'umask' | 'secret' | 'create' | 'force' | 'inTree'> {
   /** The hint for an error. */
   readonly hint?: string;
 }

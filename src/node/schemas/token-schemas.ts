@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.ts';
 
 const permissionWord = text(1_100).meta({
   description:
-    'Permission: read, sign, sign:KEY, decrypt:KEY, write, write:ADDRESS, approve, replace or operate',
+    'Permission: read, sign, sign:KEY, decrypt:KEY, write, write:PATH, write:ADDRESS, approve, replace or operate',
 });
 export const tokenRequest = z.strictObject({
   may: z.array(permissionWord).min(1).max(32),

@@ -15,14 +15,10 @@ import type { Context } from '../../terminal/context.ts';
 import type { Side } from '../../terminal/editor.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { beforeFatalSignal } from '../../terminal/fatal-signals.ts';
-import {
-  addressArgument,
-  displayName,
-  FILE_ARGUMENT,
-  withPath,
-} from '../../terminal/file-arguments.ts';
+import { displayName, FILE_ARGUMENT, withPath } from '../../terminal/file-arguments.ts';
 import { namesOrIds } from '../../terminal/host-names.ts';
 import { mebibytes, visible } from '../../terminal/text.ts';
+import { withFileArgument } from './directories.ts';
 import { findVersion, VERSION_FORMS, type Version } from './find-version.ts';
 import { readVersion } from './read.ts';
 
@@ -40,9 +36,12 @@ interface DiffFlags {
   readonly to?: string;
 }
 
-async function diff(context: Context, given: string, flags: DiffFlags): Promise<void> {
-  const client = await context.client({ waitForStart: true });
-  const address = await addressArgument(client, given);
+async function diff(
+  context: Context,
+  client: ControlClient,
+  address: string,
+  flags: DiffFlags,
+): Promise<void> {
   const { version: to, entry } = await findVersion(client, address, '--to', flags.to ?? 'latest');
   const from =
     flags.from === undefined
@@ -151,5 +150,10 @@ export function addDiff(program: Command, act: Act): void {
     .argument('<path>', FILE_ARGUMENT)
     .option('--from <version>', `Older version: ${VERSION_FORMS} (default: the one before --to)`)
     .option('--to <version>', 'Newer version (default: latest)')
-    .action(act<DiffFlags>((context, options, [path = '']) => diff(context, path, options)));
+    .action(
+      act<DiffFlags>(async (context, options, [path = '']) => {
+        const client = await context.client({ waitForStart: true });
+        await withFileArgument(client, path, (address) => diff(context, client, address, options));
+      }),
+    );
 }

@@ -6,6 +6,7 @@
 
 import { BzzzError } from '../../../base/errors.ts';
 import type { DiscoverResponse } from '../../../node/schemas/schemas.ts';
+import { hasLiteralStar, isPlainPath, patternBelow } from '../../../ucxl/file-paths.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
@@ -23,6 +24,7 @@ import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { parseOptionalTime } from '../../terminal/input.ts';
 import { printPages } from '../../terminal/pagination.ts';
 import { table, visible } from '../../terminal/text.ts';
+import { onlyDirectory } from './directories.ts';
 import { loadEncryption } from './read.ts';
 import { listUnderReplicated } from './under-replicated.ts';
 import { ExecQueue } from './watch-program.ts';
@@ -52,15 +54,28 @@ interface DiscoverFlags {
   readonly since?: string;
 }
 
+/** Like `patternArgument`, but warns about a pattern such as `*.md`, which would match nothing. */
+async function searchArgument(
+  context: Context,
+  client: ControlClient,
+  text: string,
+): Promise<string> {
+  if (isPlainPath(text) && hasLiteralStar(text) && !context.quiet) {
+    context.warn(['"*" is a wildcard only as a whole name, as in handbook/*/index.md']);
+  }
+  return patternArgument(client, text);
+}
+
 /** Returns a function that fetches the page of results after a cursor. */
 async function pageReader(
+  context: Context,
   client: ControlClient,
   pattern: string,
   options: DiscoverFlags,
 ): Promise<(after: string | undefined) => Promise<DiscoverResponse>> {
   const removed = options.removed === true ? 'true' : undefined;
   const since = parseOptionalTime('--since', options.since) ?? '';
-  const address = await patternArgument(client, pattern);
+  const address = await searchArgument(context, client, pattern);
   return async (after) => {
     const query = { address, removed, after };
     const all = await client.invoke('GET /v1/records/discover', { query });
@@ -70,7 +85,7 @@ async function pageReader(
 
 async function discover(context: Context, pattern: string, options: DiscoverFlags): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const read = await pageReader(client, pattern, options);
+  const read = await pageReader(context, client, pattern, options);
   const nameOf = await namesOrIds(context, client);
   await printPages(context, read, (page, isFirst) => foundText(page, nameOf, isFirst), PARTIAL);
 }
@@ -89,7 +104,14 @@ async function list(context: Context, prefix: string, options: ListFlags): Promi
     });
   }
   const client = await context.client({ waitForStart: true });
-  const read = await pageReader(client, prefix, options);
+  const address = isPlainPath(prefix) ? undefined : await patternArgument(client, prefix);
+  const directory = address && (await onlyDirectory(client, address));
+  const read = await pageReader(
+    context,
+    client,
+    directory ? patternBelow(directory) : prefix,
+    options,
+  );
   let page = await read(undefined);
   const pages = [page];
   while (page.next !== null) {
@@ -147,7 +169,7 @@ async function watch(
     });
   }
   const client = await context.client({ waitForStart: true });
-  const address = await patternArgument(client, pattern);
+  const address = await searchArgument(context, client, pattern);
   const unknown = unknownHostIn(address);
   if (unknown !== undefined) {
     context.io.err.write(`warning: no host is named ${unknown}, so nothing will match\n`);

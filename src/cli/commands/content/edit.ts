@@ -16,17 +16,14 @@ import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { Editor, type Merged } from '../../terminal/editor.ts';
 import type { Command } from '../../terminal/examples.ts';
-import {
-  addressArgument,
-  displayName,
-  FILE_ARGUMENT,
-  withPath,
-} from '../../terminal/file-arguments.ts';
+import { displayName, FILE_ARGUMENT, withPath } from '../../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
+import { oneOf } from '../../terminal/input.ts';
+import { newFileArgument } from './directories.ts';
 import { putKeepingReaders, putText } from './put.ts';
 import { readVersion } from './read.ts';
 import { isForkPoint, VersionGraph, type VersionRef } from './version-graph.ts';
-import { writeQuery } from './versions.ts';
+import { ACK, type WriteFlags, writeQuery } from './versions.ts';
 
 /** The current state of an address. */
 interface Snapshot extends Merged {
@@ -52,6 +49,7 @@ class EditSession {
   readonly #editor: Editor;
   readonly #address: string;
   readonly #nameOf: NameLookup;
+  readonly #flags: WriteFlags;
   /**
    * The pins (content hashes) of all encrypted versions that were read. A member may read the
    * edited text only if it can decrypt all of these versions.
@@ -64,12 +62,14 @@ class EditSession {
     editor: Editor,
     address: string,
     nameOf: NameLookup,
+    flags: WriteFlags,
   ) {
     this.#context = context;
     this.#client = client;
     this.#editor = editor;
     this.#address = address;
     this.#nameOf = nameOf;
+    this.#flags = flags;
   }
 
   /** @returns undefined if nothing was changed. */
@@ -103,7 +103,7 @@ class EditSession {
       const query = {
         address: this.#address,
         type: type === ENCRYPTED_TYPE ? undefined : type,
-        ...writeQuery({}),
+        ...writeQuery(this.#flags),
         ...condition,
       };
       const call = { query, timeoutMs: this.#context.callTimeoutMs(text.length) };
@@ -252,9 +252,9 @@ const overwriteWarning = (
 try: run \`bzzz history ${shellQuote(displayName(address))}\` to list the versions, or \`bzzz edit\` to reopen yours
 `;
 
-async function edit(context: Context, file: string): Promise<void> {
+async function edit(context: Context, file: string, flags: WriteFlags): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const given = await addressArgument(client, file);
+  const given = await newFileArgument(client, file);
   // Import lazily, so that other commands do not load these libraries.
   const { series } = await import('../../../ucxl/address.ts');
   const { parseConcrete } = await import('../../../ucxl/parse.ts');
@@ -276,7 +276,7 @@ async function edit(context: Context, file: string): Promise<void> {
   const nameOf = await namesOrIds(context, client);
   const name = parsed.path === '' ? undefined : displayName(address).split('/').at(-1);
   const editor = await Editor.open(context.io, name ?? 'page');
-  const done = await new EditSession(context, client, editor, address, nameOf)
+  const done = await new EditSession(context, client, editor, address, nameOf, flags)
     .run()
     .catch(async (thrown) => {
       const saved = await editor.abandon();
@@ -298,7 +298,7 @@ function withFileHint(thrown: unknown, file: string): BzzzError {
   const reason = why === undefined ? {} : { why };
   // The daemon's hint for NO_QUORUM suggests an option that only `put` has, so replace it.
   const advice =
-    code === 'NO_QUORUM'
+    code === 'NO_QUORUM' && details.required === undefined
       ? 'bring more voters online, or store the file with `bzzz put`, which does not require a quorum'
       : hint;
   const options = {
@@ -316,5 +316,7 @@ export function addEditing(program: Command, act: Act): void {
     .description('Edit a file in your editor and merge concurrent changes')
     .examples('bzzz edit handbook/page.md')
     .argument('<path>', FILE_ARGUMENT)
-    .action(act((context, _o, [path = '']) => edit(context, path)));
+    // A wrong level must fail before the user has typed any text.
+    .option(...ACK, oneOf('--ack', ['local', 'one', 'quorum']))
+    .action(act<WriteFlags>((context, flags, [path = '']) => edit(context, path, flags)));
 }

@@ -9,6 +9,8 @@ import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { sizeText } from '../../../base/size-text.ts';
 import type { RecordResponse } from '../../../node/schemas/schemas.ts';
 import { series } from '../../../ucxl/address.ts';
 import { expandSelf, selfAgent } from '../../../ucxl/agents.ts';
@@ -44,8 +46,8 @@ export function encryptionFor(
     encodedBytes: (size) => encryptedBytes(sealing, size),
     maxBytes,
     tooLarge: (what) =>
-      new BzzzError('TOO_LARGE', `${what} is larger than ${maxBytes} bytes`, {
-        why: 'the encrypted content would exceed the size limit',
+      new BzzzError('TOO_LARGE', `${what} is too large to encrypt`, {
+        why: `the encrypted content would exceed the limit of ${sizeText(LIMITS.chunkedBytes)}`,
         hint: 'split the content, or store it elsewhere and store only its digest in bzzz',
       }),
   };

@@ -22,6 +22,22 @@ export interface FoundVersion {
 
 export const VERSION_FORMS = 'number, content hash or time';
 const HISTORY_PAGE = 1_000;
+/** `parseTime` alone would accept almost any text that contains a number. */
+const TIME = /^(?:\d{4}-\d\d-\d\d(?:[T ].+)?|(?:\d+[smhd])+)$/;
+
+/**
+ * Parses the version of a directory.
+ * @returns a time in ISO 8601, or undefined for the latest version.
+ * @throws BAD_USAGE.
+ */
+export function timeOption(option: string, text: string): string | undefined {
+  if (text === 'latest') return undefined;
+  if (TIME.test(text)) return parseTime(option, text);
+  throw new BzzzError('BAD_USAGE', `${option} must be a time for a directory, got "${text}"`, {
+    why: 'each file has its own version numbers',
+    hint: 'specify a time such as 2h or 2026-01-31T08:00:00Z',
+  });
+}
 
 /** Searches one history entry. Without a match, the search continues with the previous entry. */
 interface Search {
@@ -42,8 +58,7 @@ function parseVersion(option: string, text: string): Search {
   if (/^(?:bafkrei[a-z2-7]{52}|[0-9a-f]{64})$/.test(text)) {
     return { pick: first(({ pin, id }) => pin === text || id === text) };
   }
-  // `parseTime` alone would accept almost any text that contains a number.
-  if (/^(?:\d{4}-\d\d-\d\d(?:[T ].+)?|(?:\d+[smhd])+)$/.test(text)) {
+  if (TIME.test(text)) {
     const limit = parseTime(option, text);
     const writtenThen = first(({ time }) => time === limit);
     return { pick: (one) => [...writtenThen(one), ...(one.time < limit ? [one] : [])].slice(0, 1) };

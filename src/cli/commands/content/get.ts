@@ -1,17 +1,28 @@
 /**
- * The `get` command, which streams content to stdout or to a file.
+ * The `get` command, which streams content to stdout, a file or a directory.
  * @module
  */
 import { once } from 'node:events';
 import { Writable } from 'node:stream';
 import { BzzzError } from '../../../base/errors.ts';
 import { interrupted } from '../../../client/signals.ts';
+import { isPlainPath } from '../../../ucxl/file-paths.ts';
 import { withByteProgress } from '../../terminal/byte-progress.ts';
+import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { addressArgument, withPath } from '../../terminal/file-arguments.ts';
+import { addressArgument, fileNameOf, withPath } from '../../terminal/file-arguments.ts';
 import { SLOW_MS, whileSlow } from '../../terminal/while-waiting.ts';
+import {
+  directoryArgument,
+  isDirectory,
+  isMissing,
+  namesDirectory,
+  onlyDirectory,
+  withFileArgument,
+} from './directories.ts';
 import { addressAt } from './find-version.ts';
 import { openContent, readRecord } from './read.ts';
+import { isLocalDirectory } from './upload.ts';
 
 export interface GetOptions {
   readonly at?: string;
@@ -22,15 +33,80 @@ export interface GetOptions {
 
 export async function get(context: Context, path: string, options: GetOptions): Promise<void> {
   const out = options.out === '-' ? undefined : options.out;
-  if (context.json && options.out !== undefined) {
-    throw new BzzzError('BAD_USAGE', '--out cannot be used with --json', {
+  if (context.json && options.out === '-') {
+    throw new BzzzError('BAD_USAGE', '--out - cannot be used with --json', {
       hint: 'remove --json, and use `bzzz resolve --json` for the metadata',
     });
   }
+  if (out === '') throw new BzzzError('BAD_USAGE', '--out is empty');
   const client = await context.client({ waitForStart: true });
-  const address = await addressAt(client, await addressArgument(client, path), options.at);
+  if (out === undefined) {
+    const hint = (quoted: string): string => `copy it with \`bzzz get ${quoted} --out DIR\``;
+    return withFileArgument(
+      client,
+      path,
+      (address) => getFile(context, client, address, options, out),
+      hint,
+    );
+  }
+  const directory = namesDirectory(path)
+    ? await directoryArgument(client, path)
+    : await saveFile(context, client, path, options, out);
+  if (directory === undefined) return;
+  const { getTree } = await import('./get-tree.ts');
+  await getTree(context, client, directory, { ...options, out });
+}
+
+/**
+ * Writes a file to `out`, or into it if it is a directory.
+ * @returns the address of the stored directory instead, if `path` turns out to be one.
+ */
+async function saveFile(
+  context: Context,
+  client: ControlClient,
+  path: string,
+  options: GetOptions,
+  out: string,
+): Promise<string | undefined> {
+  const address = await addressArgument(client, path);
+  const keepsName = out.endsWith('/') || (await isLocalDirectory(out));
+  try {
+    await getFile(context, client, address, options, out, keepsName);
+  } catch (thrown) {
+    const removed = options.at !== undefined;
+    const directory = isMissing(thrown)
+      ? await onlyDirectory(client, address, { removed })
+      : undefined;
+    if (directory === undefined) throw thrown;
+    return directory;
+  }
+  if (keepsName && isPlainPath(path) && (await isDirectory(client, address))) {
+    context.warn([`${path} is also a directory; to copy the files in it, specify ${path}/`]);
+  }
+  return undefined;
+}
+
+async function localFileFor(context: Context, address: string, directory: string): Promise<string> {
+  const name = fileNameOf(address);
+  if (name !== undefined)
+    return (await import('./get-tree.ts')).fileInDirectory(context, directory, name);
+  throw new BzzzError('BAD_USAGE', `${directory} is a directory`, {
+    why: 'the content has no file name',
+    hint: 'specify a file with --out',
+  });
+}
+
+async function getFile(
+  context: Context,
+  client: ControlClient,
+  file: string,
+  options: GetOptions,
+  out: string | undefined,
+  keepsName = false,
+): Promise<void> {
+  const address = await addressAt(client, file, options.at);
   const query = { address, fast: options.fast === true ? 'true' : undefined };
-  if (context.json) {
+  if (context.json && out === undefined) {
     context.result(withPath(await readRecord(client, query, options.sealed)), () => '');
     return;
   }
@@ -51,7 +127,9 @@ export async function get(context: Context, path: string, options: GetOptions): 
       try {
         if (out === undefined) return await print(context, parts);
         const { writeOutput } = await import('../../terminal/output-file.ts');
-        await writeOutput(context, out, parts, { secret: isEncrypted && !options.sealed });
+        const target = keepsName ? await localFileFor(context, file, out) : out;
+        await writeOutput(context, target, parts, { secret: isEncrypted && !options.sealed });
+        context.result(withPath({ address, file: target }), () => '');
       } finally {
         await close();
       }

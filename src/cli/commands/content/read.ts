@@ -3,6 +3,7 @@
  * host is decrypted transparently.
  * @module
  */
+import { createHash } from 'node:crypto';
 import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { SIZE_HEADER, TYPE_HEADER } from '../../../frontends/http/body.ts';
@@ -117,6 +118,18 @@ export async function collectChunks(parts: AsyncIterable<Uint8Array>): Promise<U
   const chunks: Uint8Array[] = [];
   for await (const one of parts) chunks.push(one);
   return chunks;
+}
+
+/** Compares two streams in constant memory. The second is opened when the first has ended. */
+export const isSameStream = async (
+  first: AsyncIterable<Uint8Array>,
+  second: () => AsyncIterable<Uint8Array>,
+): Promise<boolean> => (await hashOf(first)) === (await hashOf(second()));
+
+async function hashOf(parts: AsyncIterable<Uint8Array>): Promise<string> {
+  const hash = createHash('sha256');
+  for await (const part of parts) hash.update(part);
+  return hash.digest('hex');
 }
 
 /** Returns the response for `get --json`. Throws the same errors as {@link streamContent}. */

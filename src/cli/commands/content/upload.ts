@@ -7,7 +7,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { fstatSync, read } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -27,6 +27,13 @@ export interface Encoding {
   readonly maxBytes: number;
   readonly tooLarge: (what: string) => BzzzError;
 }
+
+/** Follows symbolic links. A path that cannot be inspected fails later, when it is opened. */
+export const isLocalDirectory = (path: string): Promise<boolean> =>
+  stat(path).then(
+    (info) => info.isDirectory(),
+    () => false,
+  );
 
 type Use<T> = (upload: Upload) => Promise<T>;
 

@@ -12,15 +12,11 @@ import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
-import {
-  addressArgument,
-  addressRows,
-  FILE_ARGUMENT,
-  withPath,
-} from '../../terminal/file-arguments.ts';
+import { addressRows, FILE_ARGUMENT, withPath } from '../../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
 import { fields, table } from '../../terminal/text.ts';
+import { withFileArgument } from './directories.ts';
 
 /** The default media type, which is not worth displaying. */
 const ANY_BYTES = 'application/octet-stream';
@@ -46,6 +42,16 @@ export const REQUEST = [
   '--request <text>',
   'Idempotency key; a write that is repeated with the same key, on any host, is applied once',
 ] as const;
+
+/** @throws BAD_USAGE for the options that identify a single write. */
+export function requireTreeFlags({ ifVersion, request }: WriteFlags): void {
+  if (ifVersion === undefined && request === undefined) return;
+  const option = ifVersion === undefined ? '--request' : '--if-version';
+  throw new BzzzError('BAD_USAGE', `${option} cannot be used with a directory`, {
+    why: 'each file is written separately',
+    hint: `remove ${option}; a repeated command skips the finished files`,
+  });
+}
 
 /** Converts the {@link WriteFlags} to query parameters. */
 export function writeQuery({ ack, ifVersion, optimistic, request }: WriteFlags) {
@@ -117,8 +123,9 @@ async function history(context: Context, path: string, options: HistoryFlags): P
     options.limit === undefined ? undefined : `${parseInteger('--limit', options.limit)}`;
   const before =
     options.before === undefined ? undefined : `${parseInteger('--before', options.before)}`;
-  const query = { address: await addressArgument(client, path), limit, before };
-  const found = await client.invoke('GET /v1/records/history', { query });
+  const found = await withFileArgument(client, path, (address) =>
+    client.invoke('GET /v1/records/history', { query: { address, limit, before } }),
+  );
   const nameOf = await namesOrIds(context, client);
   context.result(
     found,

@@ -1,0 +1,219 @@
+/**
+ * `get` into a local directory. Any host can choose the stored names, so they are confined to that
+ * directory: they contain no `..`, and no symbolic link inside it is followed. Local files that the
+ * store lacks are kept.
+ * @module
+ */
+import { createReadStream, type Stats } from 'node:fs';
+import { lstat, mkdir, stat } from 'node:fs/promises';
+import { ChunkReader } from '../../../base/chunk-reader.ts';
+import { BzzzError, systemCode, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import { peekPreamble } from '../../../ucxl/encrypted/preamble.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
+import { displayName } from '../../terminal/file-arguments.ts';
+import { failure, writeOutput } from '../../terminal/output-file.ts';
+import {
+  forEachConcurrently,
+  listingWarnings,
+  type Problem,
+  requireNoProblems,
+  runBatch,
+} from './batch.ts';
+import {
+  filesBelow,
+  missingDirectory,
+  parentsOf,
+  pathBelow,
+  type StoredFile,
+} from './directories.ts';
+import { findVersion, timeOption } from './find-version.ts';
+import { contentHashOf, localPath, unreadable } from './local-files.ts';
+import { isSameStream, openContent, withPin } from './read.ts';
+
+interface TreeOptions {
+  readonly out: string;
+  readonly at?: string;
+  readonly sealed?: boolean;
+}
+
+interface Source {
+  readonly address: string;
+  readonly pin: string;
+}
+
+interface Item extends Source {
+  readonly relative: string;
+}
+
+const MOVE_AWAY = 'move it away, or specify another directory with --out';
+
+export async function getTree(
+  context: Context,
+  client: ControlClient,
+  directory: string,
+  options: TreeOptions,
+): Promise<void> {
+  const { out } = options;
+  const time = options.at === undefined ? undefined : timeOption('--at', options.at);
+  const listing = await filesBelow(client, directory, { removed: time !== undefined });
+  if (listing.files.length === 0) throw await missingDirectory(client, directory);
+  const items: Item[] = [];
+  const skipped: Problem[] = [];
+  for (const source of await sourcesAt(client, listing.files, time)) {
+    const relative = pathBelow(directory, source.address);
+    if (relative !== undefined) items.push({ ...source, relative });
+    else skipped.push({ file: source.address, reason: 'has no valid file name' });
+  }
+  const directories = new Set(items.flatMap(({ relative }) => parentsOf(relative)));
+  const files = items.map(({ relative }) => relative).filter((one) => !directories.has(one));
+  await prepareTarget(context, out, [...directories], files);
+  await runBatch(context, {
+    directory,
+    verb: 'copied',
+    items,
+    skipped,
+    warnings: listingWarnings(listing),
+    continuesAfter: [
+      'NOT_FOUND',
+      'GONE',
+      'NOT_A_READER',
+      'UNAUTHORISED',
+      'BAD_MESSAGE',
+      'CONFLICT',
+      'DISK_FAILED',
+    ],
+    async work(item) {
+      if (directories.has(item.relative)) throw bothError(item.address);
+      const file = localPath(out, item.relative);
+      const isWritten = await download(context, client, item, file, options.sealed);
+      return isWritten ? { pin: item.pin, file } : undefined;
+    },
+  });
+}
+
+/** Returns the local path for a single file that keeps its name. */
+export async function fileInDirectory(
+  context: Context,
+  out: string,
+  name: string,
+): Promise<string> {
+  await prepareTarget(context, out, [], [name]);
+  return localPath(out, name);
+}
+
+const bothError = (address: string): BzzzError =>
+  new BzzzError('CONFLICT', `${displayName(address)} is both a file and a directory`, {
+    why: 'a local file system cannot hold both, so only the directory is copied',
+    hint: 'rename the file with `bzzz put NEW --copy OLD` and `bzzz rm OLD`',
+  });
+
+/** Returns the content that each file has now, or had at `time`. */
+async function sourcesAt(
+  client: ControlClient,
+  files: readonly StoredFile[],
+  time: string | undefined,
+): Promise<Source[]> {
+  const sources: Source[] = [];
+  await forEachConcurrently(files, async (latest) => {
+    const { address } = latest;
+    try {
+      const isCurrent = time === undefined || latest.time <= time;
+      const { pin } = isCurrent
+        ? latest
+        : (await findVersion(client, address, '--at', time)).version;
+      if (pin !== null) sources.push({ address, pin });
+    } catch (thrown) {
+      // The file did not exist yet.
+      if (toBzzzError(thrown).code !== 'TEMPORAL_OUT_OF_RANGE') throw thrown;
+    }
+  });
+  return sources;
+}
+
+/**
+ * Checks that nothing is in the way, and then creates the directories. `out` itself may be a
+ * symbolic link, because the user named it.
+ * @param directories lists each parent before its children.
+ */
+async function prepareTarget(
+  context: Context,
+  out: string,
+  directories: readonly string[],
+  files: readonly string[],
+): Promise<void> {
+  const problems: Problem[] = [];
+  const check = async (file: string, kind: Kind, inspect = lstat): Promise<void> => {
+    const reason = await inspect(file).then(
+      (info) => obstacle(info, kind),
+      // A parent that is not a directory has been reported already.
+      (thrown) =>
+        /^ENO(?:ENT|TDIR)$/.test(systemCode(thrown)) ? undefined : unreadable(file, thrown).reason,
+    );
+    if (reason !== undefined) problems.push({ file, reason });
+  };
+  await check(out, 'directory', stat);
+  for (const one of directories) await check(localPath(out, one), 'directory');
+  for (const one of files) await check(localPath(out, one), 'regular file');
+  requireNoProblems(context, 'CONFLICT', problems, MOVE_AWAY);
+  for (const path of [out, ...directories.map((one) => localPath(out, one))]) {
+    await mkdir(path, { recursive: true }).catch(failure(path, {}));
+  }
+}
+
+type Kind = 'directory' | 'regular file';
+
+function obstacle(info: Stats, wanted: Kind): string | undefined {
+  if (info.isSymbolicLink()) return 'is a symbolic link, which could lead out of the directory';
+  const isWanted = wanted === 'directory' ? info.isDirectory() : info.isFile();
+  return isWanted ? undefined : `exists and is not a ${wanted}`;
+}
+
+/** @returns false if the file already has the content. */
+async function download(
+  context: Context,
+  client: ControlClient,
+  { address, pin }: Source,
+  file: string,
+  sealed = false,
+): Promise<boolean> {
+  // A file that cannot be read counts as different.
+  const size = await lstat(file).then(
+    (info) => info.size,
+    () => Number.POSITIVE_INFINITY,
+  );
+  const hash =
+    size > LIMITS.chunkedBytes
+      ? undefined
+      : await contentHashOf(file, context.signal).catch(() => undefined);
+  if (hash === pin && (sealed || !(await looksEncrypted(file)))) return false;
+  const open = () => openContent(client, { address: withPin(address, pin) }, sealed);
+  let content = await open();
+  const secret = content.isEncrypted && !sealed;
+  try {
+    if (hash !== undefined && (secret || hash === pin)) {
+      if (await isSameStream(content.parts, () => createReadStream(file))) return false;
+      content = await open();
+    }
+    await writeOutput(context, file, content.parts, {
+      secret,
+      umask: true,
+      inTree: true,
+      hint: 'check the permissions and the free space',
+    });
+    return true;
+  } finally {
+    await content.close();
+  }
+}
+
+/** An earlier `get --sealed` leaves files that have the stored hash, but are not the plaintext. */
+async function looksEncrypted(file: string): Promise<boolean> {
+  const reader = new ChunkReader(createReadStream(file));
+  try {
+    return (await peekPreamble(reader)) !== undefined;
+  } finally {
+    await reader.close();
+  }
+}
