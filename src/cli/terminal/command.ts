@@ -9,6 +9,7 @@ import type { RawValue } from '../../config/values.ts';
 import { Context, type Io, type SharedOptions } from './context.ts';
 import { withPlainPaths } from './file-arguments.ts';
 import { withNames } from './host-names.ts';
+import { resolveDashOutput } from './output-arguments.ts';
 
 /**
  * The implementation of a command. If it returns a number, that is the exit code. Otherwise the
@@ -52,6 +53,7 @@ export const createAct =
   <O>(handler: Handler<O>) =>
   async (...all) => {
     const command = all.at(-1) as Command;
+    resolveDashOutput(command);
     const shared = command.optsWithGlobals<SharedOptions>();
     const context = new Context(shared, settingFlags(command), signal(command), io);
     const args = command.processedArgs as (string | undefined)[];

@@ -6,6 +6,7 @@
 
 import { open } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
+import { counted } from '../../base/counted.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { idleClock } from '../../client/host-clock.ts';
 import {
@@ -18,6 +19,7 @@ import {
 import { confirm, type Prompt, requireName } from './confirm.ts';
 import type { Context } from './context.ts';
 import { beforeFatalSignal } from './fatal-signals.ts';
+import { notToStdout } from './output-arguments.ts';
 import { visible, warningLines } from './text.ts';
 
 /** This many bytes are enough to recognise a file that the same command wrote earlier. */
@@ -34,8 +36,8 @@ export interface ExistingFile {
  */
 async function inspect(path: string): Promise<ExistingFile | undefined> {
   try {
-    // Opening a named pipe would wait for a writer.
-    if (await isWrittenDirectly(path)) return undefined;
+    // `-` is standard output. Opening a named pipe would wait for a writer.
+    if (path === '-' || (await isWrittenDirectly(path))) return undefined;
     await using file = await open(path, 'r');
     const info = await file.stat();
     if (info.size === 0) return undefined;
@@ -49,7 +51,7 @@ async function inspect(path: string): Promise<ExistingFile | undefined> {
 }
 
 const overwritePrompt = (path: string, { size }: ExistingFile): Prompt => ({
-  text: `${visible(path)} already exists and contains a different kind of data (${size} bytes).\n`,
+  text: `${visible(path)} already exists and contains a different kind of data (${counted(size, 'byte')}).\n`,
   subject: 'file',
   names: [basename(path), path],
 });
@@ -108,7 +110,8 @@ export interface OutputOptions
 
 /**
  * Creates or replaces a file. See `src/system/user-file.ts` for the guarantees.
- * @throws DISK_FAILED; CONFLICT if `create` is set and the file exists; any error of `content`.
+ * @throws DISK_FAILED; CONFLICT if `create` is set and the file exists; BAD_USAGE for the path `-`;
+ * any error of `content`.
  */
 export async function writeOutput(
   context: Context,
@@ -116,11 +119,11 @@ export async function writeOutput(
   content: Content,
   options: OutputOptions = {},
 ): Promise<void> {
+  // Commands that can write to standard output do not get here with `-`.
+  if (path === '-') throw notToStdout('the result', 'this command writes it only to a file');
   await replaceFile(path, content, fileOptions(context, path, options)).catch(
     failure(path, options),
   );
-  // Commands that treat `-` as standard output do not get here.
-  if (path === '-') context.warn(['wrote a file named "-"; for standard output, use /dev/stdout']);
 }
 
 /**

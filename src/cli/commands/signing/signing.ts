@@ -87,7 +87,11 @@ async function sign(
   const encode = format === 'der' ? await derEncoder(client, key) : (raw: string) => raw;
   const signed = await requestSignature(context, client, { ...signer, hash, path }, octets, shown);
   const done = { ...signed, signature: encode(signed.signature) };
-  if (options.out !== undefined) {
+  if (options.out === '-' && !context.json) {
+    await warnOfNearMiss(context, signed, octets, shown);
+    return context.data(hexBytes('signature', done.signature));
+  }
+  if (options.out !== undefined && options.out !== '-') {
     await writeOutput(context, options.out, hexBytes('signature', done.signature), {
       mode: 0o666,
       umask: true,
@@ -280,7 +284,10 @@ export const addFormats = (command: Command): Command =>
       oneOf('--format', SIGN_FORMATS),
       'raw',
     )
-    .option('--out <file>', 'Write the signature to a file (in binary for raw and der)')
+    .option(
+      '--out <file>',
+      'Write the signature to a file, or - for stdout (binary for raw and der)',
+    )
     .option('--namespace <name>', 'Signature namespace for the ssh format (default: file)')
     .option(
       '--comment <text>',
