@@ -10,6 +10,7 @@ import type { AuditEvent } from '../audit/row.ts';
 import { type ClientIdentity, callerOf, usersOf } from '../auth/client-identity.ts';
 import {
   allows,
+  checkOwner,
   checkScope,
   checkTarget,
   type Grant,
@@ -24,6 +25,7 @@ import { type DaemonContext, requireNode } from './core/context.ts';
 import { NO_QUERY, validate } from './core/input.ts';
 import type { Call, Operation } from './core/operation.ts';
 import { LoadShedder } from './load-shedder.ts';
+import { ownerReason } from './owner-reasons.ts';
 import { type MeteredRequest, RateLimiter } from './rate-limiter.ts';
 
 /** A request body in one of three forms. `value` is structured data that is not validated yet. */
@@ -140,6 +142,8 @@ export class Api {
     const token = typeof grant === 'string' ? undefined : grant;
     // The scope comes first, so that a refusal reveals nothing about the rest of the request.
     const scope = scopeFor(operation, token);
+    const why = scope === 'owner' && grant !== 'anyone' ? ownerReason(request.name) : undefined;
+    if (why !== undefined) checkOwner(grant, request.label, why);
     checkScope(scope, grant, request.label);
     request.checkSyntax?.();
     const query = validate('query', operation.query ?? NO_QUERY, request.query ?? {});

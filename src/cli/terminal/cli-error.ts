@@ -1,6 +1,6 @@
 /**
- * Rewrites API errors in terms of the command line. It replaces the name of a request field with
- * the option that supplied it, and adds the command's usage line to usage errors.
+ * Rewrites API errors in terms of the command line. It replaces a route with the command, and a
+ * request field with the option that supplied it. It also adds the command's usage line to usage errors.
  * @module
  */
 import type { Command } from 'commander';
@@ -12,20 +12,32 @@ export const toCliError = (
   error: BzzzError,
   command: Command,
   argv: readonly string[],
-): BzzzError => withUsage(withOptionName(withOldDaemon(error, command), command, argv), command);
+): BzzzError => {
+  const named = withCommandName(withOldDaemon(error, command), command);
+  return withUsage(withOptionName(named, command, argv), command);
+};
+
+/** Matches the request in the daemon's refusals, such as `GET /v1/tokens`. */
+const REFUSED_ROUTE =
+  /^(?:[A-Z]+ )?\/v1\/\S+(?= is restricted | requires an API token)|(?<=does not allow |rate limit for )[A-Z]+ \/\S+$/;
+
+function withCommandName(error: BzzzError, command: Command): BzzzError {
+  const message = error.message.replace(REFUSED_ROUTE, `\`${nameOf(command)}\``);
+  return message === error.message ? error : changed(error, { message });
+}
 
 /**
  * Commands call only routes of their own release, so a daemon that lacks one is older. The pattern
  * excludes paths with an empty segment, which result from an empty argument.
  */
 function withOldDaemon(error: BzzzError, command: Command): BzzzError {
-  const route = /^unknown route (\w+ \/v1(?:\/[^/]+)+)$/.exec(error.message)?.[1];
-  if (error.code !== 'NOT_FOUND' || route === undefined) return error;
+  const isUnknown = /^unknown route \w+ \/v1(?:\/[^/]+)+$/.test(error.message);
+  if (error.code !== 'NOT_FOUND' || !isUnknown) return error;
   return new BzzzError(
     'NOT_SUPPORTED',
     `the running daemon is too old for \`${nameOf(command)}\``,
     {
-      why: `it does not support ${route}`,
+      why: 'it runs an earlier release than this command',
       hint: 'upgrade and restart the daemon',
     },
   );
