@@ -11,15 +11,19 @@ const rate = z.number().min(0).max(1);
 
 export const backendMetrics = z.strictObject({
   component: z.string(),
-  mock_requests: count,
-  real_requests: count,
+  mock_requests: count.meta({ description: "Requests served from this host's own data" }),
+  real_requests: count.meta({ description: 'Requests served over the network' }),
   /** How often `hybrid` switched from the network to the local backend. */
   fallback_events: count,
   /** How often `hybrid` switched back to the network. */
   recovery_events: count,
-  avg_latency_mock: z.number().meta({ description: 'Mean latency in milliseconds' }),
-  avg_latency_real: z.number().meta({ description: 'Mean latency in milliseconds' }),
-  error_rate_mock: rate,
-  error_rate_real: rate,
+  avg_latency_mock: z
+    .number()
+    .meta({ description: 'Mean latency of local requests in milliseconds' }),
+  avg_latency_real: z
+    .number()
+    .meta({ description: 'Mean latency of network requests in milliseconds' }),
+  error_rate_mock: rate.meta({ description: 'Fraction of local requests that failed' }),
+  error_rate_real: rate.meta({ description: 'Fraction of network requests that failed' }),
 });
 export type BackendMetrics = ViewOf<typeof backendMetrics>;

@@ -19,3 +19,7 @@ export const BACKEND_SYNONYMS = { local: 'mock', dht: 'real' } as const;
 /** Returns the alias of a backend for display, or `name` unchanged if it has none. */
 export const backendAlias = (name: string): string =>
   Object.entries(BACKEND_SYNONYMS).find(([, documented]) => documented === name)?.[0] ?? name;
+
+/** Returns a component's name for people. `mpc` is short for multi-party computation. */
+export const componentName = (component: string): string =>
+  component === 'mpc' ? 'mpc (signing)' : component;

@@ -53,7 +53,7 @@ function causeText({ kind, reason }: Refusal<string>, hosts: string): string {
 }
 
 function remedyText({ kind, reason }: Refusal<string>, hosts: string): string {
-  const raise = `run \`bzzz config set storage.capacity SIZE\` with a larger size on ${hosts}`;
+  const raise = `raise the setting storage.capacity on ${hosts}`;
   const orDelete = kind === 'large' ? `, or ${DELETE_LARGE}` : '';
   return {
     quota: `${raise}${orDelete}`,

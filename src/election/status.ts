@@ -3,7 +3,9 @@
  * likely cause of a problem and its remedy.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
+import { counted } from '../base/counted.ts';
 import { majority } from '../roster/entry.ts';
 import type { Leadership } from './machine/types.ts';
 
@@ -49,7 +51,7 @@ export function electionHealth(facts: HealthFacts): ElectionHealth {
   const failed =
     failedElections < REPORTED_FAILURES
       ? ''
-      : `; ${failedElections} elections failed because ${facts.failureCause}`;
+      : `; ${counted(failedElections, 'election')} failed because ${facts.failureCause}`;
   return { status: 'degraded', reason: noLeader + (quorum || failed) };
 }
 

@@ -14,12 +14,13 @@ import { HostView } from './host-view.tsx';
 import { Hosts } from './hosts.tsx';
 import { KeyView } from './key-view.tsx';
 import { Keys } from './keys.tsx';
-import { headline, type Label, nameLookup, type Tone, title } from './labels.ts';
+import { headline, type Label, nameLookup, signedInText, type Tone, title } from './labels.ts';
 import { Badge, Card, Title } from './layout.tsx';
 import { type LoadState, OverviewPoller, type Snapshot } from './overview-poller.ts';
 import { ReplacementCard } from './replacement.tsx';
 import { href, parseRoute, type Route } from './route.ts';
 import { SignatureList, ThisHost, Warnings } from './state.tsx';
+import { TokensView } from './tokens.tsx';
 
 interface Props {
   readonly connector: Connector;
@@ -33,6 +34,7 @@ const NAVIGATION = {
   hosts: 'Hosts',
   files: 'Files',
   audit: 'Audit log',
+  tokens: 'Tokens',
 };
 
 const focusTitle = (): void => document.querySelector('h1')?.focus({ preventScroll: true });
@@ -90,6 +92,9 @@ export function App({ connector, refused }: Props): JSX.Element {
   useEffect(() => {
     if (overview !== undefined) showInTab(title(overview, pending, load.state === 'lost'));
   }, [overview, load.state]);
+  const views = Object.entries(NAVIGATION).filter(
+    ([view]) => view !== 'tokens' || overview?.caller?.isOwner,
+  );
   return (
     <>
       <header>
@@ -102,6 +107,7 @@ export function App({ connector, refused }: Props): JSX.Element {
             `${cluster.overview.cluster}, viewed from ${cluster.nameOf(cluster.overview.self)}`}
           {load.state === 'loading' && 'Loading…'}
         </span>
+        {overview?.caller && <span class="soft">{signedInText(overview.caller.name)}</span>}
         {load.state === 'lost' ? (
           <span class="state bad" role="alert">
             Connection lost: {load.why}. Retrying…
@@ -114,7 +120,7 @@ export function App({ connector, refused }: Props): JSX.Element {
           )
         )}
         <nav aria-label="Main">
-          {Object.entries(NAVIGATION).map(([view, text]) => (
+          {views.map(([view, text]) => (
             <a key={view} href={href(view)} aria-current={view === route.view && 'page'}>
               {text}
             </a>
@@ -229,6 +235,8 @@ function View(props: {
       return <FilesView {...route} />;
     case 'audit':
       return <AuditView {...route} />;
+    case 'tokens':
+      return <TokensView />;
     default:
       return <Title text="Page not found" parents={[{ text: 'Overview', href: href('') }]} />;
   }

@@ -166,7 +166,7 @@ function Row({
       {/* For an unparsed (`raw`) message, the text above already has the size and hash. */}
       {message !== null && message.form !== 'raw' && !isDecryption && (
         <p class="soft">
-          Message: {message.size} bytes, SHA-256 <code>{message.hash}</code>
+          Message: {counted(message.size, 'byte')}, SHA-256 <code>{message.hash}</code>
         </p>
       )}
       {question.meta !== undefined && (

@@ -5,6 +5,7 @@
  */
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { actionMeaning, explainedDetails } from '../audit/labels.ts';
 import type { Connector, Routes } from '../client/types.ts';
 import { pathOfAddress } from '../ucxl/file-paths.ts';
 import { HostLink, Loaded, missingScope, useCluster, useQuery } from './cluster.tsx';
@@ -210,10 +211,11 @@ function EventRows({ row }: { readonly row: Row }): JSX.Element {
   const actor = row.actor === 'self' ? overview.self : row.actor;
   const path = address && (pathOfAddress(address) ?? address);
   const note = details.reason || details.message || details.what || details.name;
-  const all = Object.entries({ entry: seq, ...details }).map(([name, value]) => [
+  const all = explainedDetails({ entry: seq, ...details }, ', ').map(([name, value]) => [
     name,
-    withNames([value].flat().join(', '), nameOf),
+    withNames(value, nameOf),
   ]);
+  const meaning = actionMeaning(action);
   return (
     <tbody>
       <tr>
@@ -229,6 +231,7 @@ function EventRows({ row }: { readonly row: Row }): JSX.Element {
           >
             {action}
           </button>
+          {meaning && <p class="soft sentence">{meaning}</p>}
         </td>
         <td class="actor">
           {PEER_ID.test(actor) ? <HostLink peerId={actor} /> : <Text of={actor} />}

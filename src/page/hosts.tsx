@@ -46,8 +46,8 @@ function factsOf(host: Host, { hosts, leader, version, at }: Overview): readonly
 }
 
 /**
- * Lists unavailable hosts first. Each ready host has a button that simulates its outage in the Keys
- * section.
+ * Lists unavailable hosts first. Each ready host has a button that previews the Keys section
+ * without it.
  */
 export function Hosts({ title, overview, nameOf, offline, toggle }: Props): JSX.Element {
   const { hosts, leader } = overview;
@@ -80,11 +80,11 @@ export function Hosts({ title, overview, nameOf, offline, toggle }: Props): JSX.
                       type="button"
                       class="small"
                       aria-pressed={offline.has(peerId)}
-                      title={`Show which keys can sign without ${name}`}
+                      title={`Preview which keys could be used without ${name}`}
                       onClick={() => toggle(peerId)}
                     >
-                      {offline.has(peerId) ? 'Outage simulated' : 'Simulate outage'}
-                      <span class="out"> for {name}</span>
+                      What if offline?
+                      <span class="out"> ({name})</span>
                     </button>
                   )}
                   <Badge {...HOST_STATES[state]} />

@@ -8,6 +8,7 @@ import { useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
 import type { Routes } from '../client/types.ts';
 import { exportFormatsOf } from '../mpc/keys/export-formats.ts';
+import { keyTypeText } from '../mpc/keys/key-labels.ts';
 import {
   BACKUP_TEXTS,
   PROTECTION_TEXTS,
@@ -250,7 +251,7 @@ function KeyDetails({ of: key }: { readonly of: Key }): JSX.Element {
       <Properties
         of={{
           Purpose: key.purpose,
-          Suite: key.suite,
+          Type: keyTypeText(key.suite),
           Status: key.status === 'public' ? 'This host is not a holder' : key.status,
           Shares: key.validity,
           Epoch: String(key.epoch),

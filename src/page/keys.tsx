@@ -1,16 +1,17 @@
 /**
- * The Keys section of the web UI. It shows whether each key can sign, that is, whether enough of
- * the hosts that hold its shares are online.
+ * The Keys section of the web UI. It shows each key's type and rules, and whether enough of the
+ * hosts that hold its shares are online.
  * @module
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { counted, joinNames } from '../base/counted.ts';
+import { holderProblem } from '../mpc/keys/key-labels.ts';
 import { Loaded, type Query, useCluster, useQuery } from './cluster.tsx';
 import {
   availabilityLabel,
-  holderProblem,
   type KeyRow,
+  keySummary,
   missingHostsText,
   type Overview,
   ownShareProblem,
@@ -43,7 +44,7 @@ export function useKeySearch(find: string): Query<Overview['keys']> {
 
 /** Lists the keys in the daemon's order, which puts those that need attention first. */
 export function Keys(props: {
-  /** The hosts whose outage the user is simulating. */
+  /** The hosts that the user assumes to be offline. */
   readonly offline: ReadonlySet<string>;
   readonly route: Route;
 }): JSX.Element {
@@ -74,7 +75,7 @@ export function Keys(props: {
   );
   const title = route.view === 'keys' ? counted(total, 'key') : 'Keys';
   return (
-    <Card title={names ? `${title} (simulating an outage of ${names})` : title} action={searchBox}>
+    <Card title={names ? `${title} (preview without ${names})` : title} action={searchBox}>
       {total === 0 && (
         <p class="empty">
           No keys yet. To create a key, run{' '}
@@ -131,13 +132,14 @@ export function KeyList(props: {
                 </a>
                 <Badge {...availabilityLabel(key, offline)} />
               </div>
+              <p>{keySummary(key)}</p>
               <p class="soft">
                 {key.threshold === key.holders.length
                   ? 'Requires all of'
                   : `Requires any ${key.threshold} of`}{' '}
                 {sortByName(key.holders, nameOf).map((holder, i) => {
                   const problem = offline.has(holder.peerId)
-                    ? ' (simulated outage)'
+                    ? ' (assumed offline)'
                     : holderProblem(holder);
                   const name = nameOf(holder.peerId);
                   return (

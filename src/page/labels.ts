@@ -5,6 +5,14 @@
 import { counted, joinNames } from '../base/counted.ts';
 import { durationText } from '../base/duration-text.ts';
 import type { Routes } from '../client/types.ts';
+import {
+  availabilityText,
+  keyTypeText,
+  OWN_SHARE_PROBLEMS,
+  rulesSummary,
+  verbsFor,
+  verbsOf,
+} from '../mpc/keys/key-labels.ts';
 
 export type Overview = Routes['GET /v1/overview']['result'];
 
@@ -17,43 +25,51 @@ export interface Label {
   readonly text: string;
 }
 
-/**
- * Returns the reason why a holder (a host with a share of the key) cannot sign, as a suffix for its
- * name. Returns `''` if it can sign.
- */
-export const holderProblem = ({ state }: KeyRow['holders'][number]): string =>
-  state === 'signs' ? '' : ` (${state === 'away' ? 'offline' : state})`;
+const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
 /**
- * Describes whether a key can sign.
- * @param offline the hosts whose outage the user is simulating.
+ * Describes whether a key can be used.
+ * @param offline the hosts that the user assumes to be offline.
  */
-export function availabilityLabel(
-  { holders, threshold, overdue, decrypts }: KeyRow,
-  offline: ReadonlySet<string>,
-): Label {
-  const available = holders.filter(
-    (one) => holderProblem(one) === '' && !offline.has(one.peerId),
-  ).length;
-  const spare = available - threshold;
-  const verb = decrypts ? 'decrypt' : 'sign';
-  if (spare < 0)
-    return { tone: 'bad', text: `Cannot ${verb}: needs ${counted(-spare, 'more holder')}` };
-  if (overdue) return { tone: 'bad', text: `Cannot ${verb} on this host: refresh overdue` };
-  if (spare === 0) return { tone: 'warn', text: `Can ${verb}, no spare holders` };
-  return { tone: 'good', text: `Can ${verb}, ${counted(spare, 'spare holder')}` };
+export function availabilityLabel(key: KeyRow, offline: ReadonlySet<string>): Label {
+  const available = key.holders.filter((one) => one.state === 'signs' && !offline.has(one.peerId));
+  const spare = available.length - key.threshold;
+  const text = capitalized(availabilityText({ ...key, spare }));
+  if (spare < 0 || key.overdue) return { tone: 'bad', text };
+  return { tone: spare === 0 ? 'warn' : 'good', text };
 }
 
-const OWN_SHARE_PROBLEMS = {
-  lost: 'The share on this host is lost',
-  stale: 'The share on this host is outdated',
-  pending: 'The share on this host is not ready yet',
-  stopped: 'The key is stopped on this host',
-} as const;
+/** Describes a key's type and rules. Returns `''` for an older daemon, which reports neither. */
+export const keySummary = (key: KeyRow): string =>
+  key.suite === undefined ? '' : `${keyTypeText(key.suite)}: ${rulesSummary(key)}`;
 
 /** Returns the reason why this host cannot use its share of a key, or `''` if it can. */
 export const ownShareProblem = ({ own }: KeyRow): string =>
-  own === null ? '' : OWN_SHARE_PROBLEMS[own];
+  own === null ? '' : capitalized(OWN_SHARE_PROBLEMS[own]);
+
+/** Names a caller, such as `token alice` or `user ada`, for the page's header. */
+export function signedInText(caller: string): string {
+  if (caller === 'owner') return "Signed in as the daemon's owner";
+  if (caller === 'group') return "Signed in as a member of the daemon's group";
+  return `Signed in ${caller.startsWith('token ') ? 'with' : 'as'} ${caller}`;
+}
+
+const EXPIRES_SOON_MS = 14 * 86_400_000;
+
+/** Describes whether an API token is valid at the time `now`. */
+export function tokenLabel(
+  {
+    expiresAt,
+    suspended,
+  }: Pick<Routes['GET /v1/tokens']['result'][number], 'expiresAt' | 'suspended'>,
+  now: string,
+): Label {
+  const leftMs = Date.parse(expiresAt) - Date.parse(now);
+  if (leftMs <= 0) return { tone: 'bad', text: `Expired ${ago(expiresAt, now)}` };
+  if (suspended) return { tone: 'warn', text: 'Suspended after a restore' };
+  const tone = leftMs < EXPIRES_SOON_MS ? 'warn' : 'good';
+  return { tone, text: `Expires in ${span(now, expiresAt)}` };
+}
 
 /**
  * Names the hosts that must come back before a key can sign again. Returns `''` if the key can
@@ -99,15 +115,18 @@ export const span = (since: string, now: string): string =>
 export const ago = (time: string, now: string): string =>
   Date.parse(now) - Date.parse(time) < 1_500 ? 'just now' : `${span(time, now)} ago`;
 
-/** Summarises whether all keys can sign. Returns undefined if there are no keys. */
-export function summary({ keys: { total, cannot, rows } }: Overview): Label | undefined {
+/** Summarizes whether all keys can be used. Returns undefined if there are no keys. */
+export function summary({ keys }: Overview): Label | undefined {
+  const { total, cannot, rows, decrypting = rows.filter((key) => key.decrypts).length } = keys;
   if (total === 0) return undefined;
-  const verb = rows.some(({ decrypts }) => decrypts) ? 'be used' : 'sign';
-  if (cannot > 0) return { tone: 'bad', text: `${counted(cannot, 'key')} cannot ${verb}` };
-  return {
-    tone: 'good',
-    text: total === 1 ? `1 key can ${verb}` : `All ${total} keys can ${verb}`,
-  };
+  if (cannot > 0) {
+    // The unusable keys come first, but the rows may not have all of them.
+    const verbs =
+      cannot > rows.length ? verbsFor(total, decrypting) : verbsOf(rows.slice(0, cannot));
+    return { tone: 'bad', text: `${counted(cannot, 'key')} cannot ${verbs}` };
+  }
+  const subject = total === 1 ? '1 key' : `All ${total} keys`;
+  return { tone: 'good', text: `${subject} can ${verbsFor(total, decrypting)}` };
 }
 
 /** Summarizes the state of the cluster. It is green only if there are no warnings. */

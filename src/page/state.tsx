@@ -3,6 +3,7 @@
  * @module
  */
 import type { JSX } from 'preact';
+import { componentName } from '../base/backend-names.ts';
 import { useCluster } from './cluster.tsx';
 import { Command } from './command.tsx';
 import { ago, type NameLookup, type Overview, span, type Tone, withNames } from './labels.ts';
@@ -28,14 +29,14 @@ export function Warnings({ warnings }: Pick<Overview, 'warnings'>): JSX.Element 
               j % 2 === 0 ? (
                 <Text of={part} />
               ) : (
-                <code>
+                <code class="selectable">
                   <Text of={part} />
                 </code>
               ),
             )}
-            {command !== null && shown.findIndex((one) => one.command === command) === i && (
-              <Command text={command} />
-            )}
+            {command !== null &&
+              !text.includes(command) &&
+              shown.findIndex((one) => one.command === command) === i && <Command text={command} />}
           </li>
         ))}
       </ul>
@@ -149,7 +150,7 @@ function Components({ components }: Pick<Overview, 'components'>): JSX.Element {
         <tbody>
           {components.map(({ health, metrics: m }) => (
             <tr key={health.component}>
-              <th scope="row">{health.component}</th>
+              <th scope="row">{componentName(health.component)}</th>
               <td>
                 <span class={`state ${TONES[health.status]}`}>{health.status}</span>
                 {health.reason !== undefined && <p class="soft">{health.reason}</p>}

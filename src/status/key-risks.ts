@@ -6,6 +6,7 @@
 import type { PeerId } from '../base/brands.ts';
 import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
 import { reshareCommand } from '../mpc/keys/key-age.ts';
+import { verbsOf } from '../mpc/keys/key-labels.ts';
 import { type AssessedHolder, lacksShare, needsBackups } from '../mpc/redundancy/assessment.ts';
 import { fallbackText, type Naming, remedyText } from '../mpc/redundancy/remedy-text.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
@@ -14,7 +15,7 @@ import type { RiskFacts, RiskHost } from './risk-facts.ts';
 import {
   type BackupMethod,
   backupRemedy,
-  ignoreCommand,
+  ignoreAdvice,
   keysPhrase,
   listNames,
 } from './risk-text.ts';
@@ -109,11 +110,6 @@ export function keyRisks(facts: RiskFacts): readonly Risk[] {
   );
 }
 
-function verbsOf(keys: Keys): string {
-  if (keys.every(({ decrypts }) => decrypts)) return 'decrypt';
-  return keys.some(({ decrypts }) => decrypts) ? 'sign or decrypt' : 'sign';
-}
-
 function holderRisks(facts: RiskFacts): readonly Risk[] {
   const { unusable, badShare, noSpare, needAll } = keysAtRisk(facts.keys);
   const report = (id: Risk['id'], all: Keys, textOf: (keys: Keys) => string): readonly Risk[] =>
@@ -139,7 +135,7 @@ function holderRisks(facts: RiskFacts): readonly Risk[] {
       text: `${who} holders to ${verbsOf(needAll)} and cannot tolerate an outage`,
       remedy:
         `add a holder with \`${reshareCommand(first)}\`, ` +
-        `or accept the risk with ${ignoreCommand(facts, 'key-needs-all')}`,
+        `or ${ignoreAdvice(facts, 'key-needs-all')}`,
     });
   }
   return out;

@@ -31,8 +31,8 @@ export const keysPhrase = (keys: Named, singular: string, plural: string): strin
     ? `key ${listNames(keys)} ${singular}`
     : `${keys.length} keys (${listNames(keys)}) ${plural}`;
 
-/** Returns the command that adds `id` to the ignored warnings. */
-export const ignoreCommand = (
+/** Says how to add `id` to the ignored warnings. */
+export const ignoreAdvice = (
   { ignored }: { readonly ignored: readonly string[] },
   id: IgnorableWarning,
-): string => `\`bzzz config set node.ignore_warnings ${[...ignored, id].join(',')}\``;
+): string => `accept the risk by setting node.ignore_warnings to ${[...ignored, id].join(',')}`;

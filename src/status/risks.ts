@@ -12,7 +12,7 @@ import type { Risk } from '../net/diagnostics/types.ts';
 import { majority } from '../roster/entry.ts';
 import { keyRisks, keysAtRisk } from './key-risks.ts';
 import type { RiskFacts } from './risk-facts.ts';
-import { backupRemedy, ignoreCommand, listNames } from './risk-text.ts';
+import { backupRemedy, ignoreAdvice, listNames } from './risk-text.ts';
 import { snapshotRisks } from './snapshot-risks.ts';
 
 /** @returns the risks that the operator has not turned off. */
@@ -52,8 +52,8 @@ export function refreshRisks(facts: RiskFacts): readonly Risk[] {
       text: 'automatic refresh is on without recovery keys, and backups made before and after a refresh cannot be combined',
       remedy:
         'set up recovery keys (`bzzz recovery --help`) and use snapshots, ' +
-        'run `bzzz config unset sessions.key_refresh` on every host, or automate the backups of ' +
-        `all holders and run ${ignoreCommand(facts, 'refresh-backups')}`,
+        'remove the setting sessions.key_refresh on every host, or automate the backups of ' +
+        `all holders and ${ignoreAdvice(facts, 'refresh-backups')}`,
     },
   ];
 }
@@ -103,7 +103,7 @@ function backups(facts: RiskFacts): readonly Risk[] {
     out.push({
       id: 'no-backup',
       text: `this host holds shares of ${counted(notInBackup.length, 'key')} and has no backup`,
-      remedy: `${command}${orSnapshot}, or accept the risk with ${ignoreCommand(facts, 'no-backup')}`,
+      remedy: `${command}${orSnapshot}, or ${ignoreAdvice(facts, 'no-backup')}`,
     });
   } else if (notInBackup.length > 0 && backupAtMs !== undefined) {
     const made = new Date(backupAtMs).toISOString();

@@ -8,7 +8,7 @@ import { memoizeLast, memoizeWeak } from '../base/memoize.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 import { hostNames, keysAtRisk } from './key-risks.ts';
 import type { RiskFacts } from './risk-facts.ts';
-import { backupRemedy, ignoreCommand, keysPhrase } from './risk-text.ts';
+import { backupRemedy, ignoreAdvice, keysPhrase } from './risk-text.ts';
 
 /** One missed daily snapshot is tolerated. deploy/alerts.yaml has the same limit. */
 const MAX_AGE_MS = 2 * 86_400_000;
@@ -33,7 +33,7 @@ export function snapshotRisks(facts: RiskFacts): readonly Risk[] {
     out.push({
       id: 'snapshot-old',
       text: `the newest snapshot is ${durationText(wallMs - snapshotAtMs)} old`,
-      remedy: `${remedy}, or accept the risk with ${ignoreCommand(facts, 'snapshot-old')}`,
+      remedy: `${remedy}, or ${ignoreAdvice(facts, 'snapshot-old')}`,
     });
   }
   return [...out, ...cacheOf(facts.keys)([JSON.stringify(facts.hosts)], () => listRisks(facts))];

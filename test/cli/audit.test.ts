@@ -51,6 +51,17 @@ it('prints one event per line and escapes control characters', async () => {
   expect(JSON.parse((await bzzz('audit', '--json')).stdout)).toEqual({ rows: [row], next: 7 });
 });
 
+it('explains obscure actions and rules, and omits the empty derivation path', async () => {
+  const row: AuditRow = {
+    ...{ seq: 7, prev: HASH, time: '2026-01-01T00:00:00.000Z', actor: 'owner' },
+    ...{ action: 'record.unseal', outcome: 'refused', details: { path: 'm', rule: 'form' } },
+  };
+  h.node.set('audit', { ...audit, page: async () => ({ rows: [row], next: 7 }) });
+  expect((await bzzz('audit', '--full')).stdout).toMatch(
+    / record\.unseal \(decrypt file\) +refused +rule=form \(message not allowed .*\)\n/,
+  );
+});
+
 it('quotes client text that could be mistaken for more details', async () => {
   const row: AuditRow = {
     seq: 7,

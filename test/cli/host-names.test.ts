@@ -52,7 +52,7 @@ const COMMANDS: readonly (readonly [string, RegExp])[] = [
   ['job submit refresh release', new RegExp(`^owner +${PEER_B} \\(shelf\\)$`, 'm')],
   ['invite ls', /shelf \(\.\.\w{6}\)$/m],
   ['events', / leader=shelf votes=attic,shelf$/m],
-  ['audit verify', new RegExp(`^host +${PEER_A} \\(attic\\)\n.*\nwitnesses +shelf$`, 'm')],
+  ['audit verify', new RegExp(`^host +${PEER_A} \\(attic\\)\n.*\ncheckpoints from +shelf$`, 'm')],
   ['key show release', new RegExp(`^holder 2 +${PEER_B} persistent \\(shelf\\)$`, 'm')],
   ['sign release --message a', /^signers +attic, shelf$/m],
   ['session ls', / attic +running /],

@@ -21,7 +21,7 @@ it('a key with too few holders in the cluster is not shown as active, and has a 
     remedy: { action: 'recover-roster', hosts: [], on: [], text: 'invite shelf' },
   };
   expect(keyText(context, { ...KEY, redundancy }, left, true)).toMatch(
-    /^redundancy +1\/2 verified, unusable; shelf.*removed.*\nremedy +invite shelf$/m,
+    /^redundancy +1\/2 verified; cannot sign: needs 1 more holder; shelf.*removed.*\nremedy +invite shelf$/m,
   );
   expect([statusText(KEY, ALL), statusText(KEY, new Map())]).toEqual(['active', 'active']);
 });

@@ -18,7 +18,7 @@ it('`status` has a note only if a host keeps the election from resting', async (
   const before = await h.node.status();
   h.node.set('status', async () => ({ ...before, restBlockedBy: [PEER_B] }));
   expect((await run('status')).stdout).toMatch(
-    /^note +1 host keeps the election from resting, .*; run `bzzz doctor` for details$/m,
+    /^note +1 host keeps heartbeats from slowing down .*; run `bzzz doctor` for details$/m,
   );
 });
 

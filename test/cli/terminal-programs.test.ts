@@ -120,6 +120,20 @@ describe('the layout of top', () => {
     expect(screen(overviewWith(0), 80, 24).join('\n')).toMatch(/key-0.*more lines.*HOST.*host-2/s);
   });
 
+  it('says that a decryption key can decrypt, and shows its rules if they fit', () => {
+    const plain = overviewWith(0, 1);
+    const rows = plain.keys.rows.map((row) => ({
+      ...row,
+      decrypts: true as const,
+      policy: 'auto',
+    }));
+    const overview = { ...plain, keys: { ...plain.keys, rows } };
+    const keyLine = (columns: number) =>
+      screen(overview, columns, 40).find((line) => line.startsWith('key-0'));
+    expect(keyLine(400)).toMatch(/ can decrypt, 1 spare holder .* decrypts any ciphertext$/);
+    expect(keyLine(80)).not.toContain('ciphertext');
+  });
+
   it('cuts and folds between characters, of which wide ones take two columns', () => {
     expect(clip('a界🙂🙂b', 6)).toBe('a界..');
     expect(clip('a界🙂b', 6)).toBe('a界🙂b');

@@ -78,6 +78,17 @@ describe('the proxy', () => {
     }
   });
 
+  it('lets the owner list tokens, but not change them', async () => {
+    expect(statuses(await send('GET /v1/tokens', counted(SHUTDOWN)))).toEqual([200]);
+    for (const target of [
+      'POST /v1/tokens',
+      'DELETE /v1/tokens/ci',
+      'GET /v1/tokens/../snapshot',
+    ]) {
+      expect(statuses(await send(target, '\r\n')), target).toEqual([403]);
+    }
+  });
+
   it.each([chunked, counted])('forwards a body in either framing', async (framing) => {
     const rest = `Content-Type: application/json\r\n${framing('{"reason":"not today"}')}`;
     const [{ sessionId } = { sessionId: '' }] = h.node.sessions.list();

@@ -3,6 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { AuditPage } from '../../src/audit/schemas.ts';
 import { serveUi, type UiServer } from '../../src/cli/ui/server.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { href } from '../../src/page/route.ts';
@@ -180,6 +181,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
   it('shows keys and hosts', async () => {
     await link('Keys').click();
     await card('3 keys').waitFor();
+    await page.getByText('ed25519 signing key: signs any message, with approval').waitFor();
     await inspect('keys');
     await link('release').click();
     await card('Recent use').getByText('key.signed').first().waitFor();
@@ -199,6 +201,26 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await link('Hosts').click();
     await card('3 hosts').waitFor();
     await inspect('hosts');
+  });
+
+  it('names the creator of a key as the actor of its creation on every host', async () => {
+    const actors = cluster.nodes.map(async (node) => {
+      const { rows } = await node.get<AuditPage>('/v1/audit?action=key.created&key=release');
+      return rows.map(({ actor }) => actor);
+    });
+    const { peerId } = cluster.founder;
+    expect(await Promise.all(actors)).toEqual([['self'], [peerId], [peerId]]);
+  });
+
+  it('shows who is signed in, and lists the tokens only for the owner', async () => {
+    await page.getByText(/^Signed in as /).waitFor();
+    await link('Tokens').click();
+    await card('1 token').getByText('read, approve').waitFor();
+    await inspect('tokens');
+    const reader = await logIn(['read'], href('tokens'), 'ada');
+    await reader.getByText('Signed in with token ada').waitFor();
+    await reader.getByText('Only the user that runs the daemon').waitFor();
+    expect(await reader.getByRole('link', { name: 'Tokens' }).count()).toBe(0);
   });
 
   it('browses files and their versions', async () => {
@@ -249,8 +271,8 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await page.waitForURL(/action=token.make/);
     await expect.poll(() => rows.count(), { timeout: 30_000 }).toBe(50);
     await link('Older events').click();
-    // The oldest entry is the approver's token.
-    await expect.poll(() => rows.count(), { timeout: 30_000 }).toBe(6);
+    // The oldest entries are the tokens of two earlier tests.
+    await expect.poll(() => rows.count(), { timeout: 30_000 }).toBe(7);
     await page.getByText('paged-4', { exact: true }).waitFor();
     expect(await page.getByLabel('Action').inputValue()).toBe('token.make');
     expect(await link('Older events').count()).toBe(0);
@@ -288,8 +310,10 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await cluster.node(2).kill();
     await go(href(''));
     await card('Warnings').waitFor();
+    const warnings = await card('Warnings').locator('code, pre').allTextContents();
+    expect(warnings.filter((text) => text.startsWith('bzzz backup'))).toHaveLength(1);
     await page
-      .locator('.headline .warn', { hasText: /All 3 keys can be used, \d+ warn/ })
+      .locator('.headline .warn', { hasText: /All 3 keys can sign or decrypt, \d+ warn/ })
       .waitFor();
     const { founder } = cluster;
     await until('a leader', () => founder.post('/v1/invitations').catch(() => undefined));

@@ -57,7 +57,7 @@ describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
     await cluster?.stop();
   });
 
-  it('shows which keys can sign, and simulates an outage', async () => {
+  it('shows which keys can sign, and previews them without a host', async () => {
     const page = await open('read');
     const keys = section(page, 'Keys');
     await keys.getByText('Can sign, 1 spare holder').waitFor();

@@ -237,7 +237,7 @@ it('the audit log names tokens that were created or revoked', async () => {
   await attic.post('/v1/tokens', { name: 'brief', may: ['read'] });
   await attic.control(30_000).call('DELETE', '/v1/tokens/brief');
   const { stdout } = await attic.cli(['audit', '--action', 'token.']);
-  expect(stdout).toMatch(/token.make +ok +brief\n.*token.revoke +ok +brief\n$/);
+  expect(stdout).toMatch(/token.make \(create token\) +ok +brief\n.*token.revoke +ok +brief\n$/);
 });
 
 it('`bzzz mcp` is its own actor, and warns if it is unrestricted', async () => {

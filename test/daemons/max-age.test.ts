@@ -36,7 +36,7 @@ it.skipIf(lacksSsh())('an overdue key signs neither by command nor by ssh-agent'
   const { warnings } = await host.get<{ warnings: string[] }>('/v1/status');
   expect(warnings.join('\n')).toContain('is overdue for a refresh and cannot sign on this host');
   const top = await host.cli(['top', '--once', '--find', 'aged']);
-  expect(top.stdout).toMatch(/^aged +refresh overdue: cannot sign on this host/m);
+  expect(top.stdout).toMatch(/^aged +cannot sign on this host: refresh overdue/m);
   const early = await host.cli(['config', 'set', 'sessions.key_refresh', '1h']);
   expect(early.stderr).toContain('keys would stop signing before they are refreshed');
 

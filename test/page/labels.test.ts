@@ -6,9 +6,12 @@ import {
   availabilityLabel,
   headline,
   type KeyRow,
+  keySummary,
   missingHostsText,
   neededText,
+  signedInText,
   summary,
+  tokenLabel,
 } from '../../src/page/labels.ts';
 import { withoutSelector } from '../../src/page/route.ts';
 
@@ -27,7 +30,7 @@ const key: KeyRow = {
 const without = (...offline: string[]) => availabilityLabel(key, new Set(offline));
 
 describe('the labels of the web UI', () => {
-  it('say whether a key can sign, including during a simulated outage', () => {
+  it('say whether a key can sign, including in a preview without some hosts', () => {
     expect(without()).toEqual({ tone: 'good', text: 'Can sign, 1 spare holder' });
     expect(without('attic')).toEqual({ tone: 'warn', text: 'Can sign, no spare holders' });
     expect(without('attic', 'shed')).toEqual({
@@ -68,6 +71,45 @@ describe('the labels of the web UI', () => {
       announcement(9, 0),
       announcement(9, 1),
     ]).toEqual([...[undefined, '1 key can sign', 'All 9 keys can sign', '1 key cannot sign']]);
+  });
+
+  it('never say that a decryption key can sign', () => {
+    const decrypts = { ...key, decrypts: true } as const;
+    expect(availabilityLabel(decrypts, new Set()).text).toBe('Can decrypt, 1 spare holder');
+    const of = (total: number, decrypting: number, cannot: number, rows: KeyRow[]) =>
+      summary({ keys: { total, decrypting, cannot, rows } } as never)?.text;
+    expect([of(1, 1, 0, [decrypts]), of(60, 1, 0, [key]), of(2, 1, 1, [decrypts, key])]).toEqual([
+      '1 key can decrypt',
+      'All 60 keys can sign or decrypt',
+      '1 key cannot decrypt',
+    ]);
+  });
+
+  it("summarize a key's type and rules", () => {
+    expect([
+      keySummary({ ...key, suite: 'ed25519', policy: 'auto' }),
+      keySummary({ ...key, suite: 'ecdsa-p256', policy: 'approve', formats: ['x509', 'future'] }),
+      keySummary({ ...key, suite: 'tdh2', policy: 'auto', decrypts: true }),
+      keySummary(key),
+    ]).toEqual([
+      'ed25519 signing key: signs any message',
+      'ecdsa-p256 signing key: signs only X.509 certificates and future, with approval',
+      'tdh2 decryption key: decrypts any ciphertext',
+      '',
+    ]);
+  });
+
+  it('name the caller, and the state of a token', () => {
+    expect(['token ci', 'user ada'].map(signedInText)).toEqual([
+      'Signed in with token ci',
+      'Signed in as user ada',
+    ]);
+    const at = (now: string) => tokenLabel({ expiresAt: '2026-03-01T00:00:00Z' }, now);
+    expect(['2026-01-01', '2026-02-28', '2026-03-02'].map(at)).toMatchObject([
+      { tone: 'good' },
+      { tone: 'warn' },
+      { tone: 'bad', text: expect.stringMatching(/^Expired/) },
+    ]);
   });
 
   it('keep the headline green only without warnings', () => {

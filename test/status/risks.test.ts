@@ -155,7 +155,7 @@ describe('holders', () => {
   it('lets the operator accept a key that needs all holders, but still reports an outage', () => {
     const keys = [key('all', 3)];
     expect(lines({ keys, ignored: ['no-backup'] })).toEqual([
-      expect.stringMatching(/key reshare all .*node.ignore_warnings no-backup,key-needs-all`$/),
+      expect.stringMatching(/key reshare all .*node.ignore_warnings to no-backup,key-needs-all$/),
     ]);
     const ignored = ['key-needs-all'];
     expect(ids({ keys, ignored })).toEqual([]);

@@ -40,7 +40,7 @@ it('warns about local backends in production, with the command to switch back', 
     { ...one, isolated: true },
   ]);
   expect(ways.map((warning) => warning.split(': ').at(-1))).toEqual([
-    '`bzzz config set sync.backend hybrid`',
+    'set sync.backend to hybrid',
     '`bzzz backend rollback sync`',
     '`bzzz backend rollback sync`',
   ]);
@@ -73,7 +73,7 @@ it('warns when the space for versions is 80 % full, and names the largest author
   const MIB = 1_048_576;
   expect(warningsAt([ada, 39 * MIB], [bob, 39 * MIB])).toEqual([]);
   const remedy =
-    'and new writes will be rejected at 100%: raise storage.capacity, or run `bzzz config set versions.keep 100` to delete old content from this host';
+    'and new writes will be rejected at 100%: raise storage.capacity, or set versions.keep, for example to 100, to delete old content from this host';
   expect(warningsAt([ada, 39 * MIB], [bob, 45 * MIB], ['eve' as PeerId, 8 * MIB])).toEqual([
     `the storage for small content is 92% full (host bob uses the most, 45 MiB), ${remedy}`,
   ]);

@@ -2,8 +2,10 @@
  * Validation and decoding of operation input.
  * @module
  */
+
 import { z } from 'zod';
 import { fromHex } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { expectedValueText } from '../../base/schema-errors.ts';
 
@@ -74,7 +76,7 @@ export function decodeField(
   throw new BzzzError('BAD_REQUEST', `${name} is not valid ${encoding}`, {
     why:
       index < 0
-        ? `the last byte is incomplete after ${text.length} characters`
+        ? `the last byte is incomplete after ${counted(text.length, 'character')}`
         : `character ${index + 1} is invalid; omit prefixes such as 0x, and white space`,
   });
 }

@@ -4,6 +4,7 @@
  */
 
 import { z } from 'zod';
+import { actorOf } from '../../auth/scope.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -165,7 +166,10 @@ const getOverview = operation({
   budget: API_BUDGETS.read,
   query: overviewQuery,
   response: overview,
-  run: ({ overview }, { query }) => overview(query.find),
+  run: async ({ overview }, { query, caller, grant }) => ({
+    ...(await overview(query.find)),
+    caller: { name: caller, isOwner: actorOf(grant) === 'owner' },
+  }),
 });
 
 const getHealth = operation({

@@ -100,7 +100,7 @@ export interface AccessPoint {
 export function accessPointOf(access: NetworkAccess | undefined): AccessPoint {
   if (access === undefined) {
     throw notListening('BZZZ_HTTP_LISTEN is off, so tokens cannot be used', {
-      hint: 'run `bzzz config set http.listen :8750 --after-restart`, then restart the daemon',
+      hint: 'set http.listen to :8750 in the configuration file, then restart the daemon',
     });
   }
   const { failure, endpoints } = access.listener;

@@ -4,6 +4,7 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { actionMeaning, explainedDetails } from '../../audit/labels.ts';
 import type { AuditRow } from '../../audit/row.ts';
 import type { AuditPage, AuditVerified } from '../../audit/schemas.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -98,10 +99,10 @@ const cellsOf = (
     String(row.seq),
     row.time,
     actorText(context, row, nameOf),
-    row.action,
+    actionText(context, row),
     row.outcome,
     delimited(subjectText(context, row, nameOf)),
-    ...(context.full ? [detailsText(row)] : []),
+    ...(context.full ? [detailsText(context, row)] : []),
   ]);
 
 /** Adds the approver or the Unix user, as in `cellar (token alice)`. Scripts get the bare actor. */
@@ -109,6 +110,12 @@ function actorText({ quiet }: Context, { actor, details }: AuditRow, nameOf: Nam
   // `by` has other meanings in other actions.
   const person = details?.sessionId === undefined ? details?.user : details.by;
   return person === undefined || quiet ? nameOf(actor) : `${nameOf(actor)} (${person})`;
+}
+
+/** Explains an obscure action, as in `token.make (create token)`. Scripts get the bare action. */
+function actionText({ quiet }: Context, { action }: AuditRow): string {
+  const meaning = quiet ? undefined : actionMeaning(action);
+  return meaning === undefined ? action : `${action} (${meaning})`;
 }
 
 /** Scripts get no token name, because earlier releases print none. */
@@ -125,8 +132,8 @@ function subjectText({ quiet }: Context, row: AuditRow, nameOf: NameLookup): str
   return key ?? (peer === undefined ? address : nameOf(peer));
 }
 
-const detailsText = ({ details = {} }: AuditRow): string =>
-  Object.entries(details)
+const detailsText = ({ quiet }: Context, { details = {} }: AuditRow): string =>
+  (quiet ? Object.entries(details) : explainedDetails(details, ','))
     .map(([name, value]) => `${name}=${delimited(String(value))}`)
     .join(' ');
 
@@ -168,14 +175,12 @@ function verifiedText(
   isLive: boolean,
 ): string {
   const { valid, peerId, rows, first, last, faults, witnesses } = found;
-  const names = witnesses.map(nameLookup(context.full ? [] : members, context.full)).join(' ');
+  const names = witnesses.map(nameLookup(context.full ? [] : members, context.full)).join(', ');
   return fields([
     ['valid', valid ? 'yes' : 'no'],
     ['host', idWithName(members, peerId)],
     ['lines', rows === 0 ? 'none' : `${rows} (${first} to ${last})`],
-    ...(isLive
-      ? [['witnesses', names || 'none (no other host provided a checkpoint)'] as const]
-      : []),
+    ...(isLive ? [['checkpoints from', names || 'no other host'] as const] : []),
     ...faults.map((fault) => ['fault', faultText(fault, members)] as const),
   ]);
 }

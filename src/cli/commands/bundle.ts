@@ -3,8 +3,10 @@
  * contains no secrets.
  * @module
  */
+
 import { resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
+import { counted } from '../../base/counted.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
@@ -26,7 +28,7 @@ async function bundle(context: Context, out: string): Promise<void> {
   const parts = files.map(({ name, data }) => ({ name, bytes: data.length }));
   context.result({ file, parts, missing }, () =>
     fields([
-      ...parts.map(({ name, bytes }) => [name, `${bytes} bytes`] as const),
+      ...parts.map(({ name, bytes }) => [name, counted(bytes, 'byte')] as const),
       ...missing.map(({ name, why }) => [name, `skipped: ${why}`] as const),
       ['written', file],
       [

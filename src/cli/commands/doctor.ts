@@ -4,10 +4,25 @@
  * @module
  */
 
+import type { Reach } from '../../net/diagnostics/types.ts';
 import type { DiagnosisResponse } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fields, table } from '../terminal/text.ts';
+
+const CONNECTION_RESULTS: Readonly<Record<Reach, string>> = {
+  open: 'open',
+  narrow: 'drops large packets',
+  mute: 'daemon not responding',
+  foreign: 'not bzzz',
+  refused: 'refused',
+  silent: 'timed out',
+  'no-route': 'no route',
+  'no-name': 'unknown host name',
+};
+
+const resultText = (reach: Reach | null): string =>
+  reach === null ? 'not tested' : CONNECTION_RESULTS[reach];
 
 function diagnosisText({ findings, notes = [], ways }: DiagnosisResponse, width: number): string {
   const entries = [...findings, ...notes.map((note) => ({ ...note, level: 'note' }))];
@@ -19,8 +34,8 @@ function diagnosisText({ findings, notes = [], ways }: DiagnosisResponse, width:
   if (ways.length === 0) return found;
   const all = ways.map(({ name, there, back, detour, rttMs }) => [
     name,
-    detour ? 'relayed' : (there ?? '?'),
-    back ?? '?',
+    detour ? 'relayed' : resultText(there),
+    resultText(back),
     rttMs === null ? '' : `${rttMs.toFixed(1)}ms`,
   ]);
   return `${found}\n${table(['HOST', 'OUTBOUND', 'INBOUND', 'RTT'], all, width)}`;

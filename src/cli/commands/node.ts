@@ -4,7 +4,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { backendAlias } from '../../base/backend-names.ts';
+import { backendAlias, componentName } from '../../base/backend-names.ts';
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { sizeText } from '../../base/size-text.ts';
@@ -107,7 +107,7 @@ function versionsRow(versions: StatusResponse['versions']): readonly (readonly [
 function restRow(blockers: readonly string[]): readonly (readonly [string, string])[] {
   if (blockers.length === 0) return [];
   const subject = counted(blockers.length, 'host keeps', 'hosts keep');
-  const text = `${subject} the election from resting, which raises idle CPU usage`;
+  const text = `${subject} heartbeats from slowing down while the cluster is idle, which costs CPU time`;
   return [['note', `${text}; run \`bzzz doctor\` for details`]];
 }
 
@@ -118,7 +118,7 @@ const healthText = (list: readonly Health[]): string =>
   table(
     ['COMPONENT', 'STATUS', 'BACKEND', 'ERRORS', 'LATENCY', 'REASON'],
     list.map((h) => [
-      h.component,
+      componentName(h.component),
       h.status,
       SWITCHED.has(h.component) ? backendAlias(h.backend) : '',
       String(h.error_count),

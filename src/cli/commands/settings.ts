@@ -131,7 +131,8 @@ async function diff(context: Context, all: boolean): Promise<void> {
   for (const { key, explicitDefault } of context.quiet ? [] : found.settings) {
     if (explicitDefault === undefined) continue;
     const hosts = explicitDefault.map(hostName).join(', ');
-    const effect = 'which keeps the election from resting; run `bzzz doctor` for details';
+    const effect =
+      'which keeps heartbeats from slowing down while the cluster is idle; run `bzzz doctor` for details';
     context.data(`note: ${key} is explicitly set to its default on ${hosts}, ${effect}\n`);
   }
   if (found.unknown.length > 0) context.data(`${words.unknown}: ${nameOf(found.unknown)}\n`);

@@ -2,8 +2,10 @@
  * `bzzz snapshot save`: downloads a snapshot, stores it, and only then lets the daemon record it.
  * @module
  */
+
 import { fstatSync, fsyncSync, writeFileSync } from 'node:fs';
 import { Writable } from 'node:stream';
+import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import {
   copySnapshot,
@@ -58,7 +60,7 @@ async function* download(
     const { code } = toBzzzError(cause);
     if (code !== 'DAEMON_UNREACHABLE' || bytes === 0) throw cause;
     throw new BzzzError(code, 'the daemon did not finish the snapshot', {
-      why: `it closed the connection after ${bytes} bytes`,
+      why: `it closed the connection after ${counted(bytes, 'byte')}`,
       hint: "see the daemon's log for the cause",
       cause,
     });

@@ -3,6 +3,7 @@
  * `session watch`.
  * @module
  */
+import { counted } from '../../base/counted.ts';
 import type { ControlEvent } from './client.ts';
 import type { NameLookup } from './host-names.ts';
 import { cutMiddle, visible } from './text.ts';
@@ -77,7 +78,7 @@ export function eventLine(
   if (options.json) return `${JSON.stringify(document)}\n`;
   if (event.event === 'lagged') {
     if (document.missed === undefined) return '... events may have been lost\n';
-    return `... ${document.missed} events were lost\n`;
+    return `... ${counted(Number(document.missed), 'event was', 'events were')} lost\n`;
   }
   const kind = String(document.kind);
   const meanings = options.quiet === true ? QUIET_MEANING : MEANING;

@@ -56,6 +56,11 @@ const REMOTE_REQUEST =
  * it. The pattern is matched against the raw target, which is forwarded unchanged.
  */
 const AUDIT_REQUEST = /^GET \/v1\/(?:audit|keys\/[\da-f]{64}\/usage)(?:\?|$)/;
+/**
+ * Only the owner may list tokens, and no list of scopes includes that right. This one request is
+ * therefore forwarded with all the rights of the socket.
+ */
+const TOKENS_REQUEST = 'GET /v1/tokens';
 /** The daemon's response headers that are passed on. */
 const RESPONSE_HEADERS = ['content-type', 'retry-after', 'x-accel-buffering'];
 
@@ -176,7 +181,9 @@ async function forward(
   const headers = {
     host: remote?.hostHeader ?? 'bzzz',
     ...(remote?.bearer && { authorization: `Bearer ${remote.bearer}` }),
-    'x-bzzz-may': AUDIT_REQUEST.test(`${method} ${path}`) ? 'operate' : SCOPES,
+    ...(`${method} ${path}` !== TOKENS_REQUEST && {
+      'x-bzzz-may': AUDIT_REQUEST.test(`${method} ${path}`) ? 'operate' : SCOPES,
+    }),
     ...(remote ? {} : userHeaders(process.env)),
     'content-length': body.length,
     ...(given['content-type'] && { 'content-type': given['content-type'] }),

@@ -98,14 +98,19 @@ export interface NodeRoutes {
       version: string;
       ready: boolean;
       startedAt: string;
+      caller?: { name: string; isOwner: boolean };
       keys: {
         total: number;
+        decrypting?: number;
         cannot: number;
         found: number;
         rows: {
           name: string;
           keyId: string;
           decrypts?: true;
+          suite?: string;
+          policy?: string;
+          formats?: string[];
           threshold: number;
           spare: number;
           holders: { peerId: string; state: 'signs' | 'not ready' | 'away' | 'no share' }[];

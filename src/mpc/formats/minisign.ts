@@ -8,6 +8,7 @@
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
 import { ed25519Suite } from '../suites/ed25519.ts';
 import { quote, sanitizeText } from './display-text.ts';
 import { firstLine } from './first-line.ts';
@@ -37,7 +38,7 @@ function parseFileHash({ message, preimage }: MessageInput): ParsedMessage {
     return { form: 'minisign', text, fields: { ...fields, shown: false } };
   }
   const line = firstLine(preimage, 100);
-  const preview = line === undefined ? `${preimage.length} bytes` : quote(line, 100);
+  const preview = line === undefined ? counted(preimage.length, 'byte') : quote(line, 100);
   const text = `minisign, BLAKE2b ${hash.slice(0, 16)}…, ${preview}`;
   return { form: 'minisign', text, fields: { ...fields, shown: true } };
 }

@@ -4,8 +4,10 @@
  * content, the hashed fields of the signature packet, and a trailer.
  * @module
  */
+
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
 import { quote, sanitizeName, timeField } from './display-text.ts';
 import { firstLine } from './first-line.ts';
 import { ED25519_LEGACY, PREFERENCES, SUBPACKET } from './openpgp-numbers.ts';
@@ -205,7 +207,7 @@ function describe(
   if (type === OPENPGP_TYPE.binary || type === OPENPGP_TYPE.text) {
     const kind = type === OPENPGP_TYPE.text ? 'text' : 'file';
     const line = firstLine(content, 100);
-    const preview = line === undefined ? `${content.length} bytes` : quote(line, 100);
+    const preview = line === undefined ? counted(content.length, 'byte') : quote(line, 100);
     return { text: `of ${kind}: ${preview}`, fields: { kind, size: content.length } };
   }
   const id = USER_ID_TYPES.has(type) ? readUserId(content, groupKey) : undefined;

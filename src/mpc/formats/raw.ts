@@ -3,7 +3,9 @@
  * hash.
  * @module
  */
+
 import { sha256, toHex } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
 import { quote } from './display-text.ts';
 import { firstLine } from './first-line.ts';
 import { type SniffResult, sniffFormats } from './sniffing.ts';
@@ -45,7 +47,7 @@ export function describeRaw(
   const warning = resembles.length === 0 ? '' : `ambiguous, could be ${resembles.join(' or ')}; `;
   return {
     form: 'raw',
-    text: `${warning}${begins}${size} bytes, SHA-256 ${toHex(hash)}`,
+    text: `${warning}${begins}${counted(size, 'byte')}, SHA-256 ${toHex(hash)}`,
     fields: {
       size,
       sha256: toHex(hash),

@@ -4,8 +4,10 @@
  * namespace that states the signature's purpose.
  * @module
  */
+
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
 import { formatName, sanitizeName, truncate } from './display-text.ts';
 import { firstLine } from './first-line.ts';
 import { parseGitObject } from './git.ts';
@@ -60,7 +62,7 @@ function subjectOf(
 ): Pick<ParsedMessage, 'text' | 'fields'> {
   const object = namespace === 'git' ? parseGitObject(preimage) : undefined;
   if (object === undefined) {
-    const line = firstLine(preimage, 100) ?? `${preimage.length} bytes`;
+    const line = firstLine(preimage, 100) ?? counted(preimage.length, 'byte');
     return { text: `SSH signature for ${formatName(namespace, 40)}: ${line}`, fields: {} };
   }
   const { kind, author, subject, tag } = object;

@@ -126,4 +126,4 @@ export function refreshReminders(
 }
 
 const formatAge = (ms: number): string =>
-  ms < DAY_MS ? `${Math.floor(ms / 1_000)} s` : `${Math.floor(ms / DAY_MS)} days`;
+  ms < DAY_MS ? `${Math.floor(ms / 1_000)} s` : counted(Math.floor(ms / DAY_MS), 'day');

@@ -3,7 +3,9 @@
  * subpacket (RFC 9580 §5.2.3.7).
  * @module
  */
+
 import { toHex } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
 import { quoted } from '../../base/escape.ts';
 import { decode, OPENPGP_TYPE } from '../formats/openpgp.ts';
 import { SUBPACKET } from '../formats/openpgp-numbers.ts';
@@ -30,7 +32,7 @@ function valueText(type: number, body: Uint8Array): string {
   const seconds = new SshReader(body).u32();
   if (type === SUBPACKET.created) return timeText(seconds * 1_000);
   if (type !== SUBPACKET.expires && type !== SUBPACKET.keyExpires) return hexText(body);
-  return seconds === 0 ? '(never)' : `${seconds} seconds`;
+  return seconds === 0 ? '(never)' : counted(seconds, 'second');
 }
 
 /**

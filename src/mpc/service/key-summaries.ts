@@ -11,12 +11,16 @@ import type { KeyServices } from '../changes/services.ts';
 import { type KeyAge, keyAge } from '../keys/key-age.ts';
 import type { ShareStatus } from '../keys/share-store.ts';
 import type { Assessment } from '../redundancy/assessment.ts';
+import type { FormatRule, PolicyMode } from '../types.ts';
 import { assess, referenceOf } from './key-health.ts';
 
 /** The basic facts of a key, and the status of this host's share. */
 export interface KeySummary {
   readonly key: Pick<KeyView, 'name' | 'keyId' | 'suite' | 'threshold'> & {
     readonly parties: readonly { readonly peerId: string }[];
+    readonly policy?: PolicyMode;
+    /** A pending key has its rules as text. */
+    readonly allow?: readonly (FormatRule | string)[] | undefined;
   };
   readonly status: ShareStatus | 'pending';
   /** Absent for a pending key. */

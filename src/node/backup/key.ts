@@ -3,9 +3,11 @@
  * salt, so no two files share a key. The errors that both format versions use are here too.
  * @module
  */
+
 import type { KeyObject } from 'node:crypto';
 import { z } from 'zod';
 import { field } from '../../base/codec.ts';
+import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import { deriveKek, KDF, type KdfParameters } from '../../mpc/keys/kdf.ts';
@@ -36,10 +38,14 @@ export interface BackupKey {
  */
 export async function newBackupKey(passphrase: Uint8Array, random: Random): Promise<BackupKey> {
   if (passphrase.length < MIN_PASSPHRASE_BYTES) {
-    throw new BzzzError('BAD_REQUEST', `the passphrase is too short (${passphrase.length} bytes)`, {
-      why: 'anyone with the backup file can try to guess the passphrase offline',
-      hint: `use at least ${MIN_PASSPHRASE_BYTES} bytes, preferably five random words`,
-    });
+    throw new BzzzError(
+      'BAD_REQUEST',
+      `the passphrase is too short (${counted(passphrase.length, 'byte')})`,
+      {
+        why: 'anyone with the backup file can try to guess the passphrase offline',
+        hint: `use at least ${MIN_PASSPHRASE_BYTES} bytes, preferably five random words`,
+      },
+    );
   }
   const kdf: KdfParameters = { ...KDF, salt: new Uint8Array(random.bytes(16)) };
   return { kdf, key: await deriveBackupKey(passphrase, kdf) };

@@ -12,6 +12,7 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { check, field, wireObject } from '../../base/codec.ts';
+import { counted } from '../../base/counted.ts';
 import { BzzzError, type ErrorCode, errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Direct, Env } from '../../base/ports.ts';
@@ -109,7 +110,7 @@ export class Repairs {
     const sum = (of: (report: RepairReport) => number): number =>
       reports.reduce((total, report) => total + of(report), 0);
     const [checked, whole] = [sum((r) => r.checked), sum((r) => r.whole)];
-    return `${whole} of ${checked} records fully replicated (${reports.length} of ${done.length} hosts responded)`;
+    return `${whole} of ${counted(checked, 'record')} fully replicated (${reports.length} of ${counted(done.length, 'host')} responded)`;
   }
 
   /** @throws PEER_UNREACHABLE if the peer stays disconnected; TIMEOUT; or the peer's own error. */

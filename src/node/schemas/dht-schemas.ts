@@ -36,7 +36,7 @@ export type ReplicaPart = ViewOf<typeof part>;
 export const replicas = z.strictObject({
   address: z.string(),
   /** The hash of the content. null for a record. */
-  pin: z.string().nullable(),
+  pin: z.string().nullable().meta({ description: 'Content hash, if there is content' }),
   parts: z.array(part),
 });
 export type ReplicasResponse = ViewOf<typeof replicas>;

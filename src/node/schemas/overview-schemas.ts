@@ -38,6 +38,11 @@ const keyRow = z.strictObject({
     .literal(true)
     .optional()
     .meta({ description: 'Set if the key decrypts instead of signing' }),
+  suite: z.string().optional(),
+  policy: z.string().optional().meta({ description: '`approve` if each request needs approval' }),
+  formats: z.array(z.string()).optional().meta({
+    description: "Message formats that the key's rules allow. Absent if the key has no rules.",
+  }),
   threshold: count,
   spare: z.int().meta({
     description:
@@ -103,7 +108,22 @@ export const overview = z.strictObject({
   version: z.string(),
   ready: z.boolean(),
   startedAt: time,
-  keys: z.strictObject({ total: count, cannot: count, found: count, rows: z.array(keyRow) }),
+  caller: z
+    .strictObject({
+      name: z.string().meta({ description: '`token NAME`, `user NAME`, `owner` or `group`' }),
+      isOwner: z
+        .boolean()
+        .meta({ description: "Whether the request came through the owner's socket" }),
+    })
+    .optional()
+    .meta({ description: 'The client that made this request' }),
+  keys: z.strictObject({
+    total: count,
+    decrypting: count.optional().meta({ description: 'Number of decryption keys' }),
+    cannot: count.meta({ description: 'Number of keys with too few available holders' }),
+    found: count,
+    rows: z.array(keyRow),
+  }),
   questions: z.array(pendingApproval),
   hosts: z.array(host),
   /** Former members, which keys and signatures may still mention. */

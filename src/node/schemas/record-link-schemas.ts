@@ -34,7 +34,7 @@ export type AnnounceResponse = ViewOf<typeof announced>;
 
 export const announcers = z.strictObject({
   address: z.string(),
-  pin: z.string(),
+  pin: z.string().meta({ description: 'Content hash' }),
   holders: z.array(peerId).meta({ description: 'Hosts that have announced the content' }),
 });
 export type AnnouncersResponse = ViewOf<typeof announcers>;

@@ -13,6 +13,7 @@ import type { ClusterId } from '../../base/brands.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { check, encode, field, wireObject } from '../../base/codec.ts';
+import { counted } from '../../base/counted.ts';
 import { openEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError, errorText, isBadMessage } from '../../base/errors.ts';
 import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
@@ -234,7 +235,7 @@ export class ArchiveReader implements AsyncDisposable {
     this.#offset += bytes.length;
     if (bytes.length < size) {
       throw new BzzzError('BAD_MESSAGE', `snapshot ${this.#file} is truncated`, {
-        why: `it ends unexpectedly after ${this.#offset} bytes`,
+        why: `it ends unexpectedly after ${counted(this.#offset, 'byte')}`,
         hint: OTHER_COPY,
       });
     }

@@ -8,7 +8,7 @@ import { SETTINGS } from '../../config/config.ts';
 import { ELECTION_TIMING } from '../../config/shared.ts';
 import type { NodeFacts, Note, RestBlocker } from '../../net/diagnostics/types.ts';
 
-const NO_REST = 'so the election does not rest and idle hosts use more CPU time';
+const NO_REST = 'so heartbeats do not slow down while the cluster is idle, which costs CPU time';
 const TIMING_KEYS = ELECTION_TIMING.map((key) => SETTINGS[key].yaml);
 
 export const notesOf = (node: NodeFacts): readonly Note[] => [
@@ -49,16 +49,12 @@ function restNotes({ restBlockers, members }: NodeFacts): readonly Note[] {
     const names = joinNames(hosts.map(nameOf));
     const keys = hosts[0]?.settings ?? [];
     const what = joinNames(keys) || TIMING_KEYS.join(' or ');
-    // `config unset` asks the daemon, so it reports a setting in the daemon's environment.
-    // `config show --origin` would miss it.
-    const commands = (keys.length > 0 ? keys : TIMING_KEYS).map(
-      (key) => `\`bzzz config unset ${key} --after-restart\``,
-    );
+    const unwanted = joinNames(keys.length > 0 ? keys : TIMING_KEYS);
     const daemons = hosts.length > 1 ? 'their daemons' : 'its daemon';
     return {
       id: 'fixed-timing',
       text: `${what} ${keys.length > 1 ? 'are' : 'is'} set on ${names}, ${NO_REST}`,
-      remedy: `unless the network has high latency, run ${joinNames(commands)} on ${names}, then restart ${daemons}`,
+      remedy: `unless the network has high latency, remove ${unwanted} from the configuration file or the daemon's environment on ${names}, then restart ${daemons}`,
     };
   });
 }

@@ -275,7 +275,7 @@ export async function sendTestNotification(
   if (url === undefined) {
     throw new BzzzError('BAD_CONFIG', 'notifications are off on this host', {
       why: 'the setting notify.url is not set',
-      hint: 'run `bzzz config set notify.url URL`',
+      hint: 'set notify.url to the URL of a webhook',
     });
   }
   const { id, format, body } = compose(node, url, testNotification(ownName(node)));

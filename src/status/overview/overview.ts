@@ -12,6 +12,7 @@ import type { HealthStatus } from '../../dht/health.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
 import { changeDetails } from '../../mpc/review/change.ts';
 import type { KeySummary } from '../../mpc/service/key-summaries.ts';
+import { type FormatRule, isDecryptionSuite } from '../../mpc/types.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import {
   type Availability,
@@ -69,6 +70,20 @@ const unusableCount = memoizeWeak(
   (keys: Availability['keys']): number => keys.filter(({ spare }) => spare < 0).length,
 );
 
+const formatOf = (rule: FormatRule | string): string =>
+  typeof rule === 'string' ? rule.replace(/:.*/s, '') : rule.form;
+
+/** The suite and rules of each key by its id, and the number of decryption keys. */
+const keyFacts = memoizeWeak((summaries: readonly KeySummary[]) => ({
+  decrypting: summaries.filter(({ key }) => isDecryptionSuite(key.suite)).length,
+  rules: new Map(
+    summaries.map(({ key: { keyId, suite, policy, allow } }) => {
+      const formats = allow && [...new Set(allow.map(formatOf))];
+      return [keyId, { suite, policy, formats }];
+    }),
+  ),
+}));
+
 const iso = (ms: number): string => new Date(ms).toISOString();
 
 /**
@@ -82,6 +97,7 @@ export function overviewOf(
   const { self, version, wallMs, unready, roster, leader, find = '' } = input;
   const isReady = unready.length === 0;
   const { keys, neededFor } = availability(input.keys, self, presentIn(input));
+  const { decrypting, rules } = keyFacts(input.keys);
   const wanted = find.toLowerCase();
   const found =
     wanted === ''
@@ -99,12 +115,13 @@ export function overviewOf(
     keys: {
       total: keys.length,
       cannot: unusableCount(keys),
+      decrypting,
       found: found.length,
-      rows: found
-        .slice(0, KEYS)
-        .map(({ health: _health, ...row }) =>
-          input.overdue?.has(row.keyId) ? { ...row, overdue: true } : row,
-        ),
+      rows: found.slice(0, KEYS).map(({ health: _health, ...row }) => ({
+        ...row,
+        ...rules.get(row.keyId),
+        ...(input.overdue?.has(row.keyId) && { overdue: true }),
+      })),
     },
     questions: input.sessions.flatMap((session) => pendingApprovalOf(session, roster) ?? []),
     hosts: hostsOf(input, neededFor),

@@ -306,7 +306,7 @@ export class ContentStore {
         : 'the small content store on this host is full';
     return new BzzzError('BUSY', message, {
       why: `${this.usage.largest?.author ?? author} uses the most space`,
-      hint: 'raise storage.capacity, or run `bzzz config set versions.keep 100` to prune the content of old versions on this host',
+      hint: 'raise storage.capacity, or set versions.keep, for example to 100, to prune the content of old versions on this host',
     });
   }
 }

@@ -118,7 +118,7 @@ export function recordQuotaError(
   { maxBytes, members }: RecordLimits,
 ): BzzzError | undefined {
   const share = SHARE * maxBytes;
-  const hint = 'run `bzzz config set storage.capacity SIZE` with a larger size on every host';
+  const hint = 'raise the setting storage.capacity on every host';
   if (totalUpTo(used, share) >= TOTAL_LIMIT[origin] * maxBytes) {
     return new BzzzError('BUSY', 'the version store on this host is full', { hint });
   }

@@ -67,19 +67,18 @@ it('names the hosts that keep the election from resting, grouped by cause', asyn
   ]);
 });
 
-it('gives the commands that remove the election timing settings', async () => {
+it('names the election timing settings to remove', async () => {
   const remedy = async (self: Host, ...others: readonly Host[]) => {
     const { node } = running({ members: [member(2)], restBlockers: blockers(self, others) });
     return notesOf(node!)[0]?.remedy;
   };
-  const timeout = '`bzzz config unset election.timeout --after-restart`';
-  const heartbeat = '`bzzz config unset election.heartbeat_interval --after-restart`';
+  const from = "from the configuration file or the daemon's environment";
   expect(await remedy(await host(1, TIMEOUT), await host(2, TIMEOUT))).toContain(
-    `run ${timeout} on this host and n2, then restart their daemons`,
+    `remove election.timeout ${from} on this host and n2, then restart their daemons`,
   );
   const { settings, ...undisclosed } = await host(2, TIMEOUT);
   expect(await remedy(await host(1), undisclosed)).toContain(
-    `run ${heartbeat} and ${timeout} on n2, then restart its daemon`,
+    `remove election.heartbeat_interval and election.timeout ${from} on n2, then restart its daemon`,
   );
 });
 

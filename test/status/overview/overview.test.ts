@@ -108,6 +108,22 @@ describe('the cluster overview', () => {
     expect(rows.filter(({ overdue }) => overdue).map(({ name }) => name)).toEqual(['old']);
   });
 
+  it("has each key's suite and the formats that its rules allow", () => {
+    const ca = key('ca', 2, HOSTS);
+    const allow = ['x509', 'x509', 'jws'].map((form) => ({ form, limits: [] }));
+    const files = key('files', 2, HOSTS);
+    const seen = look({
+      keys: [
+        { ...ca, key: { ...ca.key, policy: 'approve', allow } },
+        { ...files, key: { ...files.key, suite: 'x25519' } },
+      ],
+    });
+    expect(seen.keys).toMatchObject({
+      decrypting: 1,
+      rows: [{ policy: 'approve', formats: ['x509', 'jws'] }, { suite: 'x25519' }],
+    });
+  });
+
   it('finds keys among thousands by a substring of their name', () => {
     const many = Array.from({ length: 4_000 }, (_, i) => key(`key-${i}`, 2, HOSTS));
     const found = look({ keys: many, find: 'KEY-39' }).keys;

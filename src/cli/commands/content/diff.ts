@@ -3,10 +3,12 @@
  * system's `diff`, which comes in the same package as the `diff3` that `edit` uses.
  * @module
  */
+
 import { rmSync } from 'node:fs';
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { counted } from '../../../base/counted.ts';
 import { BzzzError, errorText } from '../../../base/errors.ts';
 import { captureProgram, failureOf } from '../../../system/program.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -82,7 +84,7 @@ const metadataOf = (one: Version): object => ({ ...one, siblings: undefined });
 
 function sizeText(one: Version | undefined): string {
   if (one === undefined) return 'no file';
-  return `version ${one.version} (${one.deleted ? 'deleted' : `${one.size} bytes`})`;
+  return `version ${one.version} (${one.deleted ? 'deleted' : counted(one.size, 'byte')})`;
 }
 
 /** Escapes control characters other than tabs and newlines, because any host can write a file. */

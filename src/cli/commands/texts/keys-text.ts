@@ -6,6 +6,7 @@
 
 import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
+import { availabilityText } from '../../../mpc/keys/key-labels.ts';
 import {
   BACKUP_TEXTS,
   PROTECTION_TEXTS,
@@ -82,11 +83,12 @@ function statusRows(key: KeyView, members: Names): readonly (readonly [string, s
   return [];
 }
 
-/** Summarizes a key's redundancy, such as `3/3 verified, 1 spare`. */
-export function redundancyText({ redundancy, parties }: KeyView): string {
+/** Summarizes a key's redundancy, such as `3/3 verified; can sign, 1 spare holder`. */
+export function redundancyText({ redundancy, parties, suite }: KeyView): string {
   if (redundancy === undefined) return '';
   const { verified, spare } = redundancy;
-  return `${verified}/${parties.length} verified, ${spare < 0 ? 'unusable' : `${spare || 'no'} spare`}`;
+  const availability = availabilityText({ spare, decrypts: isDecryptionSuite(suite) });
+  return `${verified}/${parties.length} verified; ${availability}`;
 }
 
 function recoveryRows(

@@ -7,9 +7,15 @@
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { unidentifiedWarning } from '../../../base/named-token.ts';
+import {
+  availabilityText,
+  holderProblem,
+  OWN_SHARE_PROBLEMS,
+  rulesSummary,
+} from '../../../mpc/keys/key-labels.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { OverviewResponse } from '../../../node/schemas/overview-schemas.ts';
-import { nameLookup } from '../../terminal/host-names.ts';
+import { type NameLookup, nameLookup } from '../../terminal/host-names.ts';
 import type { Size } from '../../terminal/screen.ts';
 import { clip, fold, table, visible, widthOf } from '../../terminal/text.ts';
 import { listedDetailsText } from './details-text.ts';
@@ -147,15 +153,6 @@ function sectionsOf(
     durationText(Math.max(0, Date.parse(overview.at) - Date.parse(time)));
   const more = keys.found - keys.rows.length;
   const leads = leader === null ? 'no leader' : `leader ${nameOf(leader.peerId)}`;
-  const keyRows = keys.rows.map((key) => [
-    key.name,
-    availabilityText(key),
-    key.holders
-      .map(
-        ({ peerId, state }) => nameOf(peerId) + (state === 'signs' ? '' : ` (${stateText(state)})`),
-      )
-      .join(', '),
-  ]);
   const hostRows = hosts.map((host) => [
     `${nameOf(host.peerId)}${host.self ? ' (this host)' : ''}`,
     stateText(host.state),
@@ -199,7 +196,7 @@ function sectionsOf(
       },
     ),
     keys: [
-      ...linesOf(table(['KEY', 'STATUS', 'HOLDERS'], keyRows, width)),
+      ...keyTable(keys.rows, nameOf, width),
       ...(more > 0
         ? [`and ${more} more with at least as many spare holders; use --find NAME to search`]
         : []),
@@ -211,16 +208,25 @@ function sectionsOf(
   };
 }
 
-/** Describes whether a key can sign, such as `can sign, 1 spare holder`. */
-function availabilityText({
-  spare,
-  own,
-  overdue,
-}: OverviewResponse['keys']['rows'][number]): string {
-  const here = own === null ? '' : `; local share is ${own}`;
-  if (spare < 0) return `cannot sign: ${counted(-spare, 'holder')} missing${here}`;
-  if (overdue) return `refresh overdue: cannot sign on this host${here}`;
-  return `can sign, ${spare === 0 ? 'no spare holder' : counted(spare, 'spare holder')}${here}`;
+/** The column of rules is shown only if the table fits into `width` with it. */
+function keyTable(
+  keys: OverviewResponse['keys']['rows'],
+  nameOf: NameLookup,
+  width: number,
+): readonly string[] {
+  const head = ['KEY', 'STATUS', 'HOLDERS'];
+  const rows = keys.map((key) => [
+    key.name,
+    availabilityText(key) + (key.own === null ? '' : `; ${OWN_SHARE_PROBLEMS[key.own]}`),
+    key.holders.map((holder) => nameOf(holder.peerId) + holderProblem(holder)).join(', '),
+  ]);
+  // An older daemon reports no rules.
+  if (keys.some(({ policy }) => policy !== undefined)) {
+    const withRules = keys.map((key, i) => [...(rows[i] ?? []), rulesSummary(key)]);
+    const lines = linesOf(table([...head, 'RULES'], withRules, Number.POSITIVE_INFINITY));
+    if (lines.every((line) => widthOf(line) <= width)) return lines;
+  }
+  return linesOf(table(head, rows, width));
 }
 
 const neededText = ({ count, names }: OverviewResponse['hosts'][number]['neededFor']): string =>

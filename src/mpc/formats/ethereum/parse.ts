@@ -7,6 +7,7 @@
  * bytes under the other hash are `raw`.
  * @module
  */
+import { counted } from '../../../base/counted.ts';
 import type { SuiteName } from '../../types.ts';
 import { quote, sanitizeText, truncate } from '../display-text.ts';
 import { describeRaw, rawMessage } from '../raw.ts';
@@ -103,7 +104,7 @@ export function parseKeccakMessage(suite: SuiteName, input: MessageInput): Parse
   const problem = truncate(parsed.message, 70);
   return {
     form: 'raw',
-    text: `undecoded Keccak-256 message (${problem}), ${raw.size} bytes, SHA-256 ${fields.sha256}`,
+    text: `undecoded Keccak-256 message (${problem}), ${counted(raw.size, 'byte')}, SHA-256 ${fields.sha256}`,
     fields: { ...fields, hash: 'keccak256', problem: parsed.message },
   };
 }

@@ -54,7 +54,8 @@ async function storeCertificate(
   if (proposal.imported !== undefined)
     await context.imports.completed(sid, proposal.imported.groupKey);
   log.info({ sessionId: sid, keyId, name }, 'key created');
-  emit('key.created', { keyId, name, sessionId: sid });
+  const requester = proposal.proposer === context.self ? {} : { requester: proposal.proposer };
+  emit('key.created', { keyId, name, sessionId: sid, ...requester });
   context.publish(entry, proposal.proposer === context.self ? 'author' : 'witness');
 }
 

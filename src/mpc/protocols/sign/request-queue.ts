@@ -4,7 +4,9 @@
  * higher throughput than eight.
  * @module
  */
+
 import type { KeyId } from '../../../base/brands.ts';
+import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
 
@@ -55,7 +57,7 @@ export class RequestQueue {
       this.#dropped++;
       throw new BzzzError(
         'BUSY',
-        `the queue for this key is full (${semaphore.waiting} requests waiting)`,
+        `the queue for this key is full (${counted(semaphore.waiting, 'request')} waiting)`,
         {
           hint: 'try again shortly, or send the request to another holder of the key',
           details: { waiting: semaphore.waiting },

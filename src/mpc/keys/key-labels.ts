@@ -1,0 +1,80 @@
+/**
+ * Describes a key's type, rules and availability. The web UI, `top`, `key ls`, `key show` and
+ * `status` all use these words. Pure.
+ * @module
+ */
+import { counted, joinNames } from '../../base/counted.ts';
+import type { MessageFormat } from '../formats/types.ts';
+import { verbOf } from '../types.ts';
+
+/** Such as `ed25519 signing key`. */
+export const keyTypeText = (suite: string): string =>
+  `${suite} ${verbOf(suite) === 'sign' ? 'signing' : 'decryption'} key`;
+
+const FORMAT_NAMES: Readonly<Record<string, string>> = {
+  'ssh-login': 'SSH logins',
+  'ssh-cert': 'SSH certificates',
+  'ssh-sig': 'SSH file signatures',
+  x509: 'X.509 certificates',
+  jws: 'JSON web tokens',
+  openpgp: 'OpenPGP messages',
+  minisign: 'minisign files',
+  'eth-tx': 'Ethereum transactions',
+  'eth-message': 'Ethereum messages',
+  'eth-typed': 'Ethereum typed data',
+  digest: 'digests',
+  raw: 'raw messages',
+} satisfies Record<MessageFormat, string>;
+
+interface Rules {
+  readonly decrypts?: boolean | undefined;
+  readonly policy?: string | undefined;
+  /** The message formats that the rules name. Undefined if the key has no rules. */
+  readonly formats?: readonly string[] | undefined;
+}
+
+/** Such as `signs only SSH certificates, with approval`. */
+export function rulesSummary({ decrypts, policy, formats }: Rules): string {
+  const names = formats?.map(
+    (one) => (Object.hasOwn(FORMAT_NAMES, one) && FORMAT_NAMES[one]) || one,
+  );
+  const signs = names === undefined ? 'any message' : `only ${joinNames(names)}`;
+  const use = decrypts ? 'decrypts any ciphertext' : `signs ${signs}`;
+  return policy === 'approve' ? `${use}, with approval` : use;
+}
+
+/** The verb for a group of `total` keys, of which `decrypting` are decryption keys. */
+export function verbsFor(total: number, decrypting: number): string {
+  if (decrypting === 0) return 'sign';
+  return decrypting === total ? 'decrypt' : 'sign or decrypt';
+}
+
+export const verbsOf = (keys: readonly Pick<Rules, 'decrypts'>[]): string =>
+  verbsFor(keys.length, keys.filter(({ decrypts }) => decrypts).length);
+
+interface Availability {
+  readonly decrypts?: boolean | undefined;
+  /** The number of available holders above the threshold. It is negative below the threshold. */
+  readonly spare: number;
+  readonly overdue?: boolean | undefined;
+}
+
+/** Such as `can sign, 1 spare holder`. */
+export function availabilityText({ decrypts, spare, overdue }: Availability): string {
+  const verb = decrypts ? 'decrypt' : 'sign';
+  if (spare < 0) return `cannot ${verb}: needs ${counted(-spare, 'more holder')}`;
+  if (overdue) return `cannot ${verb} on this host: refresh overdue`;
+  return `can ${verb}, ${spare === 0 ? 'no spare holders' : counted(spare, 'spare holder')}`;
+}
+
+/** The reasons why this host cannot use its share. */
+export const OWN_SHARE_PROBLEMS = {
+  lost: "this host's share is lost",
+  stale: "this host's share is outdated",
+  pending: "this host's share is not ready",
+  stopped: 'stopped on this host',
+} as const;
+
+/** Returns the reason why a holder is unavailable, as a suffix for its name, or `''`. */
+export const holderProblem = ({ state }: { readonly state: string }): string =>
+  state === 'signs' ? '' : ` (${state === 'away' ? 'offline' : state})`;
