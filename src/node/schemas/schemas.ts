@@ -445,7 +445,7 @@ export type DiscoverResponse = ViewOf<typeof discovered>;
 export const resolved = z.strictObject({
   address: z.string(),
   version: count.nullable(),
-  pin: z.string(),
+  pin: z.string().meta({ description: 'Content hash' }),
   type: z.string(),
   size: count,
   writer: peerId.nullable(),
@@ -494,7 +494,7 @@ const storageRefusal = z.strictObject({
 export const put = z.strictObject({
   address: z.string(),
   version: count.nullable(),
-  pin: z.string(),
+  pin: z.string().meta({ description: 'Content hash' }),
   ack,
   holders: z.array(peerId),
   pending: count,
@@ -516,7 +516,7 @@ export const acknowledgement = ack;
  * members.
  */
 export const content = z.strictObject({
-  pin: z.string(),
+  pin: z.string().meta({ description: 'Content hash' }),
   size: count,
   /** null if unknown. For content stored by release 0.1, this is the time of the upgrade. */
   storedAt: time.nullable(),
@@ -532,7 +532,7 @@ export type ContentResponse = ViewOf<typeof content>;
 export const underReplicated = z.strictObject({
   contents: z.array(
     z.strictObject({
-      pin: z.string(),
+      pin: z.string().meta({ description: 'Content hash' }),
       size: count,
       holders: z.array(peerId).meta({ description: 'Online hosts that have a replica' }),
       replicas: count.meta({ description: 'The target number of replicas' }),
@@ -554,7 +554,7 @@ export const removeRequest = z.strictObject({ content: address });
 
 /** The result of removing content, with the members grouped by outcome. */
 export const contentRemoved = z.strictObject({
-  pin: z.string(),
+  pin: z.string().meta({ description: 'Content hash' }),
   gone: z.array(peerId).meta({ description: 'Hosts that deleted the content' }),
   kept: z
     .array(peerId)
