@@ -1,5 +1,5 @@
 /**
- * Parses the permissions of a token as an operator types them: `read`, `sign:release`,
+ * Parses the scopes of a token as an operator types them: `read`, `sign:release`,
  * `write:handbook/`, `write:ucxl://shared:notes@lab:any/**`.
  * @module
  */
@@ -59,11 +59,11 @@ function parsePermission(
   const isPlain =
     scope === 'read' || scope === 'approve' || scope === 'replace' || scope === 'operate';
   if (isPlain && of === undefined) return { scope };
-  throw new BzzzError('BAD_USAGE', `invalid token permission "${text}"`, {
+  throw new BzzzError('BAD_USAGE', `invalid scope "${text}"`, {
     why:
       scope === 'owner'
         ? 'owner operations can only be run locally on the host'
-        : `the permission must be ${EXPECTED}`,
-    hint: 'specify valid permissions, for example --may read,sign:release',
+        : `the scope must be ${EXPECTED}`,
+    hint: 'specify valid scopes, for example --may read,sign:release',
   });
 }

@@ -105,7 +105,7 @@ function missingPermission(
   const all = shellQuote([...current, missing].join());
   return new BzzzError('UNAUTHORISED', `the token ${grant.token} does not allow ${what}`, {
     why: `the request needs the scope ${missing}, but the token has only ${current.join(', ')}`,
-    hint: `run \`bzzz token create --may ${all}\` on the host`,
+    hint: `run \`bzzz token create --name NAME --may ${all}\` on the host; to reuse the token's name, revoke it first`,
     details: { scope },
   });
 }
@@ -184,7 +184,8 @@ function checkCovered(grant: Pick<TokenGrant, 'token' | 'may'>, target: Target):
 function covers(permission: Permission, target: Target): boolean {
   if ('key' in permission && 'key' in target) {
     const isSameScope = permission.scope === (target.scope ?? 'sign');
-    return isSameScope && [null, EVERY_KEY, target.key].includes(permission.key);
+    const everyKey = permission.scope === 'decrypt' ? EVERY_KEY : null;
+    return isSameScope && (permission.key === everyKey || permission.key === target.key);
   }
   if (permission.scope !== 'write' || !('address' in target)) return false;
   const { address } = permission;

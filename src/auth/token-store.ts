@@ -12,6 +12,11 @@
  *
  * A restored token is *suspended* until the owner resumes it, because it may have been revoked after
  * the backup. Suspended tokens have a third namespace, so older releases never accept them.
+ *
+ * Rotation creates a token with the same name and scopes, and shortens the life of the old one. The
+ * *previous* secret moves to a fourth namespace, where it is valid only while its successor exists.
+ * An older release therefore sees one token for each name, and revoking that token revokes both.
+ * Backups omit previous secrets.
  * @module
  */
 
@@ -23,13 +28,15 @@ import { coarseClock } from '../base/coarse-clock.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { durationText } from '../base/duration-text.ts';
 import { BzzzError } from '../base/errors.ts';
+import { isoTime } from '../base/iso-time.ts';
 import { LIMITS } from '../base/limits.ts';
 import { Listeners } from '../base/listeners.ts';
 import type { Cancel, Env, KeyValue } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { every, Timer } from '../base/task.ts';
 import { parseBearer, type TokenText } from '../base/token-text.ts';
-import type { Permission, TokenGrant } from './scope.ts';
+import type { Grant, Permission, TokenGrant } from './scope.ts';
+import { KEEP_EXPIRED_MS, lifetimeMs } from './token-lifecycle.ts';
 
 export const SUSPENDED_TOKENS = 'suspended-tokens';
 
@@ -40,6 +47,8 @@ export interface TokenStoreDeps extends Env {
   readonly decryptKv: KeyValue;
   /** The namespace {@link SUSPENDED_TOKENS}. */
   readonly suspendedKv: KeyValue;
+  /** A namespace for the previous secrets of rotated tokens. */
+  readonly rotatedKv: KeyValue;
 }
 
 export interface NewToken {
@@ -57,7 +66,29 @@ export interface TokenInfo extends Omit<NewToken, 'ttlMs'> {
   /** Null before the first use. It is saved once a minute. */
   readonly usedMs: number | null;
   readonly isSuspended: boolean;
+  /** For the previous secret of a rotated token, the id of the current one. */
+  readonly successor?: string;
 }
+
+export interface Rotation {
+  /** @default the lifetime of the old token */
+  readonly ttlMs?: number | undefined;
+  /** How long the old secret keeps working. It never outlives its own expiry, or the new secret. */
+  readonly overlapMs: number;
+}
+
+/** A token with its secret, which cannot be retrieved later. */
+export interface IssuedToken extends Pick<TokenText, 'id' | 'secret'> {
+  readonly info: TokenInfo;
+}
+
+interface StoredGrant extends TokenGrant {
+  readonly info: TokenInfo;
+}
+
+/** Returns the token behind a grant, unless the caller is local or anonymous. */
+export const tokenOfGrant = (grant: Grant | StoredGrant): TokenInfo | undefined =>
+  typeof grant === 'object' && 'info' in grant ? grant.info : undefined;
 
 interface TokenEntry {
   info: TokenInfo;
@@ -68,6 +99,8 @@ interface TokenEntry {
   isDirty: boolean;
   /** Set while a revoked token is still on disk. */
   isRevoked?: true;
+  /** The tokens of this name before the rotation that created this one, while it can be undone. */
+  undo?: readonly { readonly entry: TokenEntry; readonly info: TokenInfo }[] | undefined;
 }
 
 const permission = z.discriminatedUnion('scope', [
@@ -91,6 +124,14 @@ const storedToken = z.strictObject({
 });
 
 const STORED_BYTES = 65_536;
+const storedPrevious = z.strictObject({
+  v: z.literal(1),
+  successor: z.string(),
+  token: field.bytesUpTo(STORED_BYTES),
+});
+
+/** If a token is rotated repeatedly, only this many of its previous secrets are kept. */
+const MAX_PREVIOUS = 3;
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const MIN_TTL_MS = 1_000;
@@ -150,65 +191,140 @@ export class TokenStore {
         entry.set(id, { info, hash, end: new AbortController(), isDirty: false });
       }
     }
+    for await (const [id, bytes] of deps.rotatedKv.entries()) {
+      const { successor, token } = decode('token', storedPrevious, bytes, 2 * STORED_BYTES);
+      // The rotation was interrupted, or an older release has revoked the successor.
+      if (entry.has(id) || !entry.has(successor)) continue;
+      const { v: _, hash, ...stored } = decodeToken(token);
+      const info = { id, ...stored, isSuspended: false, successor };
+      entry.set(id, { info, hash, end: new AbortController(), isDirty: false });
+    }
     return new TokenStore(deps, entry);
   }
 
   /**
-   * Creates a token. It replaces a suspended token of the same name.
-   * @returns the id and the secret, which cannot be retrieved later.
+   * Creates a token. It replaces a suspended or expired token of the same name.
    * @throws BAD_USAGE if the TTL is out of range; CONFLICT if the name is taken or the store is
    * full.
    */
-  create(token: NewToken): Promise<Pick<TokenText, 'id' | 'secret'>> {
-    return this.#change(() => this.#create(token));
+  create(token: NewToken): Promise<IssuedToken> {
+    return this.#change(async () => {
+      const { name } = token;
+      const { entry, issued } = this.#generate(token);
+      this.#checkCapacity(name);
+      await this.#pruneExpired(name);
+      await this.#save(entry);
+      this.#entries.set(issued.id, entry);
+      await this.#prune((other) => other.isSuspended && other.name === name);
+      this.#expire();
+      return issued;
+    });
   }
 
-  async #create({ name, may, ttlMs }: NewToken): Promise<Pick<TokenText, 'id' | 'secret'>> {
-    const { random, clock } = this.#deps;
-    if (!(ttlMs >= MIN_TTL_MS && ttlMs <= LIMITS.tokenTtlMs)) {
-      throw new BzzzError('BAD_USAGE', `invalid token lifetime ${durationText(ttlMs)}`, {
-        hint: `specify a --ttl between 1s and ${durationText(LIMITS.tokenTtlMs)}, such as 30d`,
+  /**
+   * Gives a token a new id and secret, even if it has expired. A suspended secret gets no overlap.
+   * @returns the new token, and when the old secret stops working.
+   * @throws NOT_FOUND; BAD_USAGE if the TTL is out of range; CONFLICT if the store is full;
+   * DISK_FAILED.
+   */
+  rotate(
+    idOrName: string,
+    { ttlMs, overlapMs }: Rotation,
+  ): Promise<IssuedToken & { readonly overlapEndMs: number }> {
+    return this.#change(async () => {
+      const { name } = this.#find(idOrName).info;
+      const old = this.#named(name);
+      const current = this.#find(
+        name,
+        old.flatMap(({ info, isRevoked }) => (info.successor || isRevoked ? [] : info)),
+      ).info;
+      const { may, isSuspended } = current;
+      const { entry, issued } = this.#generate({ name, may, ttlMs: ttlMs ?? lifetimeMs(current) });
+      if (isSuspended || this.#isExpired(current)) this.#checkCapacity(name);
+      const { id, createdMs, expiresMs } = entry.info;
+      const endMs = isSuspended ? createdMs : Math.min(createdMs + overlapMs, expiresMs);
+      const supersede = (info: TokenInfo): TokenInfo => ({
+        ...info,
+        expiresMs: Math.min(info.expiresMs, endMs),
+        successor: id,
       });
-    }
-    this.#checkCapacity(name);
-    const id = toHex(random.bytes(ID_BYTES));
-    const secret = Buffer.from(random.bytes(SECRET_BYTES)).toString('base64url');
-    const createdMs = Math.floor(clock.wallMs());
-    const expiresMs = Math.floor(createdMs + ttlMs);
-    const created: TokenEntry = {
-      info: { id, name, may, createdMs, expiresMs, usedMs: null, isSuspended: false },
-      hash: sha256(utf8Bytes(secret)),
-      end: new AbortController(),
-      isDirty: false,
-    };
-    await this.#pruneExpired(name);
-    await this.#save(created);
-    this.#entries.set(id, created);
-    await this.#prune((other) => other.isSuspended && other.name === name);
-    this.#expire();
-    return { id, secret };
+      // Without an overlap the old secrets are deleted, so that no clock change can revive them.
+      const kept = old
+        .filter(({ info, isRevoked }) => endMs > createdMs && !isRevoked && !info.isSuspended)
+        .slice(0, MAX_PREVIOUS);
+      for (const one of kept) await this.#save({ ...one, info: supersede(one.info) }, false);
+      // This synced batch commits the rotation, and also makes the rows above durable.
+      await this.#kvOf(current).batch(
+        [
+          { type: 'put', key: id, value: encodeToken(entry.info, entry.hash) },
+          { type: 'del', key: current.id },
+        ],
+        { sync: true },
+      );
+      entry.undo = old.flatMap((one) => (one.isRevoked ? [] : { entry: one, info: one.info }));
+      this.#entries.set(id, entry);
+      for (const one of old) one.undo = undefined;
+      for (const one of kept) one.info = supersede(one.info);
+      this.#expire();
+      await this.#remove(old.filter((one) => !kept.includes(one)));
+      return { ...issued, overlapEndMs: Math.min(current.expiresMs, endMs) };
+    });
   }
 
-  /** Returns the unexpired tokens, including suspended ones, ordered by expiry. */
+  /**
+   * Reverts the rotation that created a token, for a client that failed to save the new secret.
+   * @returns the discarded token.
+   * @throws NOT_FOUND; CONFLICT if it is too late; DISK_FAILED.
+   */
+  undoRotation(id: string): Promise<TokenInfo> {
+    return this.#change(async () => {
+      const created = this.#find(id);
+      if (created.undo === undefined || created.info.usedMs !== null) {
+        throw new BzzzError('CONFLICT', `cannot undo the rotation of token ${created.info.name}`, {
+          why: 'the token has been used or changed since, or the daemon has restarted',
+          hint: 'rotate the token again',
+        });
+      }
+      for (const { entry, info } of created.undo) {
+        await this.#save({ ...entry, info });
+        if (info.successor === undefined) await this.#deps.rotatedKv.del(info.id);
+        entry.info = info;
+        delete entry.isRevoked;
+        this.#entries.set(info.id, entry);
+      }
+      await this.#remove([created]);
+      this.#expire();
+      return created.info;
+    });
+  }
+
+  /** Returns the unexpired tokens, including suspended ones, but no previous secrets. */
   list(): readonly TokenInfo[] {
+    return this.listAll().filter((info) => !this.#isExpired(info) && info.successor === undefined);
+  }
+
+  /** Returns the tokens by expiry, including recently expired ones and valid previous secrets. */
+  listAll(): readonly TokenInfo[] {
+    const sinceMs = this.#deps.clock.wallMs() - KEEP_EXPIRED_MS;
     return [...this.#entries.values()]
       .map(({ info }) => info)
-      .filter((info) => !this.#isExpired(info))
+      .filter((info) => (info.successor ? !this.#isExpired(info) : info.expiresMs > sinceMs))
       .sort((a, b) => a.expiresMs - b.expiresMs || compareText(a.id, b.id));
   }
 
   /**
-   * Revokes a token and aborts the requests that use it.
+   * Revokes a token with all of its secrets, and aborts the requests that use them. The id of a
+   * previous secret revokes only that secret.
    * @throws NOT_FOUND; DISK_FAILED, in which case the token is invalid only until the next restart,
    * and stays in the list so that the revocation can be repeated.
    */
   revoke(idOrName: string): Promise<TokenInfo> {
     return this.#change(async () => {
       const entry = this.#find(idOrName);
-      entry.isRevoked = true;
-      this.#end(entry);
-      await this.#delete(entry.info);
-      this.#entries.delete(entry.info.id);
+      const { id, name, successor } = entry.info;
+      const named = this.#named(name);
+      for (const one of named) one.undo = undefined;
+      await this.#remove(successor !== undefined && id === idOrName ? [entry] : named);
       return entry.info;
     });
   }
@@ -219,7 +335,7 @@ export class TokenStore {
    */
   resume(id: string): Promise<void> {
     return this.#changes.run(async () => {
-      const entry = this.#find(id);
+      const entry = this.#find(id, this.list());
       if (!entry.info.isSuspended) return;
       this.#checkCapacity(entry.info.name);
       const info = { ...entry.info, isSuspended: false };
@@ -231,16 +347,16 @@ export class TokenStore {
 
   /**
    * Returns the rows that a restore writes to {@link SUSPENDED_TOKENS}, latest expiry first. They
-   * omit the time of last use, so they change only when a token is created or revoked.
+   * omit the time of last use, so they change only when a token is created, rotated or revoked.
    */
   export(): [id: string, value: Uint8Array][] {
     return [...this.#entries.values()]
-      .filter(({ isRevoked }) => !isRevoked)
+      .filter(({ isRevoked, info }) => !isRevoked && info.successor === undefined)
       .sort(({ info: a }, { info: b }) => b.expiresMs - a.expiresMs || compareText(a.id, b.id))
       .map(({ info, hash }) => [info.id, encodeToken({ ...info, usedMs: null }, hash)]);
   }
 
-  /** Calls `listener` after each attempt to create or revoke a token. */
+  /** Calls `listener` after each attempt to create, rotate or revoke a token. */
   onChange(listener: () => void): Cancel {
     return this.#listeners.add(listener);
   }
@@ -250,15 +366,15 @@ export class TokenStore {
    * @param queuedBy the token ids of the program that queued a write, if the caller only delivers
    * that write. The first of these tokens that this host knows, expired or not, must also allow the
    * write.
-   * @throws NO_TOKEN if the secret is correct but the token is suspended.
+   * @throws NO_TOKEN if the secret is correct but the token has expired or is suspended.
    */
-  check(bearer: string, queuedBy: readonly string[] = []): TokenGrant | undefined {
+  check(bearer: string, queuedBy: readonly string[] = []): StoredGrant | undefined {
     const given = parseBearer(bearer);
     const entry = given && this.#entries.get(given.id);
     const hash = sha256(utf8Bytes(given?.secret ?? ''));
     const matches = timingSafeEqual(hash, entry?.hash ?? DUMMY_HASH);
-    if (entry === undefined || !matches || entry.isRevoked || this.#isExpired(entry.info))
-      return undefined;
+    if (entry === undefined || !matches || entry.isRevoked) return undefined;
+    if (this.#isExpired(entry.info)) throw expired(entry.info);
     if (entry.info.isSuspended) {
       throw new BzzzError('NO_TOKEN', `the API token ${entry.info.name} is suspended`, {
         why: 'the host was restored, and its owner has not reviewed the restored tokens yet',
@@ -278,6 +394,7 @@ export class TokenStore {
       may,
       queuedBy: author && { token: author.name, may: author.may },
       ended: entry.end.signal,
+      info: entry.info,
     };
   }
 
@@ -294,10 +411,53 @@ export class TokenStore {
     return this.#changes.run(work).finally(() => this.#listeners.emit());
   }
 
-  #find(idOrName: string): TokenEntry {
-    const all = this.list();
+  /** @throws BAD_USAGE if the TTL is out of range. */
+  #generate({ name, may, ttlMs }: NewToken): { entry: TokenEntry; issued: IssuedToken } {
+    const { random, clock } = this.#deps;
+    if (!(ttlMs >= MIN_TTL_MS && ttlMs <= LIMITS.tokenTtlMs)) {
+      throw new BzzzError('BAD_USAGE', `invalid token lifetime ${durationText(ttlMs)}`, {
+        hint: `specify a --ttl between 1s and ${durationText(LIMITS.tokenTtlMs)}, such as 30d`,
+      });
+    }
+    const id = toHex(random.bytes(ID_BYTES));
+    const secret = Buffer.from(random.bytes(SECRET_BYTES)).toString('base64url');
+    const createdMs = Math.floor(clock.wallMs());
+    const expiresMs = Math.floor(createdMs + ttlMs);
+    const info = { id, name, may, createdMs, expiresMs, usedMs: null, isSuspended: false };
+    const hash = sha256(utf8Bytes(secret));
+    const entry = { info, hash, end: new AbortController(), isDirty: false };
+    return { entry, issued: { id, secret, info } };
+  }
+
+  /** Returns all secrets of a name: the current one, and then the previous ones, newest first. */
+  #named(name: string): readonly TokenEntry[] {
+    const rank = ({ successor }: TokenInfo): number => (successor === undefined ? 0 : 1);
+    return [...this.#entries.values()]
+      .filter(({ info }) => info.name === name)
+      .sort(({ info: a }, { info: b }) => rank(a) - rank(b) || b.createdMs - a.createdMs);
+  }
+
+  /** Disables tokens at once, and then deletes them. */
+  async #remove(entries: readonly TokenEntry[]): Promise<void> {
+    for (const entry of entries) {
+      entry.isRevoked = true;
+      this.#end(entry);
+    }
+    for (const { info } of entries) {
+      await this.#delete(info);
+      this.#entries.delete(info.id);
+    }
+  }
+
+  #find(
+    idOrName: string,
+    among: readonly TokenInfo[] = [...this.#entries.values()].map(({ info }) => info),
+  ): TokenEntry {
+    const named = among.filter(({ name }) => name === idOrName);
     const found =
-      all.find(({ id }) => id === idOrName) ?? all.find(({ name }) => name === idOrName);
+      among.find(({ id }) => id === idOrName) ??
+      named.find(({ successor }) => successor === undefined) ??
+      named[0];
     const entry = found && this.#entries.get(found.id);
     if (entry !== undefined) return entry;
     throw new BzzzError('NOT_FOUND', `token ${idOrName} not found on this host`, {
@@ -309,7 +469,7 @@ export class TokenStore {
     const valid = this.list().filter(({ isSuspended }) => !isSuspended);
     if (valid.some((token) => token.name === name)) {
       throw new BzzzError('CONFLICT', `a token named ${name} already exists`, {
-        hint: `choose a different --name, or run \`bzzz token revoke ${name}\` first`,
+        hint: `run \`bzzz token rotate ${name}\` for a new secret, or \`bzzz token revoke ${name}\` first to change its scopes`,
       });
     }
     if (valid.length < LIMITS.tokens) return;
@@ -335,9 +495,10 @@ export class TokenStore {
     }
   }
 
-  /** Deletes both rows, because an interrupted resumption leaves two. */
+  /** Deletes every row, because an interrupted resumption or rotation leaves two. */
   async #delete(token: TokenInfo, sync = true): Promise<void> {
     await this.#deps.suspendedKv.del(token.id);
+    await this.#deps.rotatedKv.del(token.id);
     await this.#kvOf(token).del(token.id, { sync });
   }
 
@@ -381,6 +542,21 @@ export class TokenStore {
   }
 
   #save({ info, hash }: TokenEntry, sync = true): Promise<void> {
-    return this.#kvOf(info).put(info.id, encodeToken(info, hash), { sync });
+    const { rotatedKv, suspendedKv } = this.#deps;
+    const { id, successor, isSuspended } = info;
+    const token = encodeToken(info, hash);
+    if (successor !== undefined)
+      return rotatedKv.put(id, encode({ v: 1, successor, token }), { sync });
+    return (isSuspended ? suspendedKv : this.#kvOf(info)).put(id, token, { sync });
   }
+}
+
+function expired({ name, expiresMs, successor }: TokenInfo): BzzzError {
+  const expiredAt = isoTime(expiresMs);
+  return new BzzzError('NO_TOKEN', `the API token ${name} expired at ${expiredAt}`, {
+    ...(successor === undefined
+      ? { hint: `run \`bzzz token rotate ${name}\` on the host to get a new secret` }
+      : { why: 'the token was rotated, and this is its old secret', hint: 'use the new secret' }),
+    details: { expiredAt },
+  });
 }

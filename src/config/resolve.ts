@@ -162,7 +162,8 @@ function fromEnvironment(
     if (TOKEN_VARIABLES.some((variable) => variable === name)) continue;
     if (key === undefined && (CHILD_VARIABLES.has(name) || isKubernetesVariable(name, raw)))
       continue;
-    if (key === undefined) problems.push(unknownSetting(`env ${name}`, name, [...byName.keys(), ...TOKEN_VARIABLES]));
+    if (key === undefined)
+      problems.push(unknownSetting(`env ${name}`, name, [...byName.keys(), ...TOKEN_VARIABLES]));
     else given.set(key, { raw, origin: { layer: 'env', label: `env ${name}` } });
   }
   return given;

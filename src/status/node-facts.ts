@@ -16,6 +16,7 @@ import { policyProgramWarnings } from '../system/policy-program-check.ts';
 import { restBlockers } from './rest-blockers.ts';
 import { riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
+import { tokenNotes } from './token-warnings.ts';
 import { otherWarnings } from './warnings.ts';
 
 const DIAL_MS = 3_000;
@@ -56,6 +57,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     riskyKeys: node.party
       .candidateKeys(({ allow }) => allow !== undefined)
       .flatMap(({ name, ruleWarnings: warnings }) => (warnings ? { name, warnings } : [])),
+    tokenNotes: tokenNotes(node.tokens.listAll(), deps.clock.wallMs()),
     members,
     risks: roster.status === 'member' ? risksOf(riskFacts(node)) : [],
     warnings: [

@@ -177,6 +177,10 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'GET /v1/metrics': () => fake.metrics(),
     'GET /v1/audit/score': () => fake.audit.score(),
     'POST /v1/tokens': ({ body }: Call<unknown, TokenRequest>) => fake.tokens.create(body),
+    'POST /v1/tokens/:id/rotate': async () => {
+      const created = await fake.tokens.create({ may: ['read'], ttlMs: 1_000 });
+      return { ...created, overlapEndsAt: created.createdAt };
+    },
     'GET /v1/certificate': () => fake.tokens.certificate(),
     'GET /v1/resume': () => ({ suspended: [], warnings: [], restore: [] }),
     'POST /v1/resume': () => ({ resumed: [] }),

@@ -73,6 +73,7 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/resume': ['/v1/resume'],
   'POST /v1/resume': ['/v1/resume', { items: [{ kind: 'token', id: '01' }] }],
   'GET /v1/tokens': ['/v1/tokens'],
+  'POST /v1/tokens/:id/rotate': ['/v1/tokens/ci/rotate', {}],
   'GET /v1/overview': ['/v1/overview?find=release'],
   'GET /v1/certificate': ['/v1/certificate'],
   'DELETE /v1/tokens/:id': ['/v1/tokens/ci'],
@@ -262,6 +263,7 @@ const OWNER_ONLY = [
   'POST /v1/shutdown',
   'POST /v1/snapshot/kept',
   'POST /v1/tokens',
+  'POST /v1/tokens/:id/rotate',
 ];
 
 describe("members of the daemon's group", () => {

@@ -83,6 +83,7 @@ export class NetworkHarness {
       kv: memoryKeyValue(),
       decryptKv: memoryKeyValue(),
       suspendedKv: memoryKeyValue(),
+      rotatedKv: memoryKeyValue(),
       clock: systemClock,
       random: systemRandom,
       log,

@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { TokenStore } from '../../src/auth/token-store.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
-import { tokenWarnings } from '../../src/status/warnings.ts';
+import { decryptionTokenWarnings } from '../../src/status/token-warnings.ts';
 import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/world.ts';
 
 const READ = [{ scope: 'read' }] as const;
@@ -19,6 +19,7 @@ async function open(
     kv,
     decryptKv: memoryKeyValue(decryptRows),
     suspendedKv: memoryKeyValue(),
+    rotatedKv: memoryKeyValue(),
     clock,
     random: testRandom('tokens'),
     log: quietLogger,
@@ -64,7 +65,12 @@ describe('a revocation', () => {
       return kv.put(key, value, options);
     };
     const book = await TokenStore.open({
-      ...{ kv: { ...kv, put }, decryptKv: memoryKeyValue(), suspendedKv: memoryKeyValue() },
+      ...{
+        kv: { ...kv, put },
+        decryptKv: memoryKeyValue(),
+        suspendedKv: memoryKeyValue(),
+        rotatedKv: memoryKeyValue(),
+      },
       ...{ clock: testClock(), random: testRandom('tokens'), log: quietLogger },
     });
     book.check(bearerOf(await book.create({ name: 'ci', may: READ, ttlMs: DAY })));
@@ -99,8 +105,8 @@ describe('tokens that may decrypt', () => {
     book.check(bearerOf(await book.create({ name: 'unseal', may, ttlMs })));
     book.check(bearerOf(await book.create({ name: 'reader', may: READ, ttlMs })));
     await book.create({ name: 'unused', may, ttlMs });
-    expect(tokenWarnings(book.list(), clock.wallMs() + 15 * DAY)).toEqual([]);
-    expect(tokenWarnings(book.list(), clock.wallMs() + 17 * DAY)).toEqual([
+    expect(decryptionTokenWarnings(book.list(), clock.wallMs() + 15 * DAY)).toEqual([]);
+    expect(decryptionTokenWarnings(book.list(), clock.wallMs() + 17 * DAY)).toEqual([
       expect.stringMatching(/^the decryption token unseal expires in 13/),
     ]);
   });
@@ -124,7 +130,8 @@ describe('tokens', () => {
     expect(grant?.ended.aborted).toBe(false);
     clock.advance(1);
     expect(grant?.ended.aborted).toBe(true);
-    expect([tokens.check(bearerOf(made)), tokens.list()]).toEqual([undefined, []]);
+    expect(() => tokens.check(bearerOf(made))).toThrow('ci expired at');
+    expect(tokens.list()).toEqual([]);
     await tokens.create({ name: 'ci', may: READ, ttlMs: DAY });
     expect(rows.size).toBe(1);
   });
@@ -150,7 +157,7 @@ describe('tokens', () => {
     const made = await tokens.create({ name: 'ci', may: READ, ttlMs: DAY });
     clock.skew(400 * DAY);
     clock.advance(60_001);
-    expect(tokens.check(bearerOf(made))).toBeUndefined();
+    expect(() => tokens.check(bearerOf(made))).toThrow('ci expired at');
     clock.skew(-400 * DAY);
     expect(tokens.check(bearerOf(made))?.ended.aborted).toBe(false);
     expect((await open(rows, clock)).book.list()).toMatchObject([{ name: 'ci' }]);
@@ -162,6 +169,7 @@ describe('tokens', () => {
       kv,
       decryptKv: memoryKeyValue(),
       suspendedKv: memoryKeyValue(),
+      rotatedKv: memoryKeyValue(),
       clock: testClock(),
       random: testRandom('tokens'),
       log: quietLogger,

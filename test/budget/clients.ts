@@ -202,6 +202,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/resume': body((n) => ({ items: [{ kind: 'token', id: `${n}` }] })),
   'GET /v1/tokens': plain,
   'POST /v1/tokens': body((n) => ({ may: ['operate'], name: `token-${n}` })),
+  'POST /v1/tokens/:id/rotate': body((n) => ({ overlapMs: n })),
   'DELETE /v1/tokens/:id': plain,
 };
 

@@ -7,7 +7,9 @@ import { writeOutput } from '../../src/cli/terminal/output-file.ts';
 describe('the hint for a missing token permission', () => {
   const grant = { token: 'ci', may: [{ scope: 'sign', key: 'aa', name: 'release' }] } as never;
   const suggesting = (may: string) =>
-    expect.objectContaining({ hint: `run \`bzzz token create --may ${may}\` on the host` });
+    expect.objectContaining({
+      hint: expect.stringContaining(`\`bzzz token create --name NAME --may ${may}\``),
+    });
 
   it('keeps the permissions that the token has', () => {
     expect(() => checkScope('read', grant, 'GET /v1/keys')).toThrow(

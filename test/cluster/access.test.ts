@@ -231,3 +231,40 @@ describe.skipIf(lacksNginx('a reverse proxy'))('behind nginx', () => {
     expect(JSON.parse(await type(attic, curl)).error.code).toBe('NO_TOKEN');
   });
 });
+
+describe('token rotate', () => {
+  const path = (name: string): string => join(cluster.node(0).home, name);
+  const read = (name: string): string => readFileSync(path(name), 'utf8');
+  const run = (lines: string): Promise<string> => type(cluster.node(0), lines);
+  const statusWith = async (token: string): Promise<number> =>
+    (await fetch(`${daemon}/v1/status`, { headers: { authorization: `Bearer ${token.trim()}` } }))
+      .status;
+
+  it("replaces the token in its file, and keeps another host's", async () => {
+    const old = read('ci.token').trim();
+    const other = `bzzz-token1.${'0'.repeat(16)}.${'a'.repeat(43)}.${'b'.repeat(43)}=.cellar:8750`;
+    writeFileSync(path('ci.token'), `\ufeff# attic\r\n${old}\r\n${other}\r\n`);
+    expect(await run(steps('access:rotate'))).toMatch(/^ci +\w+ +rotated .*^ci +\w+ +active /ms);
+    const [comment, next = '', ...rest] = read('ci.token').split('\r\n');
+    expect([comment, next === old, rest]).toEqual(['\ufeff# attic', false, [other, '']]);
+    expect([await statusWith(old), await statusWith(next)]).toEqual([200, 200]);
+    expect((await run('bzzz token ls -q')).match(/^ci$/gm)).toHaveLength(1);
+    expect(await run('bzzz audit --action token.rotate')).toMatch(/token.rotate +ok +ci\n/);
+    expect(await run('bzzz audit --actor ci')).toContain('key.sign ');
+    await run('bzzz token revoke ci');
+    expect([await statusWith(old), await statusWith(next)]).toEqual([401, 401]);
+  });
+
+  it.each([
+    ['/dev/full', 'was not rotated'],
+    ['missing/a.token', 'does not exist'],
+    ['attic.pem', 'is not a token file'],
+    ['all.token', 'contains the token operate, not'],
+  ])('keeps the old secret if it cannot use %s', async (out, error) => {
+    const body = { may: ['read'] };
+    const made = await cluster.node(0).post<{ token: string; name: string }>('/v1/tokens', body);
+    const rotation = run(`bzzz token rotate ${made.name} --overlap 0 --out ${out}`);
+    await expect(rotation).rejects.toThrow(error);
+    expect(await statusWith(made.token)).toBe(200);
+  });
+});

@@ -177,7 +177,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
 
   it('runs commands with the tokens, and asks for tokens if there are none', async () => {
     expect(await sh(steps('laptop:other'))).toMatch(/ada.*valid/s);
-    const { output } = await attempt('(unset RUSTLE_TOKEN_FILE; bzzz key ls)');
+    const { output } = await attempt('(unset BZZZ_TOKEN_FILE; bzzz key ls)');
     expect(output).toContain('try: pass API tokens with --token-file');
   });
 
@@ -186,7 +186,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
     const { token } = await attic.post<{ token: string }>('/v1/tokens', { may: ['decrypt:files'] });
     writeFileSync(file('age.token'), token, { mode: 0o600 });
     const printed = await sh(`bzzz key export files --format age-identity > identity &&
-      echo hello | age -e -i identity | RUSTLE_TOKEN_FILE=~/age.token age -d -i identity`);
+      echo hello | age -e -i identity | BZZZ_TOKEN_FILE= RUSTLE_TOKEN_FILE=~/age.token age -d -i identity`);
     expect(printed).toBe('hello\n');
   });
 

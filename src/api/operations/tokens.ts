@@ -8,15 +8,16 @@ import { z } from 'zod';
 import { accessPointOf } from '../../auth/listener/network-access.ts';
 import { parsePermissions } from '../../auth/permissions.ts';
 import { permissionText } from '../../auth/scope.ts';
+import { tokenStatus } from '../../auth/token-lifecycle.ts';
 import type { TokenInfo, TokenStore } from '../../auth/token-store.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
-import { BzzzError } from '../../base/errors.ts';
 import { defaultTokenName } from '../../base/named-token.ts';
 import { formatToken } from '../../base/token-text.ts';
 import * as s from '../../node/schemas/token-schemas.ts';
 import { series } from '../../ucxl/address.ts';
 import { parseSearchPattern } from '../../ucxl/versions/search.ts';
+import { flagParam } from '../core/input.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 /** Derives a free name from the token's first permission: `read`, `sign-release`, `read-2`. */
@@ -28,7 +29,7 @@ function unusedName(tokens: TokenStore, permission = 'token'): string {
   return name;
 }
 
-const tokenView = (token: TokenInfo): s.TokenView => ({
+const tokenView = (token: TokenInfo, wallMs: number): s.TokenView => ({
   id: token.id,
   name: token.name,
   may: token.may.map(permissionText),
@@ -36,6 +37,8 @@ const tokenView = (token: TokenInfo): s.TokenView => ({
   expiresAt: new Date(token.expiresMs).toISOString(),
   usedAt: token.usedMs === null ? null : new Date(token.usedMs).toISOString(),
   ...(token.isSuspended ? { suspended: true } : {}),
+  status: tokenStatus(token, wallMs),
+  ...(token.successor === undefined ? {} : { replacedBy: token.successor }),
 });
 
 const createToken = operation({
@@ -59,10 +62,34 @@ const createToken = operation({
     });
     const name = body.name ?? unusedName(tokens, body.may[0]);
     const created = await tokens.create({ ...body, may, name });
-    const info = tokens.list().find(({ id }) => id === created.id);
-    if (info === undefined)
-      throw new BzzzError('CONFLICT', 'the token was revoked while it was being created');
-    return { ...tokenView(info), token: formatToken({ ...created, ...accessPoint }) };
+    const token = formatToken({ ...created, ...accessPoint });
+    return { ...tokenView(created.info, deps.clock.wallMs()), token };
+  },
+});
+
+const rotateToken = operation({
+  summary: 'Give an API token a new secret, while the old one works until the overlap ends',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: {
+    action: 'token.rotate',
+    describe: (_call, token) => ({
+      details:
+        token === undefined
+          ? {}
+          : { id: token.id, name: token.name, may: token.may, overlapEndsAt: token.overlapEndsAt },
+    }),
+  },
+  body: s.rotateRequest,
+  response: s.rotateTokenResponse,
+  run: async ({ node: { tokens, deps } }, { params, body }) => {
+    const accessPoint = accessPointOf(deps.access);
+    const rotated = await tokens.rotate(params.id ?? '', body);
+    return {
+      ...tokenView(rotated.info, deps.clock.wallMs()),
+      token: formatToken({ ...rotated, ...accessPoint }),
+      overlapEndsAt: new Date(rotated.overlapEndMs).toISOString(),
+    };
   },
 });
 
@@ -78,27 +105,39 @@ const getCertificate = operation({
 });
 
 const listTokens = operation({
-  summary: 'List the unexpired API tokens of this host, without their secrets',
+  summary: 'List the API tokens of this host, with `all` also expired and rotated ones',
   scope: 'owner',
   budget: API_BUDGETS.read,
+  query: z.strictObject({ all: flagParam }),
   response: z.array(s.token),
-  run: ({ node }) => node.tokens.list().map(tokenView),
+  run: ({ node: { tokens, deps } }, { query }) =>
+    (query.all ? tokens.listAll() : tokens.list()).map((one) =>
+      tokenView(one, deps.clock.wallMs()),
+    ),
 });
 
 const revokeToken = operation({
-  summary: 'Revoke an API token by ID or name and abort its active requests',
+  summary: 'Revoke an API token by ID or name, or with `undo` revert the rotation that created it',
   scope: 'owner',
   budget: API_BUDGETS.admin,
   audit: {
     action: 'token.revoke',
-    describe: (_call, token) => ({ details: token === undefined ? {} : { name: token.name } }),
+    describe: (call, token) => ({
+      details: { ...(token && { name: token.name }), ...(call?.query.undo && { undo: true }) },
+    }),
   },
+  query: z.strictObject({ undo: flagParam }),
   response: s.token,
-  run: async ({ node }, { params }) => tokenView(await node.tokens.revoke(params.id ?? '')),
+  run: async ({ node: { tokens, deps } }, { params: { id = '' }, query }) =>
+    tokenView(
+      await (query.undo ? tokens.undoRotation(id) : tokens.revoke(id)),
+      deps.clock.wallMs(),
+    ),
 });
 
 export const tokenRoutes = {
   'POST /v1/tokens': { operation: createToken, status: 201 },
+  'POST /v1/tokens/:id/rotate': { operation: rotateToken },
   'GET /v1/certificate': { operation: getCertificate },
   'GET /v1/tokens': { operation: listTokens },
   'DELETE /v1/tokens/:id': { operation: revokeToken },

@@ -4,6 +4,7 @@
  * @module
  */
 import { allows, checkTarget, type Grant, maySign } from '../../auth/scope.ts';
+import { tokenOfGrant } from '../../auth/token-store.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -124,9 +125,8 @@ export const rewrap = (
 export const lookUpToken = operation({
   scope: 'open',
   budget: API_BUDGETS.read,
-  run({ node }, { grant }) {
-    const own = typeof grant === 'string' ? undefined : grant.token;
-    const token = node.tokens.list().find(({ name }) => name === own);
+  run(_context, { grant }) {
+    const token = tokenOfGrant(grant);
     if (token !== undefined) return token;
     throw new BzzzError('BAD_REQUEST', 'the request has no API token', {
       hint: 'send it to the HTTP listener, with the header X-Vault-Token',

@@ -8,9 +8,17 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
+import { isoTime } from '../../base/iso-time.ts';
 import type { Clock } from '../../base/ports.ts';
+import {
+  formatTokenNotice,
+  TOKEN_NOTICE_HEADER,
+  type TokenNotice,
+} from '../../base/token-notice.ts';
 import { QUEUED_BY_HEADER } from '../../base/token-text.ts';
 import type { Grant, TokenGrant } from '../scope.ts';
+import { tokenStatus } from '../token-lifecycle.ts';
+import { tokenOfGrant } from '../token-store.ts';
 import { parseAuthorization, parseVaultToken } from './authorization.ts';
 import type { ConnectionRateLimiter } from './connection-rate.ts';
 import { checkHostAndOrigin, type HostNames } from './host-names.ts';
@@ -150,8 +158,18 @@ export class Callers {
     if (grant === undefined) return 'anyone';
     network.rateLimiter.markAuthenticated(socket.remoteAddress ?? '', this.#clock.now());
     if (!connections.authenticated(socket, grant)) outgoing.shouldKeepAlive = false;
+    addNotice(outgoing, grant, this.#clock.wallMs());
     return grant;
   }
+}
+
+/** Tells the client if its token is about to stop working. */
+function addNotice(outgoing: ServerResponse, grant: TokenGrant, wallMs: number): void {
+  const token = tokenOfGrant(grant);
+  const status = token && tokenStatus(token, wallMs);
+  if (token === undefined || (status !== 'expiring' && status !== 'rotated')) return;
+  const notice: TokenNotice = { status, name: token.name, expiresAt: isoTime(token.expiresMs) };
+  outgoing.setHeader(TOKEN_NOTICE_HEADER, formatTokenNotice(notice));
 }
 
 /** @returns undefined for a request without a token. @throws UNAUTHORISED, NO_TOKEN. */
@@ -168,6 +186,6 @@ async function tokenOf(
   const grant = await network.check(bearer, String(queuedBy).split(','));
   if (grant !== undefined) return grant;
   throw new BzzzError('NO_TOKEN', 'the API token is not valid on this host', {
-    why: 'the token was revoked, has expired, or was issued by another host',
+    why: 'the token was revoked or replaced, or was issued by another host',
   });
 }

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { toBzzzError } from '../../base/errors.ts';
 import { parseToken } from '../../base/token-text.ts';
-import { connect } from '../../client/node/connect.ts';
+import { connect, type TokenWarning } from '../../client/node/connect.ts';
 import type { OfferedKey } from '../../frontends/ssh-agent/offered-keys.ts';
 import { RemoteAgent } from '../../frontends/ssh-agent/remote.ts';
 import { AgentSockets } from '../../frontends/ssh-agent/sockets.ts';
@@ -18,10 +18,18 @@ import { visible } from '../terminal/text.ts';
 const STOP_SIGNALS = ['SIGTERM', 'SIGHUP'] as const;
 
 /** Returns a client for each token's host, or for each given endpoint. The agent does the retrying. */
-function connectHosts(tokens: readonly string[], endpoints: readonly string[]) {
-  const options = { backend: 'real', retryAttempts: 0 } as const;
+function connectHosts(
+  tokens: readonly string[],
+  endpoints: readonly string[],
+  report: (text: string) => void,
+) {
+  const onTokenWarning = ({ message }: TokenWarning): void => report(`warning: ${message}`);
+  const options = { backend: 'real', retryAttempts: 0, onTokenWarning } as const;
   if (endpoints.length > 0) {
-    return endpoints.map((name) => ({ name, connector: connect({ ...options, tokens, endpoints: [name] }) }));
+    return endpoints.map((name) => ({
+      name,
+      connector: connect({ ...options, tokens, endpoints: [name] }),
+    }));
   }
   return tokens.map((token) => ({
     name: parseToken(token).endpoints[0] ?? '',
@@ -37,8 +45,8 @@ export async function serveAgent(
 ): Promise<void> {
   const address: SocketAddress = { path, access: 'owner', option: '--listen' };
   await checkSocketPath(address);
-  const hosts = connectHosts(await context.tokens(), await context.endpoints());
   const report = (text: string): void => void context.io.err.write(`${visible(text)}\n`);
+  const hosts = connectHosts(await context.tokens(), await context.endpoints(), report);
   const agent = new RemoteAgent(hosts, { clock, report });
   const ended = new AbortController();
   const stop = (): void => ended.abort();

@@ -307,7 +307,9 @@ export function addSetup(program: Command, act: Act): void {
     .command('init')
     .description('Create a cluster')
     .examples('bzzz init --cluster lab');
-  settingOptions(initCommand, ['cluster', 'nodeName']).action(act((context) => init(context.withoutTokenVariables())));
+  settingOptions(initCommand, ['cluster', 'nodeName']).action(
+    act((context) => init(context.withoutTokenVariables())),
+  );
 
   program
     .command('join')

@@ -1,10 +1,15 @@
 /**
- * The `token` commands: `create`, `certificate`, `ls` and `revoke`. Tokens give remote programs
- * scoped access to this host's API over HTTPS.
+ * The `token` commands: `create`, `rotate`, `certificate`, `ls` and `revoke`. Tokens give remote
+ * programs scoped access to this host's API over HTTPS.
  * @module
  */
 import { withPlainPath } from '../../auth/scope.ts';
-import { parseToken } from '../../base/token-text.ts';
+import { counted } from '../../base/counted.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { fileBytes, fileText } from '../../base/file-text.ts';
+import { parseDuration } from '../../base/setting-values.ts';
+import { isToken, parseToken } from '../../base/token-text.ts';
+import { tokenLines } from '../../client/node/token-file.ts';
 import type { TokenView } from '../../node/schemas/token-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -12,8 +17,8 @@ import type { Context } from '../terminal/context.ts';
 import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
-import { writeOutput } from '../terminal/output-file.ts';
-import { fields, table } from '../terminal/text.ts';
+import { updateOutput, writeOutput } from '../terminal/output-file.ts';
+import { fields, table, warningLines } from '../terminal/text.ts';
 
 interface CreateOptions {
   readonly may: readonly string[];
@@ -47,56 +52,202 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
   context.inform(
     `created token ${created.name} with scopes ${created.may.map(withPlainPath).join(', ')}, valid until ${created.expiresAt}`,
   );
+  printSecret(context, created);
+}
+
+function printSecret(context: Context, issued: { readonly token: string }): void {
   context.inform('keep this token secret; it will not be shown again');
   context.result(
-    created,
+    issued,
     ({ token }) => `${token}\n`,
     ({ token }) => [token],
   );
 }
 
-const tokenText = (token: TokenView & { readonly file: string }): string =>
+/** Accepts a complete token too, but only its id is sent. */
+const idOrName = (what: string): string =>
+  what.startsWith('bzzz-token1.') ? parseToken(what).id : what;
+
+interface RotateOptions {
+  readonly overlap?: string;
+  readonly ttl?: string;
+  readonly out?: string;
+}
+
+async function rotate(context: Context, what: string, options: RotateOptions): Promise<void> {
+  const { overlap, ttl, out } = options;
+  const json = {
+    ttlMs: ttl === undefined ? undefined : durationMs('--ttl', ttl),
+    overlapMs: overlap === undefined ? undefined : overlapMs(overlap),
+  };
+  const id = idOrName(what);
+  // Ctrl-C must not separate the rotation from saving its secret.
+  const client = await context.client({ waitForStart: true, uninterruptible: true });
+  const request = () => client.invoke('POST /v1/tokens/:id/rotate', { params: { id }, json });
+  if (out === undefined || out === '-') {
+    const rotated = await request();
+    context.inform(
+      `rotated token ${rotated.name}, valid until ${rotated.expiresAt}; the old secret works until ${rotated.overlapEndsAt}`,
+    );
+    printSecret(context, rotated);
+    return;
+  }
+  const { token: _, ...rest } = await updateOutput(
+    context,
+    out,
+    { secret: true },
+    async (before, write) => {
+      const text = fileText(before ?? new Uint8Array());
+      const stale = await staleTokens(client, id, out, text);
+      const rotated = await request();
+      try {
+        await write(fileBytes(withToken(text, stale, rotated.token), before));
+      } catch (thrown) {
+        await undoRotation(context, client, rotated);
+        throw thrown;
+      }
+      return rotated;
+    },
+  );
+  context.result({ ...rest, file: out }, tokenText, ({ file }) => [file]);
+}
+
+const overlapMs = (text: string): number =>
+  parseDuration(text) === 0 ? 0 : durationMs('--overlap', text);
+
+/**
+ * Returns the lines of a token file that the new secret of `id` replaces. The tokens of other hosts
+ * and other names stay.
+ * @throws CONFLICT if the file is not a token file, or is that of another client.
+ */
+async function staleTokens(
+  client: ControlClient,
+  id: string,
+  path: string,
+  text: string,
+): Promise<readonly string[]> {
+  const lines = tokenLines(text);
+  if (lines.length === 0) return [];
+  const hint = 'specify another file with --out; the token was not rotated';
+  if (!lines.every(isToken))
+    throw new BzzzError('CONFLICT', `${path} exists and is not a token file`, { hint });
+  const [known, { pin }] = await Promise.all([
+    listAll(client),
+    client.invoke('GET /v1/certificate'),
+  ]);
+  const names = new Map(known.map((token) => [token.id, token.name]));
+  const name = names.get(id) ?? id;
+  const ofHost = lines
+    .map((line) => ({ line, ...parseToken(line) }))
+    .filter((token) => token.pin === pin || names.has(token.id));
+  // A token of this host that it no longer knows is useless, and is replaced too.
+  const stale = ofHost.filter((token) => (names.get(token.id) ?? name) === name);
+  const [other] = ofHost;
+  if (stale.length > 0 || other === undefined) return stale.map(({ line }) => line);
+  throw new BzzzError(
+    'CONFLICT',
+    `${path} contains the token ${names.get(other.id)}, not ${name}`,
+    { hint },
+  );
+}
+
+/** Puts a token in place of the first stale line and deletes the others, or else appends it. */
+function withToken(text: string, [first, ...others]: readonly string[], token: string): string {
+  if (first === undefined) return `${text}${/[^\r\n]$/.test(text) ? '\n' : ''}${token}\n`;
+  return text
+    .split(/(?<=\n|\r(?!\n))/)
+    .filter((line) => line.trim() === first || !others.includes(line.trim()))
+    .map((line) => (line.trim() === first ? line.replace(first, () => token) : line))
+    .join('');
+}
+
+async function undoRotation(
+  context: Context,
+  client: ControlClient,
+  { id, name, overlapEndsAt }: TokenView & { readonly overlapEndsAt: string },
+): Promise<void> {
+  try {
+    await client.invoke('DELETE /v1/tokens/:id', { params: { id }, query: { undo: 1 } });
+    context.warn([`the token ${name} was not rotated, and its secret is unchanged`]);
+  } catch (thrown) {
+    const reason = toBzzzError(thrown).message;
+    // This is printed with --json too, because the error that follows is about the file.
+    context.io.err.write(
+      warningLines([
+        `the new secret was lost, and the rotation could not be undone (${reason}); rotate ${name} again before ${overlapEndsAt}`,
+      ]),
+    );
+  }
+}
+
+const tokenText = (
+  token: TokenView & { readonly file: string; readonly overlapEndsAt?: string },
+): string =>
   fields([
     ['written to', token.file],
     ['name', token.name],
     ['scopes', token.may.map(withPlainPath).join(', ')],
     ['expires', token.expiresAt],
+    ...(token.overlapEndsAt === undefined
+      ? []
+      : [['old secret expires', token.overlapEndsAt] as const]),
   ]);
 
-async function list(context: Context): Promise<void> {
+/** A daemon of release 0.3 rejects the query, and lists only unexpired tokens. */
+const listAll = (client: ControlClient): Promise<readonly TokenView[]> =>
+  client.invoke('GET /v1/tokens', { query: { all: 1 } }).catch((thrown: unknown) => {
+    if (toBzzzError(thrown).code !== 'BAD_REQUEST') throw thrown;
+    return client.invoke('GET /v1/tokens');
+  });
+
+const statusOf = ({ status, suspended }: TokenView): string =>
+  status ?? (suspended ? 'suspended' : 'active');
+
+const toMinutes = (time: string): string => time.replace(/:\d\d\.\d+Z$/, 'Z');
+
+async function list(context: Context, withAll: boolean): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const tokens = await client.invoke('GET /v1/tokens');
+  // Scripts written for earlier releases assume that every listed token is current.
+  const isForScript = (context.json || context.quiet) && !withAll;
+  const tokens = await (isForScript ? client.invoke('GET /v1/tokens') : listAll(client));
+  const time = (text: string): string => (context.full ? text : toMinutes(text));
   context.result(
     tokens,
     (all) =>
       table(
-        ['NAME', 'ID', 'EXPIRES', 'LAST USED', 'SCOPES'],
+        ['NAME', 'ID', 'STATUS', 'EXPIRES', 'LAST USED', 'SCOPES'],
         all.map((one) => [
           one.name,
           one.id,
-          one.expiresAt,
-          one.suspended ? 'suspended' : (one.usedAt ?? 'never'),
+          statusOf(one),
+          time(one.expiresAt),
+          time(one.usedAt ?? 'never'),
           one.may.map(withPlainPath).join(', '),
         ]),
         context.tableWidth,
       ),
     (all) => all.map(({ name }) => name),
   );
-  if (tokens.some(({ suspended }) => suspended))
+  const expiring = tokens.filter(({ status }) => status === 'expiring');
+  if (expiring.length > 0 && !context.quiet) {
+    const count = counted(expiring.length, 'token expires', 'tokens expire');
+    context.warn([`${count} soon; run \`bzzz token rotate NAME\``]);
+  }
+  if (tokens.some((token) => statusOf(token) === 'suspended'))
     context.inform('next: run `bzzz resume` to review and reactivate the suspended tokens');
 }
 
 async function revoke(context: Context, what: string): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  // Accept a complete token too, but send only its id.
-  const id = what.startsWith('bzzz-token1.') ? parseToken(what).id : what;
+  const id = idOrName(what);
   const revoked = await client.invoke('DELETE /v1/tokens/:id', { params: { id } });
+  const isOldSecret = revoked.replacedBy !== undefined;
   context.result(
     revoked,
-    ({ name }) => fields([['revoked', name]]),
+    ({ name }) => fields([['revoked', isOldSecret ? `the old secret of ${name}` : name]]),
     ({ name }) => [name],
   );
-  if (!context.json) context.warn(await remainingAccess(client, revoked));
+  if (!context.json && !isOldSecret) context.warn(await remainingAccess(client, revoked));
 }
 
 /** Describes what the owner of a revoked token may still be able to use. */
@@ -149,6 +300,18 @@ export function addTokens(program: Command, act: Act): void {
     .option('--out <file>', 'Write the token to a file (mode 0600)')
     .action(act<CreateOptions>(create));
   tokens
+    .command('rotate')
+    .description('Give an API token a new secret, and keep its name and scopes')
+    .examples('bzzz token rotate ci --out ci.token', 'bzzz token rotate ada --overlap 7d --ttl 90d')
+    .argument('<name>', 'Token name or ID')
+    .option('--overlap <duration>', 'How long the old secret keeps working, or 0 (default: 24h)')
+    .option(
+      '--ttl <duration>',
+      'How long the new secret is valid (default: as long as the old one was)',
+    )
+    .option('--out <file>', 'Replace the token in this file, and keep its other tokens (mode 0600)')
+    .action(act<RotateOptions>((context, options, [what = '']) => rotate(context, what, options)));
+  tokens
     .command('certificate')
     .description("Print this host's TLS certificate in PEM format")
     .examples('bzzz token certificate --out attic.pem')
@@ -158,12 +321,13 @@ export function addTokens(program: Command, act: Act): void {
     .command('ls')
     .alias('list')
     .description('List the API tokens of this host, without their secrets')
-    .examples('bzzz token ls')
-    .action(act((context) => list(context)));
+    .examples('bzzz token ls', 'bzzz token ls --all --json')
+    .option('--all', 'Include expired tokens and old secrets with --json or --quiet too')
+    .action(act<{ all?: boolean }>((context, { all }) => list(context, all === true)));
   tokens
     .command('revoke')
-    .description('Revoke an API token and abort the requests that use it')
+    .description('Revoke an API token with all its secrets, and abort the requests that use it')
     .examples('bzzz token revoke ci')
-    .argument('<name>', 'Token name or ID')
+    .argument('<name>', 'Token name or ID; the ID of an old secret revokes only that secret')
     .action(act((context, _options, [what = '']) => revoke(context, what)));
 }

@@ -21,6 +21,7 @@ import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import type { Connection } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { sendBody } from '../../client/node/send-body.ts';
+import type { HeaderObserver } from '../../client/node/token-warnings.ts';
 import {
   decodeError,
   parseBody,
@@ -56,6 +57,8 @@ export interface ClientOptions {
   readonly onWait?: () => void;
   /** Reports an outage that a call waits out, or a gap in a stream. */
   readonly onWarning?: (text: string) => void;
+  /** Receives the headers of each response from a remote daemon. */
+  readonly onRemoteHeaders?: HeaderObserver;
   /** Times streams and reconnection. */
   readonly clock?: Clock;
   /** Aborts every call with INTERRUPTED. */
@@ -391,7 +394,9 @@ export class ControlClient {
       const connection = await dial(endpoint, { signal });
       // Keepalive also ends a connection that would recover, which is harmless only with a retry.
       if (!isRepeatable(method, path)) connection.socket.setKeepAlive(false);
-      return send(connection, method, path, call, headers, signal);
+      const response = await send(connection, method, path, call, headers, signal);
+      this.#options.onRemoteHeaders?.(this.name, response.headers);
+      return response;
     }
     const end = performance.now() + connectRetryMs;
     let failure: unknown;

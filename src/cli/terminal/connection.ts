@@ -5,7 +5,13 @@
  */
 export { CLIENT_HEADER } from '../../base/token-text.ts';
 export { readTokens } from '../../client/node/token-file.ts';
-export { endpointsFromEnv, hasTokenVariables, tokenFileFromEnv, tokensFromEnv } from '../../client/node/token-variables.ts';
+export {
+  endpointsFromEnv,
+  hasTokenVariables,
+  tokenFileFromEnv,
+  tokensFromEnv,
+} from '../../client/node/token-variables.ts';
+export { tokenWarnings } from '../../client/node/token-warnings.ts';
 export { isGiven } from '../../config/config.ts';
 export { loadConfig } from '../../config/load.ts';
 export {

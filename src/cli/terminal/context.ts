@@ -7,6 +7,7 @@
 import { BzzzError } from '../../base/errors.ts';
 import { TOKEN_VARIABLES } from '../../base/token-text.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
+import type { HeaderObserver } from '../../client/node/token-warnings.ts';
 import type { EffectiveConfig, SettingKey } from '../../config/config.ts';
 import type { RawValue } from '../../config/values.ts';
 import { isClientPackage } from '../../system/version.ts';
@@ -79,6 +80,9 @@ const SLACK_MS = 2_000;
 
 /** Control characters that `JSON.stringify` does not escape: DEL, C1 and bidirectional controls. */
 const RAW_IN_JSON = /[\u007f-\u009f\u202a-\u202e\u2066-\u2069]/g;
+
+/** A command may create many contexts and clients, but warns about each token only once. */
+const tokenObservers = new WeakMap<Io['err'], HeaderObserver>();
 
 export class Context {
   readonly options: SharedOptions;
@@ -201,6 +205,7 @@ export class Context {
       findSocket,
       hasIdentity,
       isGiven,
+      tokenWarnings,
       userHeaders,
     } = await import('./connection.ts');
     const timeoutMs = options.timeoutMs ?? this.callTimeoutMs(0);
@@ -210,6 +215,10 @@ export class Context {
     const isNew = !isGiven(effective, 'controlSocket') && !(await hasIdentity(dataDir));
     // A machine with only the client package has no daemon that could be starting.
     const mayStart = options.waitForStart && !(isNew && isClientPackage());
+    const onWarning = (text: string): void => void this.io.err.write(`warning: ${visible(text)}\n`);
+    const onRemoteHeaders =
+      tokenObservers.get(this.io.err) ?? tokenWarnings(({ message }) => onWarning(message));
+    tokenObservers.set(this.io.err, onRemoteHeaders);
     const clientOf = (endpoint: Endpoint | undefined): ControlClient =>
       new ControlClient({
         ...(isNew ? { startHint: isClientPackage() ? TOKEN_HINT : INIT_HINT } : {}),
@@ -223,7 +232,8 @@ export class Context {
         dataDir: dataDirOfSocket(effective),
         timeoutMs,
         connectRetryMs: mayStart ? Math.min(startWaitMs, timeoutMs * 0.8) : 0,
-        onWarning: (text) => this.io.err.write(`warning: ${visible(text)}\n`),
+        onWarning,
+        onRemoteHeaders,
         onWait: () => this.inform('waiting for the daemon to start...'),
         ...(options.uninterruptible === true ? {} : { signal: this.signal }),
       });

@@ -15,9 +15,11 @@ import { readEndpoints } from './endpoints.ts';
 import { firstConnected } from './first-connected.ts';
 import { homeDirectory } from './home.ts';
 import { HttpHost } from './http-host.ts';
+import { type TokenWarning, tokenWarnings } from './token-warnings.ts';
 import { noOutbox, WriteFiles } from './write-files.ts';
 
 export type * from '../types.ts';
+export type { TokenWarning };
 
 export interface ConnectOptions extends ConnectorOptions {
   /** Socket paths, `unix:PATH`, or `http://` and `https://` URLs. @default this host's daemon */
@@ -26,6 +28,8 @@ export interface ConnectOptions extends ConnectorOptions {
   readonly tokens?: readonly string[] | undefined;
   /** The directory for queued writes. @default `$XDG_STATE_HOME/bzzz/outbox` */
   readonly outbox?: string | undefined;
+  /** Called once a day for each token in use that expires soon or was rotated. */
+  readonly onTokenWarning?: ((warning: TokenWarning) => void) | undefined;
 }
 
 /**
@@ -65,7 +69,7 @@ function localSockets(): readonly string[] {
  * @throws BAD_REQUEST if an endpoint or token is malformed.
  */
 export function connect(options: ConnectOptions = {}): Connector {
-  const { endpoints = [], tokens = [], backend, outbox } = options;
+  const { endpoints = [], tokens = [], backend, outbox, onTokenWarning } = options;
   const closed = new AbortController();
   // Node 20 warns of a leak when more than ten calls listen to the signal.
   setMaxListeners(0, closed.signal);
@@ -77,7 +81,10 @@ export function connect(options: ConnectOptions = {}): Connector {
       store: memoryWrites(),
     });
   }
-  const hosts = readEndpoints(endpoints, tokens, localSockets()).map((one) => new HttpHost(one));
+  const observe = onTokenWarning && tokenWarnings(onTokenWarning);
+  const hosts = readEndpoints(endpoints, tokens, localSockets()).map(
+    (one) => new HttpHost(one, observe),
+  );
   return new Client(options, {
     ...platform,
     hosts,

@@ -51,8 +51,7 @@ const MAX_HEAD_START_MS = 750;
 const lastSuccess = new WeakMap<Endpoint, Success>();
 
 /** A hint on how to configure other addresses, in a program and in the CLI. */
-export const SET_ENDPOINTS =
-  'set the `endpoints` option, BZZZ_ENDPOINT or the --endpoint flag';
+export const SET_ENDPOINTS = 'set the `endpoints` option, BZZZ_ENDPOINT or the --endpoint flag';
 
 /** @throws DAEMON_UNREACHABLE, in which case nothing was sent; the reason of the signal. */
 export async function dial(endpoint: Endpoint, options: DialOptions = {}): Promise<Connection> {

@@ -40,10 +40,14 @@ export interface Endpoint {
 const HTTP_PORTS = { 'http:': 80, 'https:': 443 } as const;
 
 const badEndpoint = (text: string): BzzzError =>
-  new BzzzError('BAD_REQUEST', `invalid endpoint ${containsToken(text) ? '(an API token)' : text}`, {
-    why: 'an endpoint must be a socket path, unix:PATH, or an http or https URL',
-    hint: 'set the `endpoints` option, BZZZ_ENDPOINT or --endpoint to a value such as /run/bzzz/control.sock or http://HOST:PORT',
-  });
+  new BzzzError(
+    'BAD_REQUEST',
+    `invalid endpoint ${containsToken(text) ? '(an API token)' : text}`,
+    {
+      why: 'an endpoint must be a socket path, unix:PATH, or an http or https URL',
+      hint: 'set the `endpoints` option, BZZZ_ENDPOINT or --endpoint to a value such as /run/bzzz/control.sock or http://HOST:PORT',
+    },
+  );
 
 function parseTarget(text: string): Target {
   if (/^(?:unix:)?\//.test(text)) return { kind: 'socket', path: text.replace(/^unix:/, '') };

@@ -13,6 +13,7 @@ import { busyError } from './busy-daemon.ts';
 import { type Connection, dial } from './dial.ts';
 import type { Endpoint } from './endpoints.ts';
 import { sendBody } from './send-body.ts';
+import type { HeaderObserver } from './token-warnings.ts';
 
 /** The limit for each pool. A daemon accepts 256 connections from all clients together. */
 const MAX_CONNECTIONS = 64;
@@ -96,6 +97,7 @@ export class HttpHost implements Host {
   readonly name: string;
   readonly tokens: readonly string[];
   readonly #endpoint: Endpoint;
+  readonly #observe: HeaderObserver | undefined;
   /** By bearer token. */
   readonly #pools = new Map<string | undefined, Pool>();
   /** The pool of the host that most recently answered at this endpoint. */
@@ -107,7 +109,8 @@ export class HttpHost implements Host {
   #pendingSince: number | undefined;
   readonly #closed = new AbortController();
 
-  constructor(endpoint: Endpoint) {
+  constructor(endpoint: Endpoint, observe?: HeaderObserver) {
+    this.#observe = observe;
     this.id = endpoint.id;
     this.name = endpoint.name;
     const isRemote = endpoint.targets.some(({ kind }) => kind === 'tcp');
@@ -135,6 +138,7 @@ export class HttpHost implements Host {
       outgoingRequest,
       this.#current ?? (await this.#identify()),
     );
+    this.#observe?.(this.name, response.headers);
     const [type = ''] = (response.headers['content-type'] ?? '').split(';');
     return { status: response.statusCode ?? 0, type, chunks: this.#read(response) };
   }

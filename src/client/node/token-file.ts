@@ -37,6 +37,12 @@ export async function readTokens(path: string | undefined): Promise<readonly str
       hint: `save the output of \`bzzz token create\` to this file with mode 600, or ${NAME_ANOTHER}`,
     });
   }
-  const lines = fileText(bytes).split(/[\r\n]/);
-  return lines.map((line) => line.trim()).filter((line) => line !== '' && !line.startsWith('#'));
+  return tokenLines(fileText(bytes));
 }
+
+/** Returns the lines of a token file that are neither empty nor comments. */
+export const tokenLines = (text: string): readonly string[] =>
+  text
+    .split(/[\r\n]/)
+    .map((line) => line.trim())
+    .filter((line) => line !== '' && !line.startsWith('#'));

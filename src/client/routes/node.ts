@@ -383,12 +383,31 @@ export interface NodeRoutes {
       expiresAt: string;
       usedAt: string | null;
       suspended?: true;
+      status?: 'active' | 'expiring' | 'rotated' | 'suspended' | 'expired';
+      replacedBy?: string;
       token: string;
     };
   };
-  'GET /v1/tokens': { result: Token[] };
+  'GET /v1/tokens': { query: { all?: Flag }; result: Token[] };
+  'POST /v1/tokens/{id}/rotate': {
+    path: { id: string };
+    body: { ttlMs?: number; overlapMs?: number };
+    result: {
+      id: string;
+      name: string;
+      may: string[];
+      createdAt: string;
+      expiresAt: string;
+      usedAt: string | null;
+      suspended?: true;
+      status?: 'active' | 'expiring' | 'rotated' | 'suspended' | 'expired';
+      replacedBy?: string;
+      token: string;
+      overlapEndsAt: string;
+    };
+  };
   'GET /v1/certificate': { result: { certificate: string; pin: string; endpoints: string[] } };
-  'DELETE /v1/tokens/{id}': { path: { id: string }; result: Token };
+  'DELETE /v1/tokens/{id}': { path: { id: string }; query: { undo?: Flag }; result: Token };
   'GET /v1/resume': {
     result: {
       suspended: { kind: string; id: string; name: string; detail: string }[];

@@ -355,6 +355,8 @@ export type Token = {
   expiresAt: string;
   usedAt: string | null;
   suspended?: true;
+  status?: 'active' | 'expiring' | 'rotated' | 'suspended' | 'expired';
+  replacedBy?: string;
 };
 
 export type Version = {

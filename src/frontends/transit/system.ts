@@ -45,10 +45,10 @@ function tokenData({ id, name, may, createdMs, expiresMs }: TokenInfo, c: Contex
   };
 }
 
-function refuseRenewal({ expiresMs }: TokenInfo): never {
+function refuseRenewal({ name, expiresMs }: TokenInfo): never {
   throw new BzzzError('BAD_REQUEST', 'lease is not renewable', {
     why: `API tokens have a fixed lifetime, and this one expires at ${new Date(expiresMs).toISOString()}`,
-    hint: 'create a new token with `bzzz token create` before then',
+    hint: `run \`bzzz token rotate ${name}\` on the host before then`,
   });
 }
 

@@ -163,6 +163,8 @@ export interface NodeFacts {
   readonly restBlockers: readonly RestBlocker[];
   /** The keys that have warnings about their signing rules. */
   readonly riskyKeys?: readonly { readonly name: string; readonly warnings: readonly string[] }[];
+  /** The notes about API tokens that expire soon or have expired. */
+  readonly tokenNotes?: readonly Note[];
   readonly members: readonly MemberFacts[];
   readonly risks: readonly Risk[];
   /** The warnings of `bzzz status` that the other fields do not cover, each ending in a remedy. */

@@ -1,15 +1,16 @@
 /**
  * API schemas for bearer tokens and the listener's TLS certificate. `may` lists a token's
- * permissions.
+ * scopes.
  * @module
  */
 import { z } from 'zod';
+import { TOKEN_STATUSES } from '../../auth/token-lifecycle.ts';
 import { text, time, type ViewOf } from '../../base/api-schemas.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 const permissionWord = text(1_100).meta({
   description:
-    'Permission: read, sign, sign:KEY, decrypt:KEY, write, write:PATH, write:ADDRESS, approve, replace or operate',
+    'Scope: read, sign, sign:KEY, decrypt:KEY, decrypt:*, write, write:PATH, write:ADDRESS, approve, replace or operate',
 });
 export const tokenRequest = z.strictObject({
   may: z.array(permissionWord).min(1).max(32),
@@ -27,6 +28,19 @@ export const tokenRequest = z.strictObject({
     .default(90 * 24 * 3_600_000),
 });
 export type TokenRequest = ViewOf<typeof tokenRequest>;
+export const rotateRequest = z.strictObject({
+  ttlMs: z
+    .int()
+    .min(1)
+    .max(LIMITS.tokenTtlMs)
+    .optional()
+    .meta({ description: 'Lifetime of the new secret. It defaults to that of the old one.' }),
+  overlapMs: z
+    .int()
+    .min(0)
+    .default(24 * 3_600_000)
+    .meta({ description: 'How long the old secret keeps working, unless it expires sooner' }),
+});
 export const token = z.strictObject({
   id: z.string(),
   name: z.string(),
@@ -38,9 +52,20 @@ export const token = z.strictObject({
     .literal(true)
     .optional()
     .meta({ description: 'Present if the token was restored and is refused until `bzzz resume`' }),
+  status: z.enum(TOKEN_STATUSES).optional().meta({
+    description: '`rotated` is an old secret during its overlap. Release 0.3 omits this field.',
+  }),
+  replacedBy: z
+    .string()
+    .optional()
+    .meta({ description: 'For an old secret, the ID of the new one' }),
 });
 export type TokenView = ViewOf<typeof token>;
 export const createTokenResponse = z.strictObject({ ...token.shape, token: z.string() });
+export const rotateTokenResponse = z.strictObject({
+  ...createTokenResponse.shape,
+  overlapEndsAt: time.meta({ description: 'When the old secret stops working' }),
+});
 
 export const certificate = z.strictObject({
   certificate: z

@@ -16,6 +16,7 @@ export const notesOf = (node: NodeFacts): readonly Note[] => [
   ...restNotes(node),
   ...node.risks.filter(({ id }) => id === 'refresh-backups'),
   ...ruleNotes(node),
+  ...(node.tokenNotes ?? []),
 ];
 
 const ruleNotes = ({ riskyKeys = [] }: NodeFacts): readonly Note[] =>

@@ -5,6 +5,7 @@
  * @module
  */
 
+import type { TokenInfo } from '../../auth/token-store.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
@@ -17,6 +18,7 @@ import { redactText } from '../../system/log/redact.ts';
 import { badShareText, notRestorableRisk, retainedText } from '../key-risks.ts';
 import type { RiskHost } from '../risk-facts.ts';
 import { keysPhrase, listNames } from '../risk-text.ts';
+import { expiryText, nameOrPlaceholder } from '../token-warnings.ts';
 
 const KEY_PROBLEMS = {
   'key.bad-share': badShareText,
@@ -40,13 +42,22 @@ export const RISK_EVENTS = {
 export type RiskEvent = keyof typeof RISK_EVENTS;
 
 export interface Notification {
-  readonly event: 'approval.pending' | 'host.down' | 'host.back' | 'test' | KeyEvent | RiskEvent;
+  readonly event:
+    | 'approval.pending'
+    | 'host.down'
+    | 'host.back'
+    | 'test'
+    | 'token.expiring'
+    | 'token.expired'
+    | KeyEvent
+    | RiskEvent;
   readonly text: string;
-  /** The number of requests, hosts or keys. At most {@link MAX_LISTED} of them are listed. */
+  /** The number of requests, hosts, keys or tokens. At most {@link MAX_LISTED} of them are listed. */
   readonly count: number;
   readonly requests?: readonly object[];
   readonly hosts?: readonly object[];
   readonly keys?: readonly object[];
+  readonly tokens?: readonly object[];
 }
 
 export const MAX_LISTED = 20;
@@ -149,6 +160,26 @@ export function hostNotification(
     text: inert(`${subject} ${state}`),
     count: hosts.length,
     hosts: hosts.slice(0, MAX_LISTED).map(({ peerId, name }) => ({ peerId, name })),
+  };
+}
+
+/** @param host the name of this host, which issued the tokens. */
+export function tokenNotification(
+  status: 'expiring' | 'expired',
+  tokens: readonly TokenInfo[],
+  wallMs: number,
+  host: string,
+): Notification {
+  const command = `bzzz token rotate ${nameOrPlaceholder(tokens)}`;
+  return {
+    event: `token.${status}`,
+    text: `${inert(expiryText(tokens, wallMs))}. Run \`${command}\` on ${inert(host)}`,
+    count: tokens.length,
+    tokens: tokens.slice(0, MAX_LISTED).map(({ id, name, expiresMs }) => ({
+      id,
+      name,
+      expiresAt: new Date(expiresMs).toISOString(),
+    })),
   };
 }
 

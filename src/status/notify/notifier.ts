@@ -9,6 +9,8 @@
  * @module
  */
 
+import { dueTokens } from '../../auth/token-lifecycle.ts';
+import type { TokenInfo } from '../../auth/token-store.ts';
 import { compareText, sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { coarseClock } from '../../base/coarse-clock.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -40,6 +42,7 @@ import {
   type RiskEvent,
   riskNotification,
   testNotification,
+  tokenNotification,
 } from './messages.ts';
 import { failureCause, isDelivered, post, WEBHOOK_LIMITS, Webhook } from './webhook.ts';
 
@@ -134,6 +137,22 @@ export class OutageTracker {
   }
 }
 
+/** Reports each API token once before it expires, and once afterwards. Pure. */
+export class ExpiryTracker {
+  #reported = new Set<string>();
+
+  observe(tokens: readonly TokenInfo[], wallMs: number, host: string): readonly Notification[] {
+    const before = this.#reported;
+    this.#reported = new Set();
+    return (['expiring', 'expired'] as const).flatMap((status) => {
+      const due = dueTokens(tokens, status, wallMs);
+      for (const { id } of due) this.#reported.add(`${status} ${id}`);
+      const fresh = due.filter(({ id }) => !before.has(`${status} ${id}`));
+      return fresh.length === 0 ? [] : tokenNotification(status, fresh, wallMs, host);
+    });
+  }
+}
+
 /** Sends notifications to one URL. */
 class Notifier {
   readonly state: NotifyState;
@@ -141,6 +160,7 @@ class Notifier {
   readonly #url: string;
   readonly #webhook: Webhook;
   readonly #outages = new OutageTracker();
+  readonly #expiries = new ExpiryTracker();
   readonly #timer: Timer;
   readonly #cleanups: readonly Cancel[];
   #batch: PendingApproval[] = [];
@@ -176,7 +196,7 @@ class Notifier {
   }
 
   #check(): void {
-    const { roster, deps, liveSettings } = this.#node;
+    const { roster, deps, liveSettings, tokens } = this.#node;
     if (roster.status !== 'member') return;
     const { notifyDelay } = liveSettings.current;
     const isSender = (isExcluded: (peerId: string) => boolean): boolean =>
@@ -187,7 +207,13 @@ class Notifier {
       notifyDelay,
       isSender,
     );
-    for (const notification of all) this.#send(notification);
+    // Tokens belong to one host, so each host reports its own.
+    const expiries = this.#expiries.observe(
+      tokens.listAll(),
+      deps.clock.wallMs(),
+      ownName(this.#node),
+    );
+    for (const notification of [...all, ...expiries]) this.#send(notification);
   }
 
   #collect(request: PendingApproval): void {

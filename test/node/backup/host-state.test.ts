@@ -44,6 +44,7 @@ const openTokens = (store: KeyValue, suspendedKv = store.sub(SUSPENDED_TOKENS)) 
     kv: store.sub('tokens'),
     decryptKv: store.sub('decrypt-tokens'),
     suspendedKv,
+    rotatedKv: store.sub('rotated-tokens'),
     clock: testClock(Date.now()),
     random,
     log,
