@@ -10,7 +10,7 @@ import { replaceSection } from './section.ts';
 export const PAGE = 'docs/reference/http-api.md';
 
 interface OpenApi {
-  readonly paths: Record<string, Record<string, { summary: string; 'x-scope': string }>>;
+  readonly paths: Record<string, Record<string, { 'x-scope': string }>>;
 }
 
 /** Uses the OpenAPI document, which adds the streams, downloads and probes to `ROUTES`. */
@@ -19,14 +19,12 @@ function table(): string {
   const rows = Object.entries(paths)
     .sort(([a], [b]) => compareText(a, b))
     .flatMap(([path, methods]) =>
-      Object.entries(methods).map(([method, { summary, 'x-scope': scope }]) => [
-        method.toUpperCase(),
-        `\`${path}\``,
+      Object.entries(methods).map(([method, { 'x-scope': scope }]) => [
+        `\`${method.toUpperCase()} ${path}\``,
         `\`${scope}\``,
-        summary.replaceAll('|', '\\|'),
       ]),
     );
-  return [['Method', 'Path', 'Scope', 'Summary'], ['---', '---', '---', '---'], ...rows]
+  return [['Route', 'Scope'], ['---', '---'], ...rows]
     .map((cells) => `| ${cells.join(' | ')} |`)
     .join('\n');
 }

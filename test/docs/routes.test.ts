@@ -12,7 +12,7 @@ it('the table lists every route with its scope, except the static files', () => 
   const page = generatedPage();
   const missing = ALL_ROUTES.filter(({ name, operation }) => {
     const [method, path] = name.replaceAll(/:(\w+)/g, '{$1}').split(' ');
-    return !page.includes(`| ${method} | \`${path}\` | \`${operation.scope}\` |`);
+    return !page.includes(`| \`${method} ${path}\` | \`${operation.scope}\` |`);
   });
   expect(missing.map(({ path }) => path).sort()).toEqual([...PAGE_PATHS, '/openapi.json'].sort());
 });
