@@ -8,15 +8,13 @@ import type { TokenInfo } from './token-store.ts';
 export const TOKEN_STATUSES = ['active', 'expiring', 'rotated', 'suspended', 'expired'] as const;
 export type TokenStatus = (typeof TOKEN_STATUSES)[number];
 
-/** How long an expired token is still listed and reported. */
-export const KEEP_EXPIRED_MS = 30 * D;
 export const MAX_NOTICE_MS = 14 * D;
 /** Long enough to span a weekend. */
 const MIN_NOTICE_MS = 2 * D;
 /** A token with at most this lifetime is meant to expire, and gets no notice. */
 const SHORT_LIFETIME_MS = D;
 
-export const lifetimeMs = ({ createdMs, expiresMs }: TokenInfo): number => expiresMs - createdMs;
+const lifetimeMs = ({ createdMs, expiresMs }: TokenInfo): number => expiresMs - createdMs;
 
 /** How long before its expiry a token is reported: a third of its lifetime, within limits. */
 function noticeMs(token: TokenInfo): number {

@@ -36,7 +36,6 @@ import { SerialQueue } from '../base/serial-queue.ts';
 import { every, Timer } from '../base/task.ts';
 import { parseBearer, type TokenText } from '../base/token-text.ts';
 import type { Grant, Permission, TokenGrant } from './scope.ts';
-import { KEEP_EXPIRED_MS, lifetimeMs } from './token-lifecycle.ts';
 
 export const SUSPENDED_TOKENS = 'suspended-tokens';
 
@@ -132,6 +131,8 @@ const storedPrevious = z.strictObject({
 
 /** If a token is rotated repeatedly, only this many of its previous secrets are kept. */
 const MAX_PREVIOUS = 3;
+/** How long an expired token is still listed and reported. */
+const KEEP_EXPIRED_MS = 30 * 24 * 3_600_000;
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const MIN_TTL_MS = 1_000;
@@ -239,7 +240,8 @@ export class TokenStore {
         old.flatMap(({ info, isRevoked }) => (info.successor || isRevoked ? [] : info)),
       ).info;
       const { may, isSuspended } = current;
-      const { entry, issued } = this.#generate({ name, may, ttlMs: ttlMs ?? lifetimeMs(current) });
+      const lifetimeMs = current.expiresMs - current.createdMs;
+      const { entry, issued } = this.#generate({ name, may, ttlMs: ttlMs ?? lifetimeMs });
       if (isSuspended || this.#isExpired(current)) this.#checkCapacity(name);
       const { id, createdMs, expiresMs } = entry.info;
       const endMs = isSuspended ? createdMs : Math.min(createdMs + overlapMs, expiresMs);
