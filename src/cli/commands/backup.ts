@@ -214,6 +214,11 @@ export function addBackup(program: Command, act: Act): void {
     .examples('bzzz backup cellar.backup --passphrase-file pass')
     .argument('<file>', 'Backup file to create (mode 0600)')
     .requiredOption('--passphrase-file <file>', 'File containing the backup passphrase')
+    .addHelpText(
+      'after',
+      '\nThe passphrase needs at least 8 bytes. An existing file is never overwritten.\n' +
+        'If a share is damaged, the command saves the others, names the key and fails.',
+    )
     .action(act<Options>((context, options, [file = '']) => backup(context, file, options)));
   addBackupVerify(creating, act, backup);
   const restoring = program

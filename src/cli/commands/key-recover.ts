@@ -307,7 +307,11 @@ export function addKeyRecover(key: Command, act: Act): void {
     .option(...YES)
     .addHelpText(
       'after',
-      '\nRun the command on every participant, in any order, within an hour.\nWithout a terminal, the command does not ask for confirmation.',
+      '\nRun the command on every participant, in any order, within an hour.\n' +
+        'Without a terminal, the command does not ask for confirmation.\n' +
+        '--all includes keys that still work, and gives every key the same holders.\n' +
+        "With --from, a host waits a minute (--timeout) for the other hosts' files, and keeps\n" +
+        'the shares of its own file for an hour. A key that you stopped stays stopped.',
     )
     .action(act<Options>((context, options, [name]) => recover(context, name, options)));
 }

@@ -67,6 +67,12 @@ export function addOffline(program: Command, act: Act): void {
     .option('--out <file>', 'Write the plaintext to a file with mode 0600 (default: stdout)')
     .option('--associated-data <base64>', 'Associated data with which the ciphertext was created')
     .option('--label <label>', 'Fail unless the ciphertext has this label')
+    .addHelpText(
+      'after',
+      '\nThe input is an age file (binary or armored), a transit ciphertext (alone or within\n' +
+        'other text), or a tdh2 ciphertext in binary, base64 or JSON. Damaged input yields no\n' +
+        'plaintext, except after the first 16 MiB between two pipes, so check the exit code.',
+    )
     .action(
       act<OfflineDecryptOptions>(async (context, options, [key = '', dash]) => {
         const { decryptOffline } = await import('../offline/decrypt.ts');
@@ -98,7 +104,17 @@ export function addBackupVerify(
     .examples('bzzz backup verify attic.backup cellar.backup --passphrase-file pass')
     .argument('[files...]', 'Backup files of the hosts of one cluster')
     .option(...PASSPHRASE_FILES)
-    .option('--key <keys>', 'Check only these keys (comma-separated names or IDs)', commaList);
+    .option('--key <keys>', 'Check only these keys (comma-separated names or IDs)', commaList)
+    .addHelpText(
+      'after',
+      '\nThe status of a key is one of:\n' +
+        '  ok            The files have enough shares of the newest epoch that they know.\n' +
+        '  earlier       Only an earlier epoch has enough shares, so a restore needs `key recover`.\n' +
+        '  insufficient  No epoch has enough shares. The exit code is 5.\n' +
+        '  retired       The key needs no shares.\n' +
+        'The shares of delegates and temporary holders are never backed up. Use --key to leave\n' +
+        'out the keys that depend on them.',
+    );
   verify.action(
     act<VerifyOptions>(async (context, options) => {
       if (verify.args.length > 0) {
