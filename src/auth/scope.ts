@@ -88,7 +88,11 @@ export function checkScope(needed: Scope, grant: Grant, what: string): void {
   if (needed === 'open' || grant === 'owner') return;
   if (grant === 'anyone') throw noToken(what);
   const isFromGroup = actorOf(grant) === 'group';
-  if (needed === 'owner' || (needed === 'replace' && isFromGroup)) throw onlyOwner(grant, what);
+  if (needed === 'owner')
+    throw onlyOwner(grant, what, "no API token or group has the owner's rights");
+  if (needed === 'replace' && isFromGroup) {
+    throw onlyOwner(grant, what, 'replacing a host moves its key shares to another host');
+  }
   if (grant === 'group' || allows(grant, needed)) return;
   throw missingPermission(grant, what, needed, needed === 'decrypt' ? 'KEY' : undefined);
 }
@@ -123,11 +127,10 @@ const noToken = (what: string): BzzzError =>
     why: 'the request has no `Authorization: Bearer ...` header',
   });
 
-function onlyOwner(grant: Grant, what: string, why?: string): BzzzError {
+function onlyOwner(grant: Grant, what: string, why: string): BzzzError {
   const isGroup = grant === 'group';
   return new BzzzError('UNAUTHORISED', `${what} is restricted to the user that runs the daemon`, {
-    why:
-      why ?? 'the operation reveals a key share, changes who controls a key, or cannot be undone',
+    why,
     hint: isGroup
       ? 'run the command as root with `sudo bzzz ...`'
       : 'run the command locally on the host',
