@@ -15,6 +15,7 @@ const SECRET_FIELDS = [
   'pass',
   'oneTimeSecret',
   'keyPackage',
+  'privateKey',
   'passphrase',
   'invitation',
   'token',

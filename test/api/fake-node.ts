@@ -290,6 +290,7 @@ type FakeParty = Pick<
   | 'trustKey'
   | 'changeRules'
   | 'importKey'
+  | 'importPrivateKey'
   | 'sign'
   | 'encrypt'
   | 'decrypt'
@@ -554,6 +555,7 @@ export function fakeNode(): FakeNode {
     lendShare: (name) => note('lendShare', [name], { text: '{}\n', receipt: 'ab' }),
     settleShare: (...of) => note('settleShare', of, undefined),
     exportShare: async (name) => note('exportShare', [name], '{}\n'),
+    importPrivateKey: async (request) => note('importPrivateKey', [request], KEY),
     importKey: async (request) =>
       note('importKey', [request], { state: 'waiting', waitingFor: [], key: null }),
     backup: async (passphrase) =>

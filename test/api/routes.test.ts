@@ -154,6 +154,10 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
     '/v1/keys/import',
     { name: 'release', keyPackage: '{}', publicKeyPackage: '{}', participants: ['ann'] },
   ],
+  'POST /v1/keys/import-private': [
+    '/v1/keys/import-private',
+    { name: 'release', suite: 'ed25519', threshold: 2, privateKey: 'ab'.repeat(32) },
+  ],
   'POST /v1/sessions/:id/cancel': ['/v1/sessions/efef/cancel'],
   'POST /v1/sessions/:id/approve': ['/v1/sessions/efef/approve'],
   'POST /v1/sessions/:id/deny': ['/v1/sessions/efef/deny', { reason: 'no' }],
@@ -250,6 +254,7 @@ const OWNER_ONLY = [
   'POST /v1/keys/:name/trust',
   'POST /v1/keys/forget',
   'POST /v1/keys/import',
+  'POST /v1/keys/import-private',
   'POST /v1/leave',
   'POST /v1/records/purge',
   'POST /v1/records/rm',

@@ -85,6 +85,7 @@ it('records a verification only if the signature is invalid', async () => {
 
 it('records no secrets from requests or responses, and no read-only calls', async () => {
   const secret = 'sesame';
+  const privateKey = '5e'.repeat(32);
   const peers = { participants: [PEER_B] };
   const requests: readonly [path: string, body: object][] = [
     ['/v1/backup', { passphrase: secret }],
@@ -92,6 +93,7 @@ it('records no secrets from requests or responses, and no read-only calls', asyn
     ['/v1/sessions/join', { token: secret }],
     ['/v1/sign', { key: 'k', message: secret, encoding: 'utf8', share: secret }],
     ['/v1/keys/import', { name: 'k', keyPackage: secret, publicKeyPackage: secret, ...peers }],
+    ['/v1/keys/import-private', { name: 'k', suite: 'ed25519', threshold: 2, privateKey }],
     ['/v1/records/put', { address: 'ucxl://a:b@c:d/x', bytes: secret, encoding: 'utf8' }],
     ['/v1/keys/release/share/settle', { receipt: secret, written: true }],
   ];
@@ -100,6 +102,7 @@ it('records no secrets from requests or responses, and no read-only calls', asyn
   }
   expect(h.auditEvents).toHaveLength(requests.length);
   expect(JSON.stringify(h.auditEvents)).not.toContain(secret);
+  expect(JSON.stringify(h.auditEvents)).not.toContain(privateKey);
   for (const path of ['/v1/status', '/v1/keys', '/v1/audit', '/livez']) await h.get(path);
   expect(h.auditEvents).toHaveLength(requests.length);
 });

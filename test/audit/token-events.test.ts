@@ -46,6 +46,7 @@ describe('the row for a refused request names its key', () => {
   it.each([
     ['/v1/keys', { name: 'release' }],
     ['/v1/keys/import', { name: 'release', keyPackage: 'sesame' }],
+    ['/v1/keys/import-private', { name: 'release', privateKey: 'sesame' }],
     ['/v1/keys/forget', { key: 'release' }],
     ['/v1/keys/release/stop', {}],
   ])('on %s', async (path, json) => {

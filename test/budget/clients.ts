@@ -133,6 +133,13 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
     publicKeyPackage: hex(n),
     participants: ['target', 'honest'],
   })),
+  'POST /v1/keys/import-private': body((n) => ({
+    name: `key-${n}`,
+    suite: 'ed25519',
+    threshold: 2,
+    parties: 2,
+    privateKey: hex(n),
+  })),
   'GET /v1/leader': plain,
   'GET /v1/leader/history': plain,
   'GET /v1/leader/lease': plain,

@@ -13,6 +13,7 @@ import { LIMITS } from '../../base/limits.ts';
 import * as r from '../../mpc/api/requests.ts';
 import * as s from '../../mpc/api/responses.ts';
 import type { EcdsaFields } from '../../mpc/policy/ecdsa-request.ts';
+import { Secret } from '../../mpc/secret.ts';
 import { approversOf } from '../../mpc/sessions/approver.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty, resolvePeerIfKnown } from '../core/context.ts';
@@ -216,6 +217,19 @@ const importKey = operation({
   },
 });
 
+const importPrivateKey = operation({
+  summary: 'Split an existing private key among its holders, with this host as the dealer',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.import',
+  body: r.importPrivateKeyRequest,
+  response: s.key,
+  run: ({ node }, { body: { privateKey, ...fields }, signal }) => {
+    const [party, request] = [memberParty(node), resolvePeers(node, fields)];
+    return party.importPrivateKey(request, new Secret(Buffer.from(privateKey, 'hex')), signal);
+  },
+});
+
 export const verify = operation({
   summary: 'Verify a signature (send JSON, or the raw message with ?signature=HEX)',
   scope: 'read',
@@ -284,6 +298,7 @@ export const keyRoutes = {
   'POST /v1/keys/:name/share/settle': { operation: settleShare },
   'POST /v1/keys/:name/share-export': { operation: exportShare },
   'POST /v1/keys/import': { operation: importKey },
+  'POST /v1/keys/import-private': { operation: importPrivateKey },
   'POST /v1/keys/:name/verify': { operation: verify },
   'POST /v1/sign': { operation: sign },
 } satisfies RouteTable;

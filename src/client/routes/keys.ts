@@ -59,6 +59,26 @@ export interface KeysRoutes {
     };
     result: { state: 'done' | 'waiting'; waitingFor: string[]; key: Key | null };
   };
+  'POST /v1/keys/import-private': {
+    body: {
+      name: string;
+      suite: string;
+      threshold: number;
+      parties?: number;
+      composition?: Record<string, number>;
+      participants?: string[];
+      purpose?: string;
+      requesters?: string[];
+      policy?: 'auto' | 'approve';
+      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      allow?: string[];
+      ephemeral?: boolean;
+      meta?: string;
+      timeoutMs?: number;
+      privateKey: string;
+    };
+    result: Key;
+  };
   'POST /v1/keys/{name}/verify': {
     path: { name: string };
     query: { signature?: string; hash?: Hash; path?: string };

@@ -203,6 +203,7 @@ export type Key = {
   allow?: string[];
   ruleWarnings?: string[];
   imported: boolean;
+  existedInFull?: true;
   taproot?: { outputKey: string; scriptPubKey: string };
 };
 

@@ -52,6 +52,14 @@ export const createKeyRequest = z.strictObject({
 });
 export type CreateKeyRequest = ViewOf<typeof createKeyRequest>;
 
+/** Imports a private key. The other fields are those of a new key. */
+export const importPrivateKeyRequest = createKeyRequest.extend({
+  privateKey: z
+    .string()
+    .regex(/^[0-9a-fA-F]{64}$/, '64 hexadecimal digits')
+    .meta({ description: 'Ed25519 seed, X25519 private key or big-endian scalar, in hex' }),
+});
+
 export const refreshRequest = z.strictObject({ timeoutMs: timeoutMs.optional() });
 export const reshareRequest = z.strictObject({
   threshold: z.number(),

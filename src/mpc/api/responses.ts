@@ -237,7 +237,7 @@ export const key = z.strictObject({
   restored: z.literal(true).optional(),
   /** Another key had this name first, so this key can be addressed only by id. */
   shadowed: z.literal(true).optional(),
-  /** Whether a decryption key was generated with a commitment round. Absent for signing keys. */
+  /** Whether a generated decryption key had a commitment round. Absent for other keys. */
   commitmentRound: z.boolean().optional(),
   transitVersion: count.optional().meta({
     description: "The key's version in the transit API. Absent if it is 1.",
@@ -253,6 +253,9 @@ export const key = z.strictObject({
   ruleWarnings,
   /** The key was generated elsewhere, so someone may have had the full private key. */
   imported: z.boolean(),
+  existedInFull: z.literal(true).optional().meta({
+    description: "The key was imported from a full private key, which its creator's host has seen",
+  }),
   /** BIP 341 output with no script path. Only for secp256k1-tr keys that were not imported. */
   taproot: z.strictObject({ outputKey: hex, scriptPubKey: hex }).optional(),
 });

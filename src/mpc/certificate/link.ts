@@ -16,7 +16,7 @@ import { type OpenedEnvelope, openEnvelope, readStoredEnvelope } from '../../bas
 import { assert, BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { keyConfigOf, sameHolders } from '../key-config.ts';
-import { dkgPeers, hasFlag, isDkg, openProposal } from '../proposal.ts';
+import { dkgPeers, hasFlag, importsKey, isDkg, openProposal } from '../proposal.ts';
 import { SUITE_TABLE, suiteOf } from '../suites/index.ts';
 import type { Suites } from '../suites/types.ts';
 import type { DkgProposal, ImportedKey, KeyConfig, KeyInfo, SignedProposal } from '../types.ts';
@@ -163,12 +163,11 @@ export function keyOfLink(
   if (proposal.kind === 'keygen') {
     if (before !== undefined) rejectCertificate('only the first link may be a key generation');
     const { name, purpose } = proposal;
-    const importedFlag = proposal.imported === undefined ? {} : { imported: true as const };
     return {
       keyId,
       name,
       purpose,
-      ...importedFlag,
+      ...(importsKey(proposal) && { imported: true }),
       ...(hasFlag(proposal, 'ownVersion') && { transitVersion: transitVersionOf(keyId) }),
       ...keyConfigOf(proposal),
       epoch: 0,

@@ -105,8 +105,6 @@ export function transcriptOf(
   return taggedHash('bzzz/keygen/transcript/1', sidBytes, ...round1.map(({ hash }) => hash));
 }
 
-/**
- * Whether a transcript hash is that of a key import, the only session without first-round messages.
- */
+/** Whether a transcript hash is that of a key import, which covers no first-round messages. */
 export const isImportTranscript = (sid: SessionId, transcript: Uint8Array): boolean =>
   equalBytes(transcript, transcriptOf(sid, []));

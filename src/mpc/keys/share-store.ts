@@ -306,6 +306,17 @@ export class ShareStore {
   }
 
   /**
+   * Whether this host has a share of the key, even a stale or stopped one.
+   * @throws DISK_FAILED.
+   */
+  async hasShare(entry: KeyEntry): Promise<boolean> {
+    const status = await this.update(entry);
+    if (status !== 'stopped') return status !== 'none' && status !== 'lost';
+    using share = (await this.openAny(entry.key))?.signingShare;
+    return share !== undefined;
+  }
+
+  /**
    * Erases the shares of earlier attempts to import a public key. A host allows only one import per
    * public key.
    * @throws CONFLICT if an earlier attempt completed and this host holds a share of that key.
@@ -315,8 +326,7 @@ export class ShareStore {
       .list()
       .filter((entry) => equalBytes(entry.key.groupKey, groupKey) && this.#wasImportedHere(entry));
     for (const duplicate of duplicates) {
-      const status = await this.update(duplicate);
-      if (duplicate.retirement !== undefined || status === 'none' || status === 'lost') continue;
+      if (!(await this.hasShare(duplicate)) || duplicate.retirement !== undefined) continue;
       throw new BzzzError('CONFLICT', `this key was already imported as ${duplicate.key.name}`, {
         why: 'a second copy could be used to bypass the signing rules of the first',
         hint: `use the existing key, or retire it first with \`bzzz key retire ${duplicate.key.name}\``,

@@ -234,7 +234,7 @@ export interface Sharing {
    * @throws BAD_MESSAGE if they do not add up to the group key.
    */
   resharePublic(
-    key: SigningKey,
+    key: Pick<SigningKey, 'groupKey'>,
     threshold: number,
     parties: number,
     deals: readonly (readonly Uint8Array[])[],

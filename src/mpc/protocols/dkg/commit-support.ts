@@ -9,14 +9,14 @@ import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { pause } from '../../../base/pause.ts';
-import { dkgPeers, hasFlag, withFlag } from '../../proposal.ts';
+import { dkgPeers, hasFlag, importsPrivateKey, withFlag } from '../../proposal.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { isDecryptionSuite, type KeygenProposal } from '../../types.ts';
 
 const POLL_MS = 25;
 
 const omitsRound = (proposal: KeygenProposal): boolean =>
-  isDecryptionSuite(proposal.suite) && !hasFlag(proposal, 'commit');
+  isDecryptionSuite(proposal.suite) && !hasFlag(proposal, 'commit') && !importsPrivateKey(proposal);
 
 /** Returns the hosts that lack the tag. If there are none, also those that may lack it. */
 function supportOf(

@@ -11,6 +11,7 @@ import type { Plan } from '../../runtime/plan.ts';
 import { planWithRetry } from '../../runtime/presence.ts';
 import { proposeToAll, waitOrCancel } from '../../runtime/propose.ts';
 import { failureError } from '../../runtime/wait.ts';
+import type { Secret } from '../../secret.ts';
 import type { KeygenProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
 import { enrollmentRequest, hasMembersFor } from './enrollments.ts';
@@ -66,19 +67,24 @@ export async function createKey(
 
 /**
  * Runs the planned session and waits for the certificate.
+ * @param scalar the private key to deal, if the plan imports one. The session takes it over and
+ * wipes the caller's copy.
  * @throws the same errors as {@link createKey}.
  */
 export async function runKeygen(
   plan: Plan<KeygenProposal>,
   signal: AbortSignal,
   context: DkgContext,
+  scalar?: Secret,
 ): Promise<KeyId> {
   const { self, registry } = context;
   const taken = (name: string): boolean => isNameTaken(name, context);
   const { proposal } = plan.signed;
   const parties = proposal.parties.map(({ peerId }) => peerId);
   if (parties.includes(self)) checkKeygen(proposal, registry.policy, taken);
-  const session = await openDkgSession(new KeygenSession(context, plan.signed, plan.body), context);
+  const session = new KeygenSession(context, plan.signed, plan.body, scalar?.copy());
+  scalar?.wipe();
+  await openDkgSession(session, context);
   proposeToAll(session, plan.body, context);
   const outcome = await waitOrCancel(session, signal, context);
   if (outcome.state !== 'completed') throw failureError(outcome, session.sid);

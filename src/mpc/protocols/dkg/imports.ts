@@ -9,6 +9,8 @@
  * A host joins that session only if its own operator imported the key with exactly the proposed
  * configuration. The imported share stays in memory until the host attests, for at most one hour.
  * After a restart or a failed session, the operator must import it again.
+ *
+ * The records of attempts also cover imports of private keys (import-private-key.ts).
  * @module
  */
 import { z } from 'zod';
@@ -47,6 +49,11 @@ const rowSchema = z.object({
   sid: field.hash<SessionId>(),
   holders: z.array(field.peerId).max(LIMITS.parties),
 });
+
+interface Attempt {
+  readonly imported: { readonly groupKey: Uint8Array };
+  readonly parties: readonly PeerId[];
+}
 
 /** Holds at most one imported share for each public key. */
 export class ImportManager {
@@ -136,11 +143,19 @@ export class ImportManager {
    * separate key with its own rules.
    * @throws the same errors as {@link check}.
    */
-  async consume({ sid, proposal }: SignedProposal<KeygenProposal>): Promise<void> {
+  async consume(signed: SignedProposal<KeygenProposal>): Promise<void> {
+    const { proposal } = signed;
     this.check(proposal);
     if (proposal.imported === undefined) return;
-    const { groupKey } = proposal.imported;
-    this.drop(groupKey);
+    this.drop(proposal.imported.groupKey);
+    await this.recordAttempt(signed, proposal.imported.groupKey);
+  }
+
+  /** Durably records an attempt to import a public key, before this host attests it. */
+  async recordAttempt(
+    { sid, proposal }: SignedProposal<KeygenProposal>,
+    groupKey: Uint8Array,
+  ): Promise<void> {
     const holders = proposal.parties.map(({ peerId }) => peerId);
     await this.#deps.imports.put(toHex(groupKey), encode({ sid, holders }), { sync: true });
   }
@@ -176,7 +191,7 @@ export class ImportManager {
    * pending share, which is erased only when its operator imports the key again.
    * @throws CONFLICT if an omitted holder is still a member.
    */
-  async checkRetry({ imported, parties }: ImportConfig): Promise<void> {
+  async checkRetry({ imported, parties }: Attempt): Promise<void> {
     const holders = (await this.#lastAttempt(imported.groupKey))?.holders ?? [];
     const { members } = this.#deps.roster();
     const omitted = holders.filter((peer) => members.has(peer) && !parties.includes(peer));

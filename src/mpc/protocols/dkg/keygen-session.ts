@@ -4,58 +4,127 @@
  * host's share and publishes the certificate in the DHT.
  * @module
  */
+import type { SessionId } from '../../../base/brands.ts';
 import { equalBytes } from '../../../base/bytes.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { dkgPeers, importsKey, importsPrivateKey } from '../../proposal.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
+import type { Secret } from '../../secret.ts';
 import type { KeygenProposal, KeyInfo, SignedProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
-import { importDealing } from './machine/index.ts';
-import { DkgSession } from './session.ts';
+import { importDealing, privateKeyDealing } from './machine/index.ts';
+import { DkgSession, type DkgVariant } from './session.ts';
 
 export class KeygenSession extends DkgSession<KeygenProposal> {
+  readonly #scalar: Secret | undefined;
+
+  /**
+   * @param scalar the private key, if this host imports one. The session wipes it when it has been
+   * dealt, and at the latest when the session ends or closes.
+   */
   constructor(
     context: DkgContext,
     signed: SignedProposal<KeygenProposal>,
     body: ProposeBody | undefined,
+    scalar?: Secret,
   ) {
-    const { proposal } = signed;
-    const { imported } = proposal;
     super(context, signed, body, {
       epoch: 0,
-      dealing:
-        imported &&
-        ((deps) => importDealing(signed, deps, () => context.imports.shareFor(proposal))),
-      ...(imported && {
-        beforeAttesting: async () => {
-          await context.imports.consume(signed);
-          await context.shares.clearImportsOf(imported.groupKey);
-        },
-      }),
+      ...sourceOfShares(context, signed, scalar),
       certified: (certificate, key) => storeCertificate(context, signed, certificate, key),
     });
+    this.#scalar = scalar;
+    if (scalar !== undefined) this.onEnd(() => scalar.wipe());
   }
 
-  /** Whether this session imports the given public key. */
+  /**
+   * Whether this session imports the given public key. For a private key, that is known only after
+   * round 2.
+   */
   imports(groupKey: Uint8Array): boolean {
-    const { imported } = this.signed.proposal;
-    return imported !== undefined && equalBytes(imported.groupKey, groupKey);
+    const { proposal } = this.signed;
+    const key = importsPrivateKey(proposal) ? this.state.attestation?.public : proposal.imported;
+    return key !== undefined && equalBytes(key.groupKey, groupKey);
   }
+
+  override close(): void {
+    super.close();
+    this.#scalar?.wipe();
+  }
+}
+
+function sourceOfShares(
+  context: DkgContext,
+  signed: SignedProposal<KeygenProposal>,
+  scalar: Secret | undefined,
+): Pick<DkgVariant, 'dealing' | 'channel' | 'beforeAttesting'> {
+  const { imports, shares } = context;
+  const { sid, proposal } = signed;
+  const { imported } = proposal;
+  if (imported !== undefined) {
+    return {
+      dealing: (deps) => importDealing(signed, deps, () => imports.shareFor(proposal)),
+      async beforeAttesting() {
+        await imports.consume(signed);
+        await shares.clearImportsOf(imported.groupKey);
+      },
+    };
+  }
+  if (!importsPrivateKey(proposal)) return { dealing: undefined };
+  return {
+    dealing: (deps) => privateKeyDealing(signed, deps, scalar),
+    // The key is already valuable, so a stolen identity key must not be enough to obtain a share.
+    channel: {
+      isProtected: context.deps.protection.unlisted(dkgPeers(proposal)).length === 0,
+      link: undefined,
+    },
+    async beforeAttesting({ public: { groupKey } }) {
+      await clearEarlierImports(sid, groupKey, context);
+      await imports.recordAttempt(signed, groupKey);
+    },
+  };
+}
+
+/**
+ * Erases this host's shares of failed attempts to import a public key. A faulty holder could
+ * otherwise complete such an attempt later, as a second key with its own rules.
+ * @param sid the new attempt.
+ * @throws CONFLICT if another attempt is running or has completed.
+ */
+export async function clearEarlierImports(
+  sid: SessionId,
+  groupKey: Uint8Array,
+  { registry, shares }: DkgContext,
+): Promise<void> {
+  const earlier = registry
+    .listOf(KeygenSession)
+    .filter((session) => session.sid !== sid && session.imports(groupKey));
+  if (earlier.some(({ ended }) => !ended)) {
+    throw new BzzzError('CONFLICT', 'another import of this key is in progress', {
+      hint: 'wait for it to end, and then check `bzzz key ls`',
+    });
+  }
+  for (const session of earlier.filter(({ pending }) => pending))
+    session.abandon({ code: 'CANCELLED', message: 'an operator restarted the import' });
+  await shares.clearImportsOf(groupKey);
 }
 
 async function storeCertificate(
   context: DkgContext,
   { sid, proposal }: SignedProposal<KeygenProposal>,
   certificate: Uint8Array,
-  { keyId, name }: KeyInfo,
+  { keyId, name, groupKey }: KeyInfo,
 ): Promise<void> {
   const { keyring, clock, log, emit } = context.deps;
   const { entry } = await keyring.add(certificate, { createdAtMs: clock.wallMs() });
   await context.shares.update(entry);
   await context.deps.sessions.dropAttestation(sid);
-  if (proposal.imported !== undefined)
-    await context.imports.completed(sid, proposal.imported.groupKey);
+  const isImport = importsKey(proposal);
+  if (isImport) await context.imports.completed(sid, groupKey);
   log.info({ sessionId: sid, keyId, name }, 'key created');
+  const origin = isImport ? { imported: true } : {};
   const requester = proposal.proposer === context.self ? {} : { requester: proposal.proposer };
-  emit('key.created', { keyId, name, sessionId: sid, ...requester });
+  emit('key.created', { keyId, name, sessionId: sid, ...requester, ...origin });
   context.publish(entry, proposal.proposer === context.self ? 'author' : 'witness');
 }
 

@@ -9,8 +9,8 @@
  */
 import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
-import { type ErrorShape, toBzzzError } from '../../../base/errors.ts';
-import { keygenDomain } from '../../certificate/statement.ts';
+import { assert, type ErrorShape, toBzzzError } from '../../../base/errors.ts';
+import { isImportTranscript, keygenDomain } from '../../certificate/statement.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import { isInMemoryOnly } from '../../keys/memory-shares.ts';
 import { dkgPeers } from '../../proposal.ts';
@@ -68,13 +68,13 @@ export interface DkgVariant {
   readonly epoch: number;
   /** How shares are dealt. Undefined for an ordinary key generation. */
   readonly dealing: ((deps: DealingDeps) => Dealing) | undefined;
-  /** Absent for a new key, which has no shares to authenticate with. */
+  /** Absent for a generated key, which has no shares to authenticate with. */
   readonly channel?: Omit<ChannelRules, 'guardedAuthor'>;
   /**
    * The last check before this host attests.
    * @throws the reason to refuse instead.
    */
-  beforeAttesting?(): Promise<void>;
+  beforeAttesting?(outcome: Attestation): Promise<void>;
   /** Stores the certificate and activates the new share. */
   certified(certificate: Uint8Array, key: KeyInfo): Promise<void>;
 }
@@ -216,7 +216,9 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
 
   async #clear(): Promise<void> {
     try {
-      await this.#variant.beforeAttesting?.();
+      const { attestation } = this.state;
+      assert(attestation !== undefined, 'the outcome must be known before clearance');
+      await this.#variant.beforeAttesting?.(attestation);
       this.feed({ type: 'cleared' });
     } catch (thrown) {
       const error = toBzzzError(thrown);
@@ -299,7 +301,8 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.context.self)?.role)) {
       // A host with this role keeps its share only in memory, but its attestation must survive a
       // restart (invariant K4 in docs/internals/invariants.md).
-      const imported = proposal.kind === 'keygen' ? proposal.imported?.groupKey : undefined;
+      const isImport = isImportTranscript(this.sid, attestation.transcript);
+      const imported = isImport ? attestation.public.groupKey : undefined;
       const held = this.context.shares.memory.putPending(this.sid, share, imported);
       checkPending(suite, held, attestation);
       const encoded = encodeAttestation(attestation);

@@ -35,7 +35,7 @@ export function attestationOf(
   return {
     keyId: state.dealing.keyId(outcome.groupKey),
     public: outcome,
-    transcript: transcriptOf(state.signed.sid, round1),
+    transcript: transcriptOf(state.signed.sid, state.dealing.isImport ? [] : round1),
   };
 }
 

@@ -39,6 +39,11 @@ export interface Dealing {
   /** Whether a commitment round precedes round 1 (commit.ts). */
   readonly commitsFirst?: boolean;
   /**
+   * Whether the transcript omits round 1, which is how a pending share on disk is recognized as an
+   * import's. The statement already has the commitments of an only dealer.
+   */
+  readonly isImport?: boolean;
+  /**
    * Samples this participant's polynomial.
    * @throws INTERNAL unless it is a dealer.
    */

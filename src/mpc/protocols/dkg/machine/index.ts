@@ -8,6 +8,7 @@ export type { Dealing, DealingDeps } from './dealing.ts';
 export { importDealing } from './import-dealing.ts';
 export { readInquiry } from './inquiry.ts';
 export { createKeygen, resumeKeygen, stepKeygen } from './machine.ts';
+export { privateKeyDealing } from './private-key-dealing.ts';
 export { wipeKeygen } from './step-context.ts';
 export type {
   Attestation,

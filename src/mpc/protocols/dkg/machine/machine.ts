@@ -12,7 +12,7 @@
 
 import { BzzzError, type ErrorShape } from '../../../../base/errors.ts';
 import type { Step } from '../../../../base/machine-runner.ts';
-import { isKeygen } from '../../../proposal.ts';
+import { importsPrivateKey, isKeygen } from '../../../proposal.ts';
 import type { DkgProposal, SignedProposal } from '../../../types.ts';
 import { missingCommits, onCommit, reveal } from './commit.ts';
 import { onComplaint } from './complaint.ts';
@@ -36,6 +36,7 @@ import { importDealing } from './import-dealing.ts';
 import { inquire, onConnected, onInquiry } from './inquiry.ts';
 import { type OpenedMessage, type PacketKind, pack, type SignedKind, unpack } from './messages.ts';
 import { failureOfRefusal, onRefusal } from './peer-refusal.ts';
+import { privateKeyDealing } from './private-key-dealing.ts';
 import { abort, onRefusalFailed, onRefusalStored } from './refusal.ts';
 import { beginRound1, onRound1 } from './round1.ts';
 import { beginRound2, missingRound2, onRound2 } from './round2.ts';
@@ -112,6 +113,7 @@ export const createKeygen = (
 function dealingOf(signed: SignedProposal<DkgProposal>, deps: KeygenDeps): Dealing {
   if (deps.dealing !== undefined) return deps.dealing;
   if (isKeygen(signed)) {
+    if (importsPrivateKey(signed.proposal)) return privateKeyDealing(signed, deps);
     const { imported } = signed.proposal;
     return imported === undefined ? keygenDealing(signed, deps) : importDealing(signed, deps);
   }
