@@ -6,7 +6,11 @@ import { describe, expect, it } from 'vitest';
 
 /** The files that may import `reveal`, and why each needs the bytes. */
 const REVEALERS: Readonly<Record<string, string>> = {
+  'src/cli/commands/key-import.ts': 'hands an imported private key to the local daemon',
   'src/cli/commands/recovery-unlock.ts': "hands a pass's one-time key to the local daemon",
+  'src/cli/private-key/openssh.ts': 'decrypts an OpenSSH private key',
+  'src/cli/private-key/read.ts': 'parses a decrypted age identity file',
+  'src/cli/private-key/types.ts': 'checks a private key against its public key',
   'src/mpc/keys/key-package.ts': 'serializes a share that the operator exports',
   'src/mpc/keys/keystore.ts': 'encrypts a share for storage',
   'src/mpc/keys/supplied-share.ts': 'passes a share from a backup file to the local daemon',
@@ -19,6 +23,7 @@ const REVEALERS: Readonly<Record<string, string>> = {
   'src/mpc/protocols/repair/machine/messages.ts': 'encodes a delta or sigma for its receiver',
   'src/mpc/protocols/sign/dkls/signer.ts': 'computes ECDSA nonces and fragments',
   'src/mpc/suites/dkg.ts': 'verifies and adds subshares, and computes a verifying share',
+  'src/mpc/suites/private-scalar.ts': 'converts an imported private key to a scalar',
   'src/mpc/suites/repairing.ts': 'splits a share into deltas, and adds deltas and sigmas',
   'src/mpc/suites/resharing.ts': 'splits a share into subshares, and adds subshares',
   'src/mpc/suites/share-proof.ts': 'proves knowledge of a share',

@@ -1,6 +1,6 @@
 /**
- * The `key export`, `key share` and `key import` commands, which exchange public keys and shares
- * with other tools. A share is only ever written to a file that no other user can read.
+ * The `key export`, `key share` and `key import` commands, which exchange keys and shares with other
+ * tools. A share is only ever written to a file that no other user can read.
  * @module
  */
 
@@ -13,11 +13,12 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { commaList, oneOf, readInput } from '../terminal/input.ts';
+import { oneOf, readInput } from '../terminal/input.ts';
 import { writeOutput } from '../terminal/output-file.ts';
 import { readSecretInput, shareFile } from '../terminal/secret-input.ts';
 import { visible } from '../terminal/text.ts';
-import { addKeyConfigOptions, type KeyConfigOptions, keyConfigFields } from './key-options.ts';
+import type { PrivateImportOptions } from './key-import.ts';
+import { addNewKeyOptions, keyConfigFields, THRESHOLD } from './key-options.ts';
 import { idsAndNames, keyText, memberNames } from './texts/keys-text.ts';
 
 /**
@@ -176,11 +177,21 @@ async function writeShare(out: string, text: string, mode: 'create' | 'replace')
   await writePrivateFile(out, bytes, mode).finally(() => bytes.fill(0));
 }
 
-interface ImportOptions extends KeyConfigOptions {
-  readonly public: string;
-  readonly name: string;
-  readonly participants: readonly string[];
+interface ImportOptions extends PrivateImportOptions {
+  readonly public?: string;
 }
+
+/** The options that key packages already determine, or that their import does not support. */
+const PRIVATE_KEY_OPTIONS = [
+  ['threshold', '--threshold'],
+  ['parties', '--parties'],
+  ['role', '--role'],
+  ['suite', '--suite'],
+  ['allow', '--allow'],
+  ['ephemeral', '--ephemeral'],
+  ['meta', '--meta'],
+  ['passphraseFile', '--passphrase-file'],
+] as const;
 
 /** Returns a JSON key package unchanged, and a binary one as hex. */
 function packageText(bytes: Uint8Array): string {
@@ -189,8 +200,34 @@ function packageText(bytes: Uint8Array): string {
 }
 
 async function importKey(context: Context, file: string, options: ImportOptions): Promise<void> {
+  if (options.public !== undefined) return importShare(context, file, options.public, options);
+  const { importPrivateKey } = await import('./key-import.ts');
+  return importPrivateKey(context, file, options);
+}
+
+async function importShare(
+  context: Context,
+  file: string,
+  publicFile: string,
+  options: ImportOptions,
+): Promise<void> {
+  const { participants } = options;
+  const hint = 'to import a private key, omit --public and specify --threshold';
+  const [, extra] = PRIVATE_KEY_OPTIONS.find(([name]) => options[name] !== undefined) ?? [];
+  if (extra !== undefined)
+    throw new BzzzError('BAD_USAGE', `${extra} cannot be used with --public`, { hint });
+  if (participants === undefined) {
+    throw new BzzzError('BAD_USAGE', '--participants is required with --public', {
+      hint: `list the holders in the order of their share identifiers; ${hint}`,
+    });
+  }
   const times = context.sessionTimeouts(IMPORT_MS);
   const secret = await readSecretInput(file, shareFile(PACKAGE_BYTES));
+  const { hasPrivateKey } = await import('../private-key/read.ts');
+  if (hasPrivateKey(secret)) {
+    secret.fill(0);
+    throw new BzzzError('BAD_USAGE', `${file} is a private key, not a FROST key package`, { hint });
+  }
   const tooLarge = (what: string): BzzzError =>
     new BzzzError('TOO_LARGE', `${what} is not a public key package`, {
       why: 'the file is too large',
@@ -199,8 +236,8 @@ async function importKey(context: Context, file: string, options: ImportOptions)
   const json = {
     name: options.name,
     keyPackage: packageText(secret),
-    publicKeyPackage: packageText(await readInput(options.public, PACKAGE_BYTES, tooLarge)),
-    participants: options.participants,
+    publicKeyPackage: packageText(await readInput(publicFile, PACKAGE_BYTES, tooLarge)),
+    participants,
     ...keyConfigFields(options),
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
@@ -250,19 +287,26 @@ export function addKeyExchange(key: Command, act: Act): void {
     .action(act<{ out: string }>((context, { out }, [name = '']) => takeShare(context, name, out)));
   const importing = key
     .command('import')
-    .description('Import a share of an existing key (run on every holder)')
+    .description('Split an existing private key among holders, or import a FROST share')
     .examples(
+      'bzzz key import id_ed25519 --name desk --threshold 2 --parties 3',
+      'bzzz key import ca.key --name tls --threshold 2 --parties 3 --allow x509:dns=wiki.lab',
       'bzzz key import mine.json --public all.json --name old --participants attic,cellar,shed',
     )
-    .argument('<file>', "This holder's key package, in JSON or binary format (mode 0600)")
-    .requiredOption('--public <file>', 'File containing the public key package')
+    .argument('<file>', 'OpenSSH, PKCS#8 or SEC 1 key, age identity, or key package (- for stdin)')
     .requiredOption('--name <name>', 'Name for the imported key')
-    .requiredOption(
-      '--participants <hosts>',
-      'Holders in the order of their share identifiers (comma-separated)',
-      commaList,
+    .option(...THRESHOLD)
+    .option('--suite <suite>', 'Type of key, if its curve has several (default: ECDSA)')
+    .option('--passphrase-file <file>', 'File with the passphrase of the key (default: ask)')
+    .option('--public <file>', 'Public key package, to import a FROST share instead');
+  addNewKeyOptions(importing)
+    .addHelpText(
+      'after',
+      '\nA private key keeps its public key. Import it once, on one of its holders.\n' +
+        'With --public, run the command on every holder with its own key package (mode 0600), and\n' +
+        'list --participants in the order of their share identifiers.',
+    )
+    .action(
+      act<ImportOptions>((context, options, [file = '']) => importKey(context, file, options)),
     );
-  addKeyConfigOptions(importing).action(
-    act<ImportOptions>((context, options, [file = '']) => importKey(context, file, options)),
-  );
 }

@@ -1,16 +1,17 @@
 /**
- * Options that several `key` subcommands share: purpose, requesters, policy, limits and signing
- * rules.
+ * Options that several `key` subcommands share: holders, purpose, requesters, policy, limits and
+ * signing rules.
  * @module
  */
 
 import { BzzzError } from '../../base/errors.ts';
+import type { KeyView } from '../../mpc/api/responses.ts';
 import { parseRules } from '../../mpc/policy/formats/rule-text.ts';
 import { ruleWarnings } from '../../mpc/policy/formats/warnings.ts';
-import { POLICIES } from '../../mpc/types.ts';
+import { isDecryptionSuite, isEcdsaSuite, POLICIES } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
-import { commaList, oneOf, parseInteger, readLine } from '../terminal/input.ts';
+import { commaList, composition, oneOf, parseInteger, readLine } from '../terminal/input.ts';
 
 /** The help text of `--allow`. */
 export const ALLOW = 'Signing rule, such as openpgp or ssh-cert:max=8h (can be repeated)';
@@ -65,7 +66,7 @@ export async function confirmRules(
 export const NAMED_TOKENS = 'Accept requests only from API tokens that were created with --name';
 
 /** The configuration options for a new or imported key. */
-export interface KeyConfigOptions {
+interface KeyConfigOptions {
   readonly purpose?: string;
   readonly requester?: readonly string[];
   readonly policy?: string;
@@ -74,7 +75,7 @@ export interface KeyConfigOptions {
   readonly namedTokens?: boolean;
 }
 
-export const addKeyConfigOptions = (command: Command): Command =>
+const addKeyConfigOptions = (command: Command): Command =>
   command
     .option('--purpose <text>', 'Purpose of the key')
     .option('--requester <hosts>', 'Hosts that may use the key (default: the holders)', commaList)
@@ -112,4 +113,76 @@ export function keyConfigFields({
     ...(policy === undefined ? {} : { policy }),
     ...(Object.keys(limits).length === 0 ? {} : { limits }),
   };
+}
+
+/** The options of a key whose shares are dealt now, whether it is generated or imported. */
+export interface NewKeyOptions extends KeyConfigOptions, RuleOptions {
+  readonly threshold: string;
+  readonly parties?: string;
+  readonly role?: Readonly<Record<string, number>>;
+  readonly participants?: readonly string[];
+  readonly ephemeral?: boolean;
+  readonly meta?: string;
+}
+
+export const THRESHOLD = [
+  '--threshold <t>',
+  'Number of holders required to sign or decrypt',
+] as const;
+
+/** Adds all of {@link NewKeyOptions} except {@link THRESHOLD}, which only some commands require. */
+export function addNewKeyOptions(command: Command): Command {
+  command
+    .option('--parties <n>', 'Number of holders')
+    .option(
+      '--role <role=count>',
+      'Number of holders with a given role (can be repeated)',
+      composition,
+    )
+    .option('--participants <hosts>', 'Hosts that will hold a share (comma-separated)', commaList);
+  return addKeyConfigOptions(command)
+    .option('--allow <rule>', ALLOW, ruleList)
+    .option(...ACCEPT_RULES)
+    .option('--ephemeral', 'Allow fewer persistent holders than the threshold')
+    .option('--meta <text>', 'Note to attach to the session, shown by `session show`');
+}
+
+/**
+ * Converts the options to request fields.
+ * @throws BAD_USAGE.
+ */
+export function newKeyFields(options: NewKeyOptions) {
+  const { threshold, parties, role, participants, allow, ephemeral, meta } = options;
+  return {
+    threshold: parseInteger('--threshold', threshold),
+    ...(parties === undefined ? {} : { parties: parseInteger('--parties', parties) }),
+    ...(role === undefined ? {} : { composition: role }),
+    ...(participants === undefined ? {} : { participants }),
+    ...keyConfigFields(options),
+    ...(allow === undefined ? {} : { allow }),
+    ...(ephemeral === undefined ? {} : { ephemeral }),
+    ...(meta === undefined ? {} : { meta }),
+  };
+}
+
+/** Returns the notes to print after creating or importing a key. */
+export function notesOn({ name, suite, policy }: KeyView): readonly string[] {
+  const ifAuto = (risk: string): readonly string[] =>
+    policy === 'auto' ? [`with policy auto, one compromised requester can ${risk}`] : [];
+  if (isDecryptionSuite(suite)) {
+    return [
+      ...ifAuto('decrypt any ciphertext that it has'),
+      'if this key is lost, so is the data encrypted to it; run `bzzz backup` on each holder, or `bzzz snapshot save` if you have recovery keys',
+      ...(suite === 'x25519'
+        ? [`run \`bzzz key export ${name} --format age\` to get the recipient to encrypt to`]
+        : []),
+    ];
+  }
+  const isStandard = suite === 'ed25519' || suite === 'secp256k1-tr' || isEcdsaSuite(suite);
+  return [
+    ...(isStandard
+      ? []
+      : ['this key creates RFC 9591 Schnorr signatures, which standard tools cannot verify']),
+    ...ifAuto("sign anything within the key's purpose"),
+  ];
 }

@@ -4,41 +4,31 @@
  * @module
  */
 
-import type { KeyView } from '../../mpc/api/responses.ts';
-import { isDecryptionSuite, isEcdsaSuite, SUITES } from '../../mpc/types.ts';
+import { SUITES } from '../../mpc/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { groupCommands } from '../terminal/help-groups.ts';
-import { commaList, composition, parseInteger } from '../terminal/input.ts';
 import { table, visible } from '../terminal/text.ts';
 import { whileEnrolling } from './enrollment.ts';
 import { addKeyConflicts } from './key-conflicts.ts';
 import { addKeyExchange } from './key-exchange.ts';
 import { addKeyLifecycle } from './key-lifecycle.ts';
 import {
-  ACCEPT_RULES,
-  ALLOW,
-  addKeyConfigOptions,
+  addNewKeyOptions,
   confirmRules,
-  type KeyConfigOptions,
-  keyConfigFields,
-  type RuleOptions,
-  ruleList,
+  type NewKeyOptions,
+  newKeyFields,
+  notesOn,
+  THRESHOLD,
 } from './key-options.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
 import { addKeyRecover } from './key-recover.ts';
 import { whileRunning } from './signing/session-progress.ts';
 import { keyText, memberNames, redundancyText, statusText } from './texts/keys-text.ts';
 
-interface CreateOptions extends KeyConfigOptions, RuleOptions {
+interface CreateOptions extends NewKeyOptions {
   readonly suite: string;
-  readonly threshold: string;
-  readonly parties?: string;
-  readonly role?: Readonly<Record<string, number>>;
-  readonly participants?: readonly string[];
-  readonly ephemeral?: boolean;
-  readonly meta?: string;
 }
 
 async function createKey(context: Context, name: string, options: CreateOptions): Promise<void> {
@@ -46,16 +36,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const json = {
     name,
     suite: options.suite,
-    threshold: parseInteger('--threshold', options.threshold),
-    ...(options.parties === undefined
-      ? {}
-      : { parties: parseInteger('--parties', options.parties) }),
-    ...(options.role === undefined ? {} : { composition: options.role }),
-    ...(options.participants === undefined ? {} : { participants: options.participants }),
-    ...keyConfigFields(options),
-    ...(options.allow === undefined ? {} : { allow: options.allow }),
-    ...(options.ephemeral === undefined ? {} : { ephemeral: options.ephemeral }),
-    ...(options.meta === undefined ? {} : { meta: options.meta }),
+    ...newKeyFields(options),
     ...(times.server === undefined ? {} : { timeoutMs: times.server }),
   };
   await confirmRules(context, options);
@@ -78,28 +59,6 @@ async function createKey(context: Context, name: string, options: CreateOptions)
     (k) => keyText(context, k, names),
     ({ keyId }) => [keyId],
   );
-}
-
-/** Returns the notes to print after creating a key. */
-function notesOn({ name, suite, policy }: KeyView): readonly string[] {
-  const ifAuto = (risk: string): readonly string[] =>
-    policy === 'auto' ? [`with policy auto, one compromised requester can ${risk}`] : [];
-  if (isDecryptionSuite(suite)) {
-    return [
-      ...ifAuto('decrypt any ciphertext that it has'),
-      'if this key is lost, so is the data encrypted to it; run `bzzz backup` on each holder, or `bzzz snapshot save` if you have recovery keys',
-      ...(suite === 'x25519'
-        ? [`run \`bzzz key export ${name} --format age\` to get the recipient to encrypt to`]
-        : []),
-    ];
-  }
-  const isStandard = suite === 'ed25519' || suite === 'secp256k1-tr' || isEcdsaSuite(suite);
-  return [
-    ...(isStandard
-      ? []
-      : ['this key creates RFC 9591 Schnorr signatures, which standard tools cannot verify']),
-    ...ifAuto("sign anything within the key's purpose"),
-  ];
 }
 
 async function listKeys(context: Context): Promise<void> {
@@ -157,19 +116,8 @@ export function addKeys(program: Command, act: Act): void {
     )
     .argument('<name>', 'Name of the new key')
     .option('--suite <suite>', `Type of key: ${SUITES.join(', ')}`, 'ed25519')
-    .requiredOption('--threshold <t>', 'Number of holders required to sign or decrypt')
-    .option('--parties <n>', 'Number of holders')
-    .option(
-      '--role <role=count>',
-      'Number of holders with a given role (can be repeated)',
-      composition,
-    )
-    .option('--participants <hosts>', 'Hosts that will hold a share (comma-separated)', commaList);
-  addKeyConfigOptions(creating)
-    .option('--allow <rule>', ALLOW, ruleList)
-    .option(...ACCEPT_RULES)
-    .option('--ephemeral', 'Allow fewer persistent holders than the threshold')
-    .option('--meta <text>', 'Note to attach to the session, shown by `session show`')
+    .requiredOption(...THRESHOLD);
+  addNewKeyOptions(creating)
     .addHelpText(
       'after',
       "\nWith policy auto, one compromised requester can sign anything within the key's purpose.\n" +
@@ -200,10 +148,10 @@ export function addKeys(program: Command, act: Act): void {
   addKeyConflicts(key, act);
   addKeyPassphrase(key, act);
   groupCommands(key, {
-    'Common commands': ['create', 'ls', 'show', 'export'],
+    'Common commands': ['create', 'import', 'ls', 'show', 'export'],
     'Change a key': ['refresh', 'reshare', 'rules', 'repair', 'recover'],
     'Stop using a key': ['stop', 'start', 'retire', 'forget'],
     'Resolve conflicts': ['resolve', 'trust'],
-    'Other commands': ['import', 'share', 'passphrase'],
+    'Other commands': ['share', 'passphrase'],
   });
 }

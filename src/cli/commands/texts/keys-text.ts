@@ -141,6 +141,8 @@ function redundancyRows(key: KeyView, nameOf: NameLookup): readonly (readonly [s
   ];
 }
 
+const FULL_KEY_ORIGIN = 'the private key once existed in full; any copy of it still works';
+
 /**
  * Formats a key, one field per line.
  * @param names displayed next to the peer ids.
@@ -163,6 +165,7 @@ export const keyText = (
     ['epoch', String(k.epoch)],
     ['status', `${statusText(k, names)}${k.imported ? ', imported' : ''}`],
     ...statusRows(k, names),
+    ...(k.existedInFull ? [['origin', FULL_KEY_ORIGIN] as const] : []),
     // An older daemon that is still running after an upgrade does not report this.
     ...(k.validity === undefined ? [] : [['shares', k.validity] as const]),
     ...(k.changes ?? []).map(({ sessionId }) => ['pending', changeHint(sessionId)] as const),

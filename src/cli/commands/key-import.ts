@@ -1,0 +1,135 @@
+/**
+ * `key import` for a private key. The command reads and decrypts the file, and sends the key to the
+ * local daemon, which splits it among the holders.
+ * @module
+ */
+import { toHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { isStdin, sourceName } from '../../client/node/secret-file.ts';
+import { readPassphrase } from '../../mpc/keys/keyfile.ts';
+import { reveal, Secret } from '../../mpc/secret.ts';
+import type { SuiteName } from '../../mpc/types.ts';
+import { readPrivateKey } from '../private-key/read.ts';
+import { type Curve, FORMATS_HINT, type PrivateKey } from '../private-key/types.ts';
+import type { Context } from '../terminal/context.ts';
+import { askPassphrase } from '../terminal/passphrase-prompt.ts';
+import { readSecretInput } from '../terminal/secret-input.ts';
+import { confirmRules, type NewKeyOptions, newKeyFields, notesOn } from './key-options.ts';
+import { whileRunning } from './signing/session-progress.ts';
+import { keyText, memberNames } from './texts/keys-text.ts';
+
+/** Leaves room for a chain of certificates beside the key, in UTF-16. */
+const KEY_FILE_BYTES = 262_144;
+
+/** The first suite of a curve is its default, because it works wherever the file did. */
+const SUITES_BY_CURVE: Readonly<Record<Curve, readonly [SuiteName, ...SuiteName[]]>> = {
+  Ed25519: ['ed25519'],
+  X25519: ['x25519'],
+  'P-256': ['ecdsa-p256', 'p256'],
+  secp256k1: ['ecdsa-secp256k1', 'secp256k1-tr', 'secp256k1'],
+};
+
+export interface PrivateImportOptions extends Omit<NewKeyOptions, 'threshold'> {
+  readonly name: string;
+  readonly threshold?: string;
+  readonly suite?: string;
+  readonly passphraseFile?: string;
+}
+
+export async function importPrivateKey(
+  context: Context,
+  file: string,
+  options: PrivateImportOptions,
+): Promise<void> {
+  const { name, threshold } = options;
+  // A remote host would refuse the request, but only after it had received the key.
+  if (await context.isRemote()) {
+    throw new BzzzError('BAD_USAGE', 'a private key cannot be imported through a remote host', {
+      why: 'the key is sent only to the local daemon',
+      hint: "run the command on one of the holders as the daemon's user, without a token or --endpoint",
+    });
+  }
+  if (threshold === undefined) {
+    throw new BzzzError('BAD_USAGE', '--threshold is required to import a private key', {
+      hint: 'add --threshold 2 --parties 3; to import a FROST key package, add --public FILE instead',
+    });
+  }
+  const fields = newKeyFields({ ...options, threshold });
+  const times = context.sessionTimeouts();
+  const { curve, secret, isExposed } = await readKeyFile(context, file, options.passphraseFile);
+  using _owned = secret;
+  const suite = chooseSuite(curve, options.suite, file);
+  await confirmRules(context, options);
+  const client = await context.client({ waitForStart: true });
+  const names = await memberNames(context, client);
+  context.inform(`splitting key ${name} among the holders...`);
+  const json = {
+    name,
+    suite,
+    ...fields,
+    privateKey: toHex(reveal(secret)),
+    ...(times.server === undefined ? {} : { timeoutMs: times.server }),
+  };
+  secret.wipe();
+  const request = client.invoke('POST /v1/keys/import-private', { json, timeoutMs: times.client });
+  const key = await whileRunning(context, client, `key ${name}`, request, (session) => {
+    return session.kind === 'keygen' && session.key === name;
+  });
+  const warnings = [
+    `${isStdin(file) ? 'the original file' : file} still contains the full private key, which works without the holders and their rules; check that key ${name} works, then delete the file and its copies, or move them offline`,
+    ...(isExposed ? [`${sourceName(file)} has permissions that let other users read it`] : []),
+  ];
+  for (const note of notesOn(key)) context.inform(`note: ${note}`);
+  context.result(
+    { state: 'done', waitingFor: [], key, warnings },
+    () => keyText(context, key, names),
+    () => [key.keyId],
+  );
+  context.warn(warnings);
+}
+
+/** A file that other users can read is accepted, because refusing it would protect nothing. */
+async function readKeyFile(
+  context: Context,
+  file: string,
+  passphraseFile: string | undefined,
+): Promise<PrivateKey & { readonly isExposed: boolean }> {
+  const name = sourceName(file);
+  let isExposed = false;
+  using bytes = new Secret(
+    await readSecretInput(file, {
+      what: 'private key file',
+      maxBytes: KEY_FILE_BYTES,
+      hint: FORMATS_HINT,
+      codes: { directory: 'BAD_USAGE' },
+      stdin: context.io.stdin,
+      signal: context.signal,
+      check(_path, { mode }) {
+        isExposed = (mode & 0o044) !== 0;
+      },
+    }),
+  );
+  const key = await readPrivateKey(reveal(bytes), {
+    name,
+    async passphrases() {
+      isExposed = false;
+      if (passphraseFile !== undefined) return readPassphrase(passphraseFile);
+      return [await askPassphrase(context, name)];
+    },
+  });
+  return { ...key, isExposed };
+}
+
+function chooseSuite(curve: Curve, wanted: string | undefined, file: string): SuiteName {
+  const suites = SUITES_BY_CURVE[curve];
+  const suite = wanted === undefined ? suites[0] : suites.find((one) => one === wanted);
+  if (suite !== undefined) return suite;
+  throw new BzzzError(
+    'BAD_USAGE',
+    `--suite ${wanted} does not match the key in ${sourceName(file)}`,
+    {
+      why: `the key is on the curve ${curve}`,
+      hint: `omit --suite, or specify ${suites.join(' or ')}`,
+    },
+  );
+}

@@ -1,0 +1,59 @@
+/**
+ * Reads age identity files (https://c2sp.org/age), and decrypts those that `age -p` has encrypted.
+ * @module
+ */
+import { Decrypter } from 'age-encryption';
+import { errorText } from '../../base/errors.ts';
+import { decodeKey, uncommentedLines } from '../../mpc/protection/recovery-key.ts';
+import { Secret } from '../../mpc/secret.ts';
+import {
+  damaged,
+  type PrivateKey,
+  type Source,
+  stub,
+  unsupportedType,
+  unusable,
+  withPassphrase,
+} from './types.ts';
+
+/** Returns the lines that are identities of any type. They may be invalid. */
+export const ageIdentitiesIn = (text: string): readonly string[] =>
+  uncommentedLines(text).filter((line) => /^AGE-(?:SECRET-KEY|PLUGIN)-/i.test(line));
+
+export function readAgeIdentity(line: string, source: Source): PrivateKey {
+  if (/^AGE-PLUGIN-/i.test(line)) throw stub(source, 'the identity of an age plugin');
+  if (/^AGE-SECRET-KEY-PQ-/i.test(line)) throw unsupportedType(source, 'a post-quantum age');
+  const bytes = decodeKey('age-secret-key-', line);
+  if (bytes === undefined) throw damaged(source, 'the age identity has an invalid checksum');
+  return { curve: 'X25519', secret: new Secret(bytes) };
+}
+
+/** Returns the start of an age file, which has the version and the type of the first recipient. */
+const headOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes.subarray(0, 32));
+
+export const isAgeFile = (bytes: Uint8Array): boolean =>
+  headOf(bytes).startsWith('age-encryption.org/');
+
+/** Decrypts an age file that is not armored. The caller wipes the result. */
+export async function decryptAgeFile(bytes: Uint8Array, source: Source): Promise<Secret> {
+  const recipient = /^-> (\w{4})/m.exec(headOf(bytes))?.[1];
+  if (recipient === undefined) throw damaged(source, 'its age header is incomplete');
+  if (!'scrypt'.startsWith(recipient)) {
+    throw unusable(
+      source,
+      'is encrypted to an age recipient',
+      'only files that are encrypted with a passphrase can be decrypted here',
+      'pipe the output of `age -d -i IDENTITY FILE` into `bzzz key import -`',
+    );
+  }
+  return withPassphrase(source, async (passphrase) => {
+    const decrypter = new Decrypter();
+    decrypter.addPassphrase(new TextDecoder().decode(passphrase));
+    try {
+      return new Secret(await decrypter.decrypt(bytes));
+    } catch (thrown) {
+      if (errorText(thrown).includes('no identity matched')) return undefined;
+      throw damaged(source, 'its age header or ciphertext is invalid');
+    }
+  });
+}

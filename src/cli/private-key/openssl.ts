@@ -1,0 +1,109 @@
+/**
+ * Reads the private keys that OpenSSL writes: PKCS#8 (RFC 5958) and SEC 1 (RFC 5915), both also
+ * encrypted. `node:crypto` parses and decrypts them.
+ * @module
+ */
+import { createPrivateKey, type KeyObject } from 'node:crypto';
+import { systemCode } from '../../base/errors.ts';
+import { readSequence, TAG } from '../../mpc/formats/der.ts';
+import { base64Lines } from '../../mpc/formats/files/armour.ts';
+import { Secret } from '../../mpc/secret.ts';
+import {
+  type Curve,
+  checkedKey,
+  damaged,
+  type PrivateKey,
+  type Source,
+  unsupportedType,
+  unusable,
+  withPassphrase,
+} from './types.ts';
+
+const { integer, sequence, octetString, bitString } = TAG;
+
+/** The tags with which each structure starts, and the label that it has in PEM. */
+const STRUCTURES: readonly (readonly [tags: readonly number[], label: string])[] = [
+  [[integer, sequence, octetString], 'PRIVATE KEY'],
+  [[sequence, octetString], 'ENCRYPTED PRIVATE KEY'],
+  [[integer, octetString], 'EC PRIVATE KEY'],
+  [Array<number>(9).fill(integer), 'RSA PRIVATE KEY'],
+  [Array<number>(6).fill(integer), 'DSA PRIVATE KEY'],
+  [[integer, integer], 'RSA PUBLIC KEY'],
+  [[sequence, bitString], 'PUBLIC KEY'],
+  [[sequence, sequence, bitString], 'CERTIFICATE'],
+  [[integer, sequence], 'PKCS12'],
+];
+
+/** Identifies a DER structure by its PEM label. Returns undefined if it is malformed or unknown. */
+export function labelOfDer(bytes: Uint8Array): string | undefined {
+  const values = readSequence(bytes, 10);
+  return STRUCTURES.find(([tags]) => tags.every((tag, i) => values?.[i]?.tag === tag))?.[1];
+}
+
+/** By the names that `node:crypto` reports for key types and named curves. */
+const CURVES: ReadonlyMap<string, Curve> = new Map([
+  ['ed25519', 'Ed25519'],
+  ['x25519', 'X25519'],
+  ['prime256v1', 'P-256'],
+  ['secp256k1', 'secp256k1'],
+]);
+const OTHER_TYPES: ReadonlyMap<string, string> = new Map([
+  ['rsa', 'an RSA'],
+  ['rsa-pss', 'an RSA'],
+  ['dsa', 'a DSA'],
+  ['ed448', 'an Ed448'],
+  ['x448', 'an X448'],
+  ['secp384r1', 'a P-384'],
+  ['secp521r1', 'a P-521'],
+  ['ec', 'a custom elliptic curve'],
+]);
+
+/**
+ * @param label the PEM label, which ends in `PRIVATE KEY`.
+ * @param dekInfo the header of a key with OpenSSL's legacy encryption (RFC 1421 §4.6.1.3).
+ */
+export async function readOpenSslKey(
+  label: string,
+  bytes: Uint8Array,
+  dekInfo: string | undefined,
+  source: Source,
+): Promise<PrivateKey> {
+  if (label === 'RSA PRIVATE KEY') throw unsupportedType(source, 'an RSA');
+  if (label === 'DSA PRIVATE KEY') throw unsupportedType(source, 'a DSA');
+  if (dekInfo === undefined && labelOfDer(bytes) === undefined)
+    throw damaged(source, 'the key in it is not valid DER');
+  const headers = dekInfo === undefined ? '' : `Proc-Type: 4,ENCRYPTED\nDEK-Info: ${dekInfo}\n\n`;
+  const pem = `-----BEGIN ${label}-----\n${headers}${base64Lines(bytes, 64)}-----END ${label}-----\n`;
+  const key =
+    dekInfo !== undefined || label === 'ENCRYPTED PRIVATE KEY'
+      ? await withPassphrase(source, (passphrase) => parse(pem, passphrase, source))
+      : parse(pem, new Uint8Array(), source);
+  if (key === undefined) throw damaged(source, 'OpenSSL cannot read the key in it');
+  const type = key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? 'unknown';
+  const curve = CURVES.get(type);
+  if (curve === undefined)
+    throw unsupportedType(source, OTHER_TYPES.get(type) ?? `an unsupported type (${type}) of`);
+  const { d = '', x = '', y } = key.export({ format: 'jwk' });
+  const decode = (text: string): Uint8Array => Buffer.from(text, 'base64url');
+  const point = y === undefined ? [decode(x)] : [Uint8Array.of(4), decode(x), decode(y)];
+  const scalar = decode(d);
+  using _owned = new Secret(scalar);
+  return checkedKey(source, curve, scalar, Buffer.concat(point));
+}
+
+/** Returns undefined for a wrong passphrase or a damaged key, which OpenSSL cannot tell apart. */
+function parse(pem: string, passphrase: Uint8Array, source: Source): KeyObject | undefined {
+  const view = Buffer.from(passphrase.buffer, passphrase.byteOffset, passphrase.length);
+  try {
+    return createPrivateKey({ key: pem, passphrase: view });
+  } catch (thrown) {
+    if (!/^ERR_OSSL_(?:EVP_UNSUPPORTED|UNSUPPORTED_ENCRYPTION)/.test(systemCode(thrown)))
+      return undefined;
+    throw unusable(
+      source,
+      'cannot be decrypted',
+      'it is encrypted with an obsolete cipher, such as DES or RC2',
+      'pipe the output of `openssl pkey -provider legacy -provider default -in FILE` into `bzzz key import -`',
+    );
+  }
+}

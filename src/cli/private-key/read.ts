@@ -1,0 +1,117 @@
+/**
+ * Detects the format of a private key file and reads the key. The command line does this, so that
+ * the daemon never sees the passphrase and is not blocked by the key derivation.
+ * @module
+ */
+import { fileText } from '../../base/file-text.ts';
+import { TAG } from '../../mpc/formats/der.ts';
+import { type Block, readArmour } from '../../mpc/formats/files/armour.ts';
+import { reveal } from '../../mpc/secret.ts';
+import { ageIdentitiesIn, decryptAgeFile, isAgeFile, readAgeIdentity } from './age.ts';
+import { readOpenSshKey } from './openssh.ts';
+import { labelOfDer, readOpenSslKey } from './openssl.ts';
+import {
+  damaged,
+  FORMATS_HINT,
+  notPrivate,
+  type PrivateKey,
+  type Source,
+  severalKeys,
+  unusable,
+} from './types.ts';
+
+const AGE_LABEL = 'AGE ENCRYPTED FILE';
+
+interface Contents {
+  readonly text: string;
+  /** A binary file is one block, with the label that it would have as text. */
+  readonly blocks: readonly Block[];
+  readonly keys: readonly Block[];
+  readonly identities: readonly string[];
+}
+
+function contentsOf(bytes: Uint8Array): Contents {
+  const label = isAgeFile(bytes) ? AGE_LABEL : labelOfDer(bytes);
+  const text = label === undefined ? fileText(bytes) : '';
+  const blocks = label === undefined ? readArmour(text).blocks : [{ label, bytes }];
+  const keys = blocks.filter((one) => one.label.endsWith('PRIVATE KEY') || one.label === AGE_LABEL);
+  return { text, blocks, keys, identities: ageIdentitiesIn(text) };
+}
+
+/** Whether the file has a private key of any type, which may be damaged. */
+export function hasPrivateKey(bytes: Uint8Array): boolean {
+  const { keys, identities } = contentsOf(bytes);
+  return keys.length + identities.length > 0;
+}
+
+/**
+ * Reads the only private key in a file. Certificates, parameters and text around it are ignored.
+ * @param bytes the caller wipes them.
+ * @throws NOT_SUPPORTED for the type of key; WRONG_PASSPHRASE; BAD_USAGE for any other problem.
+ */
+export async function readPrivateKey(bytes: Uint8Array, source: Source): Promise<PrivateKey> {
+  const contents = contentsOf(bytes);
+  const { text, keys, identities } = contents;
+  try {
+    const count = keys.length + identities.length;
+    if (count > 1) throw severalKeys(source, count);
+    const [[block], [identity]] = [keys, identities];
+    if (identity !== undefined) return readAgeIdentity(identity, source);
+    if (block === undefined) throw whyNoKey(bytes, contents, source);
+    if (block.bytes === undefined)
+      throw damaged(source, 'the key lacks its BEGIN or END line, or is not valid base64');
+    if (block.label === 'OPENSSH PRIVATE KEY') return await readOpenSshKey(block.bytes, source);
+    if (block.label === AGE_LABEL) {
+      using plain = await decryptAgeFile(block.bytes, source);
+      return await readPrivateKey(reveal(plain), source);
+    }
+    const dekInfo = /^\s*DEK-Info: *([\w-]+,\w+)/m.exec(text)?.[1];
+    return await readOpenSslKey(block.label, block.bytes, dekInfo, source);
+  } finally {
+    for (const key of keys) if (key.bytes !== bytes) key.bytes?.fill(0);
+  }
+}
+
+/** Patterns for the text or the labels of files that are mistaken for a private key. */
+const PUBLIC_FILES: readonly (readonly [RegExp, string])[] = [
+  [/CERTIFICATE REQUEST/, 'a certificate request'],
+  [/CERTIFICATE|-cert-v01@openssh\.com /, 'a certificate'],
+  [/PUBLIC KEY|(?:^|\s)(?:ssh|ecdsa|sk)-\S{1,64} AAAA|^age1\w{58}/m, 'a public key'],
+];
+
+/** The same for private keys in other formats, with the way to import them. */
+const OTHER_FORMATS: readonly (readonly [RegExp, string, string])[] = [
+  [
+    /^PuTTY-User-Key-File/,
+    'a PuTTY key',
+    'convert it with `puttygen FILE -O private-openssh-new -o NEW`',
+  ],
+  [
+    /^PKCS12$/m,
+    'a PKCS#12 archive',
+    'pipe the output of `openssl pkcs12 -in FILE -nocerts -nodes` into `bzzz key import -`',
+  ],
+  [/^PGP PRIVATE KEY BLOCK$/m, 'an OpenPGP key', 'create a new key with `bzzz key create`'],
+  [
+    /"signing_share"/,
+    'a FROST key package',
+    'to import one share of a key, add --public FILE and --participants HOSTS',
+  ],
+];
+
+function whyNoKey(bytes: Uint8Array, { text, blocks }: Contents, source: Source): Error {
+  const clues = [...blocks.map(({ label }) => label), text].join('\n');
+  for (const [pattern, what, hint] of OTHER_FORMATS)
+    if (pattern.test(clues)) return unusable(source, `is ${what}`, 'that format is not read', hint);
+  for (const [pattern, what] of PUBLIC_FILES)
+    if (pattern.test(clues)) return notPrivate(source, what);
+  if (clues.trim() === '') return unusable(source, 'is empty', 'it has no content', FORMATS_HINT);
+  if (bytes[0] === TAG.sequence && (bytes.includes(TAG.oid) || bytes.includes(TAG.integer)))
+    return damaged(source, 'it starts like a DER file, but is not a complete key');
+  return unusable(
+    source,
+    'does not contain a private key',
+    'its format is not recognized',
+    `${FORMATS_HINT}; for a FROST key package, add --public FILE`,
+  );
+}
