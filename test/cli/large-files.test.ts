@@ -164,7 +164,7 @@ describe('put', () => {
   });
 
   it('is limited to 64 MiB while a host runs release 0.3', async () => {
-    const refusal = { code: 'TOO_LARGE', why: 'release 0.3 is running on attic' };
+    const refusal = { code: 'TOO_LARGE', why: 'the content is too large for release 0.3 on attic' };
     const send = async (length: number, size: number | undefined, old: string[]) => {
       const source = Readable.from([new Uint8Array(length)]);
       await buffer(limitForOldHosts(source, size, () => old) as AsyncIterable<Uint8Array>);

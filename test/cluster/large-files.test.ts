@@ -61,7 +61,7 @@ describe.skipIf(oldReleaseMissing() !== undefined)('with a host of release 0.3',
       expect((await old.cli(['get', 'films/a'])).code).toBe(4);
       expect(await founder.cli(['put', 'films/b', '--file', file])).toMatchObject({
         code: 2,
-        stderr: expect.stringContaining(`release 0.3 is running on ${old.name}`),
+        stderr: expect.stringContaining(`too large for release 0.3 on ${old.name}`),
       });
     } finally {
       await old.kill();

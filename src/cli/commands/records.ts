@@ -63,6 +63,7 @@ const HAS_PIN = /(?:^|\/\*=)bafkrei/;
 
 interface RemoveOptions extends WriteFlags {
   readonly list?: boolean;
+  readonly purge?: boolean;
   readonly recursive?: boolean;
   readonly yes?: string;
 }
@@ -75,6 +76,13 @@ async function remove(
   if ((what === undefined) === (options.list !== true)) {
     throw new BzzzError('BAD_USAGE', 'specify either a path or --list', {
       hint: 'pass a path, an address, or a content hash from `bzzz rm --list`',
+    });
+  }
+  const isFile = what !== undefined && (isPlainPath(what) || !HAS_PIN.test(what));
+  if (options.purge === true && !isFile) {
+    throw new BzzzError('BAD_USAGE', '--purge needs the path or address of a file', {
+      why: 'a purge erases all versions of a file, so it does not accept a content hash or --list',
+      hint: 'find the path with `bzzz ls --removed`',
     });
   }
   const client = await context.client({ waitForStart: true });
@@ -102,7 +110,11 @@ async function remove(
     );
     return;
   }
-  if (isPlainPath(what) || !HAS_PIN.test(what)) return removeFiles(context, client, what, options);
+  if (options.purge === true) {
+    const { purgeArgument } = await import('./purge.ts');
+    return purgeArgument(context, client, what, options);
+  }
+  if (isFile) return removeFiles(context, client, what, options);
   const address = await addressArgument(client, what);
   warnIgnored(context, { ack, ifVersion, request }, 'for a content hash');
   await confirm(context, options.yes, () => unpinPrompt(client, address));
@@ -165,10 +177,16 @@ export function addRecords(program: Command, act: Act): void {
     .action(act<GetOptions>((context, options, [path = '']) => get(context, path, options)));
   program
     .command('rm')
-    .description('Delete a file or directory, or permanently delete large content')
-    .examples('bzzz rm handbook/page.md', 'bzzz rm -r handbook/drafts', 'bzzz rm --list')
+    .description('Delete a file or directory, or erase its content permanently')
+    .examples(
+      'bzzz rm handbook/page.md',
+      'bzzz rm -r handbook/drafts',
+      'bzzz rm --purge deploy/prod.env',
+      'bzzz rm --list',
+    )
     .argument('[path]', 'Path, ucxl:// address or content hash')
     .option('-r, --recursive', 'Delete a directory and all files below it')
+    .option('--purge', 'Erase the content of all versions on every host, even of a deleted file')
     .option('--list', 'List the large content that this host can delete')
     .option(...ACK)
     .option(...IF_VERSION)

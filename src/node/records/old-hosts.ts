@@ -6,6 +6,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { describeRefusals } from '../../dht/refusal.ts';
 import type { Source } from '../../ucxl/content.ts';
 
 /** Returns the names of the members whose latest announcement lacks the tag `mesh/1`. */
@@ -35,9 +36,11 @@ async function* limited(source: AsyncIterable<Uint8Array>, old: OldHosts) {
 function check(size: number, old: OldHosts): void {
   const hosts = size > LIMITS.smallChunksBytes ? old() : [];
   if (hosts.length === 0) return;
+  const refusals = hosts.map((peerId) => ({ peerId, kind: 'large', reason: 'release' }) as const);
+  const { why, hint } = describeRefusals(refusals, (name) => name);
   throw new BzzzError('TOO_LARGE', 'content over 64 MiB requires a newer release on all hosts', {
-    why: `release 0.3 is running on ${hosts.join(', ')}`,
-    hint: 'upgrade those hosts, or split the content',
+    why,
+    hint: `${hint}, or split the content`,
     details: { hosts },
   });
 }

@@ -149,14 +149,15 @@ const rowOf = (nameOf: NameLookup, one: VersionResponse, number: string): string
   sizeOf(one),
   nameOf(one.author),
   typeText(one.type),
-  one.pin ?? 'removed',
+  one.pin ?? (one.purged === true ? 'purge' : 'removed'),
 ];
 
 const typeText = (type: string): string =>
   type === ENCRYPTED_TYPE ? 'encrypted' : type === ANY_BYTES ? '' : type;
 
-function sizeOf({ deleted, dropped, size }: VersionResponse): string {
+function sizeOf({ deleted, dropped, purged, size }: VersionResponse): string {
   if (deleted) return '';
+  if (purged === true) return 'purged';
   return dropped === true ? 'dropped' : `${size}`;
 }
 

@@ -1,0 +1,180 @@
+/**
+ * `bzzz rm --purge`, which erases the content of all versions of files on every host.
+ * @module
+ */
+import { counted } from '../../base/counted.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { shellQuote } from '../../base/shell-quote.ts';
+import type { PurgeResponse } from '../../node/schemas/purge-schemas.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import { confirm, type Prompt } from '../terminal/confirm.ts';
+import type { Context } from '../terminal/context.ts';
+import { addressRows, displayName, withPath } from '../terminal/file-arguments.ts';
+import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
+import { fields } from '../terminal/text.ts';
+import { listingWarnings } from './content/batch.ts';
+import {
+  directoryError,
+  directoryName,
+  fileAt,
+  onlyDirectory,
+  withFileArgument,
+} from './content/directories.ts';
+import { treeToRemove } from './content/remove-tree.ts';
+import type { WriteFlags } from './content/versions.ts';
+
+interface PurgeFlags extends WriteFlags {
+  readonly recursive?: boolean;
+  readonly yes?: string;
+}
+
+interface Selection {
+  readonly addresses: readonly string[];
+  /** The names that confirm the purge. The first is shown. */
+  readonly names: Prompt['names'];
+  readonly isDirectory: boolean;
+}
+
+/** Hosts erase concurrent purges together, which saves most of the work. */
+const PARALLEL = 64;
+const MAX_LISTED_FILES = 10;
+
+/** Purges the file, or with `--recursive` the directory, that an argument names. */
+export async function purgeArgument(
+  context: Context,
+  client: ControlClient,
+  text: string,
+  flags: PurgeFlags,
+): Promise<void> {
+  const { ack, ifVersion, request, recursive, yes } = flags;
+  if (ack !== undefined || ifVersion !== undefined || request !== undefined) {
+    throw new BzzzError(
+      'BAD_USAGE',
+      '--purge cannot be combined with --ack, --if-version or --request',
+      {
+        why: 'a purge applies to all versions and all hosts, and can safely be repeated',
+      },
+    );
+  }
+  const tree = recursive === true ? await treeToRemove(client, text, flags, true) : undefined;
+  if (tree !== undefined) {
+    context.warn([...listingWarnings(tree)]);
+    const addresses = tree.files.map(({ address }) => address);
+    const names = [directoryName(tree.directory), displayName(tree.directory), text] as const;
+    return purge(context, client, { addresses, names, isDirectory: true }, yes);
+  }
+  const hint = (quoted: string) => `purge all its files with \`bzzz rm -r --purge ${quoted}\``;
+  // A directory whose files were all deleted still has their content.
+  const directory = await onlyDirectory(client, text, { removed: true });
+  if (directory !== undefined && !(await fileAt(client, directory, { removed: true })))
+    throw directoryError('INVALID_ADDRESS', directory, hint);
+  const purgeFile = (address: string) =>
+    purge(context, client, { addresses: [address], names: [text], isDirectory: false }, yes);
+  await withFileArgument(client, text, purgeFile, hint);
+}
+
+async function purge(
+  context: Context,
+  client: ControlClient,
+  selection: Selection,
+  yes: string | undefined,
+): Promise<void> {
+  const { addresses, isDirectory } = selection;
+  await confirm(context, yes, async () => promptFor(selection));
+  const first = await purgeEach(context, client, addresses);
+  // A content may have been kept only for a file that was purged a moment later.
+  const all = new Set(first.map(({ address }) => address));
+  const outdated = first.filter(({ address, kept }) =>
+    kept.some((one) => one.addresses.some((other) => other !== address && all.has(other))),
+  );
+  const again = await purgeEach(
+    context,
+    client,
+    outdated.map(({ address }) => address),
+  );
+  const files = [...new Map([...first, ...again].map((one) => [one.address, one])).values()];
+  const nameOf = await namesOrIds(context, client);
+  const results = files.map(withPath);
+  context.result(
+    isDirectory ? { files: results } : results[0],
+    () => resultText(files, nameOf, isDirectory),
+    () => files.map(({ address }) => displayName(address)),
+  );
+  context.warn(warningsOf(files, nameOf));
+}
+
+function promptFor({ addresses, names, isDirectory }: Selection): Prompt {
+  const [name] = names;
+  const what = isDirectory ? `${counted(addresses.length, 'file')} in ${name}` : name;
+  const listed = addresses.slice(0, MAX_LISTED_FILES).map((one) => `  ${displayName(one)}\n`);
+  const more = addresses.length > MAX_LISTED_FILES ? '  ...\n' : '';
+  const text =
+    `This will erase the content of all versions of ${what} on every host. It cannot be undone.\n` +
+    (isDirectory ? listed.join('') + more : '');
+  return { text, subject: isDirectory ? 'directory' : 'file', names };
+}
+
+/** Stops at the first error, and says how many files were purged until then. */
+async function purgeEach(
+  context: Context,
+  client: ControlClient,
+  addresses: readonly string[],
+): Promise<readonly PurgeResponse[]> {
+  const done: PurgeResponse[] = [];
+  for (let from = 0; from < addresses.length; from += PARALLEL) {
+    const results = await Promise.allSettled(
+      addresses
+        .slice(from, from + PARALLEL)
+        .map((address) => client.invoke('POST /v1/records/purge', { json: { address } })),
+    );
+    for (const result of results) if (result.status === 'fulfilled') done.push(result.value);
+    const failed = results.find((result) => result.status === 'rejected');
+    if (failed === undefined) continue;
+    if (done.length > 0)
+      context.warn([`only ${done.length} of ${addresses.length} files were purged`]);
+    throw failed.reason;
+  }
+  return done;
+}
+
+const hostsIn = (files: readonly PurgeResponse[], group: 'erased' | 'pending' | 'old') => [
+  ...new Set(files.flatMap((one) => one[group])),
+];
+
+function resultText(
+  files: readonly PurgeResponse[],
+  nameOf: NameLookup,
+  isDirectory: boolean,
+): string {
+  const [pending, old] = [hostsIn(files, 'pending'), hostsIn(files, 'old')];
+  const erased = hostsIn(files, 'erased').filter((peer) => !pending.includes(peer));
+  const row = (name: string, peers: readonly string[], note = ''): [string, string][] =>
+    peers.length === 0 ? [] : [[name, `${peers.map(nameOf).join(', ')}${note}`]];
+  const versions = counted(
+    files.reduce((sum, one) => sum + one.versions, 0),
+    'version',
+  );
+  const erasesAny = files.some(({ contents }) => contents > 0);
+  return fields([
+    ...(isDirectory ? [] : files.flatMap(({ address }) => addressRows(address))),
+    ['purged', isDirectory ? `${versions} of ${counted(files.length, 'file')}` : versions],
+    ...row(erasesAny ? 'erased on' : 'recorded on', erased),
+    ...row('pending', pending, ' (offline or still erasing; no action is needed)'),
+    ...row('not erased', old, ' (release 0.3 keeps the content until it is upgraded)'),
+    ['snapshots', 'existing snapshots still have the content'],
+  ]);
+}
+
+function warningsOf(files: readonly PurgeResponse[], nameOf: NameLookup): readonly string[] {
+  const kept = new Map(
+    files.flatMap((one) => one.kept.map(({ pin, addresses }) => [pin, addresses])),
+  );
+  const warnings = [...kept].map(([pin, addresses]) => {
+    const names = addresses.map(displayName);
+    const command = `bzzz rm --purge ${shellQuote(names[0] ?? 'PATH')}`;
+    return `content ${pin} was not erased, because it is also in a version of ${names.join(', ')}; to erase it, purge each of those files, as in \`${command}\``;
+  });
+  const old = hostsIn(files, 'old').map(nameOf);
+  if (old.length > 0) warnings.push(`the content is still readable on ${old.join(', ')}`);
+  return warnings;
+}

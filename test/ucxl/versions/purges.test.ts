@@ -1,0 +1,64 @@
+/** Which versions and contents a purge covers when hosts write concurrently. */
+import { expect, it } from 'vitest';
+import { parseConcrete } from '../../../src/ucxl/parse.ts';
+import { Eraser } from '../../../src/ucxl/versions/eraser.ts';
+import { quietLogger as log } from '../../support/world.ts';
+import { PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
+
+const purge = (lan: TestLan, host: TestHost) =>
+  versionsOf(lan, host).purge(parseConcrete(PAGE), {});
+
+it('purges concurrent versions that are older or have purged content, and keeps others', async () => {
+  const lan = new TestLan();
+  const [a, b] = [await lan.add('a'), await lan.add('b')];
+  await lan.syncAll();
+  lan.cut = () => true;
+  const versions = [await putText(a, 'secret'), await putText(b, 'unseen secret')];
+  lan.clock.advance(1_000);
+  await purge(lan, a);
+  lan.clock.advance(1_000);
+  versions.push(await putText(b, 'secret'), await putText(b, 'new work'));
+  lan.cut = () => false;
+  await lan.syncAll();
+  versions.push(await putText(a, 'unseen secret'));
+  for (const { purges } of [a, b]) {
+    const markers = await Promise.all(versions.map(({ version }) => purges.markerOf(version)));
+    expect(markers.map((marker) => marker?.seq)).toEqual([2, 2, 2, undefined, undefined]);
+    const revoked = versions.map(({ version }) => purges.isRevoked(version.pin));
+    expect(revoked).toEqual([true, false, true, false, false]);
+  }
+});
+
+it('does not restore the content when its version is pushed again', async () => {
+  const lan = new TestLan();
+  const a = await lan.add('a');
+  const { version } = await putText(a, 'secret');
+  const pin = version.pin!;
+  const bytes = (await a.contents.get(pin))!;
+  await purge(lan, a);
+  await a.contents.drop([pin]);
+  await a.store.add([version], () => 'author', new Map([[pin, bytes]]));
+  await a.contents.put([bytes], new Map([[pin, version.author]]));
+  expect(await a.contents.has(pin)).toBe(false);
+});
+
+it('repeats an erasure that a restart interrupted, and spares a running write', async () => {
+  const lan = new TestLan();
+  let a = await lan.add('a');
+  const pin = (await putText(a, 'secret')).version.pin!;
+  await purge(lan, a);
+  await a.contents.drop([pin]);
+  a = await lan.restart(a);
+  let sweeps = 0;
+  const copies = { delete: async () => {}, sweep: async () => void sweeps++ };
+  const eraser = new Eraser({ ...a, clock: lan.clock, log, copies });
+  const unprotect = await eraser.protectWrite(pin);
+  eraser.start();
+  await a.purges.settle();
+  await new Promise(setImmediate);
+  expect([sweeps, a.purges.isErased(pin)]).toEqual([0, false]);
+  unprotect();
+  await expect.poll(() => a.purges.isErased(pin)).toBe(true);
+  expect(sweeps).toBe(1);
+  await eraser.stop();
+});
