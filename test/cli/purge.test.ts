@@ -1,0 +1,68 @@
+/** What `rm --purge` asks of the daemon, and what it reports. */
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { matchesPattern } from '../../src/client/addresses.ts';
+import { PEER_A, PEER_B } from '../api/fake-node.ts';
+import { Harness } from '../api/harness.ts';
+import { inProcess } from './harness.ts';
+
+const at = (path: string): string => `ucxl://shared:files@bzzz:root/${path}`;
+const run = (...args: string[]) =>
+  inProcess(['rm', '--purge', ...args], { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
+
+let h: Harness;
+let purged: string[];
+beforeAll(async () => {
+  h = await Harness.start();
+});
+afterAll(() => h.stop());
+
+/** `old/a` and `old/b` are deleted and have the same content. `note` shares its content with `copy`. */
+beforeEach(() => {
+  purged = [];
+  const time = new Date(0).toISOString();
+  h.node.set('discover', async (pattern, { removed }) => ({
+    found: ['old/a', 'old/b']
+      .map((path) => ({ address: at(path), version: 2, pin: null, time, writer: PEER_A }))
+      .filter(({ address }) => removed === true && matchesPattern(pattern, address)),
+    partial: false,
+    unasked: [],
+    next: null,
+  }));
+  const twins = new Map([
+    [at('old/a'), at('old/b')],
+    [at('old/b'), at('old/a')],
+    [at('note'), at('copy')],
+  ]);
+  h.node.set('purge', async (address) => {
+    purged.push(address);
+    const addresses = [twins.get(address)!].filter((twin) => !purged.includes(twin));
+    const kept = addresses.length === 0 ? [] : [{ pin: 'bafkreia', addresses }];
+    const hosts = { erased: [PEER_A], pending: [PEER_B], old: [] };
+    return { address, version: 3, versions: 1, contents: 1 - kept.length, kept, ...hosts };
+  });
+});
+
+it('reports pending hosts, snapshots, and the files that keep the content', async () => {
+  const { code, stdout, stderr } = await run('note');
+  expect([code, purged]).toEqual([0, [at('note')]]);
+  expect(stdout).toMatch(/^pending .*\nsnapshots +existing snapshots still have the content$/m);
+  expect(stderr).toMatch(/not erased, because it is also in a version of copy/);
+});
+
+it('purges the deleted files of a directory, and does not warn about content they share', async () => {
+  const { code, stdout, stderr } = await run('-r', 'old');
+  expect([code, stderr]).toEqual([0, '']);
+  expect(stdout).toMatch(/^purged +2 versions of 2 files\nerased on /);
+});
+
+it.each([
+  [['note', '--yes', 'other'], 'does not match the name of the file'],
+  [['old'], 'bzzz rm -r --purge old/'],
+  [['-r', '/'], 'it is the root of the file store'],
+  [['note', '--if-version', '1'], 'cannot be combined'],
+  [['--list'], 'needs the path'],
+  [[`bafkrei${'a'.repeat(52)}`], 'needs the path'],
+])('purges nothing for %j', async (args, message) => {
+  const { code, stderr } = await run(...args);
+  expect([code, stderr, purged]).toEqual([2, expect.stringContaining(message), []]);
+});
