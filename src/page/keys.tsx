@@ -132,7 +132,7 @@ export function KeyList(props: {
                 </a>
                 <Badge {...availabilityLabel(key, offline)} />
               </div>
-              <p>{keySummary(key)}</p>
+              <p class="soft">{keySummary(key)}</p>
               <p class="soft">
                 {key.threshold === key.holders.length
                   ? 'Requires all of'

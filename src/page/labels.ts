@@ -7,7 +7,6 @@ import { durationText } from '../base/duration-text.ts';
 import type { Routes } from '../client/types.ts';
 import {
   availabilityText,
-  keyTypeText,
   OWN_SHARE_PROBLEMS,
   rulesSummary,
   verbsFor,
@@ -41,7 +40,7 @@ export function availabilityLabel(key: KeyRow, offline: ReadonlySet<string>): La
 
 /** Describes a key's type and rules. Returns `''` for an older daemon, which reports neither. */
 export const keySummary = (key: KeyRow): string =>
-  key.suite === undefined ? '' : `${keyTypeText(key.suite)}: ${rulesSummary(key)}`;
+  key.suite === undefined ? '' : `${key.suite} key that ${rulesSummary(key)}`;
 
 /** Returns the reason why this host cannot use its share of a key, or `''` if it can. */
 export const ownShareProblem = ({ own }: KeyRow): string =>

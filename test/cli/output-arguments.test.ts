@@ -29,7 +29,7 @@ it.each([
 ])('`%s` is refused before it calls the daemon', async (line) => {
   const before = h.node.calls.length;
   const { code, stdout, stderr } = await run(line);
-  expect(stderr).toContain('cannot be written to standard output');
+  expect(stderr).toContain('cannot write its file to standard output');
   expect([code, stdout, h.node.calls.length]).toEqual([2, '', before]);
 });
 

@@ -181,7 +181,7 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
   it('shows keys and hosts', async () => {
     await link('Keys').click();
     await card('3 keys').waitFor();
-    await page.getByText('ed25519 signing key: signs any message, with approval').waitFor();
+    await page.getByText('ed25519 key that signs any message, with approval').waitFor();
     await inspect('keys');
     await link('release').click();
     await card('Recent use').getByText('key.signed').first().waitFor();

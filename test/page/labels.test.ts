@@ -92,9 +92,9 @@ describe('the labels of the web UI', () => {
       keySummary({ ...key, suite: 'tdh2', policy: 'auto', decrypts: true }),
       keySummary(key),
     ]).toEqual([
-      'ed25519 signing key: signs any message',
-      'ecdsa-p256 signing key: signs only X.509 certificates and future, with approval',
-      'tdh2 decryption key: decrypts any ciphertext',
+      'ed25519 key that signs any message',
+      'ecdsa-p256 key that signs only X.509 certificates and future, with approval',
+      'tdh2 key that decrypts any ciphertext',
       '',
     ]);
   });

@@ -167,7 +167,8 @@ const takeShare = operation({
 });
 
 const lendShare = operation({
-  summary: "Return a delegate's share, but keep a disabled copy on this host until `share/settle`",
+  summary:
+    "Start moving a delegate's share to the client, and keep a disabled copy until the move ends",
   scope: 'owner',
   budget: API_BUDGETS.session,
   audit: 'key.lend-share',
@@ -179,7 +180,8 @@ const lendShare = operation({
 });
 
 const settleShare = operation({
-  summary: 'Wipe a lent share if the client has stored it, or re-enable the share if not',
+  summary:
+    "End the move of a share: erase this host's copy if the client saved it, or else re-enable it",
   scope: 'owner',
   budget: API_BUDGETS.session,
   audit: 'key.settle-share',

@@ -25,8 +25,8 @@ const NEED_FILE: ReadonlyMap<string, string> = new Map([
   ['session show', 'the message may be binary, and may come with a second file'],
 ]);
 
-export const notToStdout = (what: string, why: string): BzzzError =>
-  new BzzzError('BAD_USAGE', `${what} cannot be written to standard output`, {
+export const notToStdout = (subject: string, why: string): BzzzError =>
+  new BzzzError('BAD_USAGE', `${subject} cannot write its file to standard output`, {
     why,
     hint: 'specify a file instead of -; for a file with that name, use ./-',
   });
@@ -41,6 +41,6 @@ export function resolveDashOutput(command: Command): void {
   const hasOption = command.options.some(({ long }) => long === '--out');
   if ((hasOption ? command.getOptionValue('out') : command.args[0]) !== '-') return;
   const why = NEED_FILE.get(name);
-  if (why !== undefined) throw notToStdout(`the file of \`bzzz ${name}\``, why);
+  if (why !== undefined) throw notToStdout(`\`bzzz ${name}\``, why);
   if (PRINT_BY_DEFAULT.has(name)) command.setOptionValue('out', undefined);
 }

@@ -120,7 +120,7 @@ export async function writeOutput(
   options: OutputOptions = {},
 ): Promise<void> {
   // Commands that can write to standard output do not get here with `-`.
-  if (path === '-') throw notToStdout('the result', 'this command writes it only to a file');
+  if (path === '-') throw notToStdout('this command', 'it supports only named files');
   await replaceFile(path, content, fileOptions(context, path, options)).catch(
     failure(path, options),
   );

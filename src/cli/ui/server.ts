@@ -52,15 +52,15 @@ const SCOPES = 'read,approve,replace';
 const REMOTE_REQUEST =
   /^(?:GET |HEAD |POST \/v1\/(?:sessions|replacements)\/[\da-f]+\/(?:approve|deny)(?:\?|$))/;
 /**
- * Reading the audit log needs the scope `operate`, which also allows changes. Only these requests get
+ * Reading the audit log needs the scope `operate`, which also allows changes. Only this request gets
  * it. The pattern is matched against the raw target, which is forwarded unchanged.
  */
-const AUDIT_REQUEST = /^GET \/v1\/(?:audit|keys\/[\da-f]{64}\/usage)(?:\?|$)/;
+const AUDIT_REQUEST = /^GET \/v1\/audit(?:\?|$)/;
 /**
- * Only the owner may list tokens, and no list of scopes includes that right. This one request is
- * therefore forwarded with all the rights of the socket.
+ * The reads that list API tokens. Only the owner may list them, and no list of scopes includes that
+ * right, so these requests are forwarded with all the rights of the socket.
  */
-const TOKENS_REQUEST = 'GET /v1/tokens';
+const TOKENS_REQUEST = /^GET \/v1\/(?:tokens|keys\/[\da-f]{64}\/usage)(?:\?|$)/;
 /** The daemon's response headers that are passed on. */
 const RESPONSE_HEADERS = ['content-type', 'retry-after', 'x-accel-buffering'];
 
@@ -181,7 +181,7 @@ async function forward(
   const headers = {
     host: remote?.hostHeader ?? 'bzzz',
     ...(remote?.bearer && { authorization: `Bearer ${remote.bearer}` }),
-    ...(`${method} ${path}` !== TOKENS_REQUEST && {
+    ...(!TOKENS_REQUEST.test(`${method} ${path}`) && {
       'x-bzzz-may': AUDIT_REQUEST.test(`${method} ${path}`) ? 'operate' : SCOPES,
     }),
     ...(remote ? {} : userHeaders(process.env)),
