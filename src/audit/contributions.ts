@@ -10,7 +10,7 @@ import { truncate } from '../mpc/formats/display-text.ts';
 import type { ParsedMessage } from '../mpc/formats/types.ts';
 import { IDENTIFYING_FIELDS } from '../mpc/policy/identifying-fields.ts';
 import { redactText } from '../system/log/redact.ts';
-import { detailsOf } from './event-mapping.ts';
+import { CLIENT_DETAILS, detailsOf } from './event-mapping.ts';
 import { type AuditEvent, CONTRIBUTED, type Detail } from './row.ts';
 
 type Details = Readonly<Record<string, Detail>>;
@@ -27,6 +27,8 @@ export interface SignedContent {
   readonly hash?: string;
   readonly path?: string;
   readonly what: ParsedMessage;
+  readonly claimedClient?: string;
+  readonly relayedBy?: string;
 }
 
 /**
@@ -97,7 +99,7 @@ export function contributionEvents(content: SignedContent): readonly AuditEvent[
   const fields = { ...what.fields, subjectKey: what.fields.key };
   const parts = split({
     form: what.form,
-    ...detailsOf({ ...content }, ['messageHash', 'hash', 'path']),
+    ...detailsOf({ ...content }, ['messageHash', 'hash', 'path', ...CLIENT_DETAILS]),
     ...detailsOf(fields, [...ids, ...more]),
     ...(ids.length === 0 && { what: what.text }),
   });

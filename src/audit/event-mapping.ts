@@ -24,7 +24,13 @@ export interface SessionMetadata {
   readonly hash?: string;
   readonly path?: string;
   readonly meta?: string | undefined;
+  /** The client that asked, according to the requester or to the host that relayed the request. */
+  readonly claimedClient?: string;
+  readonly relayedBy?: string;
 }
+
+/** The details that name the client of a session. */
+export const CLIENT_DETAILS = ['claimedClient', 'relayedBy'] as const;
 
 /** How one kind of node event maps to an audit event. */
 interface Mapping {
@@ -48,7 +54,7 @@ const keyMapping = (...details: readonly string[]): Mapping => ({
 });
 
 const decryptionMapping = (...details: readonly string[]): Mapping => ({
-  ...keyMapping('requestId', 'count', 'label', ...details),
+  ...keyMapping('requestId', 'count', 'label', 'claimedClient', ...details),
   action: 'key.decrypted',
   actor: 'requester',
 });
@@ -205,7 +211,7 @@ function sessionEndEvent(
       ...detailsOf(rest, ['keyId', 'purpose', 'messageHash', 'hash', 'path']),
       ...summaryOf(data),
       ...detailsOf(data, ['sessionId', 'code', 'message', 'culprits']),
-      ...detailsOf(rest, ['meta']),
+      ...detailsOf(rest, [...CLIENT_DETAILS, 'meta']),
     },
   };
 }

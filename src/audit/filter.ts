@@ -15,6 +15,8 @@ export interface AuditFilter {
   /** Matches the rows with a lower number. */
   readonly before?: number | undefined;
   readonly actor?: string | undefined;
+  /** The name of a token or Unix user, on this host or as another host claims it. */
+  readonly client?: string | undefined;
   /**
    * An action, or a prefix that ends at a dot. `key`, `key.` and `key.sign` all match `key.sign`.
    */
@@ -30,6 +32,11 @@ export interface AuditFilter {
 
 const matchesAction = (action: string, wanted: string): boolean =>
   action === wanted || action.startsWith(wanted.endsWith('.') ? wanted : `${wanted}.`);
+
+const isByClient = ({ actor, details }: AuditRow, name: string): boolean =>
+  [name, `token ${name}`].includes(actor) ||
+  details?.user === name ||
+  [`token ${name}`, `user ${name}`].includes(String(details?.claimedClient));
 
 /** Also matches a serial number that is written with colons, as `openssl x509 -text` prints it. */
 function hasText({ details = {} }: AuditRow, text: string): boolean {
@@ -62,11 +69,11 @@ function matchesAddress(address: string | undefined, wanted: string): boolean {
  * whose bytes lack the filter's strings cannot match.
  */
 export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
-  const { actor, action, key, peer, address, outcome } = wanted;
+  const { actor, client, action, key, peer, address, outcome } = wanted;
   const keyTexts = key?.texts.map((text) => Buffer.from(text));
   // Search only for the address's path, because a row may spell the other parts differently.
   const path = address?.split('/').slice(3).join('/');
-  const texts = [actor, action, peer, path, outcome].flatMap((text) =>
+  const texts = [actor, client, action, peer, path, outcome].flatMap((text) =>
     text === undefined ? [] : Buffer.from(text),
   );
   return (row) => {
@@ -85,6 +92,7 @@ export function matches(row: AuditRow, wanted: AuditFilter): boolean {
     (untilMs === undefined || timeMs < untilMs) &&
     (before === undefined || row.seq < before) &&
     (actor === undefined || row.actor === actor) &&
+    (wanted.client === undefined || isByClient(row, wanted.client)) &&
     (action === undefined || matchesAction(row.action, action)) &&
     (key === undefined || key.matches(row)) &&
     (peer === undefined || row.peer === peer || row.actor === peer) &&

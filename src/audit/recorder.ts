@@ -244,7 +244,7 @@ export class Recorder {
       this.#write(event);
   }
 
-  /** Only `key.sign` names the client, so it needs the identifiers to show what a token obtained. */
+  /** Adds the identifiers to the rows that name the client, to show what a token obtained. */
   #withIdentifiers(event: AuditEvent): AuditEvent {
     if (event.action !== 'key.sign' && event.action !== 'key.signed') return event;
     const identifiers = this.#identifiers.get(messageId(event.details));

@@ -42,6 +42,7 @@ export const sessionMetadata =
       messageHash: messageHash && toHex(messageHash),
       ...(isSigning(known.signed) && ecdsaFields(known.signed.proposal.ecdsa)),
       meta: known.meta,
+      ...known.client,
     };
   };
 

@@ -38,6 +38,7 @@ it('the requester and each signer log what was signed and for whom', async () =>
     });
     const actor = holder === node ? 'self' : node.peerId;
     expect(found).toMatchObject({ actor, outcome: 'ok', details: { purpose: 'logs' } });
+    expect(found.details?.claimedClient).toMatch(/^(?:owner|user \S+)$/);
   }
 });
 

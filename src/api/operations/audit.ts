@@ -18,6 +18,9 @@ import { matchesMember, resolveMember } from '../../net/members/reference.ts';
 import { postureOf } from '../../status/posture.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
+/** Any other actor that is not a host is the name of a token or a Unix user. */
+const EXACT_ACTOR = /^(?:owner|group|mcp|self|token .*|12D3Koo\w{45})$/;
+
 const listAuditEvents = operation({
   summary:
     'List audit log entries, oldest first (the most recent page, or those after a given entry)',
@@ -33,10 +36,12 @@ const listAuditEvents = operation({
       const hosts = [names.list(), names.removed()].find((some) => matchesMember(some, name));
       return hosts === undefined ? name : resolveMember(hosts, name);
     };
+    const actor = resolve(query.actor);
+    const isClient = actor !== undefined && actor === query.actor && !EXACT_ACTOR.test(actor);
     return node.audit.reader.page({
       ...query,
       peer: resolve(query.peer),
-      actor: resolve(query.actor),
+      ...(isClient ? { actor: undefined, client: actor } : { actor }),
     });
   },
 });

@@ -105,10 +105,11 @@ const cellsOf = (
     ...(context.full ? [detailsText(context, row)] : []),
   ]);
 
-/** Adds the approver or the Unix user, as in `cellar (token alice)`. Scripts get the bare actor. */
+/** Adds the approver, client or Unix user, as in `cellar (token alice)`. Scripts get the bare actor. */
 function actorText({ quiet }: Context, { actor, details }: AuditRow, nameOf: NameLookup): string {
   // `by` has other meanings in other actions.
-  const person = details?.sessionId === undefined ? details?.user : details.by;
+  const client = actor === 'self' ? undefined : details?.claimedClient;
+  const person = client ?? (details?.sessionId === undefined ? details?.user : details.by);
   return person === undefined || quiet ? nameOf(actor) : `${nameOf(actor)} (${person})`;
 }
 
@@ -275,7 +276,10 @@ export function addAudit(program: Command, act: Act): void {
       'Show entries since this time, such as 2h, 7d or 2026-01-31T08:00:00Z',
     )
     .option('--until <time>', 'Show entries up to this time (same format as --since)')
-    .option('--actor <actor>', 'Filter by actor: owner, group, mcp, self, a host, or "token NAME"')
+    .option(
+      '--actor <actor>',
+      'Filter by actor: owner, group, mcp, self, a host, or the name of a token or user',
+    )
     .option('--action <name>', 'Filter by action or action prefix, such as key.sign or key.')
     .option('--key <name>', 'Filter by key name, ID or ID prefix')
     .option('--peer <host>', 'Filter by host name or peer ID')

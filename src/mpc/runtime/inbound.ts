@@ -12,6 +12,8 @@ import { KeyQueue } from '../../base/key-queue.ts';
 import { openProposal } from '../proposal.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import { openMeta } from '../sessions/meta.ts';
+import { clientClaim } from '../sessions/origin.ts';
+import type { RegisterOptions } from '../sessions/store.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
 import type { ActiveSession } from './active-session.ts';
 import { type EarlyMessage, EarlyMessages } from './early-messages.ts';
@@ -249,7 +251,10 @@ export class Inbound {
       const error = toBzzzError(thrown);
       if (from === signed.proposal.proposer || followsFromProposal(error)) {
         const meta = openMeta(body.meta, signed, this.#context.deps.log);
-        await this.#recordRefusal(signed, error, meta);
+        await this.#recordRefusal(signed, error, {
+          meta,
+          client: clientClaim(body.client, from, signed),
+        });
       } else if (isBadMessage(error)) {
         throw new ForgedProposal(error.code, error.message, { cause: error });
       }
@@ -281,7 +286,11 @@ export class Inbound {
   }
 
   /** Records a refusal, so that operators can see it in the list of sessions. */
-  async #recordRefusal(signed: SignedProposal, error: BzzzError, meta?: string): Promise<void> {
+  async #recordRefusal(
+    signed: SignedProposal,
+    error: BzzzError,
+    about: Pick<RegisterOptions, 'meta' | 'client'>,
+  ): Promise<void> {
     const { sessions } = this.#context.deps;
     if (sessions.get(signed.sid)?.participating === true) return;
     const parties =
@@ -289,7 +298,7 @@ export class Inbound {
     await sessions.register(signed, parties, parties.length, {
       participating: false,
       sync: false,
-      meta,
+      ...about,
     });
     if (parties.includes(this.#context.self)) {
       // A later copy of the proposal is refused as a replay, which is not the reason.

@@ -8,7 +8,7 @@
  * @module
  */
 import { z } from 'zod';
-import type { SessionId } from '../../base/brands.ts';
+import type { PeerId, SessionId } from '../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { openEnvelope } from '../../base/envelope.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
@@ -37,6 +37,29 @@ export const callerOfRequest = ({
   readonly requestedBy?: string | undefined;
   readonly users?: readonly string[] | undefined;
 }): RequestCaller => (users.length === 0 ? { by } : { by, users });
+
+/** Who asked for a signature, according to another host. It must never decide anything. */
+export interface ClientClaim {
+  /** The caller on the requesting host, such as `token ci`. */
+  readonly claimedClient: string;
+  /** The host that passed the claim on and could have altered it, if it was not the requester. */
+  readonly relayedBy?: PeerId;
+}
+
+/**
+ * Reads the caller that every signing proposal names for the audit log. It is unsigned, which saves
+ * a signature and a verification, so only the connection to `from` authenticates it.
+ * @returns undefined if the caller is missing or malformed.
+ */
+export function clientClaim(
+  client: string | undefined,
+  from: PeerId,
+  { proposal }: SignedProposal,
+): ClientClaim | undefined {
+  const { data: claimedClient } = callerSchema.safeParse(client);
+  if (claimedClient === undefined) return undefined;
+  return from === proposal.proposer ? { claimedClient } : { claimedClient, relayedBy: from };
+}
 
 const domainOf = ({ proposal }: SignedProposal): string => `bzzz/${proposal.clusterId}/origin/1`;
 

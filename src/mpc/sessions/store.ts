@@ -38,6 +38,7 @@ import type { Chain, EventData, EventKind, OpenedEvent } from './events.ts';
 import { addToChain, chainHead, chainPrefix, eventKey, openEvent, signEvent } from './events.ts';
 import type { SessionFacts, SessionView } from './fold.ts';
 import { foldAuthor, foldSession, isTerminal, PARTY_TRANSITIONS } from './fold.ts';
+import type { ClientClaim } from './origin.ts';
 import { RefusalStore } from './refusals.ts';
 
 /** Eviction starts only this far above the limit, so that one write deletes many sessions. */
@@ -71,6 +72,7 @@ export interface KnownSession {
   readonly view: SessionView;
   /** The requester's free-text note. */
   readonly meta?: string | undefined;
+  readonly client?: ClientClaim | undefined;
 }
 
 export interface SessionStoreDeps {
@@ -89,6 +91,8 @@ interface Entry {
    * reject new fields.
    */
   readonly meta?: string | undefined;
+  /** Kept in memory only, until the audit log has recorded it. */
+  readonly client?: ClientClaim | undefined;
   readonly chains: ReadonlyMap<PeerId, Chain>;
   readonly view: SessionView;
 }
@@ -106,12 +110,14 @@ const NOTES_PER_AUTHOR = LIMITS.sessionEventsPerAuthor - 8;
  * @property evidence this node has already verified the session's result; see {@link
  * SessionStore.markCompleted}.
  * @property meta the requester's note on a signing session.
+ * @property client who asked for the signature.
  */
 export interface RegisterOptions {
   readonly participating: boolean;
   readonly sync: boolean;
   readonly evidence?: boolean;
   readonly meta?: string | undefined;
+  readonly client?: ClientClaim | undefined;
 }
 
 /** Builds the error for an id prefix that matches several sessions. */
@@ -201,7 +207,7 @@ export class SessionStore {
   }
 
   /**
-   * Adds a session. For a known session, it can only add a missing `meta` and change
+   * Adds a session. For a known session, it can only add a missing `meta` or `client`, and change
    * `participating` or `evidence` from false to true.
    * @param needed the number of parties that must join.
    */
@@ -214,10 +220,11 @@ export class SessionStore {
     const { sid } = signed;
     const before = this.#entries.get(sid);
     const meta = before?.meta ?? options.meta;
+    const client = before?.client ?? options.client;
     const storeMeta = (): Promise<void> | undefined =>
       meta === before?.meta ? undefined : this.#deps.kv.put(`m/${sid}`, encode(meta));
     if (before !== undefined && (before.record.taking || !options.participating)) {
-      if (meta !== before.meta) this.#set({ ...before, meta });
+      if (meta !== before.meta || client !== before.client) this.#set({ ...before, meta, client });
       const completed = options.evidence === true ? this.markCompleted(sid) : undefined;
       await Promise.all([completed, storeMeta()]);
       return;
@@ -234,7 +241,7 @@ export class SessionStore {
             evidence: options.evidence ?? false,
           }
         : { ...before.record, taking: true };
-    this.#set({ signed, record, meta, chains: before?.chains ?? new Map() });
+    this.#set({ signed, record, meta, client, chains: before?.chains ?? new Map() });
     try {
       // A signing session computes its first messages during this write. If a `meta` row must be
       // written too, it is faster to wait and commit both rows together.
@@ -512,11 +519,12 @@ function checkStorageKey(key: string, expected: string): void {
   );
 }
 
-const toKnownSession = ({ signed, record, view, meta }: Entry): KnownSession => ({
+const toKnownSession = ({ signed, record, view, meta, client }: Entry): KnownSession => ({
   signed,
   parties: record.parties,
   receivedAtMs: record.receivedAtMs,
   participating: record.taking,
   view,
   meta: isKeygen(signed) ? signed.proposal.meta : meta,
+  client,
 });

@@ -219,6 +219,11 @@ export const topics: Record<string, Samples> = {
       ({ first, ...body }) => wire.propose(body, first),
       wire.readPropose,
     ),
+    'request with client': sample(
+      { ...proposeBody, client: 'token ci', first: bytes(4) },
+      ({ first, ...body }) => wire.propose(body, first),
+      wire.readPropose,
+    ),
     response: sample(undefined, wire.proposeResponse, wire.readProposeResponse),
     'response, refused': sample(refusal, wire.proposeResponse, (response) =>
       wire.readProposeResponse(response)?.toShape(),

@@ -142,9 +142,16 @@ export class Holder {
   }
 }
 
-function eventOf({ key, requester, requestId, points, label }: DecryptionRequest) {
+function eventOf({
+  key,
+  requester,
+  requestedBy: claimedClient,
+  requestId,
+  points,
+  label,
+}: DecryptionRequest) {
   const { keyId, name, epoch } = key;
-  return { keyId, name, epoch, requester, requestId, count: points.length, label };
+  return { keyId, name, epoch, requester, claimedClient, requestId, count: points.length, label };
 }
 
 /** A decryption has no session and no message, so the request id stands in for both hashes. */

@@ -145,6 +145,7 @@ export function planSignature(
       ? { ...callerOfRequest(request), remainingMs }
       : undefined;
   const extras = {
+    client: callerOfRequest(request).by,
     ...(shown && { shown }),
     ...(distribution && { pieces: distribution.pieces }),
     ...(meta === undefined ? {} : { meta: signMeta(meta, signed, deps.signer) }),

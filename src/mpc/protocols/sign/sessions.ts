@@ -14,6 +14,7 @@ import type { SigningRequest } from '../../policy/request.ts';
 import { hashRequest } from '../../policy/request.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { isSameApprovalScope } from '../../sessions/approvals.ts';
+import { clientClaim } from '../../sessions/origin.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 import { checkStart } from './admit.ts';
@@ -69,7 +70,7 @@ export class SigningSessions {
    * Opens a signing session. The state machine starts while the session's record is being written,
    * so that the two overlap. The machine's messages are held back until the write has finished.
    * @param informed the peers that already have the proposal (the signed request that starts the
-   * session).
+   * session). The first one sent it.
    * @throws BAD_MESSAGE if the proposal does not match its request; the errors of `checkStart`.
    */
   async open(
@@ -77,10 +78,14 @@ export class SigningSessions {
     body: ProposeBody,
     informed: readonly PeerId[],
   ): Promise<SigningSession> {
-    const { registry } = this.#context;
+    const { registry, self } = this.#context;
     const start = checkStart(given, this.#context);
     const session = new SigningSession(this.#context, start, body, informed);
-    const options = { participating: true, sync: false, meta: start.meta };
+    // A signed origin is the requester's own word, whoever relayed it.
+    const client = start.origin
+      ? { claimedClient: start.origin.by }
+      : clientClaim(body.client, informed[0] ?? self, start.signed);
+    const options = { participating: true, sync: false, meta: start.meta, client };
     const written = registry.register(session, start.key.threshold, options);
     registry.begin(session);
     try {
