@@ -22,7 +22,7 @@ export interface PermissionDeps {
 }
 
 const EXPECTED =
-  'read, sign, sign:KEY, decrypt:KEY, write, write:PATH, approve, replace or operate';
+  'read, sign, sign:KEY, decrypt:KEY, decrypt:*, write, write:PATH, approve, replace or operate';
 
 /** @throws BAD_USAGE for an unknown scope, and the errors of `deps`. */
 export const parsePermissions = (

@@ -134,7 +134,7 @@ function onlyOwner(grant: Grant, what: string, why: string): BzzzError {
     hint: isGroup
       ? 'run the command as root with `sudo bzzz ...`'
       : 'run the command locally on the host',
-    details: { scope: 'owner' },
+    details: { scope: 'owner', ...(actorOf(grant).startsWith('token ') && { byToken: true }) },
   });
 }
 

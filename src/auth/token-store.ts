@@ -557,7 +557,10 @@ function expired({ name, expiresMs, successor }: TokenInfo): BzzzError {
   const expiredAt = isoTime(expiresMs);
   return new BzzzError('NO_TOKEN', `the API token ${name} expired at ${expiredAt}`, {
     ...(successor === undefined
-      ? { hint: `run \`bzzz token rotate ${name}\` on the host to get a new secret` }
+      ? {
+          why: 'API tokens have a fixed lifetime',
+          hint: `run \`bzzz token rotate ${name}\` on the host to get a new secret`,
+        }
       : { why: 'the token was rotated, and this is its old secret', hint: 'use the new secret' }),
     details: { expiredAt },
   });

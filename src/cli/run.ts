@@ -99,7 +99,7 @@ export async function buildProgram(
     .option('--endpoint <url>', 'URL of a remote daemon, such as http://attic:8750')
     .option(
       '--token-file <file>',
-      'API token for a remote daemon; the token also provides the default endpoint',
+      'File with API tokens for a remote daemon (default: BZZZ_TOKEN or BZZZ_TOKEN_FILE)',
     )
     .option('--data-dir <dir>', 'Data directory')
     .option('--config <file>', 'Configuration file')

@@ -64,6 +64,11 @@ it.each(['BZZZ_TOKEN', 'BZZZ_TOKEN_FILE', 'BZZZ_ENDPOINT'])(
   },
 );
 
+it('says where to run a command that a token from the environment cannot run', async () => {
+  const { stderr } = await run('token ls', { BZZZ_TOKEN: good });
+  expect(stderr).toMatch(/why: API tokens .*try: on the token's host, without BZZZ_TOKEN/s);
+});
+
 it('fromSettings prefers the BZZZ_ variables', async () => {
   const env = {
     BZZZ_DATA_DIR: h.dir,

@@ -288,11 +288,11 @@ export function addTokens(program: Command, act: Act): void {
     .description('Create an API token for this host')
     .examples(
       'bzzz token create --may read,sign:release --name ci --ttl 30d',
-      'bzzz token create --may read,write:handbook/ --out notes.token',
+      'bzzz token create --may read,write:handbook/ --name notes --out notes.token',
     )
     .requiredOption(
       '--may <scopes>',
-      'Comma-separated scopes: read, sign, sign:KEY, decrypt:KEY, write, write:PATH, approve, replace, operate',
+      'Comma-separated scopes: read, sign, sign:KEY, decrypt:KEY, decrypt:*, write, write:PATH, approve, replace, operate',
       commaList,
     )
     .option('--name <name>', 'Name of the token in the audit log and in `token ls`')

@@ -81,6 +81,8 @@ async function runChecks(context: Context): Promise<DiagnosisResponse> {
     const error = toBzzzError(thrown);
     if (error.code === 'INTERRUPTED') throw error;
     if ('code' in target) return { findings, ways: [] };
+    // The daemon is running, and the files of this host say nothing about the token.
+    if (error.code === 'NO_TOKEN') return { findings: badSettings(error.toShape()), ways: [] };
     return { findings: await withoutDaemon(own, target, error), ways: [] };
   }
 }

@@ -78,7 +78,12 @@ function withSudoHint(error: BzzzError, argv: readonly string[]): BzzzError {
     (word, i) => !connectionOption(word) && !CONNECTION_OPTIONS.includes(argv[i - 1] ?? ''),
   );
   const isRemote = argv.some((word) => ![undefined, '--socket'].includes(connectionOption(word)));
-  const where = isRemote ? 'on the remote host, run: ' : '';
+  // Without such an option, the token came from the environment.
+  const ofToken =
+    details.byToken === true
+      ? "on the token's host, without BZZZ_TOKEN or BZZZ_TOKEN_FILE, run: "
+      : '';
+  const where = isRemote ? 'on the remote host, run: ' : ofToken;
   const hint = `${where}sudo bzzz ${words.map(shellQuote).join(' ')}`;
   return new BzzzError(code, message, { why, hint, details, cause });
 }
