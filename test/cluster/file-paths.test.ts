@@ -291,6 +291,14 @@ describe('directories', () => {
     }
   });
 
+  it('are stored again if their large content was deleted', async () => {
+    const source = local({ large: 'y'.repeat(50_000) });
+    await output(a, 'put', 'lost', '--file', source);
+    await output(a, 'rm', (await output(a, 'resolve', 'lost/large', '-q')).trim());
+    expect(await summary('put', 'lost', '--file', source)).toBe('lost/: 1 file copied');
+    expect(await output(a, 'get', 'lost/large')).toHaveLength(50_000);
+  });
+
   it('take a single file under its own name', async () => {
     const [source, out] = [local({ 'a b.txt': 'text' }), local()];
     await output(a, 'put', 'named/', '--file', join(source, 'a b.txt'));

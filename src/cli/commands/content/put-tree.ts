@@ -34,7 +34,7 @@ import {
   type StoredFile,
 } from './directories.ts';
 import { contentHashOf, type LocalFile, scanTree } from './local-files.ts';
-import { isSameStream, readersOf, streamContent, withPin } from './read.ts';
+import { isSameStream, openContent, readersOf, streamContent, withPin } from './read.ts';
 
 export interface TreeUpload {
   /** The local directory. */
@@ -167,6 +167,17 @@ async function storedFiles(
   return { stored, warnings: listingWarnings(listing) };
 }
 
+/** Large content can have been deleted or lost although its version remains. */
+async function isAvailable(client: ControlClient, address: string): Promise<boolean> {
+  try {
+    await (await openContent(client, { address }, true)).close();
+    return true;
+  } catch (thrown) {
+    if (isMissing(thrown)) return false;
+    throw thrown;
+  }
+}
+
 /** Compares content, type and readers. `encrypted` means that an encrypted file differs. */
 async function compare(
   { signal }: Context,
@@ -178,8 +189,10 @@ async function compare(
 ): Promise<'same' | 'different' | 'encrypted'> {
   const encrypts = Array.isArray(readers);
   const isSameHash = !encrypts && (await contentHashOf(file, signal)) === pin;
-  // Large content can have been deleted although its version remains.
-  if (isSameHash && type === undefined && size <= LIMITS.contentBytes) return 'same';
+  if (isSameHash && size > LIMITS.contentBytes && !(await isAvailable(client, address))) {
+    return 'different';
+  }
+  if (isSameHash && type === undefined) return 'same';
   const found = await client
     .invoke('GET /v1/records/resolve', { query: { address } })
     .catch((thrown: unknown) => {
