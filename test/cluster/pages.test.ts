@@ -124,6 +124,8 @@ describe('a healthy cluster', () => {
     expect(await type('attic', steps('versions:earlier'))).toMatch(
       /(?:^-# A page\n\+changed$[\s\S]*){2}^# A page$[\s\S]*^version +3$/m,
     );
+    const tree = `mkdir -p site/.git; touch site/a site/.git/b\n${steps('versions:tree')}`;
+    expect(await type('attic', tree)).toMatch(/(?:1 file copied$[\s\S]*){2}1 file deleted$/m);
     await type('attic', steps('versions:keep'));
     await type('attic', steps('versions:if-version'));
     const again = type('attic', steps('versions:if-version'));

@@ -1,6 +1,6 @@
 /**
  * Parses and validates decision records: JSON documents that state a decision and its reasons, and
- * link to the decisions that it builds on. docs/how-to/decision-records.md describes the format.
+ * link to the decisions that it builds on. docs/reference/ucxl-api.md describes the format.
  *
  * A host validates the decisions that it writes. Other hosts can label any bytes with the media
  * type of a decision, so readers must tolerate invalid documents.
@@ -44,7 +44,7 @@ const schema = z.looseObject({
 /** A document may have additional fields, which its author defines. */
 export type Decision = Readonly<z.output<typeof schema>>;
 
-const HINT = 'see docs/how-to/decision-records.md for an example';
+const HINT = 'see docs/reference/ucxl-api.md for an example';
 
 /** @throws BAD_REQUEST, naming the first invalid field; TOO_LARGE above 32 KiB. */
 export function parseDecision(bytes: Uint8Array): Decision {
