@@ -111,6 +111,8 @@ describe.skipIf(missing !== undefined).each([
     writeFileSync(join(third.home, 'program.mjs'), PROGRAM);
     await third.type(steps('client:tokens'));
     await third.type(`NODE_NO_WARNINGS=1 '${process.execPath}' program.mjs > printed 2>&1 &`);
+    // Later commands in this shell are for its own daemon.
+    await third.type('unset BZZZ_TOKEN_FILE');
     await waitForWrites();
     for (const host of [first, second]) {
       await host.type('kill -9 $!; wait');
