@@ -53,21 +53,18 @@ export function signedInText(caller: string): string {
   return `Signed in ${caller.startsWith('token ') ? 'with' : 'as'} ${caller}`;
 }
 
-const EXPIRES_SOON_MS = 14 * 86_400_000;
+type Token = Routes['GET /v1/tokens']['result'][number];
 
-/** Describes whether an API token is valid at the time `now`. */
+/** Describes an API token's status, as `token ls` reports it, and its expiry relative to `now`. */
 export function tokenLabel(
-  {
-    expiresAt,
-    suspended,
-  }: Pick<Routes['GET /v1/tokens']['result'][number], 'expiresAt' | 'suspended'>,
+  { status, expiresAt }: Pick<Token, 'status' | 'expiresAt'>,
   now: string,
 ): Label {
-  const leftMs = Date.parse(expiresAt) - Date.parse(now);
-  if (leftMs <= 0) return { tone: 'bad', text: `Expired ${ago(expiresAt, now)}` };
-  if (suspended) return { tone: 'warn', text: 'Suspended after a restore' };
-  const tone = leftMs < EXPIRES_SOON_MS ? 'warn' : 'good';
-  return { tone, text: `Expires in ${span(now, expiresAt)}` };
+  if (status === 'expired') return { tone: 'bad', text: `Expired ${ago(expiresAt, now)}` };
+  if (status === 'suspended') return { tone: 'warn', text: 'Suspended after a restore' };
+  const left = span(now, expiresAt);
+  if (status === 'rotated') return { tone: 'warn', text: `Rotated, expires in ${left}` };
+  return { tone: status === 'expiring' ? 'warn' : 'good', text: `Expires in ${left}` };
 }
 
 /**

@@ -35,7 +35,11 @@ export function TokensView(): JSX.Element {
 function Tokens(): JSX.Element {
   const { connector, overview } = useCluster();
   const { at } = overview;
-  const tokens = useQuery('tokens', () => connector.call('GET /v1/tokens'), at);
+  const tokens = useQuery(
+    'tokens',
+    () => connector.call('GET /v1/tokens', { query: { all: '1' } }),
+    at,
+  );
   const { shown, button } = useTruncatedList(tokens.value ?? [], 50);
   return (
     <Loaded query={tokens}>

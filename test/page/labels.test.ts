@@ -104,12 +104,15 @@ describe('the labels of the web UI', () => {
       'Signed in with token ci',
       'Signed in as user ada',
     ]);
-    const at = (now: string) => tokenLabel({ expiresAt: '2026-03-01T00:00:00Z' }, now);
-    expect(['2026-01-01', '2026-02-28', '2026-03-02'].map(at)).toMatchObject([
-      { tone: 'good' },
-      { tone: 'warn' },
-      { tone: 'bad', text: expect.stringMatching(/^Expired/) },
-    ]);
+    const statuses = ['active', 'rotated', 'expired'] as const;
+    const expiresAt = '2026-03-01T00:01:00Z';
+    expect(statuses.map((status) => tokenLabel({ status, expiresAt }, '2026-03-01'))).toMatchObject(
+      [
+        { tone: 'good', text: expect.stringMatching(/^Expires in 1m/) },
+        { tone: 'warn', text: expect.stringMatching(/^Rotated/) },
+        { tone: 'bad', text: expect.stringMatching(/^Expired/) },
+      ],
+    );
   });
 
   it('keep the headline green only without warnings', () => {

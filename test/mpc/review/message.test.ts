@@ -188,7 +188,7 @@ it('an OpenPGP signature shows its user ID and all subpackets', () => {
   const preimage = encodeOpenPgpPreimage(Buffer.from('a\r\nb'), { type: 1, subpackets });
   expect(rows(hash('sha512', preimage), preimage)).toMatchObject({
     subpackets: [
-      'key expires after: 1 seconds',
+      'key expires after: 1 second',
       'type 99 (critical): (hex 07)',
       'malformed (hex 0901)',
     ],
