@@ -33,8 +33,8 @@ const MAX_HEADER_BYTES = 1_048_576;
 const FILE_KEY_BYTES = 16;
 const NONCE_BYTES = 16;
 const CHUNK_BYTES = 65_536;
-/** The bytes in one line of armor, which has 64 columns. */
-const LINE_BYTES = 48;
+const ARMOR_COLUMNS = 64;
+const LINE_BYTES = (ARMOR_COLUMNS / 4) * 3;
 
 export interface AgeFile {
   /** The stanzas of the X25519 recipients. */
@@ -203,13 +203,27 @@ export async function* armor(file: AsyncIterable<Uint8Array>): AsyncGenerator<Ui
     await reader.peek(1);
     yield Buffer.from(`${BEGIN}\n`);
     while (!(await reader.isAtEnd())) {
-      const digits = Buffer.from(await reader.take(1_024 * LINE_BYTES)).toString('base64');
-      yield Buffer.from(digits.replaceAll(/.{1,64}/g, '$&\n'), 'latin1');
+      yield armorLines(await reader.take(1_024 * LINE_BYTES));
     }
     yield Buffer.from(`${END}\n`);
   } finally {
     await reader.close();
   }
+}
+
+/** Moves the lines apart within one buffer, which is much faster than a regular expression. */
+function armorLines({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
+  const digits = Buffer.from(buffer, byteOffset, length).toString('base64');
+  const lines = Math.ceil(digits.length / ARMOR_COLUMNS);
+  const text = Buffer.alloc(digits.length + lines);
+  text.write(digits, 'latin1');
+  for (let line = lines - 1; line >= 0; line--) {
+    const start = line * ARMOR_COLUMNS;
+    const end = Math.min(start + ARMOR_COLUMNS, digits.length);
+    text.copyWithin(start + line, start, end);
+    text[end + line] = 0x0a;
+  }
+  return text;
 }
 
 /**
