@@ -274,6 +274,23 @@ describe('the error', () => {
   });
 });
 
+it('a token needs only decrypt:KEY, and the next host is tried after a refusal', async () => {
+  const [wrong, right] = [await createToken('decrypt:other'), await createToken('decrypt:box')];
+  write('wrong.token', wrong);
+  write('both.token', `${await createToken('read', b)}\n${right}\n`);
+  write('right.token', right);
+  const file = await output('encrypt box --token-file @right.token', 'hi');
+  expect(String(await output('decrypt box --token-file @right.token', file))).toBe('hi');
+  expect((await bzzz('decrypt box --token-file @wrong.token', file)).stderr).toContain(
+    'decrypt:box',
+  );
+  expect((await bzzz('key show sig --token-file @right.token')).stderr).toContain('scope read');
+  expect(await bzzz('decrypt box --token-file @both.token', file)).toMatchObject({
+    stdout: 'hi',
+    stderr: expect.stringContaining('trying the next host'),
+  });
+});
+
 it('waits for approval, and reports the decision', async () => {
   await createKey('gate', 'x25519', { policy: 'approve' });
   for (const [verb, printed] of [

@@ -3,7 +3,7 @@
  * @module
  */
 import { z } from 'zod';
-import { maySign } from '../../auth/scope.ts';
+import { checkScope, maySign } from '../../auth/scope.ts';
 import { reference } from '../../base/api-schemas.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -15,6 +15,7 @@ import * as s from '../../mpc/api/responses.ts';
 import type { EcdsaFields } from '../../mpc/policy/ecdsa-request.ts';
 import { Secret } from '../../mpc/secret.ts';
 import { approversOf } from '../../mpc/sessions/approver.ts';
+import { isDecryptionSuite } from '../../mpc/types.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty, resolvePeerIfKnown } from '../core/context.ts';
 import { countParam, decodeField, flagParam } from '../core/input.ts';
@@ -130,6 +131,13 @@ const listKeys = operation({
 export const getKey = operation({
   summary: 'Get a key by name or ID',
   scope: 'read',
+  // `bzzz encrypt` and `bzzz decrypt` need the key's suite, public key and status.
+  keyScope: 'decrypt',
+  target: ({ node }, { params: { name = '' }, grant }) => {
+    const { keyId, suite } = node.party.findKey(name);
+    if (!isDecryptionSuite(suite)) checkScope('read', grant, `reading key ${name}`);
+    return { key: keyId as KeyId, name, scope: 'decrypt' };
+  },
   budget: API_BUDGETS.read,
   response: s.key,
   run: ({ node }, { params }) => node.party.key(params.name ?? ''),
