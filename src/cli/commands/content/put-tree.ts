@@ -36,7 +36,7 @@ import {
 import { contentHashOf, type LocalFile, scanTree } from './local-files.ts';
 import { isSameStream, openContent, readersOf, streamContent, withPin } from './read.ts';
 
-export interface TreeUpload {
+interface TreeUpload {
   /** The local directory. */
   readonly source: string;
   /** The address of the stored directory. */
