@@ -4,11 +4,16 @@
  */
 import type { JSX } from 'preact';
 import { counted } from '../base/counted.ts';
+import { globOfPattern } from '../ucxl/file-paths.ts';
 import { Loaded, useCluster, useQuery } from './cluster.tsx';
 import { ago, tokenLabel } from './labels.ts';
 import { Badge, Card, Time, Title } from './layout.tsx';
 import { Text } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
+
+/** Shows the address of a `write` scope as a plain path, if it has one. */
+const scopeText = (scope: string): string =>
+  scope.replace(/(?<=^write:).+/s, (pattern) => globOfPattern(pattern) ?? pattern);
 
 export function TokensView(): JSX.Element {
   const { overview, nameOf } = useCluster();
@@ -62,7 +67,7 @@ function Tokens(): JSX.Element {
                 </div>
                 <p>
                   <code>
-                    <Text of={token.may.join(', ')} />
+                    <Text of={token.may.map(scopeText).join(', ')} />
                   </code>
                 </p>
                 <p class="soft">
