@@ -114,6 +114,7 @@ export const EXTENDED: readonly string[] = [
   'cluster/large-files',
   'cluster/load',
   'cluster/npm',
+  'cluster/private-import',
   'cluster/read-after-write',
   'cluster/recipes',
   'cluster/records',

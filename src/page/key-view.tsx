@@ -255,7 +255,9 @@ function KeyDetails({ of: key }: { readonly of: Key }): JSX.Element {
           Status: key.status === 'public' ? 'This host is not a holder' : key.status,
           Shares: key.validity,
           Epoch: String(key.epoch),
-          Origin: key.imported && 'Imported, so someone may have had the full private key',
+          Origin: key.existedInFull
+            ? 'Imported from a private key that once existed in full'
+            : key.imported && 'Imported, so someone may have had the full private key',
           Conflicts: key.conflicts && <Command text={`bzzz key show ${key.keyId.slice(0, 16)}`} />,
           Created: key.createdAt && <Time of={key.createdAt} />,
           'Created by': key.creator && <HostLink peerId={key.creator} />,

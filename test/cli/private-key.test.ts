@@ -1,7 +1,9 @@
 /** Reads the private key files that ssh-keygen, openssl and age write, and explains all others. */
 import { execFileSync } from 'node:child_process';
 import { createPrivateKey, generateKeyPairSync } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { armor, Encrypter } from 'age-encryption';
@@ -274,7 +276,6 @@ describe('`key import` fails before it connects to a daemon', () => {
   it.each([
     ['plain', [], '--threshold is required'],
     ['plain', ['--threshold=2', '--suite=p256'], 'specify ed25519'],
-    ['plain', ['--threshold=2', '--endpoint=127.0.0.1:1'], 'through a remote host'],
     ['plain', ['--public', path('share'), '--participants=a,b'], 'is a private key'],
     ['share', ['--public', path('share')], '--participants is required'],
     ['share', ['--public', path('share'), '--threshold=2'], '--threshold cannot be used'],
@@ -289,5 +290,25 @@ describe('`key import` fails before it connects to a daemon', () => {
     expect(stderr).toContain(expected);
     expect(code).not.toBe(0);
     expect(stdout + stderr).not.toContain(readFileSync(path('plain'), 'utf8').split('\n')[1]);
+  });
+
+  it('if that daemon is remote, or belongs to another user', async () => {
+    let connections = 0;
+    const server = () =>
+      createServer((socket) => {
+        connections++;
+        socket.destroy();
+      });
+    const servers = [server().listen(0, '127.0.0.1'), server().listen(path('group.sock'))] as const;
+    await Promise.all(servers.map((one) => once(one, 'listening')));
+    const { port } = servers[0].address() as AddressInfo;
+    const args = ['key', 'import', path('plain'), '--name=old', '--threshold=2'];
+    const remote = await inProcess([...args, `--endpoint=127.0.0.1:${port}`], { home });
+    const env = { BZZZ_DATA_DIR: path('data'), BZZZ_GROUP_SOCKET: path('group.sock') };
+    const group = await inProcess(args, { home, env });
+    for (const one of servers) one.close();
+    expect(remote.stderr).toContain('through a remote host');
+    expect(group.stderr).toContain("only the daemon's owner");
+    expect(connections).toBe(0);
   });
 });

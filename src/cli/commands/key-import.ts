@@ -9,6 +9,7 @@ import { isStdin, sourceName } from '../../client/node/secret-file.ts';
 import { readPassphrase } from '../../mpc/keys/keyfile.ts';
 import { reveal, Secret } from '../../mpc/secret.ts';
 import type { SuiteName } from '../../mpc/types.ts';
+import { findSocket } from '../../node/control-socket/find-socket.ts';
 import { readPrivateKey } from '../private-key/read.ts';
 import { type Curve, FORMATS_HINT, type PrivateKey } from '../private-key/types.ts';
 import type { Context } from '../terminal/context.ts';
@@ -42,13 +43,7 @@ export async function importPrivateKey(
   options: PrivateImportOptions,
 ): Promise<void> {
   const { name, threshold } = options;
-  // A remote host would refuse the request, but only after it had received the key.
-  if (await context.isRemote()) {
-    throw new BzzzError('BAD_USAGE', 'a private key cannot be imported through a remote host', {
-      why: 'the key is sent only to the local daemon',
-      hint: "run the command on one of the holders as the daemon's user, without a token or --endpoint",
-    });
-  }
+  await checkOwnDaemon(context);
   if (threshold === undefined) {
     throw new BzzzError('BAD_USAGE', '--threshold is required to import a private key', {
       hint: 'add --threshold 2 --parties 3; to import a FROST key package, add --public FILE instead',
@@ -86,6 +81,23 @@ export async function importPrivateKey(
     () => [key.keyId],
   );
   context.warn(warnings);
+}
+
+/** Any other daemon would refuse the request, but only after it had received the key. */
+async function checkOwnDaemon(context: Context): Promise<void> {
+  const settings = await context.settings();
+  if (await context.isRemote(settings)) {
+    throw new BzzzError('BAD_USAGE', 'a private key cannot be imported through a remote host', {
+      why: 'the key is sent only to the local daemon',
+      hint: "run the command on one of the holders as the daemon's user, without a token or --endpoint",
+    });
+  }
+  const { access, path } = await findSocket(settings);
+  if (access === 'owner') return;
+  throw new BzzzError('UNAUTHORISED', "only the daemon's owner can import a private key", {
+    why: `this user can reach the daemon only through its group socket, ${path}`,
+    hint: "run the command with sudo, or as the daemon's user",
+  });
 }
 
 /** A file that other users can read is accepted, because refusing it would protect nothing. */

@@ -642,6 +642,7 @@ export const payloads: Record<string, Samples> = {
     'keygen, version 2': proposal({ ...creation, ...rules, v: 2, meta: 'team=web' }),
     'keygen, named tokens': proposal({ ...creation, limits: { namedTokens: true } }),
     'keygen, commitment round': proposal(withFlag({ ...creation, suite: 'tdh2' }, 'commit')),
+    'import of a private key': proposal(withFlag(creation, 'dealt')),
     import: proposal({
       ...creation,
       imported: { groupKey, verifyingShares: dealing(2n).verifyingShares },

@@ -85,10 +85,12 @@ async function checkNotDuplicate(
     if (retirement !== undefined || !equalBytes(key.groupKey, groupKey)) continue;
     const isHolder = key.parties.some(({ peerId }) => peerId === self);
     if (isHolder && !(await shares.hasShare(entry))) continue;
-    const remove = isHolder ? `retire ${key.name} --wipe` : `forget ${key.name}`;
+    const remove = isHolder
+      ? `\`bzzz key retire ${key.name} --wipe\``
+      : `\`bzzz key forget ${key.name}\``;
     throw new BzzzError('CONFLICT', `this key already exists as ${key.name}`, {
       why: 'a second copy could be used to bypass the rules of the first',
-      hint: `use the existing key; if it is lost, run \`bzzz key ${remove}\` and import the file again`,
+      hint: `use the existing key; if it is lost, run ${remove} and import the file again`,
       details: { keyId: key.keyId },
     });
   }
