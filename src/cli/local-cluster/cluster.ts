@@ -171,7 +171,7 @@ export class LocalCluster {
     const parent = resolve(tmpdir());
     const folder = await mkdtemp(join(parent, folderPrefix(name))).catch((cause: unknown) => {
       throw new BzzzError('BAD_CONFIG', `cannot create a directory in ${parent}`, {
-        why: systemReason(cause),
+        why: systemReason(cause) ?? String(cause),
         hint: 'set TMPDIR to a writable directory',
         cause,
       });

@@ -157,7 +157,7 @@ async function checkPort(port: number): Promise<void> {
   const probe = createServer().listen(port, '127.0.0.1');
   await once(probe, 'listening').catch((cause: unknown) => {
     throw new BzzzError('BAD_USAGE', `cannot listen on 127.0.0.1:${port}`, {
-      why: systemReason(cause),
+      why: systemReason(cause) ?? String(cause),
       hint: 'choose another --port, or omit it to use a free port',
       cause,
     });
