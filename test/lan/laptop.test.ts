@@ -188,6 +188,8 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
     const printed = await sh(`bzzz key export files --format age-identity > identity &&
       echo hello | age -e -i identity | BZZZ_TOKEN_FILE= RUSTLE_TOKEN_FILE=~/age.token age -d -i identity`);
     expect(printed).toBe('hello\n');
+    const remote = 'bzzz --token-file ~/age.token';
+    expect(await sh(`echo hi | ${remote} encrypt files | ${remote} decrypt files`)).toBe('hi\n');
   });
 
   it('includes the library and its types', async () => {

@@ -173,8 +173,9 @@ export function notesOn({ name, suite, policy }: KeyView): readonly string[] {
     return [
       ...ifAuto('decrypt any ciphertext that it has'),
       'if this key is lost, so is the data encrypted to it; run `bzzz backup` on each holder, or `bzzz snapshot save` if you have recovery keys',
+      `run \`bzzz encrypt ${name} --file FILE --out FILE\` to encrypt a file`,
       ...(suite === 'x25519'
-        ? [`run \`bzzz key export ${name} --format age\` to get the recipient to encrypt to`]
+        ? [`run \`bzzz key export ${name} --format age\` to get the recipient for age`]
         : []),
     ];
   }
