@@ -1,6 +1,8 @@
 /** What `rm --purge` asks of the daemon, and what it reports. */
+import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { matchesPattern } from '../../src/client/addresses.ts';
+import { connect } from '../../src/client/node/connect.ts';
 import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess } from './harness.ts';
@@ -53,6 +55,18 @@ it('purges the deleted files of a directory, and does not warn about content the
   const { code, stdout, stderr } = await run('-r', 'old');
   expect([code, stderr]).toEqual([0, '']);
   expect(stdout).toMatch(/^purged +2 versions of 2 files\nerased on /);
+});
+
+it('is available in the client library', async () => {
+  const bzzz = connect({ endpoints: [h.path], backend: 'real', outbox: join(h.dir, 'outbox') });
+  expect(await bzzz.purge(at('note'))).toMatchObject({ version: 3, pending: [PEER_B] });
+  await bzzz.close();
+  const mock = connect({ backend: 'mock' });
+  const written = await mock.put(at('note'), 'secret');
+  expect(await mock.purge(at('note'))).toMatchObject({ version: 2, versions: 1, contents: 1 });
+  await expect(mock.get(at('note'))).rejects.toMatchObject({ code: 'GONE' });
+  await expect(mock.get(written.queued ? '' : written.pin!)).rejects.toThrow('nothing is stored');
+  await mock.close();
 });
 
 it.each([
