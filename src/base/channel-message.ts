@@ -3,8 +3,10 @@
  * client library share them. Pure.
  * @module
  */
+
 import { BzzzError } from './errors.ts';
 import type { QueueItem } from './queue.ts';
+import { limitText } from './size-text.ts';
 
 export const CHANNEL_NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
 /** The longest message, in bytes of UTF-8. */
@@ -48,7 +50,7 @@ export function checkChannelName(name: string): void {
 }
 
 export const messageTooLarge = (): BzzzError =>
-  new BzzzError('TOO_LARGE', `the message is larger than ${CHANNEL_MESSAGE_BYTES} bytes`, {
+  new BzzzError('TOO_LARGE', `the message is larger than ${limitText(CHANNEL_MESSAGE_BYTES)}`, {
     hint: 'store the content with `bzzz put`, and publish its path',
   });
 

@@ -10,6 +10,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause, Wakeup } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
+import { limitText } from '../base/size-text.ts';
 import { canonicalAddress } from './addresses.ts';
 import {
   classifyFailure,
@@ -228,7 +229,7 @@ export class Outbox {
     for (const { size } of this.#writes.values()) bytes += size;
     if (this.#writes.size < OUTBOX_LIMITS.writes && bytes <= OUTBOX_LIMITS.bytes) return;
     throw new BzzzError('BUSY', 'the outbox is full', {
-      why: `the outbox is limited to ${OUTBOX_LIMITS.writes} writes and ${OUTBOX_LIMITS.bytes} bytes`,
+      why: `the outbox is limited to ${OUTBOX_LIMITS.writes} writes and ${limitText(OUTBOX_LIMITS.bytes)}`,
       hint: 'wait for the queued writes to be delivered, or drop dead letters',
     });
   }

@@ -3,8 +3,10 @@
  * Pure.
  * @module
  */
+
 import { BzzzError } from '../base/errors.ts';
 import { readProgressLines } from '../base/progress-lines.ts';
+import { limitText } from '../base/size-text.ts';
 import type { HostResponse } from './host.ts';
 
 /** Maximum size of a response body. */
@@ -95,7 +97,7 @@ export async function readBytes({ chunks }: Pick<HostResponse, 'chunks'>): Promi
     if (length > MAX_BYTES) {
       throw new BzzzError(
         'TOO_LARGE',
-        `the daemon's response exceeds the limit of ${MAX_BYTES} bytes`,
+        `the daemon's response exceeds the limit of ${limitText(MAX_BYTES)}`,
         {
           hint: 'request less data',
         },

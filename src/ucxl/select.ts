@@ -18,9 +18,11 @@
  * Versioned addresses are handled in versions/mainline.ts instead.
  * @module
  */
+
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { shellQuote } from '../base/shell-quote.ts';
+import { limitText } from '../base/size-text.ts';
 import { type ConcreteAddress, format, series } from './address.ts';
 import { invalidAddress } from './address-error.ts';
 import type { RecordKind } from './kinds.ts';
@@ -274,7 +276,7 @@ export function requireSamePin(target: ConcreteAddress, pin: string): void {
 export const tooLargeForRecord = (): BzzzError =>
   new BzzzError(
     'TOO_LARGE',
-    `this host cannot store content larger than ${LIMITS.contentBytes} bytes`,
+    `this host cannot store content larger than ${limitText(LIMITS.contentBytes)}`,
     {
       hint: 'store the content elsewhere, and store only its digest in bzzz',
     },

@@ -75,8 +75,8 @@ describe('channel subscribe', () => {
 
 it.each<[string[], Partial<Options>, RegExp]>([
   [['publish', 'a/b', 'x'], {}, /invalid channel name "a\/b"/],
-  [['publish', 'a', 'x'.repeat(8_193)], {}, /larger than 8192 bytes/],
-  [['publish', 'a'], { input: 'x'.repeat(8_193) }, /larger than 8192 bytes/],
+  [['publish', 'a', 'x'.repeat(8_193)], {}, /larger than 8 KiB/],
+  [['publish', 'a'], { input: 'x'.repeat(8_193) }, /larger than 8 KiB/],
   [['publish', 'a', '-'], { input: Uint8Array.of(0xff) }, /not valid UTF-8/],
   [['publish', 'a'], { terminal: true }, /no message specified/],
   [['publish', 'a'], { input: '' }, /no message specified/],

@@ -234,7 +234,7 @@ describe('a tdh2 key', () => {
       ).toBe(true);
     }
     const { stderr } = await bzzz('encrypt small --out @never', PLAIN.subarray(0, 65_537));
-    expect(stderr).toMatch(/at most 65536 bytes[\s\S]*--suite x25519/);
+    expect(stderr).toMatch(/at most 64 KiB[\s\S]*--suite x25519/);
     expect(existsSync(at('never'))).toBe(false);
   });
 });

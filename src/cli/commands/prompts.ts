@@ -6,6 +6,7 @@
  */
 
 import { counted } from '../../base/counted.ts';
+import { sizeText } from '../../base/size-text.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import { verbOf } from '../../mpc/types.ts';
 import { resolveMember } from '../../net/members/reference.ts';
@@ -137,7 +138,7 @@ export async function unpinPrompt(
   const { pin, size, holders } = found;
   const end = pin.slice(-6);
   const text =
-    `This will permanently delete ${size} bytes from ${counted(holders.length, 'host')}.\n` +
+    `This will permanently delete ${sizeText(size)} from ${counted(holders.length, 'host')}.\n` +
     'Any other host that uploaded the same content keeps its copy.\n' +
     `The name to confirm is the end of the content hash: ${end}\n`;
   return { text, subject: 'content', names: [end, pin, what] };

@@ -13,10 +13,12 @@
  * which would change the text that is signed or stored.
  * @module
  */
+
 import { z } from 'zod';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import { jsonSyntaxError } from '../../base/json-text.ts';
 import { expectedValueText } from '../../base/schema-errors.ts';
+import { limitText } from '../../base/size-text.ts';
 import { type Line, MAX_LINE_BYTES, toLine } from './lines.ts';
 import type { Tool } from './tools.ts';
 
@@ -202,7 +204,7 @@ export class McpServer {
 function parseLine(line: string, defect: Line['defect']): unknown {
   if (defect === 'encoding') throw new RpcError(CODE.parse, 'the message is not valid UTF-8');
   if (defect === 'size') {
-    throw new RpcError(CODE.request, `the message is larger than ${MAX_LINE_BYTES} bytes`);
+    throw new RpcError(CODE.request, `the message is larger than ${limitText(MAX_LINE_BYTES)}`);
   }
   try {
     return JSON.parse(line);

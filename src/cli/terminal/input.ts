@@ -11,6 +11,7 @@ import { fileText } from '../../base/file-text.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parsePastedHex } from '../../base/pasted-hex.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
+import { limitText } from '../../base/size-text.ts';
 import { checkUnread, isStdin } from '../../client/node/secret-file.ts';
 import { parseDuration } from '../../config/values.ts';
 
@@ -111,7 +112,7 @@ const DIGEST_INSTEAD =
 export const tooLargeToSign =
   (maxBytes: number) =>
   (what: string): BzzzError =>
-    new BzzzError('TOO_LARGE', `${what} is larger than ${maxBytes} bytes`, {
+    new BzzzError('TOO_LARGE', `${what} is larger than ${limitText(maxBytes)}`, {
       hint: DIGEST_INSTEAD,
     });
 

@@ -2,8 +2,10 @@
  * Reads the owner's copy of the recovery list, for `recovery set` and `snapshot restore`.
  * @module
  */
+
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
+import { limitText } from '../../base/size-text.ts';
 import {
   MAX_RECOVERY_LIST_BYTES,
   parseRecoveryList,
@@ -22,7 +24,9 @@ export async function readRecoveryListFile(
 ): Promise<RecoveryLine[]> {
   const hint = 'specify a file with the line that `bzzz recovery keygen` printed for each host';
   const tooLarge = (what: string): BzzzError =>
-    new BzzzError('TOO_LARGE', `${what} is larger than ${MAX_RECOVERY_LIST_BYTES} bytes`, { hint });
+    new BzzzError('TOO_LARGE', `${what} is larger than ${limitText(MAX_RECOVERY_LIST_BYTES)}`, {
+      hint,
+    });
   const bytes = await readFileOrStdin(path, stdin, MAX_RECOVERY_LIST_BYTES, tooLarge);
   const source = path === '-' ? 'standard input' : path;
   const lines = parseRecoveryList(fileText(bytes), source);

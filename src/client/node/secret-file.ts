@@ -5,12 +5,14 @@
  * `fileText`.
  * @module
  */
+
 import { closeSync, constants, createReadStream, fstatSync, open, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { Socket } from 'node:net';
 import { addAbortSignal, Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { BzzzError, type ErrorCode, systemCode } from '../../base/errors.ts';
+import { limitText } from '../../base/size-text.ts';
 
 type Stream = AsyncIterable<string | Uint8Array>;
 
@@ -190,7 +192,7 @@ async function collect(stream: Stream, path: string, options: SecretOptions): Pr
           codes?.large ?? 'TOO_LARGE',
           `${sourceName(path)} is too large to be ${article} ${what}`,
           {
-            why: `the limit is ${maxBytes} bytes`,
+            why: `the limit is ${limitText(maxBytes)}`,
             hint,
           },
         );

@@ -7,12 +7,14 @@
  * used, because LevelDB keeps deleted rows in its files for a while.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { free } from '../../base/free.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Random } from '../../base/ports.ts';
+import { limitText } from '../../base/size-text.ts';
 import { BlockClient } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { type BlockList, decodeMessageList, encodeBlockList, splitIntoBlocks } from './list.ts';
@@ -181,7 +183,7 @@ export class Spool {
   #reserve(entry: Entry, bytes: number): void {
     if (this.usedBytes + bytes > this.#maxBytes) {
       throw new BzzzError('BUSY', 'this host has no space left for large messages', {
-        why: `messages that are being signed are limited to ${this.#maxBytes} bytes in total`,
+        why: `messages that are being signed are limited to ${limitText(this.#maxBytes)} in total`,
         hint: 'try again after the other signing requests have finished',
       });
     }
@@ -207,9 +209,11 @@ async function* parts(file: SpoolFile, size: number): AsyncGenerator<Uint8Array>
 }
 
 const tooLarge = (): BzzzError =>
-  new BzzzError('TOO_LARGE', `message exceeds the limit of ${LIMITS.largeMessageBytes} bytes`, {
-    hint: 'sign a digest of the message instead, such as its SHA-256 hash',
-  });
+  new BzzzError(
+    'TOO_LARGE',
+    `message exceeds the limit of ${limitText(LIMITS.largeMessageBytes)}`,
+    { hint: 'sign a digest of the message instead, such as its SHA-256 hash' },
+  );
 
 export interface BlockFetcherDeps {
   readonly net: BlockNet;

@@ -20,6 +20,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
+import { sizeText } from '../../base/size-text.ts';
 import { DEFAULT_QUOTAS } from '../capacity.ts';
 import type { Space } from '../peer-space.ts';
 import { type Block, BlockDisk, type BlockFiles } from './block-disk.ts';
@@ -285,7 +286,7 @@ export class BlockStore {
    */
   reserve(cid: string, size: number): void {
     if (!this.has(cid) && this.usedBytes + size > this.#maxBytes)
-      throw full(`${this.#maxBytes} bytes`);
+      throw full(sizeText(this.#maxBytes));
     this.#refer(cid);
   }
 
@@ -327,17 +328,17 @@ export class BlockStore {
     }
     let wantedBytes = 0;
     for (const other of [pin, ...this.incomplete()]) wantedBytes += this.#missingBytes(other);
-    if (this.usedBytes + wantedBytes > this.#maxBytes) throw full(`${this.#maxBytes} bytes`);
+    if (this.usedBytes + wantedBytes > this.#maxBytes) throw full(sizeText(this.#maxBytes));
     if (this.#isRelayed(pin)) {
       if (this.#fits(this.#shares.relayed, pin.size)) return;
-      throw full(`${this.#shareBytes} bytes for content from unknown authors`);
+      throw full(`${sizeText(this.#shareBytes)} for content from unknown authors`);
     }
     if (this.hasShareFor(pin.owner, pin.size)) return;
     throw new BzzzError(
       'TOO_LARGE',
       `${pin.owner} has exceeded its large content quota on this host`,
       {
-        why: `each host can use at most ${this.#shareBytes} bytes and half of the maximum number of items`,
+        why: `each host can use at most ${sizeText(this.#shareBytes)} and half of the maximum number of items`,
         hint: 'on that host, run `bzzz rm --list` and delete unneeded content with `bzzz rm HASH`',
       },
     );

@@ -9,7 +9,9 @@
  * This node's own unsigned records are charged to no writer. They only reduce the free space.
  * @module
  */
+
 import { BzzzError } from '../../base/errors.ts';
+import { sizeText } from '../../base/size-text.ts';
 
 /** The limit that a write exceeded, for the error's details. */
 type QuotaKind = `${QuotaName | 'writer'}${'Bytes' | 'Records'}`;
@@ -86,7 +88,7 @@ export class Quota {
     if (charge.bytes > 0 && bytes + charge.bytes > maxBytes) {
       throw exceeded(
         `${this.#name}Bytes`,
-        `the record store has reached its limit of ${maxBytes} bytes`,
+        `the record store has reached its limit of ${sizeText(maxBytes)}`,
       );
     }
     if (charge.records > 0 && records + 1 > maxRecords) {

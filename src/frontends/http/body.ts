@@ -3,11 +3,13 @@
  * backpressure keep a client from filling the daemon's memory.
  * @module
  */
+
 import type { IncomingMessage } from 'node:http';
 import { isDiscarded } from '../../auth/listener/lingering-close.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { limitText } from '../../base/size-text.ts';
 
 /**
  * The response header for the media type of stored content. `Content-Type` itself is always
@@ -73,7 +75,7 @@ const disconnected = (cause?: unknown): BzzzError =>
   new BzzzError('INTERRUPTED', 'the client disconnected', { cause });
 
 const tooLarge = (maxBytes: number): BzzzError =>
-  new BzzzError('TOO_LARGE', `request body exceeds the limit of ${maxBytes} bytes`);
+  new BzzzError('TOO_LARGE', `request body exceeds the limit of ${limitText(maxBytes)}`);
 
 /**
  * Reads a message to sign. It is buffered up to 1 MiB, and streamed up to 128 MiB.
@@ -91,9 +93,11 @@ export async function messageBody(
 }
 
 const messageTooLarge = (): BzzzError =>
-  new BzzzError('TOO_LARGE', `message exceeds the limit of ${LIMITS.largeMessageBytes} bytes`, {
-    hint: 'sign a digest of the message instead, such as its SHA-256 hash',
-  });
+  new BzzzError(
+    'TOO_LARGE',
+    `message exceeds the limit of ${limitText(LIMITS.largeMessageBytes)}`,
+    { hint: 'sign a digest of the message instead, such as its SHA-256 hash' },
+  );
 
 /**
  * Streams content to store.

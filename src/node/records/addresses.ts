@@ -10,6 +10,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { sizeText } from '../../base/size-text.ts';
 import { mainBackend } from '../../base/switch.ts';
 import { requireExactAddress } from '../../base/write-address.ts';
 import { format, series } from '../../ucxl/address.ts';
@@ -206,7 +207,7 @@ const metaOf = ({ read: _read, siblings, ...meta }: Opened): ResolveResponse => 
 });
 
 const tooLargeForJson = (size: number): BzzzError =>
-  new BzzzError('TOO_LARGE', `the content is too large for a JSON response (${size} bytes)`, {
+  new BzzzError('TOO_LARGE', `the content is too large for a JSON response (${sizeText(size)})`, {
     hint: 'omit --json, or use GET /v1/records/content',
   });
 

@@ -18,6 +18,7 @@ import { openEnvelope } from '../../base/envelope.ts';
 import { assert, BzzzError, errorText, isBadMessage } from '../../base/errors.ts';
 import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
+import { limitText } from '../../base/size-text.ts';
 import { filesSummarySchema } from './files.ts';
 
 const VERSION = 1;
@@ -111,7 +112,7 @@ export class ArchiveWriter {
     this.#metadataBytes += metadataBytes(entry);
     if (this.#metadataBytes > METADATA_BYTES) {
       throw new BzzzError('TOO_LARGE', 'the keys and the roster are too large for a snapshot', {
-        why: `the limit is ${METADATA_BYTES} bytes`,
+        why: `the limit is ${limitText(METADATA_BYTES)}`,
         hint: 'back up each host with `bzzz backup`, which has no size limit',
       });
     }
@@ -225,7 +226,7 @@ export class ArchiveReader implements AsyncDisposable {
     }
     this.#metadataBytes += metadataBytes(entry);
     if (this.#metadataBytes > METADATA_BYTES) {
-      throw damagedSnapshot(this.#file, `its keys and roster exceed ${METADATA_BYTES} bytes`);
+      throw damagedSnapshot(this.#file, `its keys and roster exceed ${limitText(METADATA_BYTES)}`);
     }
     return entry;
   }

@@ -6,12 +6,14 @@
  * type of a decision, so readers must tolerate invalid documents.
  * @module
  */
+
 import { z } from 'zod';
 import { text } from '../../base/api-schemas.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { parseJsonBytes } from '../../base/json-text.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { expectedValueText } from '../../base/schema-errors.ts';
+import { limitText } from '../../base/size-text.ts';
 import { type Source, splitBySize } from '../content.ts';
 import { parseConcrete } from '../parse.ts';
 import { LINK_TYPES } from './names.ts';
@@ -89,8 +91,10 @@ export async function checkDecision(source: Source): Promise<Uint8Array> {
 }
 
 const tooLargeForDecision = (): BzzzError =>
-  new BzzzError('TOO_LARGE', `decision record exceeds the limit of ${LIMITS.contentBytes} bytes`, {
-    hint: 'store large data at a separate address, and list that address in "refs"',
-  });
+  new BzzzError(
+    'TOO_LARGE',
+    `decision record exceeds the limit of ${limitText(LIMITS.contentBytes)}`,
+    { hint: 'store large data at a separate address, and list that address in "refs"' },
+  );
 
 const jsonOf = (bytes: Uint8Array): unknown => parseJsonBytes(bytes, 'the decision record', HINT);

@@ -86,7 +86,7 @@ describe('an archive', () => {
     const writer = new ArchiveWriter(head);
     const start = writer.start();
     const entry = writer.add({ name: 'keys/x', bytes: new Uint8Array(1_048_576) });
-    expect(await verdictOn([start, ...Array(300).fill(entry)])).toContain('exceed 268435456 bytes');
+    expect(await verdictOn([start, ...Array(300).fill(entry)])).toContain('exceed 256 MiB');
   });
 });
 

@@ -70,12 +70,12 @@ describe('a decision', () => {
     expect(() => parseDecision(utf8Bytes('{'))).toThrow('the decision record is not valid JSON');
     expect(() => parseDecision(Uint8Array.of(0x22, 0xff, 0x22))).toThrow('not valid JSON');
     const large = bytesOf({ ...GOOD, reasons: ['x'.repeat(LIMITS.contentBytes)] });
-    expect(() => parseDecision(large)).toThrow('exceeds the limit of 32768 bytes');
+    expect(() => parseDecision(large)).toThrow('exceeds the limit of 32 KiB');
     const parts = async function* () {
       for (let at = 0; at < large.length; at += 4_096) yield large.subarray(at, at + 4_096);
       throw new Error('read on after it was too large');
     };
-    await expect(checkDecision(parts())).rejects.toThrow('exceeds the limit of 32768 bytes');
+    await expect(checkDecision(parts())).rejects.toThrow('exceeds the limit of 32 KiB');
     expect(await checkDecision(bytesOf(GOOD))).toEqual(bytesOf(GOOD));
   });
 });

@@ -4,12 +4,14 @@
  * If another writer came first, it discards the result and starts again.
  * @module
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backoff } from '../../../base/backoff.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { limitText } from '../../../base/size-text.ts';
 import { DerReader, der, readSequence, TAG } from '../../../mpc/formats/der.ts';
 import {
   decode,
@@ -153,7 +155,7 @@ function nextList(
   // Holders do not parse larger messages.
   if (body.length > LIMITS.signMessageBytes) {
     throw new BzzzError('TOO_LARGE', `the revocation list is too long: ${entries.size} entries`, {
-      why: `a list can have at most ${LIMITS.signMessageBytes} bytes`,
+      why: `a list can have at most ${limitText(LIMITS.signMessageBytes)}`,
       hint: 'start again with --reset, and revoke only the certificates that have not expired',
     });
   }

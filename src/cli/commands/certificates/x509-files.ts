@@ -5,9 +5,11 @@
  * other types.
  * @module
  */
+
 import { constants, createPublicKey, verify } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import { BzzzError } from '../../../base/errors.ts';
+import { limitText } from '../../../base/size-text.ts';
 import { sourceName } from '../../../client/node/secret-file.ts';
 import {
   contextConstructed,
@@ -113,7 +115,7 @@ export const DAMAGED = 'the file is corrupt or truncated, or contains a differen
 /** Reads a file, or stdin for `-`. */
 export function readBytes({ io }: Context, path: string, kind: Kind): Promise<Uint8Array> {
   const tooLarge = (what: string): BzzzError =>
-    invalidFile(what, kind, `it is larger than ${MAX_FILE_BYTES} bytes`);
+    invalidFile(what, kind, `it is larger than ${limitText(MAX_FILE_BYTES)}`);
   return readFileOrStdin(path, io.stdin, MAX_FILE_BYTES, tooLarge);
 }
 

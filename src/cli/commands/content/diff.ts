@@ -68,7 +68,7 @@ async function diff(
     return context.result(withPath(document), () => '');
   }
   if (flags.to === undefined && entry.siblings.length > 0) context.io.err.write(CONFLICT_WARNING);
-  const both = `${sizeText(from)} and ${sizeText(to)}`;
+  const both = `${versionText(from)} and ${versionText(to)}`;
   if (patch !== undefined) context.data(context.io.out.isTTY === true ? forTerminal(patch) : patch);
   else if (result === 'binary') context.data(`binary files differ: ${both}\n`);
   else if (result === 'same') context.inform('no differences');
@@ -82,7 +82,7 @@ try: run \`bzzz history\` to list them, and \`bzzz edit\` to merge them
 /** Drops the conflicting versions from a version that is also a history entry. */
 const metadataOf = (one: Version): object => ({ ...one, siblings: undefined });
 
-function sizeText(one: Version | undefined): string {
+function versionText(one: Version | undefined): string {
   if (one === undefined) return 'no file';
   return `version ${one.version} (${one.deleted ? 'deleted' : counted(one.size, 'byte')})`;
 }

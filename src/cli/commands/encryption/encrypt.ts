@@ -3,11 +3,13 @@
  * is created by the daemon, as in the transit API. No holder is asked.
  * @module
  */
+
 import { toBase64 } from '../../../base/base64.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { limitText } from '../../../base/size-text.ts';
 import { wrapFileKey } from '../../../frontends/age-plugin/wrap.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { decodeKey } from '../../../mpc/protection/recovery-key.ts';
@@ -83,7 +85,7 @@ async function transitCiphertext(
   if (plaintext.length > LIMITS.plaintextBytes) {
     const name = file === '-' ? 'stdin' : file;
     throw new BzzzError('TOO_LARGE', `${name} is too large for tdh2 key ${key.name}`, {
-      why: `a tdh2 key encrypts at most ${LIMITS.plaintextBytes} bytes, and an x25519 key any size`,
+      why: `a tdh2 key encrypts at most ${limitText(LIMITS.plaintextBytes)}, and an x25519 key any size`,
       hint,
     });
   }

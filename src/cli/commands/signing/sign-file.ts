@@ -5,10 +5,12 @@
  * and their operators can inspect it.
  * @module
  */
+
 import { createHash, type Hash } from 'node:crypto';
 import { basename } from 'node:path';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { limitText } from '../../../base/size-text.ts';
 import type { SignResponse } from '../../../mpc/api/responses.ts';
 import { CanonicalText, inlineSigned } from '../../../mpc/formats/files/canonical-text.ts';
 import { fileKind } from '../../../mpc/formats/files/file-kind.ts';
@@ -145,7 +147,7 @@ const tooLarge = (
   hint: string,
   maxBytes: number = LIMITS.signMessageBytes,
 ): BzzzError =>
-  new BzzzError('TOO_LARGE', `the file is larger than ${maxBytes} bytes`, { why, hint });
+  new BzzzError('TOO_LARGE', `the file is larger than ${limitText(maxBytes)}`, { why, hint });
 
 async function writeOpenPgp(job: SignFileJob): Promise<string | Uint8Array> {
   const { options, key, publicKey, hash, bytes, sign } = job;

@@ -9,6 +9,7 @@ import { stat } from 'node:fs/promises';
 import { BzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
 import { parseJsonText } from '../../../base/json-text.ts';
+import { limitText } from '../../../base/size-text.ts';
 import type { SignResponse } from '../../../mpc/api/responses.ts';
 import { jwkThumbprint } from '../../../mpc/formats/jwks.ts';
 import { encodeJws, JWS_ALGORITHMS, objectProblem, parseJws } from '../../../mpc/formats/jws.ts';
@@ -76,7 +77,7 @@ function payloadOf(text: string, { file, ttl }: TokenOptions): string {
   const members = [compact, JSON.stringify(added)].map((object) => object.slice(1, -1));
   const payload = `{${members.filter((part) => part !== '').join(',')}}`;
   if (Buffer.byteLength(payload) <= MAX_CLAIMS_BYTES) return payload;
-  throw new BzzzError('TOO_LARGE', `the claims are larger than ${MAX_CLAIMS_BYTES} bytes`, {
+  throw new BzzzError('TOO_LARGE', `the claims are larger than ${limitText(MAX_CLAIMS_BYTES)}`, {
     hint: 'remove some claims',
   });
 }
