@@ -89,7 +89,7 @@ const BYTES_PER_MS = 1_000;
 /** The default time that a transfer may take without progress. */
 const IDLE_MS = 30_000;
 
-/** How long a daemon waits for the other hosts to erase purged content. */
+/** Exceeds the 10 s that a daemon waits for the other hosts to erase purged content. */
 const PURGE_WAIT_MS = 15_000;
 
 const stillQueued = (address: string): BzzzError =>

@@ -1,8 +1,10 @@
 /** What `rm --purge` asks of the daemon, and what it reports. */
+
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { matchesPattern } from '../../src/client/addresses.ts';
 import { connect } from '../../src/client/node/connect.ts';
+import { OWN_RATE, rateLimitError } from '../../src/ucxl/versions/rate-limits.ts';
 import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess } from './harness.ts';
@@ -55,6 +57,17 @@ it('purges the deleted files of a directory, and does not warn about content the
   const { code, stdout, stderr } = await run('-r', 'old');
   expect([code, stderr]).toEqual([0, '']);
   expect(stdout).toMatch(/^purged +2 versions of 2 files\nerased on /);
+});
+
+it('waits for the write rate limit, as the other commands for directories do', async () => {
+  h.node.set('purge', async (address) => {
+    if (purged.push(address) === 1) throw rateLimitError(PEER_A, OWN_RATE, 1);
+    const hosts = { erased: [PEER_A], pending: [], old: [] };
+    return { address, version: 3, versions: 1, contents: 1, kept: [], ...hosts };
+  });
+  const { code, stdout } = await run('-r', 'old');
+  expect([code, purged.length]).toEqual([0, 3]);
+  expect(stdout).toContain('2 versions of 2 files');
 });
 
 it('is available in the client library', async () => {

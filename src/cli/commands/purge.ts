@@ -12,7 +12,7 @@ import type { Context } from '../terminal/context.ts';
 import { addressRows, displayName, withPath } from '../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { fields } from '../terminal/text.ts';
-import { listingWarnings } from './content/batch.ts';
+import { forEachConcurrently, listingWarnings, waitingForRateLimit } from './content/batch.ts';
 import {
   directoryError,
   directoryName,
@@ -120,21 +120,18 @@ async function purgeEach(
   client: ControlClient,
   addresses: readonly string[],
 ): Promise<readonly PurgeResponse[]> {
-  const done: PurgeResponse[] = [];
-  for (let from = 0; from < addresses.length; from += PARALLEL) {
-    const results = await Promise.allSettled(
-      addresses
-        .slice(from, from + PARALLEL)
-        .map((address) => client.invoke('POST /v1/records/purge', { json: { address } })),
-    );
-    for (const result of results) if (result.status === 'fulfilled') done.push(result.value);
-    const failed = results.find((result) => result.status === 'rejected');
-    if (failed === undefined) continue;
-    if (done.length > 0)
-      context.warn([`only ${done.length} of ${addresses.length} files were purged`]);
-    throw failed.reason;
+  const done = new Map<string, PurgeResponse>();
+  const purgeOne = async (address: string): Promise<void> => {
+    const request = () => client.invoke('POST /v1/records/purge', { json: { address } });
+    done.set(address, await waitingForRateLimit(context, request));
+  };
+  try {
+    await forEachConcurrently(addresses, purgeOne, PARALLEL);
+  } catch (thrown) {
+    if (done.size > 0) context.warn([`only ${done.size} of ${addresses.length} files were purged`]);
+    throw thrown;
   }
-  return done;
+  return addresses.flatMap((address) => done.get(address) ?? []);
 }
 
 const hostsIn = (files: readonly PurgeResponse[], group: 'erased' | 'pending' | 'old') => [

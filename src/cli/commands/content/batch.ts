@@ -53,6 +53,7 @@ export const listingWarnings = ({ partial }: { readonly partial: boolean }): Set
 export async function forEachConcurrently<T>(
   items: readonly T[],
   work: (item: T) => Promise<void>,
+  workers = WORKERS,
 ): Promise<void> {
   let next = 0;
   const errors: unknown[] = [];
@@ -61,7 +62,7 @@ export async function forEachConcurrently<T>(
       await work(items[next++] as T).catch((thrown: unknown) => errors.push(thrown));
     }
   };
-  await Promise.all(Array.from({ length: WORKERS }, worker));
+  await Promise.all(Array.from({ length: workers }, worker));
   if (errors.length > 0) throw errors[0];
 }
 
@@ -139,7 +140,11 @@ export async function runBatch<T extends Item>(context: Context, batch: Batch<T>
   });
 }
 
-async function waitingForRateLimit<T>({ signal }: Context, work: () => Promise<T>): Promise<T> {
+/** Repeats `work` while the daemon asks for a pause, for up to a minute. */
+export async function waitingForRateLimit<T>(
+  { signal }: Context,
+  work: () => Promise<T>,
+): Promise<T> {
   const end = performance.now() + RATE_LIMIT_WAIT_MS;
   for (;;) {
     try {
