@@ -17,12 +17,13 @@
  * | `owner` | revealing a share, transferring a key, irreversible changes; no token has it |
  * @module
  */
+
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import { shellQuote } from '../base/shell-quote.ts';
-import { globOfPattern, hasLiteralStar } from '../ucxl/file-paths.ts';
 import { parse, parseSeries } from '../ucxl/parse.ts';
 import { matchesPattern } from '../ucxl/pattern.ts';
+import { scopeLabel } from './scope-label.ts';
 
 export type Scope =
   | 'open'
@@ -104,8 +105,8 @@ function missingPermission(
   scope: Scope,
   target?: string,
 ): BzzzError {
-  const current = grant.may.map(permissionText).map(withPlainPath);
-  const missing = target === undefined ? scope : withPlainPath(`${scope}:${target}`);
+  const current = grant.may.map(permissionText).map(scopeLabel);
+  const missing = target === undefined ? scope : scopeLabel(`${scope}:${target}`);
   const all = shellQuote([...current, missing].join());
   return new BzzzError('UNAUTHORISED', `the token ${grant.token} does not allow ${what}`, {
     why: `the request needs the scope ${missing}, but the token has only ${current.join(', ')}`,
@@ -193,15 +194,6 @@ function covers(permission: Permission, target: Target): boolean {
   if (permission.scope !== 'write' || !('address' in target)) return false;
   const { address } = permission;
   return address === null || matchesPattern(parse(address), parseSeries(target.address));
-}
-
-/**
- * Replaces the address in the text of a permission with its plain path, if `--may` would read that
- * as the same permission. It is for people: JSON keeps the address, as released clients expect.
- */
-export function withPlainPath(text: string): string {
-  const glob = text.startsWith('write:') ? globOfPattern(text.slice('write:'.length)) : undefined;
-  return glob === undefined || glob.includes(',') || hasLiteralStar(glob) ? text : `write:${glob}`;
 }
 
 /** Formats a permission in the syntax of `--may`. */

@@ -4,7 +4,9 @@
  * CONTRIBUTING.md explains how to save and restore its rows.
  * @module
  */
+
 import { permissionText } from '../auth/scope.ts';
+import { scopeLabel } from '../auth/scope-label.ts';
 import { isoTime } from '../base/iso-time.ts';
 import type { Node } from './node.ts';
 
@@ -39,7 +41,7 @@ const apiTokens = ({ tokens, deps }: Node): Resumable => ({
       .map(({ id, name, may, expiresMs }) => ({
         id,
         name,
-        detail: `${may.map(permissionText).join(', ')}; expires ${isoTime(expiresMs)}`,
+        detail: `${may.map(permissionText).map(scopeLabel).join(', ')}; expires ${isoTime(expiresMs)}`,
       })),
   resume: (id) => tokens.resume(id),
 });

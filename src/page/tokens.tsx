@@ -2,18 +2,15 @@
  * The read-only list of this host's API tokens in the web UI. Only the daemon's owner may list them.
  * @module
  */
+
 import type { JSX } from 'preact';
+import { scopeLabel } from '../auth/scope-label.ts';
 import { counted } from '../base/counted.ts';
-import { globOfPattern } from '../ucxl/file-paths.ts';
 import { Loaded, useCluster, useQuery } from './cluster.tsx';
 import { ago, tokenLabel } from './labels.ts';
 import { Badge, Card, Time, Title } from './layout.tsx';
 import { Text } from './text.tsx';
 import { useTruncatedList } from './truncated-list.tsx';
-
-/** Shows the address of a `write` scope as a plain path, if it has one. */
-const scopeText = (scope: string): string =>
-  scope.replace(/(?<=^write:).+/s, (pattern) => globOfPattern(pattern) ?? pattern);
 
 export function TokensView(): JSX.Element {
   const { overview, nameOf } = useCluster();
@@ -67,7 +64,7 @@ function Tokens(): JSX.Element {
                 </div>
                 <p>
                   <code>
-                    <Text of={token.may.map(scopeText).join(', ')} />
+                    <Text of={token.may.map(scopeLabel).join(', ')} />
                   </code>
                 </p>
                 <p class="soft">

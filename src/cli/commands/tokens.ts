@@ -3,7 +3,7 @@
  * programs scoped access to this host's API over HTTPS.
  * @module
  */
-import { withPlainPath } from '../../auth/scope.ts';
+import { scopeLabel } from '../../auth/scope-label.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { fileBytes, fileText } from '../../base/file-text.ts';
@@ -50,7 +50,7 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
     return;
   }
   context.inform(
-    `created token ${created.name} with scopes ${created.may.map(withPlainPath).join(', ')}, valid until ${created.expiresAt}`,
+    `created token ${created.name} with scopes ${created.may.map(scopeLabel).join(', ')}, valid until ${created.expiresAt}`,
   );
   printSecret(context, created);
 }
@@ -84,7 +84,7 @@ async function rotate(context: Context, what: string, options: RotateOptions): P
   // Ctrl-C must not separate the rotation from saving its secret.
   const client = await context.client({ waitForStart: true, uninterruptible: true });
   const request = () => client.invoke('POST /v1/tokens/:id/rotate', { params: { id }, json });
-  if (out === undefined || out === '-') {
+  if (out === undefined) {
     const rotated = await request();
     context.inform(
       `rotated token ${rotated.name}, valid until ${rotated.expiresAt}; the old secret works until ${rotated.overlapEndsAt}`,
@@ -186,7 +186,7 @@ const tokenText = (
   fields([
     ['written to', token.file],
     ['name', token.name],
-    ['scopes', token.may.map(withPlainPath).join(', ')],
+    ['scopes', token.may.map(scopeLabel).join(', ')],
     ['expires', token.expiresAt],
     ...(token.overlapEndsAt === undefined
       ? []
@@ -222,7 +222,7 @@ async function list(context: Context, withAll: boolean): Promise<void> {
           statusOf(one),
           time(one.expiresAt),
           time(one.usedAt ?? 'never'),
-          one.may.map(withPlainPath).join(', '),
+          one.may.map(scopeLabel).join(', '),
         ]),
         context.tableWidth,
       ),

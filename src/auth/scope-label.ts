@@ -1,0 +1,14 @@
+/**
+ * Shows a token's scope to people, on the command line and in the web UI. Pure.
+ * @module
+ */
+import { globOfPattern, hasLiteralStar } from '../ucxl/file-paths.ts';
+
+/**
+ * Replaces the address in a `write` scope with its plain path, if `--may` would read that as the same
+ * scope. The JSON field `may` keeps the address, as released clients expect.
+ */
+export function scopeLabel(text: string): string {
+  const glob = text.startsWith('write:') ? globOfPattern(text.slice('write:'.length)) : undefined;
+  return glob === undefined || glob.includes(',') || hasLiteralStar(glob) ? text : `write:${glob}`;
+}
