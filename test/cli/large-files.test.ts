@@ -1,4 +1,5 @@
 /** Streamed uploads and downloads through the CLI, HTTP and the client library. */
+import { execFile } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { openAsBlob } from 'node:fs';
 import { open, readdir, readFile, truncate, writeFile } from 'node:fs/promises';
@@ -6,6 +7,7 @@ import { join } from 'node:path';
 import { Readable, Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -205,6 +207,20 @@ describe('get', () => {
     expect((await withIo(['get', ADDRESS], { out })).code).toBe(0);
     await expect.poll(() => total).toBe(bytes.length);
     expect(most).toBeLessThan(MIB);
+  });
+
+  it('fails if only a part of the last write to a redirected stdout fits', async () => {
+    h.node.set('read', async () => ({
+      size: 2_000,
+      [Symbol.asyncIterator]: () =>
+        Readable.from([bytes.subarray(0, 2_000)])[Symbol.asyncIterator](),
+    }));
+    const script = 'ulimit -f 1; exec bin/bzzz get "$0" > "$1"';
+    const options = { env: { PATH: process.env.PATH, ...env() } };
+    const ran = promisify(execFile)('sh', ['-c', script, ADDRESS, file], options);
+    await expect(ran).rejects.toMatchObject({
+      stderr: expect.stringContaining('cannot write stdout'),
+    });
   });
 
   it('in the library fails if the download stalls or is aborted', async () => {

@@ -12,7 +12,7 @@ import { fileText } from '../../base/file-text.ts';
 import { isStdin } from '../../client/node/secret-file.ts';
 import type { Stanza } from '../../mpc/protocols/decrypt/age.ts';
 import type { Context } from '../terminal/context.ts';
-import { type Output, readParts, tryStat } from '../terminal/stream-files.ts';
+import { inputName, type Output, readParts, tryStat } from '../terminal/stream-files.ts';
 import { type AgeFile, isBinaryAgeFile, readAgeFile } from './age-file.ts';
 import type { SavedCiphertext } from './saved-ciphertext.ts';
 
@@ -87,7 +87,12 @@ export class EncryptedInput implements AsyncDisposable {
     const { file: path = '-' } = options;
     const reader = new ChunkReader(readParts(context, path));
     try {
-      return new EncryptedInput(context, path, reader, await parse(reader, nameOf(path), options));
+      return new EncryptedInput(
+        context,
+        path,
+        reader,
+        await parse(reader, inputName(path), options),
+      );
     } catch (thrown) {
       await reader.close();
       throw thrown;
@@ -121,7 +126,7 @@ export class EncryptedInput implements AsyncDisposable {
   }
 
   #wrongKey({ name, hint }: DecryptionKey, why: string): BzzzError {
-    const message = `${nameOf(this.#path)} is not encrypted to key ${name}`;
+    const message = `${inputName(this.#path)} is not encrypted to key ${name}`;
     return new BzzzError('NOT_DECRYPTABLE', message, { why, hint });
   }
 
@@ -141,7 +146,7 @@ export class EncryptedInput implements AsyncDisposable {
     }
     const plaintext = verdict === 'valid' ? await key.open(ciphertext) : undefined;
     if (plaintext !== undefined) return plaintext;
-    throw new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${nameOf(this.#path)}`, {
+    throw new BzzzError('NOT_DECRYPTABLE', `cannot decrypt ${inputName(this.#path)}`, {
       why: 'the ciphertext is truncated or modified, or its associated data is missing or wrong',
       hint: 'if it was encrypted with associated data, specify --associated-data BASE64',
     });
@@ -161,8 +166,6 @@ export class EncryptedInput implements AsyncDisposable {
     }
   }
 }
-
-const nameOf = (path: string): string => (isStdin(path) ? 'stdin' : path);
 
 async function parse(
   reader: ChunkReader,

@@ -4,11 +4,9 @@
  * @module
  */
 
-import { once } from 'node:events';
-import { createReadStream, fstatSync, type Stats, writeFileSync } from 'node:fs';
+import { createReadStream, type Stats } from 'node:fs';
 import { access, constants, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { Writable } from 'node:stream';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { checkUnread, isStdin } from '../../client/node/secret-file.ts';
 import { isWrittenDirectly, replaceFile } from '../../system/user-file.ts';
@@ -16,9 +14,8 @@ import { withByteProgress } from './byte-progress.ts';
 import type { Context } from './context.ts';
 import { beforeFatalSignal } from './fatal-signals.ts';
 import { failure, fileOptions } from './output-file.ts';
+import { type Parts, statStream, writeStdout } from './standard-streams.ts';
 import { SLOW_MS } from './while-waiting.ts';
-
-type Parts = AsyncIterable<Uint8Array> | readonly Uint8Array[];
 
 export interface Output {
   /** Undefined for standard output. */
@@ -40,14 +37,8 @@ const OTHER_FILE = 'specify another file with --out';
 export const tryStat = (path: string): Promise<Stats | undefined> =>
   stat(path).catch(() => undefined);
 
-/** Returns undefined for a stream without a descriptor, as in tests. */
-const descriptorOf = (stream: object): number | undefined =>
-  'fd' in stream && typeof stream.fd === 'number' ? stream.fd : undefined;
-
-function statStream(stream: object): Stats | undefined {
-  const fd = descriptorOf(stream);
-  return fd === undefined ? undefined : fstatSync(fd);
-}
+/** Names an input in messages. */
+export const inputName = (path: string): string => (isStdin(path) ? 'stdin' : path);
 
 /**
  * Reads a file, or stdin if `path` is `-`.
@@ -55,7 +46,7 @@ function statStream(stream: object): Stats | undefined {
  */
 export async function* readParts(context: Context, path: string): AsyncGenerator<Uint8Array> {
   checkUnread(path);
-  const name = isStdin(path) ? 'stdin' : path;
+  const name = inputName(path);
   const info = isStdin(path) ? statStream(context.io.stdin) : await tryStat(path);
   // Node would read a directory on stdin as an empty file.
   if (info?.isDirectory()) {
@@ -153,23 +144,3 @@ const measured =
       },
       SLOW_MS,
     );
-
-/** Waits for a slow reader. Node would otherwise queue all the parts in memory. */
-async function writeStdout({ io: { out }, signal }: Context, parts: Parts): Promise<void> {
-  const info = statStream(out);
-  // Node's stream ignores a short write to a file, which is how a full disk first shows.
-  const isDisk = info?.isFile() || (info?.isCharacterDevice() && !out.isTTY);
-  const fd = isDisk ? descriptorOf(out) : undefined;
-  for await (const part of parts) {
-    signal.throwIfAborted();
-    if (fd === undefined) {
-      if (out.write(part) === false && out instanceof Writable) await once(out, 'drain');
-      continue;
-    }
-    try {
-      writeFileSync(fd, part);
-    } catch (thrown) {
-      failure('stdout', { hint: 'free some disk space, and run the command again' })(thrown);
-    }
-  }
-}

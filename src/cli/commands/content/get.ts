@@ -2,15 +2,14 @@
  * The `get` command, which streams content to stdout, a file or a directory.
  * @module
  */
-import { once } from 'node:events';
-import { Writable } from 'node:stream';
+
 import { BzzzError } from '../../../base/errors.ts';
-import { interrupted } from '../../../client/signals.ts';
 import { isPlainPath } from '../../../ucxl/file-paths.ts';
 import { withByteProgress } from '../../terminal/byte-progress.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { addressArgument, fileNameOf, withPath } from '../../terminal/file-arguments.ts';
+import { writeStdout } from '../../terminal/standard-streams.ts';
 import { SLOW_MS, whileSlow } from '../../terminal/while-waiting.ts';
 import {
   directoryArgument,
@@ -125,7 +124,7 @@ async function getFile(
         () => 'searching other hosts for the content...',
       );
       try {
-        if (out === undefined) return await print(context, parts);
+        if (out === undefined) return await writeStdout(context, parts);
         const { writeOutput } = await import('../../terminal/output-file.ts');
         const target = keepsName ? await localFileFor(context, file, out) : out;
         await writeOutput(context, target, parts, { secret: isEncrypted && !options.sealed });
@@ -136,16 +135,4 @@ async function getFile(
     },
     SLOW_MS,
   );
-}
-
-/** Waits for a slow reader. Node would otherwise queue all the content in memory. */
-async function print(context: Context, parts: AsyncIterable<Uint8Array>): Promise<void> {
-  const { io, signal } = context;
-  for await (const part of parts) {
-    context.data(part);
-    if (!(io.out instanceof Writable && io.out.writableNeedDrain)) continue;
-    await once(io.out, 'drain', { signal }).catch((thrown: unknown) => {
-      throw signal.aborted ? interrupted() : thrown;
-    });
-  }
 }

@@ -22,7 +22,7 @@ import {
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { confirmOverwrite, type ExistingFile } from '../../terminal/output-file.ts';
-import { type Output, prepareOutput, readParts } from '../../terminal/stream-files.ts';
+import { inputName, type Output, prepareOutput, readParts } from '../../terminal/stream-files.ts';
 import { fields } from '../../terminal/text.ts';
 import { findDecryptionKey } from './hosts.ts';
 
@@ -69,7 +69,7 @@ async function transitCiphertext(
   client: ControlClient,
   key: KeyView,
   input: ChunkReader,
-  { label = '', associatedData = '', recipient, file = 'stdin' }: EncryptOptions,
+  { label = '', associatedData = '', recipient, file = '-' }: EncryptOptions,
 ): Promise<Uint8Array> {
   const hint =
     'use a key of the suite x25519: `bzzz key create NAME --suite x25519 --threshold T --parties N`';
@@ -83,7 +83,7 @@ async function transitCiphertext(
   const data = toBase64(decodeAssociatedData(associatedData));
   const plaintext = await input.take(LIMITS.plaintextBytes + 1);
   if (plaintext.length > LIMITS.plaintextBytes) {
-    const name = file === '-' ? 'stdin' : file;
+    const name = inputName(file);
     throw new BzzzError('TOO_LARGE', `${name} is too large for tdh2 key ${key.name}`, {
       why: `a tdh2 key encrypts at most ${limitText(LIMITS.plaintextBytes)}, and an x25519 key any size`,
       hint,
