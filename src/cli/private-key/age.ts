@@ -31,9 +31,6 @@ export function readAgeIdentity(line: string, source: Source): PrivateKey {
 /** Returns the start of an age file, which has the version and the type of the first recipient. */
 const headOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes.subarray(0, 32));
 
-export const isAgeFile = (bytes: Uint8Array): boolean =>
-  headOf(bytes).startsWith('age-encryption.org/');
-
 /** Decrypts an age file that is not armored. The caller wipes the result. */
 export async function decryptAgeFile(bytes: Uint8Array, source: Source): Promise<Secret> {
   const recipient = /^-> (\w{4})/m.exec(headOf(bytes))?.[1];

@@ -3,11 +3,13 @@
  * the daemon never sees the passphrase and is not blocked by the key derivation.
  * @module
  */
+
 import { fileText } from '../../base/file-text.ts';
 import { TAG } from '../../mpc/formats/der.ts';
 import { type Block, readArmour } from '../../mpc/formats/files/armour.ts';
 import { reveal } from '../../mpc/secret.ts';
-import { ageIdentitiesIn, decryptAgeFile, isAgeFile, readAgeIdentity } from './age.ts';
+import { isBinaryAgeFile } from '../ciphertext/age-file.ts';
+import { ageIdentitiesIn, decryptAgeFile, readAgeIdentity } from './age.ts';
 import { readOpenSshKey } from './openssh.ts';
 import { labelOfDer, readOpenSslKey } from './openssl.ts';
 import {
@@ -31,7 +33,7 @@ interface Contents {
 }
 
 function contentsOf(bytes: Uint8Array): Contents {
-  const label = isAgeFile(bytes) ? AGE_LABEL : labelOfDer(bytes);
+  const label = isBinaryAgeFile(bytes) ? AGE_LABEL : labelOfDer(bytes);
   const text = label === undefined ? fileText(bytes) : '';
   const blocks = label === undefined ? readArmour(text).blocks : [{ label, bytes }];
   const keys = blocks.filter((one) => one.label.endsWith('PRIVATE KEY') || one.label === AGE_LABEL);
