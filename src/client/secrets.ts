@@ -7,9 +7,8 @@
  */
 import { BzzzError } from '../base/errors.ts';
 
-/** Fields of request bodies that contain a secret. */
-const SECRET_FIELDS = [
-  'share',
+/** Fields of request bodies that contain a secret, and that only the daemon's owner may send. */
+const OWNER_FIELDS = [
   'shares',
   'backups',
   'pass',
@@ -17,11 +16,29 @@ const SECRET_FIELDS = [
   'keyPackage',
   'privateKey',
   'passphrase',
-  'invitation',
-  'token',
-  'receipt',
-  'plaintext',
 ];
+
+/** All fields of request bodies that contain a secret. */
+const SECRET_FIELDS = ['share', ...OWNER_FIELDS, 'invitation', 'token', 'receipt', 'plaintext'];
+
+function findField(body: unknown, names: readonly string[]): string | undefined {
+  const fields = (body ?? {}) as Readonly<Record<string, unknown>>;
+  return names.find((name) => fields[name] !== undefined);
+}
+
+/**
+ * Refuses a request to a remote host that it would reject, but only after it had seen the secret.
+ * @param request such as `POST /v1/backup`.
+ * @throws UNAUTHORISED, as the host would.
+ */
+export function checkRemoteBody(request: string, body: unknown): void {
+  if (findField(body, OWNER_FIELDS) === undefined) return;
+  throw new BzzzError('UNAUTHORISED', `${request} is restricted to the user that runs the daemon`, {
+    why: 'the request contains key material or a passphrase, so it was not sent to the remote host',
+    hint: 'run the command locally on the host',
+    details: { scope: 'owner', byToken: true },
+  });
+}
 
 /**
  * @param body the request body, before it is serialized.
@@ -29,8 +46,7 @@ const SECRET_FIELDS = [
  * @throws BAD_REQUEST if the body contains a secret and there is more than one daemon.
  */
 export function checkRecipient(body: unknown, daemons: number): void {
-  const fields = (body ?? {}) as Readonly<Record<string, unknown>>;
-  const secret = SECRET_FIELDS.find((name) => fields[name] !== undefined);
+  const secret = findField(body, SECRET_FIELDS);
   if (secret === undefined || daemons <= 1) return;
   throw new BzzzError(
     'BAD_REQUEST',

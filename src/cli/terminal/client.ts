@@ -29,7 +29,7 @@ import {
   queryText,
   readAfterProgress,
 } from '../../client/responses.ts';
-import { checkRecipient } from '../../client/secrets.ts';
+import { checkRecipient, checkRemoteBody } from '../../client/secrets.ts';
 import { interrupted } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
@@ -388,6 +388,9 @@ export class ControlClient {
     const headers = { ...this.#options.headers, ...ownHeaders };
     const { socketPath, endpoint, dataDir, connectRetryMs = 0 } = this.#options;
     if (endpoint !== undefined) {
+      // A forgotten BZZZ_TOKEN also redirects the commands that are meant for the local daemon.
+      if (endpoint.targets.some(({ kind }) => kind === 'tcp'))
+        checkRemoteBody(`${method} ${path}`, call.json);
       checkRecipient(call.json, endpoint.bearers.size);
       // Import lazily: TLS is slow to load, and most commands use the local socket.
       const { dial } = await import('../../client/node/dial.ts');
