@@ -12,6 +12,7 @@ import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import type { BzzzError } from '../../src/base/errors.ts';
 import { readPrivateKey } from '../../src/cli/private-key/read.ts';
 import { ageRecipient } from '../../src/mpc/formats/age-key.ts';
+import { der, derInteger, derOid, TAG } from '../../src/mpc/formats/der.ts';
 import { base64Lines, readArmour } from '../../src/mpc/formats/files/armour.ts';
 import { sshKeyBlob } from '../../src/mpc/formats/ssh-key.ts';
 import { SshWriter } from '../../src/mpc/formats/ssh-wire.ts';
@@ -225,6 +226,35 @@ describe.skipIf(lacks('openssl'))('keys from openssl', () => {
     ] as const)
       expect(await problemOf(sh(line)), line).toMatch(expected);
   });
+});
+
+it('refuses a PKCS#8 key with an excessive key derivation before it asks for the passphrase', async () => {
+  const zeros = der(TAG.octetString, new Uint8Array(16));
+  const algorithm = (id: string, parameters: Uint8Array) =>
+    der(TAG.sequence, derOid(id), parameters);
+  const kdf = (id: string, ...numbers: string[]) =>
+    algorithm(
+      id,
+      der(TAG.sequence, zeros, ...numbers.map((hex) => derInteger(Buffer.from(hex, 'hex')))),
+    );
+  const aes = algorithm('2.16.840.1.101.3.4.1.42', zeros);
+  const pbes2 = (inner: Uint8Array) =>
+    algorithm('1.2.840.113549.1.5.13', der(TAG.sequence, inner, aes));
+  const outcomeOf = (scheme: Uint8Array): Promise<string | undefined> =>
+    readPrivateKey(der(TAG.sequence, scheme, zeros), {
+      name: 'FILE',
+      passphrases: () => Promise.reject({ why: 'asked' }),
+    }).then(String, ({ why }: BzzzError) => why);
+  const [pbkdf2, scrypt] = ['1.2.840.113549.1.5.12', '1.3.6.1.4.1.11591.4.11'];
+  for (const scheme of [
+    pbes2(kdf(pbkdf2, '7fffffff')),
+    pbes2(kdf(scrypt, '4000', '08', '4000')),
+    kdf('1.2.840.113549.1.12.1.3', '7fffffff'),
+  ])
+    expect(await outcomeOf(scheme)).toContain('exceeds the limit');
+  // A million iterations with a key length, and OpenSSL's defaults for scrypt.
+  for (const inner of [kdf(pbkdf2, '0f4240', '20'), kdf(scrypt, '4000', '08', '01')])
+    expect(await outcomeOf(pbes2(inner))).toBe('asked');
 });
 
 describe.skipIf(lacks('age-keygen'))('identities from age-keygen', () => {

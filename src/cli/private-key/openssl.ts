@@ -5,7 +5,7 @@
  */
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { systemCode } from '../../base/errors.ts';
-import { readSequence, TAG } from '../../mpc/formats/der.ts';
+import { type DerValue, readSequence, TAG } from '../../mpc/formats/der.ts';
 import { base64Lines } from '../../mpc/formats/files/armour.ts';
 import { Secret } from '../../mpc/secret.ts';
 import {
@@ -40,6 +40,41 @@ export function labelOfDer(bytes: Uint8Array): string | undefined {
   return STRUCTURES.find(([tags]) => tags.every((tag, i) => values?.[i]?.tag === tag))?.[1];
 }
 
+/** OpenSSL uses 2,048 iterations by default. This many take up to half a minute. */
+const MAX_ITERATIONS = 10_000_000;
+/** The parameters of a key derivation are at most this deep in a key (RFC 8018, appendix A). */
+const KDF_DEPTH = 4;
+
+const numberOf = ({ content }: DerValue): number =>
+  content.reduce((sum, byte) => sum * 256 + byte, 0);
+
+/**
+ * Returns the iterations of an encrypted PKCS#8 key, which follow the salt, or 0 for any other key.
+ * For scrypt, it returns the product of N, r and p (RFC 7914 §7).
+ */
+function iterationsOf(encoded: Uint8Array, depth = 0): number {
+  const values = readSequence(encoded, 10) ?? [];
+  const [salt, ...rest] = values;
+  if (salt?.tag === octetString) {
+    const numbers = rest.filter(({ tag }) => tag === integer).map(numberOf);
+    const [count = 0, blockSize = 1, parallelism] = numbers;
+    return parallelism === undefined ? count : count * blockSize * parallelism;
+  }
+  const inner = values.find(({ tag }) => tag === sequence);
+  return inner && depth < KDF_DEPTH ? iterationsOf(inner.encoded, depth + 1) : 0;
+}
+
+/** Even Ctrl-C cannot interrupt OpenSSL's key derivation, which a file can make last for hours. */
+function checkIterations(bytes: Uint8Array, source: Source): void {
+  if (iterationsOf(bytes) <= MAX_ITERATIONS) return;
+  throw unusable(
+    source,
+    'cannot be decrypted',
+    `its key derivation exceeds the limit of ${MAX_ITERATIONS} iterations`,
+    'pipe the output of `openssl pkey -in FILE` into `bzzz key import -`',
+  );
+}
+
 /** By the names that `node:crypto` reports for key types and named curves. */
 const CURVES: ReadonlyMap<string, Curve> = new Map([
   ['ed25519', 'Ed25519'],
@@ -72,6 +107,7 @@ export async function readOpenSslKey(
   if (label === 'DSA PRIVATE KEY') throw unsupportedType(source, 'a DSA');
   if (dekInfo === undefined && labelOfDer(bytes) === undefined)
     throw damaged(source, 'the key in it is not valid DER');
+  checkIterations(bytes, source);
   const headers = dekInfo === undefined ? '' : `Proc-Type: 4,ENCRYPTED\nDEK-Info: ${dekInfo}\n\n`;
   const pem = `-----BEGIN ${label}-----\n${headers}${base64Lines(bytes, 64)}-----END ${label}-----\n`;
   const key =
