@@ -81,8 +81,17 @@ it('prints variables that work in another shell, and cleans up on Ctrl-C', async
   const dev = startDev('--port', `${port}`);
   await until('the variables are printed', () => /VAULT_TOKEN=.*\n/.test(dev.output));
   expect(daemons()).toHaveLength(3);
-  const script = `${dev.output}echo "$VAULT_ADDR"; "$0" status --json; echo "$VAULT_TOKEN"`;
-  const ran = await run('sh', ['-ec', script, bzzzPath], { env: { ...env, BZZZ_TOKEN: 'old' } });
+  const script = `${dev.output}echo "$VAULT_ADDR"; "$0" status --json; echo "$VAULT_TOKEN"; env`;
+  const own = {
+    BZZZ_TOKEN: 'real',
+    BZZZ_GROUP_SOCKET: join(home, 'real'),
+    RUSTLE_TOKEN_FILE: join(home, 'real'),
+    RUSTLE_BZZZ_ENDPOINTS: join(home, 'real'),
+    BAO_ADDR: `unix://${home}/real`,
+    BAO_TOKEN: 'real',
+  };
+  const ran = await run('sh', ['-ec', script, bzzzPath], { env: { ...env, ...own } });
+  expect(Object.keys(own).filter((name) => ran.stdout.includes(`${name}=`))).toEqual([]);
   const [address, status = '', token] = ran.stdout.split('\n');
   expect(address).toBe(`http://127.0.0.1:${port}`);
   expect(JSON.parse(status)).toMatchObject({ ready: true, voters: 3 });

@@ -23,15 +23,26 @@ import { eventually, LocalCluster, withoutSettings } from './cluster.ts';
 type Variables = Readonly<Record<string, string>>;
 
 const SCOPES = ['operate', 'sign', 'decrypt:*', 'write', 'approve', 'replace'];
-/** These variables take precedence over ours, and would send a client to the user's real servers. */
+/**
+ * These variables would send a client to the user's real servers. They take precedence over ours,
+ * except for the group socket, which is used once this cluster is gone.
+ */
 const REDIRECTS = [
   'BZZZ_TOKEN',
   'BZZZ_TOKEN_FILE',
   'BZZZ_ENDPOINT',
   'BZZZ_CONTROL_SOCKET',
+  'BZZZ_GROUP_SOCKET',
   'BZZZ_CONFIG',
+  'RUSTLE_TOKEN_FILE',
+  'RUSTLE_BZZZ_ENDPOINTS',
   'VAULT_AGENT_ADDR',
   'VAULT_PROXY_ADDR',
+  // OpenTofu uses OpenBao's client, which prefers these to the variables of Vault.
+  'BAO_ADDR',
+  'BAO_TOKEN',
+  'BAO_AGENT_ADDR',
+  'BAO_PROXY_ADDR',
 ];
 
 /**
