@@ -8,6 +8,7 @@ import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { addUi } from '../../src/cli/commands/ui.ts';
 import { createAct } from '../../src/cli/terminal/command.ts';
 import { Command } from '../../src/cli/terminal/examples.ts';
+import { openInBrowser } from '../../src/cli/ui/browser.ts';
 import { serveUi, type UiServer } from '../../src/cli/ui/server.ts';
 import type { Endpoint } from '../../src/client/node/endpoints.ts';
 import { Harness, untilClosed } from '../api/harness.ts';
@@ -148,6 +149,16 @@ it.each([
     expect((await h.call('POST', '/v1/keys/release/stop')).status).toBe(200);
   },
 );
+
+it('starts the browser without the API token', async () => {
+  const record = join(h.dir, 'variables');
+  const script = `#!/bin/sh\necho "$DISPLAY,$BZZZ_TOKEN,$BZZZ_TOKEN_FILE" >'${record}'\n`;
+  writeFileSync(join(h.dir, 'xdg-open'), script, { mode: 0o755 });
+  const env = { PATH: h.dir, DISPLAY: ':0', BZZZ_TOKEN: 'secret', BZZZ_TOKEN_FILE: 'file' };
+  onTestFinished(openInBrowser('about:blank', env, vi.fn()));
+  await vi.waitFor(() => expect(readFileSync(record, 'utf8')).toMatch(/\n$/), 20_000);
+  expect(readFileSync(record, 'utf8')).toBe(':0,,\n');
+});
 
 describe('the one-time code', () => {
   /** Runs `bzzz ui` as on a desktop, with an `xdg-open` that records its arguments. */

@@ -6,6 +6,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { TOKEN_VARIABLES } from '../../base/token-text.ts';
 import { launchApplication } from '../../system/program.ts';
 
 /**
@@ -26,7 +27,10 @@ export function openInBrowser(
       `<!doctype html><meta http-equiv="refresh" content="0; url=${url}">` +
       `<title>bzzz</title><a href="${url}">Open bzzz</a>\n`;
     writeFileSync(file, page, { mode: 0o600 });
-    launchApplication('xdg-open', [file], env, failed);
+    // The browser outlives the command, and must not get more rights than the page has.
+    const inherited = { ...env };
+    for (const name of TOKEN_VARIABLES) delete inherited[name];
+    launchApplication('xdg-open', [file], inherited, failed);
   } catch (thrown) {
     failed(thrown);
   }
