@@ -21,6 +21,7 @@ afterAll(() => rmSync(home, { recursive: true, force: true }));
 /** The order matters, because the first `init` creates a node. `~` is the home directory. */
 const MISTAKES = `
 status
+BZZZ_TOKEN= status
 stauts
 status --wtach
 key
@@ -44,6 +45,7 @@ join release
 join bzzz1AAAA
 roster recover --voters cellar
 put ucxl://self:notes@lab:page
+put site ./site
 get lab/page
 get ucxl://any:any@lab:page
 completion tcsh

@@ -57,6 +57,9 @@ const INIT_HINT =
 /** The client package cannot start a daemon. */
 const TOKEN_HINT =
   'pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon';
+/** CI systems substitute an empty string for a secret that is missing or withheld from a job. */
+const EMPTY_TOKEN_HINT =
+  'BZZZ_TOKEN is set but empty; set it to an API token, and in CI, check that the job can read that secret';
 /** The timeout of a call without `--timeout`. */
 const CALL_MS = 30_000;
 /**
@@ -219,9 +222,11 @@ export class Context {
     const onRemoteHeaders =
       tokenObservers.get(this.io.err) ?? tokenWarnings(({ message }) => onWarning(message));
     tokenObservers.set(this.io.err, onRemoteHeaders);
+    const setupHint = isClientPackage() ? TOKEN_HINT : INIT_HINT;
+    const startHint = this.io.env.BZZZ_TOKEN?.trim() === '' ? EMPTY_TOKEN_HINT : setupHint;
     const clientOf = (endpoint: Endpoint | undefined): ControlClient =>
       new ControlClient({
-        ...(isNew ? { startHint: isClientPackage() ? TOKEN_HINT : INIT_HINT } : {}),
+        ...(isNew ? { startHint } : {}),
         ...(options.startHint === undefined ? {} : { startHint: options.startHint }),
         endpoint,
         headers: {

@@ -11,7 +11,7 @@ import { readFile } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
 import { toBase64 } from '../../../base/base64.ts';
 import { toHex } from '../../../base/bytes.ts';
-import { toBzzzError } from '../../../base/errors.ts';
+import { type ErrorCode, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { isUsable, withoutFakes } from '../../../frontends/ssh-agent/offered-keys.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
@@ -23,6 +23,7 @@ import { Program } from '../../../system/program.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { writeOutput } from '../../terminal/output-file.ts';
+import { visible } from '../../terminal/text.ts';
 import { whileApproving } from './session-progress.ts';
 
 /** The time that operators have to approve. The daemon's ssh-agent uses the same timeout. */
@@ -32,6 +33,9 @@ const SIGN_MS = 600_000;
  * error arrives first.
  */
 const GRACE_MS = 10_000;
+
+/** An expired or revoked token, a token without the scope `read`, and a host that is down. */
+const REMOTE_FAILURES: readonly ErrorCode[] = ['NO_TOKEN', 'UNAUTHORISED', 'DAEMON_UNREACHABLE'];
 
 /** A signing request from git. */
 interface GitRequest {
@@ -87,12 +91,21 @@ async function findClusterKey(
     return found.find(isUsable) ?? found[0];
   } catch (thrown) {
     // Leave file errors for ssh-keygen to report.
-    const { code, message } = toBzzzError(thrown);
-    if (code !== 'BUSY' && code !== 'TIMEOUT' && code !== 'NO_TOKEN') return undefined;
-    const { agentPath } = await import('../../../frontends/ssh-agent/sockets.ts');
-    const agent = agentPath((await findSocket(await context.settings())).path);
-    if (code === 'TIMEOUT' && context.io.env.SSH_AUTH_SOCK === agent) throw thrown;
-    context.io.err.write(`warning: ${message}; trying ssh-keygen instead\n`);
+    const { code, message, why, hint } = toBzzzError(thrown);
+    // With a token, the user expects a daemon, and the error of ssh-keygen would hide the cause.
+    const isRemoteFailure = REMOTE_FAILURES.includes(code) && (await context.isRemote());
+    if (code !== 'BUSY' && code !== 'TIMEOUT' && !isRemoteFailure) return undefined;
+    if (code === 'TIMEOUT') {
+      const { agentPath } = await import('../../../frontends/ssh-agent/sockets.ts');
+      const agent = agentPath((await findSocket(await context.settings())).path);
+      if (context.io.env.SSH_AUTH_SOCK === agent) throw thrown;
+    }
+    const lines = [
+      `warning: ${message}; trying ssh-keygen instead`,
+      ...(why ? [`why: ${why}`] : []),
+      ...(hint ? [`try: ${hint}`] : []),
+    ];
+    context.io.err.write(lines.map((line) => `${visible(line)}\n`).join(''));
     return undefined;
   }
 }
