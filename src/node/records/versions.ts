@@ -40,6 +40,7 @@ export interface VersionStorage {
 
 /**
  * @param kv a namespace that nothing else uses.
+ * @param boot the number of this run.
  * @throws DISK_FAILED; BAD_MESSAGE if the data is corrupt.
  */
 export async function openVersionStorage(
@@ -47,6 +48,7 @@ export async function openVersionStorage(
   roster: RosterService,
   random: Random,
   settings: LiveSettings,
+  boot: number,
 ): Promise<VersionStorage> {
   const quotas = () => quotasOf(settings.current.storageCapacity);
   const contents = await ContentStore.open(kv, {
@@ -68,7 +70,7 @@ export async function openVersionStorage(
       roster.view.statusOf(author) === 'stranger' ? undefined : mayWriteAs(author, agent),
   });
   const wantList = await WantList.open({ kv, store, contents });
-  const purges = await Purges.open({ kv, store, contents, nextTurn });
+  const purges = await Purges.open({ kv, store, contents, nextTurn, boot });
   return { kv, store, contents, wantList, purges };
 }
 

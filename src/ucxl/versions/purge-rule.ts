@@ -12,7 +12,8 @@
  * conflict, because nobody asked for its loss. Clocks affect only concurrent versions.
  *
  * The result depends only on the set of versions and grows with it, so all hosts converge, and a
- * purged version stays purged. Pure.
+ * purged version stays purged. The exception is an address with more than `MAX_CONCURRENT_MARKERS`,
+ * where hosts can disagree about concurrent versions. Pure.
  * @module
  */
 import type { VersionId } from '../../base/brands.ts';
@@ -24,9 +25,15 @@ export interface Coverage<V> {
   readonly marker: V;
   /** The purged versions. Deletions are left out, because they have no content. */
   readonly purged: readonly V[];
-  /** The marker and its descendants. */
-  readonly later: ReadonlySet<VersionId>;
+  /** The marker and its descendants, or undefined if the marker purges only its ancestors. */
+  readonly later: ReadonlySet<VersionId> | undefined;
 }
+
+/**
+ * Finding a marker's concurrent versions takes a pass over the history, and a member can write any
+ * number of markers that are concurrent with each other. Lower-ranked ones purge only their ancestors.
+ */
+const MAX_CONCURRENT_MARKERS = 16;
 
 /**
  * Yields what each marker purges. It skips the ancestors of another marker, which purges all that
@@ -36,10 +43,16 @@ export interface Coverage<V> {
 export function* coverageOf<V extends PurgeInput>(versions: readonly V[]): Generator<Coverage<V>> {
   const descending = versions.toSorted(byRank);
   const ascending = descending.toReversed();
-  const known = new Set(versions.map(({ id }) => id));
+  const known = new Map(versions.map((version) => [version.id, version]));
   const superseded = new Set<VersionId>();
+  let markers = 0;
   for (const marker of descending) {
     if (marker.isPurge !== true || superseded.has(marker.id)) continue;
+    if (++markers > MAX_CONCURRENT_MARKERS) {
+      const purged = newAncestors(marker, known, superseded).filter(({ pin }) => pin !== null);
+      if (purged.length > 0) yield { marker, purged, later: undefined };
+      continue;
+    }
     const earlier = new Set(marker.parents);
     let untilMs = marker.timeMs;
     for (const { id, parents, isPurge, timeMs } of descending) {
@@ -59,4 +72,21 @@ export function* coverageOf<V extends PurgeInput>(versions: readonly V[]): Gener
     const pins = new Set(before.map(({ pin }) => pin));
     yield { marker, later, purged: others.filter(({ pin }) => pins.has(pin)) };
   }
+}
+
+/** Returns the ancestors of a version that are not in `seen`, and adds them to it. */
+function newAncestors<V extends PurgeInput>(
+  version: V,
+  known: ReadonlyMap<VersionId, V>,
+  seen: Set<VersionId>,
+): readonly V[] {
+  const found = [version];
+  for (const { parents } of found) {
+    for (const id of parents) {
+      const parent = seen.has(id) ? undefined : known.get(id);
+      seen.add(id);
+      if (parent !== undefined) found.push(parent);
+    }
+  }
+  return found.slice(1);
 }

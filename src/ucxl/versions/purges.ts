@@ -22,13 +22,14 @@
  * | `z/p/<pin>` | a revoked content |
  * | `z/t/<pin>` | empty; the content must be checked, and erased if it is revoked |
  * | `z/r/<pin>/<offset>` | empty; a version references the content |
+ * | `z/b` | the number of the last run that refused the revoked contents |
  * | `z/r` | the offset of the first version not yet in that index, which is built on demand |
  * @module
  */
 import { z } from 'zod';
 import type { VersionId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { LAST_INSTANT_MS, LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
@@ -37,7 +38,7 @@ import type { ContentStore } from './content-store.ts';
 import { coverageOf, type PurgeInput } from './purge-rule.ts';
 import { padded, readNumber } from './rows.ts';
 import { isCorruption, readBatch, type VersionStore } from './store.ts';
-import type { Version } from './version.ts';
+import { byRank, type Version } from './version.ts';
 
 export interface PurgesDeps {
   /** Shared with the version store. */
@@ -46,6 +47,8 @@ export interface PurgesDeps {
   readonly contents: Pick<ContentStore, 'refuse'>;
   /** Yields to the event loop. */
   readonly nextTurn: () => Promise<void>;
+  /** The daemon's run counter, which every release increments. */
+  readonly boot?: number;
 }
 
 /** A content that is waiting for erasure. A new request for the same pin is a new object. */
@@ -77,6 +80,7 @@ const keys = {
   todo: (pin: string) => `z/t/${pin}`,
   references: (pin: string) => `z/r/${pin}/`,
   indexCursor: 'z/r',
+  boot: 'z/b',
 } as const;
 const EMPTY = new Uint8Array();
 /** Versions or rows per database batch. */
@@ -124,10 +128,26 @@ export class Purges {
       this.#addresses.set(name(key), undefined);
     for await (const [key, row] of kv.entries(keys.revoked('')))
       this.#revoked.set(name(key), decode('revoked content row', revocationRow, row, 128));
+    await this.#resumeAfterDowngrade();
     for await (const [key] of kv.entries(keys.todo(''))) this.#unchecked.add(name(key));
     this.#next = await this.#cursor(keys.cursor);
     this.#stored = this.#next;
     this.#hasScanned = this.isSettled;
+  }
+
+  /** Release 0.3 accepts revoked contents, so they are all erased again if it has run since. */
+  async #resumeAfterDowngrade(): Promise<void> {
+    const { kv, boot } = this.#deps;
+    if (boot === undefined || this.#revoked.size === 0) return;
+    const row = await kv.get(keys.boot);
+    const hasGap = row === undefined || readNumber(row) !== boot - 1;
+    const pins = hasGap ? [...this.#revoked.keys()] : [];
+    await kv.batch([...pins.map((pin) => put(keys.todo(pin))), ...this.#bootRows()]);
+  }
+
+  #bootRows(): readonly KeyValueOp[] {
+    const { boot } = this.#deps;
+    return boot === undefined ? [] : [put(keys.boot, encode(boot))];
   }
 
   async #cursor(key: string): Promise<number> {
@@ -219,7 +239,7 @@ export class Purges {
     let clean = history;
     await kv.put(keys.address(at), EMPTY);
     for (const { marker, purged, later } of coverageOf(history)) {
-      clean = clean.filter(({ id }) => later.has(id));
+      if (later !== undefined) clean = clean.filter(({ id }) => later.has(id));
       for (let from = 0; from < purged.length; from += BATCH_SIZE) {
         const ops: KeyValueOp[] = [];
         const pins: string[] = [];
@@ -279,7 +299,8 @@ export class Purges {
       this.#unerased.delete(pin);
     } else {
       revocation.timeMs = Math.max(revocation.timeMs, this.revokedAt(pin) ?? 0);
-      await kv.batch([put(keys.revoked(pin), encode(revocation)), put(keys.todo(pin))]);
+      const rows = [put(keys.revoked(pin), encode(revocation)), put(keys.todo(pin))];
+      await kv.batch([...rows, ...this.#bootRows()]);
       this.#revoked.set(pin, revocation);
       this.#unerased.set(pin, { pin, isLarge: revocation.isLarge });
     }
@@ -316,6 +337,25 @@ export class Purges {
     await this.settle();
     const row = await this.#deps.kv.get(keys.version(id));
     return row === undefined ? undefined : this.#deps.store.at(readNumber(row));
+  }
+
+  /**
+   * Returns the markers of an address from which none of these versions descends. A new version needs
+   * them as parents, or they could purge it. The heads are not enough: of two duplicates only one is
+   * a head, and the marker may be an ancestor of the other.
+   */
+  async markersMissedBy(at: string, heads: readonly Version[]): Promise<readonly Version[]> {
+    const { store } = this.#deps;
+    const clean = this.#addresses.get(at);
+    if (!this.#addresses.has(at) || heads.some(({ id }) => id === clean)) return [];
+    const missed: Version[] = [];
+    for (const { marker, later } of coverageOf(await this.#history(at, store.end))) {
+      if (later === undefined) break;
+      // A marker that outranks the heads has only just arrived, so it is concurrent with the write.
+      const isOlder = heads.some((head) => byRank(head, marker) < 0);
+      if (isOlder && !heads.some(({ id }) => later.has(id))) missed.push(await store.at(marker.n));
+    }
+    return missed;
   }
 
   /** If a content is revoked, returns one of its versions and that version's marker. */
@@ -378,10 +418,11 @@ export class Purges {
     return this.#revoked.get(pin)?.timeMs;
   }
 
-  /** Raises the result of `revokedAt`. */
+  /** Raises the result of `revokedAt`. A member chose the time, and a later one must still exist. */
   voidRequestsUntil(pin: string, timeMs: number): void {
     const revocation = this.#revoked.get(pin);
-    if (revocation !== undefined) revocation.timeMs = Math.max(revocation.timeMs, timeMs);
+    if (revocation === undefined) return;
+    revocation.timeMs = Math.max(revocation.timeMs, Math.min(timeMs, LAST_INSTANT_MS));
   }
 
   /**

@@ -32,12 +32,12 @@ import type { AckListener } from './pusher.ts';
 import { OWN_RATE, rateLimitError } from './rate-limits.ts';
 import type { Content } from './rows.ts';
 import type { VersionStore } from './store.ts';
-import { signVersion, type Version, type VersionBody } from './version.ts';
+import { byRank, signVersion, type Version, type VersionBody } from './version.ts';
 
 export interface VersionWriterDeps {
   readonly store: VersionStore;
   readonly contents: Pick<ContentStore, 'put' | 'has'>;
-  readonly purges?: Pick<Purges, 'markerOf'>;
+  readonly purges?: Pick<Purges, 'markerOf' | 'markersMissedBy'>;
   /** Without it, members that refuse a write count as offline. */
   readonly peerSpace?: PeerSpace;
   readonly exchange: Pick<Exchange, 'pusher' | 'replicates' | 'reservations'>;
@@ -199,7 +199,15 @@ export class VersionWriter {
     const heads = await this.#deps.store.topHeads(at, LIMITS.versionParents);
     requireConditions(at, heads, conditions);
     this.#countWrite();
-    return { version: this.#sign(at, input, heads), merged: heads.slice(1), isNew: true };
+    const parents = await this.#withMarkers(at, heads);
+    return { version: this.#sign(at, input, parents), merged: parents.slice(1), isNew: true };
+  }
+
+  /** Adds the purge markers from which the heads do not descend. The latest version stays first. */
+  async #withMarkers(at: string, heads: readonly Version[]): Promise<readonly Version[]> {
+    const markers = (await this.#deps.purges?.markersMissedBy(at, heads)) ?? [];
+    if (markers.length === 0) return heads;
+    return [...heads.slice(0, LIMITS.versionParents - markers.length), ...markers].sort(byRank);
   }
 
   #countWrite(): void {

@@ -1,7 +1,10 @@
 /** Which versions and contents a purge covers when hosts write concurrently. */
 import { expect, it } from 'vitest';
+import type { VersionId } from '../../../src/base/brands.ts';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { Eraser } from '../../../src/ucxl/versions/eraser.ts';
+import { coverageOf, type PurgeInput } from '../../../src/ucxl/versions/purge-rule.ts';
+import { Purges } from '../../../src/ucxl/versions/purges.ts';
 import { quietLogger as log } from '../../support/world.ts';
 import { PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 
@@ -61,4 +64,64 @@ it('repeats an erasure that a restart interrupted, and spares a running write', 
   await expect.poll(() => a.purges.isErased(pin)).toBe(true);
   expect(sweeps).toBe(1);
   await eraser.stop();
+});
+
+it('spares later writes if a retry on another host has left no head above the marker', async () => {
+  const lan = new TestLan();
+  const [a, b] = [await lan.add('a'), await lan.add('b')];
+  await putText(a, 'original');
+  await lan.syncAll();
+  lan.cut = () => true;
+  await purge(lan, a);
+  lan.clock.advance(1_000);
+  const request = 'ab'.repeat(16);
+  await putText(a, 'retried', { request });
+  for (const text of ['two', 'three']) await putText(b, text);
+  const { version: retry } = await putText(b, 'retried', { request });
+  lan.cut = () => false;
+  await lan.syncAll();
+  expect((await a.store.topHeads(PAGE, 9)).map(({ id }) => id)).toEqual([retry.id]);
+  const { version } = await putText(a, 'original');
+  await lan.syncAll();
+  for (const { purges } of [a, b]) expect(await purges.markerOf(version)).toBeUndefined();
+  expect((await putText(b, 'next')).version.parents).toEqual([version.id]);
+});
+
+it('does linear work for many concurrent markers, and purges all their ancestors', () => {
+  const count = 300;
+  const versions = Array.from({ length: count }, (_, i): PurgeInput[] => {
+    const id = `file ${i}` as VersionId;
+    const marker = { id: `marker ${i}` as VersionId, pin: null, isPurge: true } as const;
+    return [
+      { id, seq: 1, parents: [], pin: `${i}`, timeMs: i % 2 ? 1 : 3 },
+      { ...marker, seq: 2, parents: [id], timeMs: 2 },
+    ];
+  }).flat();
+  const purged = [...coverageOf(versions)].flatMap((one) => one.purged);
+  expect(new Set(purged).size).toBe(count);
+  expect(purged.length).toBeLessThan(17 * count);
+});
+
+it('erases again after a run of release 0.3, but not after a plain restart', async () => {
+  const lan = new TestLan();
+  const a = await lan.add('a');
+  const pin = (await putText(a, 'secret')).version.pin!;
+  await purge(lan, a);
+  const erasures: number[] = [];
+  for (const boot of [1, 2, 3, 5, 6]) {
+    const purges = await Purges.open({ ...a, nextTurn: async () => {}, boot });
+    await purges.settle();
+    if (!purges.isErased(pin)) erasures.push(boot);
+    await purges.markErased(purges.unerased);
+  }
+  expect(erasures).toEqual([1, 5]);
+});
+
+it('leaves a valid time for a new write, whatever time a member has signed', async () => {
+  const lan = new TestLan();
+  const a = await lan.add('a');
+  const pin = (await putText(a, 'secret')).version.pin!;
+  await purge(lan, a);
+  a.purges.voidRequestsUntil(pin, Number.MAX_SAFE_INTEGER);
+  expect(Number.isSafeInteger(a.purges.revokedAt(pin)! + 1)).toBe(true);
 });
