@@ -271,8 +271,7 @@ describe('directories', () => {
   it('are named as such by the commands that need a file', async () => {
     await put(a, '/dir//x/../page.md', 'text');
     for (const command of ['get', 'history', 'diff', 'resolve', 'rm', 'edit', 'links']) {
-      const code = /edit|links/.test(command) ? 2 : 4;
-      await fails(code, 'dir/ is a directory', command, 'dir');
+      if (command !== 'edit') await fails(4, 'dir/ is a directory', command, 'dir');
       await fails(2, 'dir/ is a directory', command, './dir/');
       await fails(2, '/ is a directory', command, '.');
       await fails(2, 'dir/page.md is not a directory', command, 'dir/page.md/');
@@ -312,7 +311,7 @@ describe('directories', () => {
     await put(a, 'both/x/inner', 'inner');
     expect((await run(a, ['put', 'both/x', '-'], 'outer')).stderr).toContain('both a file and');
     expect(await output(a, 'get', 'both/x')).toBe('outer');
-    expect(await listed('both/x/')).toBe('both/x/inner\n');
+    expect(await listed('both/x/')).toBe('both/x\nboth/x/inner\n');
     const out = local();
     const { stdout } = await fails(
       8,
@@ -333,6 +332,18 @@ describe('directories', () => {
     await fails(8, 'both/x is a file', 'put', 'both/x/y', '--file', local({ a: '' }));
     await put(a, 'both/x/inner', 'inner');
     expect(await summary('rm', '-r', 'both/x')).toBe('both/x/: 2 files deleted');
+  });
+
+  it('do not stop `edit` and `links` from using their path, as in release 0.3', async () => {
+    await put(a, 'topic/page', 'text');
+    const links = [{ to: `${FILE_ROOT}/topic`, type: 'depends-on' }];
+    const decision = { id: 'd', kind: 'note', status: 'accepted', reasons: [], refs: [], links };
+    await put(a, 'decided', JSON.stringify(decision), '--type', 'decision');
+    expect(await output(a, 'links', 'topic', '--back')).toContain('decided');
+    const env = { ...envOf(a), EDITOR: 'echo index >' };
+    const { code, stderr } = await inProcess(['edit', 'topic'], { home: a.home, env });
+    expect([code, stderr]).toEqual([0, expect.stringContaining('warning: topic/ is a directory')]);
+    expect(await output(a, 'get', 'topic')).toBe('index\n');
   });
 
   it('are checked before the first write, and special files are reported', async () => {

@@ -13,7 +13,7 @@ import { displayName, FILE_ARGUMENT } from '../terminal/file-arguments.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { printPages } from '../terminal/pagination.ts';
 import { table } from '../terminal/text.ts';
-import { newFileArgument } from './content/directories.ts';
+import { withFileArgument } from './content/directories.ts';
 
 interface LinksFlags {
   readonly type?: string;
@@ -42,15 +42,16 @@ function linksText({ found }: LinksResponse, isFirst: boolean): string {
 
 async function links(context: Context, given: string, options: LinksFlags): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const address = await newFileArgument(client, given);
   const depth =
     options.depth === undefined ? undefined : `${parseInteger('--depth', options.depth)}`;
   const back = options.back === true ? 'true' : undefined;
-  const read = (after: string | undefined): Promise<LinksResponse> => {
-    const query = { address, type: options.type, depth, back, after };
-    return client.invoke('GET /v1/records/query', { query });
-  };
-  await printPages(context, read, linksText, PARTIAL);
+  await withFileArgument(client, given, (address) => {
+    const read = (after: string | undefined): Promise<LinksResponse> => {
+      const query = { address, type: options.type, depth, back, after };
+      return client.invoke('GET /v1/records/query', { query });
+    };
+    return printPages(context, read, linksText, PARTIAL);
+  });
 }
 
 export function addDecisions(program: Command, act: Act): void {

@@ -11,7 +11,6 @@ import { matchesMember, resolveMember } from '../../net/members/reference.ts';
 import {
   addressOfPath,
   FILE_ROOT,
-  isDirectoryPath,
   isPlainPath,
   normalizePath,
   pathOfAddress,
@@ -36,7 +35,8 @@ export const addressArgument = async (client: ControlClient, text: string): Prom
  */
 export async function patternArgument(client: ControlClient, text: string): Promise<string> {
   if (!isPlainPath(text)) return expandHostName(client, text);
-  return isDirectoryPath(text) ? patternOfGlob(text) : `${patternOfGlob(text)}/**`;
+  // As in release 0.3, a trailing slash does not exclude a file at the path itself.
+  return `${patternOfGlob(normalizePath(text).replace(/^\.$|\/$/, ''))}/**`;
 }
 
 /** Agents with a fixed meaning. A host cannot take one over by choosing it as its name. */

@@ -11,6 +11,7 @@ import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
 import type { HistoryEntryView, PutResponse } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
+import { isPlainPath } from '../../../ucxl/file-paths.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -19,7 +20,7 @@ import type { Command } from '../../terminal/examples.ts';
 import { displayName, FILE_ARGUMENT, withPath } from '../../terminal/file-arguments.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { oneOf } from '../../terminal/input.ts';
-import { newFileArgument } from './directories.ts';
+import { directoryName, onlyDirectory, withFileArgument } from './directories.ts';
 import { putKeepingReaders, putText } from './put.ts';
 import { readVersion } from './read.ts';
 import { isForkPoint, VersionGraph, type VersionRef } from './version-graph.ts';
@@ -254,7 +255,14 @@ try: run \`bzzz history ${shellQuote(displayName(address))}\` to list the versio
 
 async function edit(context: Context, file: string, flags: WriteFlags): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const given = await newFileArgument(client, file);
+  const given = await withFileArgument(client, file, async (address) => address);
+  // Release 0.3 creates a file at the path of a directory, so that is not an error.
+  const directory = isPlainPath(file) ? await onlyDirectory(client, file) : undefined;
+  if (directory !== undefined && !context.quiet) {
+    context.warn([
+      `${directoryName(directory)} is a directory; saving creates a file with the same path`,
+    ]);
+  }
   // Import lazily, so that other commands do not load these libraries.
   const { series } = await import('../../../ucxl/address.ts');
   const { parseConcrete } = await import('../../../ucxl/parse.ts');
