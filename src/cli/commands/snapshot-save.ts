@@ -7,6 +7,7 @@ import { fstatSync, fsyncSync, writeFileSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { sizeText } from '../../base/size-text.ts';
 import {
   copySnapshot,
   type SavedSnapshot,
@@ -19,7 +20,7 @@ import type { Context, Io } from '../terminal/context.ts';
 import { beforeFatalSignal } from '../terminal/fatal-signals.ts';
 import { fileOptions } from '../terminal/output-file.ts';
 import { fields } from '../terminal/text.ts';
-import { COMPLETE_IT, manifestJson, manifestRows, sizeText } from './texts/snapshot-text.ts';
+import { COMPLETE_IT, manifestJson, manifestRows } from './texts/snapshot-text.ts';
 
 /** The default timeout between two chunks. The daemon is silent while it challenges the holders. */
 const SILENCE_MS = 600_000;

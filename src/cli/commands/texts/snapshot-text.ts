@@ -2,15 +2,13 @@
  * The output that `snapshot save` and `snapshot verify` share.
  * @module
  */
+
 import { counted } from '../../../base/counted.ts';
+import { sizeText } from '../../../base/size-text.ts';
 import type { Manifest } from '../../../node/snapshot/format.ts';
-import { mebibytes } from '../../terminal/text.ts';
 
 export const COMPLETE_IT =
   'start the offline hosts, check the keys and recovery lists with `bzzz doctor`, and save again; if a key or file is permanently lost, retire or delete it';
-
-export const sizeText = (bytes: number): string =>
-  bytes < 1_048_576 ? counted(bytes, 'byte') : mebibytes(bytes);
 
 export function manifestJson(manifest: Manifest): object {
   const { clusterName: cluster, clusterId, savedBy, digest, files, problems, warnings } = manifest;
