@@ -11,7 +11,7 @@ import { isatty } from 'node:tty';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { systemReason } from '../../base/system-reason.ts';
-import { parseToken } from '../../base/token-text.ts';
+import { parseToken, TOKEN_VARIABLES } from '../../base/token-text.ts';
 import { Program } from '../../system/program.ts';
 import { installationRoot } from '../../system/version.ts';
 import type { Context } from '../terminal/context.ts';
@@ -28,9 +28,7 @@ const SCOPES = ['operate', 'sign', 'decrypt:*', 'write', 'approve', 'replace'];
  * except for the group socket, which is used once this cluster is gone.
  */
 const REDIRECTS = [
-  'BZZZ_TOKEN',
-  'BZZZ_TOKEN_FILE',
-  'BZZZ_ENDPOINT',
+  ...TOKEN_VARIABLES,
   'BZZZ_CONTROL_SOCKET',
   'BZZZ_GROUP_SOCKET',
   'BZZZ_CONFIG',
