@@ -104,7 +104,8 @@ const OTHER_FORMATS: readonly (readonly [RegExp, string, string])[] = [
 function whyNoKey(bytes: Uint8Array, { text, blocks }: Contents, source: Source): Error {
   const clues = [...blocks.map(({ label }) => label), text].join('\n');
   for (const [pattern, what, hint] of OTHER_FORMATS)
-    if (pattern.test(clues)) return unusable(source, `is ${what}`, 'that format is not read', hint);
+    if (pattern.test(clues))
+      return unusable(source, `is ${what}`, 'bzzz cannot read that format', hint);
   for (const [pattern, what] of PUBLIC_FILES)
     if (pattern.test(clues)) return notPrivate(source, what);
   if (clues.trim() === '') return unusable(source, 'is empty', 'it has no content', FORMATS_HINT);

@@ -8,7 +8,7 @@
  * | under the id of another key         | the key id, which is a hash of the session id           |
  * | under the name of another key       | `checkKeygen`, as for a new key                         |
  * | a second copy with other rules      | each holder of the first copy (`clearEarlierImports`)   |
- * | its own key as a generated one      | the flag `dealt`, which is in the certificate for good  |
+ * | its own key as a generated one      | the flag `dealt`, which stays in the certificate        |
  *
  * The other holders' operators are not asked, as for a new key.
  * @module

@@ -81,7 +81,7 @@ export class SigningSessions {
     const { registry, self } = this.#context;
     const start = checkStart(given, this.#context);
     const session = new SigningSession(this.#context, start, body, informed);
-    // A signed origin is the requester's own word, whoever relayed it.
+    // The requester signed the origin, so a host that relayed it cannot have changed it.
     const client = start.origin
       ? { claimedClient: start.origin.by }
       : clientClaim(body.client, informed[0] ?? self, start.signed);
