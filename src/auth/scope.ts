@@ -107,7 +107,11 @@ function missingPermission(
 ): BzzzError {
   const current = grant.may.map(permissionText).map(scopeLabel);
   const missing = target === undefined ? scope : scopeLabel(`${scope}:${target}`);
-  const all = shellQuote([...current, missing].join());
+  // `write:site` covers one file. Its owner meant `write:site/` if the target is below that path.
+  const file = current.find((one) => scope === 'write' && missing.startsWith(`${one}/`));
+  const wanted =
+    file === undefined ? [...current, missing] : current.with(current.indexOf(file), `${file}/`);
+  const all = shellQuote(wanted.join());
   return new BzzzError('UNAUTHORISED', `the token ${grant.token} does not allow ${what}`, {
     why: `the request needs the scope ${missing}, but the token has only ${current.join(', ')}`,
     hint: `run \`bzzz token create --name NAME --may ${all}\` on the host; to reuse the token's name, revoke it first`,

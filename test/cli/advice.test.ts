@@ -24,6 +24,17 @@ describe('the hint for a missing token permission', () => {
     );
   });
 
+  it('adds the slash that makes a path a directory', () => {
+    const root = 'ucxl://shared:files@bzzz:root';
+    const file = { token: 'ci', may: [{ scope: 'write', address: `${root}/site` }] } as never;
+    expect(() => checkTarget(file, { address: `${root}/site/a/b` })).toThrow(
+      suggesting('write:site/'),
+    );
+    expect(() => checkTarget(file, { address: `${root}/site2` })).toThrow(
+      suggesting('write:site,write:site2'),
+    );
+  });
+
   it('names the key or the address', () => {
     expect(() => checkTarget(grant, { key: 'bb', name: 'ada' } as never)).toThrow(
       suggesting('sign:release,sign:ada'),

@@ -33,3 +33,12 @@ it.each([
   const command = new Command('bzzz').command('audit');
   expect(toCliError(new BzzzError('UNAUTHORISED', message), command, []).message).toBe(shown);
 });
+
+it('a refused purge does not claim that `rm` itself is restricted', () => {
+  const command = new Command('bzzz').command('rm').setOptionValue('purge', true);
+  const refusal = new BzzzError(
+    'UNAUTHORISED',
+    'POST /v1/records/purge is restricted to the owner',
+  );
+  expect(toCliError(refusal, command, []).message).toMatch(/^`bzzz rm --purge` is restricted/);
+});

@@ -22,7 +22,9 @@ const REFUSED_ROUTE =
   /^(?:[A-Z]+ )?\/v1\/\S+(?= is restricted | requires an API token)|(?<=does not allow |rate limit for )[A-Z]+ \/\S+$/;
 
 function withCommandName(error: BzzzError, command: Command): BzzzError {
-  const message = error.message.replace(REFUSED_ROUTE, `\`${nameOf(command)}\``);
+  // `rm --purge` needs more rights than `rm`.
+  const option = command.getOptionValue('purge') === true ? ' --purge' : '';
+  const message = error.message.replace(REFUSED_ROUTE, `\`${nameOf(command)}${option}\``);
   return message === error.message ? error : changed(error, { message });
 }
 
