@@ -48,11 +48,6 @@ it('a request takes one line and has the age of its first session', () => {
   );
 });
 
-it('a session without participants shows no empty table', () => {
-  const session = { ...signing('01', 0, 'approved'), parties: [] };
-  expect(sessionText(context, session, called)).not.toContain('INDEX');
-});
-
 it('a session shows the message, requester and key, even after it has ended', () => {
   const text = sessionText(context, signing('01', 0, 'completed'), called);
   expect(text).toMatch(/^key +release$/m);

@@ -239,7 +239,7 @@ export const sessionText = (
 
 const partiesText = ({ kind, parties }: SessionResponse, nameOf: NameLookup): string =>
   // The holders of a decryption do not learn each other's states.
-  kind === 'decrypt' || parties.length === 0
+  kind === 'decrypt'
     ? ''
     : table(
         ['INDEX', 'HOST', 'ROLE', 'STATE'],
