@@ -2,9 +2,9 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
 import { matchesPattern } from '../../src/client/addresses.ts';
 import { connect } from '../../src/client/node/connect.ts';
-import { OWN_RATE, rateLimitError } from '../../src/ucxl/versions/rate-limits.ts';
 import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess } from './harness.ts';
@@ -61,7 +61,8 @@ it('purges the deleted files of a directory, and does not warn about content the
 
 it('waits for the write rate limit, as the other commands for directories do', async () => {
   h.node.set('purge', async (address) => {
-    if (purged.push(address) === 1) throw rateLimitError(PEER_A, OWN_RATE, 1);
+    if (purged.push(address) === 1)
+      throw new BzzzError('BUSY', 'too fast', { details: { waitMs: 1 } });
     const hosts = { erased: [PEER_A], pending: [], old: [] };
     return { address, version: 3, versions: 1, contents: 1, kept: [], ...hosts };
   });
