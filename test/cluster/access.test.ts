@@ -244,7 +244,9 @@ describe('token rotate', () => {
     const old = read('ci.token').trim();
     const other = `bzzz-token1.${'0'.repeat(16)}.${'a'.repeat(43)}.${'b'.repeat(43)}=.cellar:8750`;
     writeFileSync(path('ci.token'), `\ufeff# attic\r\n${old}\r\n${other}\r\n`);
-    expect(await run(steps('access:rotate'))).toMatch(/^ci +\w+ +rotated .*^ci +\w+ +active /ms);
+    expect(await run(steps('access:rotate'))).toMatch(
+      /^ci +(?:\S+ +){3}rotated .*^ci +(?:\S+ +){3}active /ms,
+    );
     const [comment, next = '', ...rest] = read('ci.token').split('\r\n');
     expect([comment, next === old, rest]).toEqual(['\ufeff# attic', false, [other, '']]);
     expect([await statusWith(old), await statusWith(next)]).toEqual([200, 200]);

@@ -215,13 +215,13 @@ async function list(context: Context, withAll: boolean): Promise<void> {
     tokens,
     (all) =>
       table(
-        ['NAME', 'ID', 'STATUS', 'EXPIRES', 'LAST USED', 'SCOPES'],
+        ['NAME', 'ID', 'EXPIRES', 'LAST USED', 'STATUS', 'SCOPES'],
         all.map((one) => [
           one.name,
           one.id,
-          statusOf(one),
           time(one.expiresAt),
           time(one.usedAt ?? 'never'),
+          statusOf(one),
           one.may.map(scopeLabel).join(', '),
         ]),
         context.tableWidth,
