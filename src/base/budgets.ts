@@ -151,8 +151,8 @@ export const API_BUDGETS = {
   /** Calls that programs make in a loop, such as signing and writing. */
   work: WORK,
   /**
-   * Calls that occur a few times per signature: approvals, and handing a share to a user who keeps
-   * it outside the daemon.
+   * Audited calls that occur a few times per signature or file: approvals, handing a share to a user
+   * who keeps it outside the daemon, and purges.
    */
   session: { ...WORK, shared: { name: 'session calls', rate: rate(16_384, 256) } },
   admin: {

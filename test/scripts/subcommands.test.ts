@@ -31,7 +31,7 @@ describe.each(['generate', 'sim', 'bench'])('npm run %s', { timeout: 60_000 }, (
   it('rejects an unknown name', async () => {
     const { code, stderr } = await script(name, 'constructor');
     expect(code).toBe(2);
-    expect(stderr).toMatch(/^error: unknown \w+ "constructor"\nhint: choose from \w+, /m);
+    expect(stderr).toMatch(/^error: unknown \w+ "constructor"\nhint: choose from [\w-]+, /m);
   });
 });
 

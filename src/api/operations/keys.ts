@@ -231,7 +231,7 @@ const importPrivateKey = operation({
   summary: 'Split an existing private key among its holders, with this host as the dealer',
   scope: 'owner',
   budget: API_BUDGETS.admin,
-  audit: 'key.import',
+  audit: 'key.import-private',
   body: r.importPrivateKeyRequest,
   response: s.key,
   run: ({ node }, { body: { privateKey, ...fields }, signal }) => {

@@ -278,7 +278,7 @@ const purgeRecord = operation({
   summary: 'Erase the content of all versions of an address on every host',
   scope: 'owner',
   // Purging a directory takes one call for each file.
-  budget: API_BUDGETS.work,
+  budget: API_BUDGETS.session,
   audit: {
     action: 'record.purge',
     describe: (_call: unknown, result: PurgeResponse | undefined) => ({
