@@ -67,6 +67,8 @@ it.skipIf(lacks('sops') || lacksSsh())("runs the README's examples", async () =>
     cwd: home,
   });
   expect(ran.code, ran.stderr).toBe(42);
+  // On a real cluster, the import advises deleting the file.
+  expect(ran.stderr).toContain(`warning: keep ${key}, because`);
   expect(ran.stdout.match(/^(?:the launch code|logged in|password: hunter2)$/gm)).toEqual([
     'the launch code',
     'logged in',

@@ -10,6 +10,7 @@ import { readPassphrase } from '../../mpc/keys/keyfile.ts';
 import { reveal, Secret } from '../../mpc/secret.ts';
 import type { SuiteName } from '../../mpc/types.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
+import { isTemporary } from '../local-cluster/folder.ts';
 import { readPrivateKey } from '../private-key/read.ts';
 import { type Curve, FORMATS_HINT, type PrivateKey } from '../private-key/types.ts';
 import type { Context } from '../terminal/context.ts';
@@ -70,8 +71,11 @@ export async function importPrivateKey(
   const key = await whileRunning(context, client, `key ${name}`, request, (session) => {
     return session.kind === 'keygen' && session.key === name;
   });
+  const original = isStdin(file) ? 'the original file' : file;
   const warnings = [
-    `${isStdin(file) ? 'the original file' : file} still contains the full private key, which works without the holders and their rules; check that key ${name} works, then delete the file and its copies, or move them offline`,
+    isTemporary((await context.settings()).config.dataDir)
+      ? `keep ${original}, because key ${name} will be deleted with this temporary cluster`
+      : `${original} still contains the full private key, which works without the holders and their rules; check that key ${name} works and back up the cluster, then delete the file and its copies, or move them offline`,
     ...(isExposed ? [`${sourceName(file)} has permissions that let other users read it`] : []),
   ];
   for (const note of notesOn(key)) context.inform(`note: ${note}`);

@@ -16,6 +16,7 @@ import { dataDirPaths } from '../../storage/datadir.ts';
 import { Program } from '../../system/program.ts';
 import { installationRoot } from '../../system/version.ts';
 import { ControlClient } from '../terminal/client.ts';
+import { folderPrefix, type LocalClusterName } from './folder.ts';
 
 /** The timeout of one call to a daemon. */
 const CALL_MS = 90_000;
@@ -149,9 +150,6 @@ export class LocalNode {
 
 type Role = 'persistent' | 'observer';
 
-/** Returns the prefix of the name of a cluster's folder. */
-export const folderPrefix = (cluster: string): string => `bzzz-${cluster}-`;
-
 /** All daemons of the cluster, and their folder. */
 export class LocalCluster {
   readonly folder: string;
@@ -167,7 +165,7 @@ export class LocalCluster {
   }
 
   /** @param settings apply to all daemons. */
-  static async create(name: string, settings: Settings = {}): Promise<LocalCluster> {
+  static async create(name: LocalClusterName, settings: Settings = {}): Promise<LocalCluster> {
     const parent = resolve(tmpdir());
     const folder = await mkdtemp(join(parent, folderPrefix(name))).catch((cause: unknown) => {
       throw new BzzzError('BAD_CONFIG', `cannot create a directory in ${parent}`, {

@@ -12,7 +12,7 @@ import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../../storage/datadir.ts';
 import { openStore } from '../../storage/store.ts';
 import { ControlClient } from '../terminal/client.ts';
-import { folderPrefix } from './cluster.ts';
+import { folderPrefix } from './folder.ts';
 
 /** The prefix of a demo folder's name. */
 export const DEMO_FOLDER = folderPrefix('demo');
