@@ -3,7 +3,6 @@
  * in every response, so each is passed on only once a day.
  * @module
  */
-import type { IncomingHttpHeaders } from 'node:http';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import {
   parseTokenNotice,
@@ -19,7 +18,7 @@ export interface TokenWarning extends TokenNotice {
 }
 
 /** Receives the headers of each response from the host with this address. */
-export type HeaderObserver = (host: string, headers: IncomingHttpHeaders) => void;
+export type HeaderObserver = (host: string, headers: Readonly<Record<string, unknown>>) => void;
 
 const REPEAT_MS = 86_400_000;
 const MAX_REMEMBERED = 64;
