@@ -8,6 +8,7 @@ import { z } from 'zod';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { pause } from '../../base/pause.ts';
 import type { Clock, Direct } from '../../base/ports.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
 import type { TagSupport } from '../../base/tags.ts';
@@ -123,7 +124,7 @@ export class Purger {
         continue;
       }
       if (clock.now() >= endMs) break;
-      await new Promise<void>((resolve) => void clock.after(delayMs, resolve));
+      await pause(clock, delayMs);
       delayMs = Math.min(2 * delayMs, POLL_MS.max);
     }
     return false;

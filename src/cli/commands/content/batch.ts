@@ -5,6 +5,7 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { compareText } from '../../../base/bytes.ts';
 import { counted } from '../../../base/counted.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../../../base/errors.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -124,7 +125,7 @@ export async function runBatch<T extends Item>(context: Context, batch: Batch<T>
   const warnings = [...batch.warnings];
   context.warn(warnings);
   for (const list of [done, unchanged, failed])
-    list.sort((a, b) => (a.address < b.address ? -1 : 1));
+    list.sort((a, b) => compareText(a.address, b.address));
   const result = { address: directory, [verb]: done, unchanged, skipped, warnings };
   const others = Object.entries({ unchanged, skipped, failed, 'not attempted': remaining })
     .filter(([, list]) => list.length > 0)
