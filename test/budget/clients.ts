@@ -4,7 +4,7 @@
  */
 import type { Operations } from '../../src/api/routes.ts';
 import type { AgentRequestType } from '../../src/base/budgets.ts';
-import { SshWriter } from '../../src/mpc/formats/ssh-wire.ts';
+import { SshWriter } from '../../src/base/ssh-wire.ts';
 import { type Costs, hash, hex, page } from './row.ts';
 
 interface Call {

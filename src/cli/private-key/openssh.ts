@@ -6,8 +6,8 @@
 import { createDecipheriv } from 'node:crypto';
 import bcrypt from 'bcrypt-pbkdf';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
+import { SshReader } from '../../base/ssh-wire.ts';
 import { SSH_ED25519, SSH_P256 } from '../../mpc/formats/ssh-key.ts';
-import { SshReader } from '../../mpc/formats/ssh-wire.ts';
 import { reveal, Secret } from '../../mpc/secret.ts';
 import {
   checkedKey,

@@ -4,13 +4,13 @@
  * @module
  */
 import type { AgentRequestType } from '../../base/budgets.ts';
+import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import {
   SSH_ED25519,
   sshFingerprint,
   sshKeyBlob,
   sshSignatureBlob,
 } from '../../mpc/formats/ssh-key.ts';
-import { SshReader, SshWriter } from '../../mpc/formats/ssh-wire.ts';
 
 /** Message numbers (RFC 9987, section 6.1). */
 const TYPE = {

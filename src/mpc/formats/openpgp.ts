@@ -8,10 +8,10 @@
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
+import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import { quote, sanitizeName, timeField } from './display-text.ts';
 import { firstLine } from './first-line.ts';
 import { ED25519_LEGACY, PREFERENCES, SUBPACKET } from './openpgp-numbers.ts';
-import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 
 const VERSION = 4;

@@ -19,9 +19,10 @@
  * `raw`.
  * @module
  */
+
+import { SshReader } from '../../base/ssh-wire.ts';
 import { couldBeJws } from './lenient-jws.ts';
 import { couldBeX509 } from './lenient-x509.ts';
-import { SshReader } from './ssh-wire.ts';
 import { MESSAGE_FORMATS, type MessageFormat, type SniffCondition } from './types.ts';
 
 /** For a message above 1 MiB, only this many leading bytes (its head) are kept for sniffing. */

@@ -4,10 +4,10 @@
  * @module
  */
 import { equalBytes, toHex } from '../../base/bytes.ts';
+import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import { formatValidity, listOrCount, quote, sanitizeText, timeField } from './display-text.ts';
 import { fullName } from './full-name.ts';
 import { CERTIFICATE_TYPES, isSshKeyOf, sshFingerprint } from './ssh-key.ts';
-import { SshReader, SshWriter } from './ssh-wire.ts';
 import { sshKeyProblem } from './subject-key.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 

@@ -8,9 +8,9 @@
  */
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
+import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import { compressedPoint, uncompressedPoint } from '../suites/ecdsa-public-key.ts';
 import { DerReader, derInteger } from './der.ts';
-import { SshReader, SshWriter } from './ssh-wire.ts';
 
 /**
  * Each key type, with the number of strings that follow its name in a public key. The third element

@@ -5,9 +5,9 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
+import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import { formatName, sanitizeName } from './display-text.ts';
 import { isSshKeyOf, sshFingerprint } from './ssh-key.ts';
-import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 
 /** SSH_MSG_USERAUTH_REQUEST (RFC 4252 §6). */

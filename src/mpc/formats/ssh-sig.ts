@@ -8,10 +8,10 @@
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
+import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import { formatName, sanitizeName, truncate } from './display-text.ts';
 import { firstLine } from './first-line.ts';
 import { parseGitObject } from './git.ts';
-import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 
 const MAGIC = 'SSHSIG';

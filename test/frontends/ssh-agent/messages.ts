@@ -1,5 +1,5 @@
 /** Builds ssh-agent requests and the payloads to sign, in OpenSSH's formats. */
-import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
+import { SshWriter } from '../../../src/base/ssh-wire.ts';
 
 export const KEY = new Uint8Array(32).fill(7);
 export const HOST = new Uint8Array(32).fill(8);

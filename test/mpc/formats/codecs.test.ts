@@ -3,8 +3,8 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { SshReader, SshWriter } from '../../../src/base/ssh-wire.ts';
 import { DerReader, der, derInteger, derOid, oidText, TAG } from '../../../src/mpc/formats/der.ts';
-import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 

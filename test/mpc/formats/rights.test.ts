@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
+import { SshWriter } from '../../../src/base/ssh-wire.ts';
 import { der, derOid, TAG } from '../../../src/mpc/formats/der.ts';
 import { openPgpKey } from '../../../src/mpc/formats/files/openpgp-write.ts';
 import { encodeJws } from '../../../src/mpc/formats/jws.ts';
@@ -14,7 +15,6 @@ import {
   OPENPGP_TYPE,
 } from '../../../src/mpc/formats/openpgp.ts';
 import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
-import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/formats/x509-cert.ts';
 import { EXTENSION } from '../../../src/mpc/formats/x509-ids.ts';
 import type { Extension } from '../../../src/mpc/formats/x509-parts.ts';

@@ -5,11 +5,11 @@
 import { createHash, generateKeyPairSync, sign, X509Certificate } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { SshReader, SshWriter } from '../../../src/base/ssh-wire.ts';
 import { DerReader, der, derInteger, TAG } from '../../../src/mpc/formats/der.ts';
 import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
 import { describeRaw } from '../../../src/mpc/formats/raw.ts';
 import { HEAD_BYTES } from '../../../src/mpc/formats/sniffing.ts';
-import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import { ED25519, encodeTime } from '../../../src/mpc/formats/x509-parts.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { whyNotAllowed } from '../../../src/mpc/policy/formats/rules.ts';

@@ -4,11 +4,11 @@
  */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
+import { SshWriter } from '../../../src/base/ssh-wire.ts';
 import { context, der, derOid, TAG } from '../../../src/mpc/formats/der.ts';
 import { encodeJws } from '../../../src/mpc/formats/jws.ts';
 import { encodeOpenPgpPreimage } from '../../../src/mpc/formats/openpgp.ts';
 import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
-import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import type { MessageInput } from '../../../src/mpc/formats/types.ts';
 import {
   EXTENSION,

@@ -3,6 +3,8 @@
  * lines as in `authorized_keys` (RFC 4253 §6.6), for Ed25519 and P-256 keys.
  * @module
  */
+
+import { SshReader, SshWriter } from '../../../base/ssh-wire.ts';
 import {
   readSshKeyBlob,
   readSshSignatureBlob,
@@ -12,7 +14,6 @@ import {
   sshKeyType,
   sshSignatureBlob,
 } from '../ssh-key.ts';
-import { SshReader, SshWriter } from '../ssh-wire.ts';
 import { base64Lines, fromBase64, readArmour } from './armour.ts';
 import type { PlainKey, SshSignature, Unsupported } from './types.ts';
 

@@ -11,9 +11,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { SshReader, SshWriter } from '../../../../src/base/ssh-wire.ts';
 import { DerReader, TAG } from '../../../../src/mpc/formats/der.ts';
 import { sshKeyBlob } from '../../../../src/mpc/formats/ssh-key.ts';
-import { SshReader, SshWriter } from '../../../../src/mpc/formats/ssh-wire.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'vectors-'));
 const at = (name: string): string => join(home, name);
