@@ -61,6 +61,7 @@ const row = (request: Size, response: Size, rate: Rate): Budget => ({ request, r
 
 /** The budgets of messages between members, by topic. They cover direct messages and gossip. */
 export const TOPIC_BUDGETS = {
+  'access/sync': row(SMALL, size(FRAME, 128), STEADY),
   announce: row(opaque(LIMITS.gossipBytes), NONE, RARE),
   'announce/sync': row(size(512 * KIB, 256), NONE, STEADY),
   'announce/heard': row(SMALL, NONE, RARE),

@@ -76,6 +76,8 @@ export interface Announcement {
   readonly restored?: RestoreStage;
   /** Set if the host sends notifications. */
   readonly notify?: NotifyState;
+  /** Set if the host has an access list. It changes with the list and with the API address. */
+  readonly access?: string;
 }
 
 const names = z.array(z.string().min(1).max(64)).max(32);
@@ -114,6 +116,7 @@ const schema = wireObject({
   backupMissing: z.literal(true).exactOptional(),
   restored: z.enum(['voter', 'demoted']).exactOptional(),
   notify: wireObject({ receiver: field.text(64), sinceMs: field.uint }).exactOptional(),
+  access: field.text(64).exactOptional(),
 });
 
 /**

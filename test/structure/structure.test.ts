@@ -7,6 +7,7 @@ const root = resolve(import.meta.dirname, '../..');
 /** The top-level folders of `src`. Each may import only those before it. */
 const LAYERS = [
   'base',
+  'access',
   'client',
   'roster',
   'dht',

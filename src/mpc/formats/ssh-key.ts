@@ -6,8 +6,9 @@
  * apart: an Ed25519 key has 32 bytes, and a compressed P-256 point has 33.
  * @module
  */
-import { createHash } from 'node:crypto';
+
 import { equalBytes } from '../../base/bytes.ts';
+import { keyFingerprint } from '../../base/ssh-signature.ts';
 import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import { compressedPoint, uncompressedPoint } from '../suites/ecdsa-public-key.ts';
 import { DerReader, derInteger } from './der.ts';
@@ -126,11 +127,8 @@ function plainKey(blob: Uint8Array): Uint8Array {
   return writer.bytes();
 }
 
-/** Formats a fingerprint as `ssh-keygen -l` does: `SHA256:` and 43 base64 characters. */
-export function sshFingerprint(blob: Uint8Array): string {
-  const hash = createHash('sha256').update(plainKey(blob)).digest('base64');
-  return `SHA256:${hash.replace(/=+$/, '')}`;
-}
+/** The fingerprint of a key, or of the certified key in a certificate. */
+export const sshFingerprint = (blob: Uint8Array): string => keyFingerprint(plainKey(blob));
 
 /** Whether an SSH public key, or the certified key in a certificate, is this key. */
 export const isSshKeyOf = (blob: Uint8Array, publicKey: Uint8Array): boolean =>

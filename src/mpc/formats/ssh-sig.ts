@@ -1,5 +1,5 @@
 /**
- * Encodes and strictly parses the message that is signed for an SSH signature of a file, git commit
+ * Strictly parses the message that is signed for an SSH signature of a file, git commit
  * or git tag (OpenSSH, PROTOCOL.sshsig). The message contains the hash of the content, and a
  * namespace that states the signature's purpose.
  * @module
@@ -8,40 +8,22 @@
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
-import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
+import { encodeSshSig, SSHSIG_MAGIC, type SshSignature } from '../../base/ssh-signature.ts';
+import { SshReader } from '../../base/ssh-wire.ts';
 import { formatName, sanitizeName, truncate } from './display-text.ts';
 import { firstLine } from './first-line.ts';
 import { parseGitObject } from './git.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 
-const MAGIC = 'SSHSIG';
 const HASHES = [
   { hash: 'sha256', size: 32 },
   { hash: 'sha512', size: 64 },
 ] as const;
 
-/** The fields that an SSH signature covers. */
-export interface SshSignature {
-  /** The signature's purpose: `git`, `file`, or a custom name that contains `@`. */
-  readonly namespace: string;
-  readonly hash: (typeof HASHES)[number]['hash'];
-  readonly digest: Uint8Array;
-}
-
-/** The bytes to sign for an SSH signature. */
-export const encodeSshSig = ({ namespace, hash, digest }: SshSignature): Uint8Array =>
-  new SshWriter()
-    .raw(MAGIC)
-    .string(namespace)
-    .string('') // reserved
-    .string(hash)
-    .string(digest)
-    .bytes();
-
 /** Returns undefined unless re-encoding the result yields the same bytes. */
 export function decode(message: Uint8Array): SshSignature | undefined {
   const reader = new SshReader(message);
-  reader.raw(MAGIC.length);
+  reader.raw(SSHSIG_MAGIC.length);
   const namespace = reader.text();
   reader.string();
   const algorithm = reader.text();

@@ -1,6 +1,7 @@
 /** How holders parse X.509, JWS and SSH messages for ECDSA keys, and requests for their own key. */
 import { createECDH } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
+import { encodeSshSig } from '../../../src/base/ssh-signature.ts';
 import { checkRules } from '../../../src/mpc/changes/rule-checks.ts';
 import { context, der, TAG } from '../../../src/mpc/formats/der.ts';
 import { encodeJws, JWS_ALGORITHMS } from '../../../src/mpc/formats/jws.ts';
@@ -12,7 +13,6 @@ import {
   sshKeyBlob,
   sshSignatureBlob,
 } from '../../../src/mpc/formats/ssh-key.ts';
-import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
 import type { SigningKey } from '../../../src/mpc/formats/types.ts';
 import { EXTENSION, encodeCertificate } from '../../../src/mpc/formats/x509-cert.ts';
 import { publicKeyInfo, signatureAlgorithm } from '../../../src/mpc/formats/x509-key.ts';

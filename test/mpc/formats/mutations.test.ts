@@ -4,10 +4,10 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { encodeSshSig } from '../../../src/base/ssh-signature.ts';
 import { SshWriter } from '../../../src/base/ssh-wire.ts';
 import { encodeJws } from '../../../src/mpc/formats/jws.ts';
 import { parseMessage, STRICT_PARSERS } from '../../../src/mpc/formats/parse-message.ts';
-import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
 import type { MessageInput } from '../../../src/mpc/formats/types.ts';
 import { SIGNED, signed } from './vectors/vectors.ts';
 

@@ -4,12 +4,12 @@
  */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
+import { encodeSshSig } from '../../../src/base/ssh-signature.ts';
 import { SshReader, SshWriter } from '../../../src/base/ssh-wire.ts';
 import { der, derInteger, TAG } from '../../../src/mpc/formats/der.ts';
 import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
 import { describeRaw } from '../../../src/mpc/formats/raw.ts';
 import { HEAD_BYTES, sniffFormats } from '../../../src/mpc/formats/sniffing.ts';
-import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
 import {
   EXTENSION,
   ed25519PublicKey,

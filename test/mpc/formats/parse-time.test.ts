@@ -1,8 +1,8 @@
 /** Tests that messages crafted to exhaust a holder's CPU are parsed or rejected quickly. */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
+import { encodeSshSig } from '../../../src/base/ssh-signature.ts';
 import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
-import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
 import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/formats/x509-cert.ts';
 import { encodeName } from '../../support/x509-bytes.ts';
 

@@ -11,6 +11,7 @@ import { basename } from 'node:path';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { limitText } from '../../../base/size-text.ts';
+import { encodeSshSig } from '../../../base/ssh-signature.ts';
 import type { SignResponse } from '../../../mpc/api/responses.ts';
 import { CanonicalText, inlineSigned } from '../../../mpc/formats/files/canonical-text.ts';
 import { fileKind } from '../../../mpc/formats/files/file-kind.ts';
@@ -26,7 +27,6 @@ import {
 } from '../../../mpc/formats/files/openpgp-write.ts';
 import { NAMESPACE, sshSignatureText } from '../../../mpc/formats/files/ssh.ts';
 import type { FileFormat } from '../../../mpc/formats/files/types.ts';
-import { encodeSshSig } from '../../../mpc/formats/ssh-sig.ts';
 import { isSshSuite } from '../../../mpc/formats/types.ts';
 import { SHORT_TEXT_BYTES } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';

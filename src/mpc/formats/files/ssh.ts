@@ -4,7 +4,8 @@
  * @module
  */
 
-import { SshReader, SshWriter } from '../../../base/ssh-wire.ts';
+import { decodeSshSignature, encodeSshSignature } from '../../../base/ssh-signature.ts';
+import { SshReader } from '../../../base/ssh-wire.ts';
 import {
   readSshKeyBlob,
   readSshSignatureBlob,
@@ -18,8 +19,6 @@ import { base64Lines, fromBase64, readArmour } from './armour.ts';
 import type { PlainKey, SshSignature, Unsupported } from './types.ts';
 
 const LABEL = 'SSH SIGNATURE';
-const MAGIC = 'SSHSIG';
-const VERSION = 1;
 const KEY_TYPES: readonly string[] = [SSH_ED25519, SSH_P256];
 /** The namespace that ssh-keygen(1) suggests for file signatures. */
 export const NAMESPACE = 'file';
@@ -35,15 +34,12 @@ export function sshSignatureText(
   namespace: string,
   signature: Uint8Array,
 ): string {
-  const blob = new SshWriter()
-    .raw(MAGIC)
-    .u32(VERSION)
-    .string(sshKeyBlob(publicKey))
-    .string(namespace)
-    .string('') // reserved
-    .string('sha512')
-    .string(sshSignatureBlob(sshKeyType(publicKey), signature))
-    .bytes();
+  const blob = encodeSshSignature({
+    key: sshKeyBlob(publicKey),
+    namespace,
+    hash: 'sha512',
+    signature: sshSignatureBlob(sshKeyType(publicKey), signature),
+  });
   return `-----BEGIN ${LABEL}-----\n${base64Lines(blob, LINE_WIDTH)}-----END ${LABEL}-----\n`;
 }
 
@@ -53,18 +49,13 @@ export function sshSignatureText(
  */
 export function readSshSignature(text: string): SshSignature | Unsupported | undefined {
   const [first, ...others] = readArmour(text).blocks.filter(({ label }) => label === LABEL);
-  const reader = new SshReader(first?.bytes ?? new Uint8Array());
-  if (Buffer.from(reader.raw(MAGIC.length)).toString() !== MAGIC) return undefined;
-  const version = reader.u32();
-  if (version !== VERSION)
-    return { unsupported: `SSH signature version ${version} is not supported` };
-  const key = reader.string();
+  const fields = decodeSshSignature(first?.bytes ?? new Uint8Array());
+  if (fields === undefined) return undefined;
+  if (typeof fields === 'number')
+    return { unsupported: `SSH signature version ${fields} is not supported` };
+  const { key, namespace, hash, signature: signed } = fields;
   const type = new SshReader(key).text();
-  const namespace = reader.text();
-  reader.string();
-  const hash = reader.text();
-  const signed = reader.string();
-  if (!reader.complete || type === '') return undefined;
+  if (type === '') return undefined;
   if (!KEY_TYPES.includes(type))
     return { unsupported: `the signing key has an unsupported type: ${type}` };
   const [publicKey, signature] = [readSshKeyBlob(key), readSshSignatureBlob(type, signed)];

@@ -1,0 +1,42 @@
+/**
+ * Connects the access lists to this host's store, roster and network.
+ * @module
+ */
+import { AccessLists, type AccessListsDeps } from '../../access/replication/service.ts';
+import { ACCESS_TABLE } from '../../access/replication/store.ts';
+import type { Network } from '../../net/network.ts';
+import type { RosterService } from '../../roster/service.ts';
+import type { NodeFiles } from '../../storage/cluster.ts';
+import { formatFile, raiseFormat } from '../../storage/format.ts';
+import type { Store } from '../../storage/store.ts';
+
+interface Deps extends Pick<AccessListsDeps, 'clock' | 'log' | 'ownAddress'> {
+  readonly store: Store;
+  readonly files: NodeFiles;
+  readonly roster: RosterService;
+  readonly network: Network;
+}
+
+export async function openAccessLists(deps: Deps): Promise<AccessLists> {
+  const { store, files, roster, network, ...rest } = deps;
+  const { announcer, direct, tags } = network;
+  const lists = await AccessLists.open({
+    ...rest,
+    clusterId: roster.view.clusterId,
+    kv: store.root.sub(ACCESS_TABLE),
+    direct,
+    tags,
+    peers: () => [...roster.view.members.keys()].filter((peer) => peer !== roster.self),
+    announce: (access) => announcer.update({ access }),
+    announced: (peer) => announcer.latest(peer)?.announcement.access,
+    beforeFirstList: () => raiseFormat(store.root, formatFile(files.paths.db), 'access'),
+  });
+  roster.onChange(() => lists.membersChanged());
+  direct.onPeer((peer) => lists.poll(peer));
+  announcer.onChange(({ peerId }) => {
+    lists.poll(peerId);
+    // Announcements are renewed every ten seconds, so this also notices a new API address.
+    lists.announce();
+  });
+  return lists;
+}
