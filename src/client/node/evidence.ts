@@ -1,0 +1,145 @@
+/**
+ * Adds *evidence* to a logged-in client's requests for signatures and decryptions: the user's
+ * signature of the operation, which the holders of a guarded key verify. It is derived from the
+ * outgoing HTTP request alone, so every front end gets it and no host has a say in it.
+ * @module
+ */
+import { createHash, randomBytes } from 'node:crypto';
+import { type LoginKey, type Subject, signStatement } from '../../access/statements.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { PUBLIC_KEY_HEADER } from '../key-selection.ts';
+
+/** Each call of `read` must start from the beginning. */
+type Body = Uint8Array | Blob | { read(): AsyncIterable<Uint8Array> };
+
+export interface OutgoingRequest {
+  readonly method: string;
+  /** Includes the query string. */
+  readonly path: string;
+  /** With lowercase names, and with `content-type`. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly body?: Body | undefined;
+}
+
+export interface Requester {
+  readonly user: string;
+  /** The host that will receive the request. */
+  readonly via: PeerId;
+  /** Returns a login key that is valid until that Unix time in ms, or for as long as possible. */
+  loginKey(untilMs: number): LoginKey | Promise<LoginKey>;
+}
+
+/** The query parameters, overridden by the fields of a JSON body. Nothing is validated. */
+type Fields = Readonly<Record<string, unknown>>;
+
+const POINT_BYTES = 32;
+/** The position of the label's length in a `tdh2` ciphertext. The label and U follow it. */
+const LABEL_LENGTH_AT = 9;
+
+const isText = (value: unknown): value is string => typeof value === 'string';
+const fromBase64 = (value: unknown): Buffer => Buffer.from(isText(value) ? value : '', 'base64');
+
+async function hashOf(body: Body): Promise<Uint8Array> {
+  const hash = createHash('sha256');
+  if (body instanceof Uint8Array) return hash.update(body).digest();
+  for await (const part of 'read' in body ? body.read() : body.stream()) hash.update(part);
+  return hash.digest();
+}
+
+const isRaw = ({ headers }: OutgoingRequest): boolean =>
+  headers?.['content-type'] === 'application/octet-stream';
+
+function messageOf({ message, encoding = 'hex' }: Fields): Uint8Array | undefined {
+  const isKnown = encoding === 'hex' || encoding === 'base64' || encoding === 'utf8';
+  return isKnown && isText(message) ? Buffer.from(message, encoding) : undefined;
+}
+
+async function signSubject(fields: Fields, request: OutgoingRequest): Promise<Subject | undefined> {
+  const { key, hash, path, meta } = fields;
+  const message = isRaw(request) ? (request.body ?? new Uint8Array()) : messageOf(fields);
+  if (!isText(key) || message === undefined) return undefined;
+  const publicKey = request.headers?.[PUBLIC_KEY_HEADER];
+  return {
+    action: 'sign',
+    key,
+    messageHash: await hashOf(message),
+    ...(publicKey !== undefined && { publicKey: Buffer.from(publicKey, 'hex') }),
+    ...(isText(hash) && { hash }),
+    ...(isText(path) && { path }),
+    ...(isText(meta) && meta !== '' && { note: meta }),
+  };
+}
+
+/** The label is the one that the user expects, whatever the ciphertext says. */
+function decryptSubject({ ciphertext, label = '' }: Fields): Subject | undefined {
+  const bytes = fromBase64(ciphertext);
+  const at = LABEL_LENGTH_AT + 1 + (bytes[LABEL_LENGTH_AT] ?? 0);
+  const point = bytes.subarray(at, at + POINT_BYTES);
+  if (!isText(label) || point.length !== POINT_BYTES) return undefined;
+  return { action: 'decrypt', label, point };
+}
+
+function ageSubject({ identity, stanzas }: Fields): Subject | undefined {
+  if (!isText(identity) || !Array.isArray(stanzas)) return undefined;
+  // The daemon skips invalid stanzas too.
+  const shares = stanzas
+    .map((stanza) => fromBase64(stanza?.share))
+    .filter(({ length }) => length === POINT_BYTES);
+  return { action: 'decrypt-age', identity, shares };
+}
+
+type SubjectOf = (
+  fields: Fields,
+  request: OutgoingRequest,
+) => Subject | undefined | Promise<Subject | undefined>;
+
+const SUBJECTS = new Map<string, SubjectOf>([
+  ['POST /v1/sign', signSubject],
+  ['POST /v1/decrypt', decryptSubject],
+  ['POST /v1/decrypt/age', ageSubject],
+]);
+
+function jsonOf({ body }: OutgoingRequest): Fields | undefined {
+  if (!(body instanceof Uint8Array)) return undefined;
+  try {
+    return JSON.parse(new TextDecoder().decode(body));
+  } catch {
+    return undefined; // The daemon reports the syntax error.
+  }
+}
+
+/** Without a timeout, the daemon's default applies, which is at most one session's lifetime. */
+function lifetimeMs({ timeoutMs }: Fields): number {
+  const ms = Number(timeoutMs);
+  return Number.isInteger(ms) && ms > 0 && ms <= LIMITS.signRequestMs ? ms : LIMITS.sessionTtlMs;
+}
+
+/**
+ * Returns the request with evidence for one host. Call it again for each host that is tried.
+ * Other routes are returned unchanged, and so is a request that is too malformed to have a
+ * subject, so that the daemon explains the mistake.
+ * @throws the errors of `loginKey`, and of reading a streamed body.
+ */
+export async function withEvidence<Request extends OutgoingRequest>(
+  request: Request,
+  requester: Requester,
+): Promise<Request> {
+  const { method, path } = request;
+  const [route = ''] = path.split('?', 1);
+  const subjectOf = SUBJECTS.get(`${method} ${route}`);
+  if (subjectOf === undefined) return request;
+  const json = isRaw(request) ? undefined : jsonOf(request);
+  const fields = { ...Object.fromEntries(new URLSearchParams(path.slice(route.length))), ...json };
+  const subject = await subjectOf(fields, request);
+  if (subject === undefined) return request;
+
+  const { user, via } = requester;
+  const expires = Date.now() + lifetimeMs(fields);
+  const body = { user, subject, via, nonce: randomBytes(16), expires };
+  const signed = Buffer.from(signStatement('request', body, await requester.loginKey(expires)));
+  if (json === undefined)
+    return { ...request, path: `${path}&evidence=${signed.toString('base64url')}` };
+  const evidence = signed.toString('base64');
+  return { ...request, body: Buffer.from(JSON.stringify({ ...json, evidence })) };
+}
