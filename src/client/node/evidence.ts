@@ -26,6 +26,8 @@ export interface Requester {
   readonly user: string;
   /** The host that will receive the request. */
   readonly via: PeerId;
+  /** 16 random bytes. Keep them across a failover, so that audit logs show one operation. */
+  readonly nonce?: Uint8Array | undefined;
   /** Returns a login key that is valid until that Unix time in ms, or for as long as possible. */
   loginKey(untilMs: number): LoginKey | Promise<LoginKey>;
 }
@@ -134,9 +136,9 @@ export async function withEvidence<Request extends OutgoingRequest>(
   const subject = await subjectOf(fields, request);
   if (subject === undefined) return request;
 
-  const { user, via } = requester;
+  const { user, via, nonce = randomBytes(16) } = requester;
   const expires = Date.now() + lifetimeMs(fields);
-  const body = { user, subject, via, nonce: randomBytes(16), expires };
+  const body = { user, subject, via, nonce, expires };
   const signed = Buffer.from(signStatement('request', body, await requester.loginKey(expires)));
   if (json === undefined)
     return { ...request, path: `${path}&evidence=${signed.toString('base64url')}` };
