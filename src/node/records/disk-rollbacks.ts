@@ -1,7 +1,7 @@
 /**
  * Tracks members whose disk was rolled back to an older or empty copy. Each member keeps a log of
  * the content versions that it stores, which the other members replicate. A rollback shows when
- * that log is shorter than the part already replicated.
+ * that log is shorter than the part that this host has pulled, or than the member's last push stated.
  *
  * No versions are lost, because the other members send them back. But a Raft voter may have
  * forgotten its votes, so it is reported to operators until it has been demoted to a non-voter.

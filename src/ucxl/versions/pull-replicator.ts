@@ -24,6 +24,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { differingRanges } from '../../base/reconciliation.ts';
 import type { Admission } from './admission.ts';
 import type { ContentFetcher } from './content-fetcher.ts';
+import type { Cursor } from './incarnations.ts';
 import type { ReceiveBuffers } from './receive-buffers.ts';
 import type { VersionStore } from './store.ts';
 import { SyncClient, type SyncDeps } from './sync-client.ts';
@@ -77,9 +78,20 @@ export class PullReplicator {
    * peer after a restart, may still have a valid copy.
    */
   readonly #rejected = new BoundedMap<string, true>(MAX_REJECTED);
+  /** The feed ends that each peer pushed in its last two incarnations. */
+  readonly #pushed = new BoundedMap<PeerId, readonly Cursor[]>(LIMITS.rosterMembers);
 
   constructor(deps: PullReplicatorDeps) {
     this.#deps = deps;
+  }
+
+  /**
+   * Records the end of a peer's feed, as stated in a push. Only pulls move the cursor, so the cursor
+   * alone would not reveal a rollback that loses the versions since the last pull.
+   */
+  notePush(peer: PeerId, end: Cursor): void {
+    const earlier = this.#pushed.get(peer)?.findLast(({ life }) => life !== end.life);
+    this.#pushed.set(peer, earlier === undefined ? [end] : [earlier, end]);
   }
 
   /**
@@ -105,6 +117,7 @@ export class PullReplicator {
       const cursor = await store.cursorFor(peer);
       const checkpoint = (await store.checkpointOf(peer)) ?? new Uint8Array();
       const feed = await client.feed(cursor, store.hash, checkpoint);
+      await this.#checkPushed(client, feed.hash);
       const { life, end, ids } = feed;
       if (equalBytes(feed.hash, store.hash)) {
         await store.saveCursor(peer, { life, n: end }, feed.checkpoint);
@@ -119,6 +132,16 @@ export class PullReplicator {
       // If parents were missing, restart from offset 0: a feed lists parents before children.
       await store.saveCursor(peer, { life, n: isComplete ? next : 0 }, feed.checkpoint);
       if (isEnd || !isComplete) return isComplete;
+    }
+  }
+
+  /** After a peer has restarted, checks once that its feed still has everything that it pushed. */
+  async #checkPushed(client: SyncClient, hash: Uint8Array): Promise<void> {
+    const { peer, incarnation } = client;
+    for (const end of this.#pushed.get(peer) ?? []) {
+      if (end.life === incarnation) continue;
+      await client.checkReaches(end, hash);
+      this.#pushed.set(peer, this.#pushed.get(peer)?.filter((other) => other !== end) ?? []);
     }
   }
 

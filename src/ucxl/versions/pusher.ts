@@ -11,11 +11,13 @@ import type { PeerId } from '../../base/brands.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
 import type { Refusal } from '../../dht/refusal.ts';
+import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 import { decodePushResponse, encodePush, type PushStatus, TOPICS } from './wire.ts';
 
 export interface PusherDeps {
   readonly direct: Pick<Direct, 'request' | 'connected'>;
+  readonly store: Pick<VersionStore, 'incarnation' | 'end'>;
   readonly log: Logger;
   readonly timeoutMs: (peer: PeerId) => number;
 }
@@ -85,7 +87,7 @@ export class Pusher {
     const items: Item[] = [];
     const sent = Promise.resolve().then(() => {
       if (this.#open?.items === items) this.#open = undefined;
-      const body = encodeItems(items);
+      const body = encodeItems(items, this.#deps);
       const peers = this.#deps.direct.connected();
       return Promise.all(peers.map((peer) => this.#deliver(peer, items, body)));
     });
@@ -103,7 +105,7 @@ export class Pusher {
     if (early.length === 0 || earlier === undefined) return;
     // A peer handles pushes concurrently, so a version may have overtaken its parent.
     await earlier;
-    await this.#send(peer, early, encodeItems(early));
+    await this.#send(peer, early, encodeItems(early, this.#deps));
   }
 
   /** @returns the versions that the peer could not store because it lacks a parent. */
@@ -132,8 +134,9 @@ export class Pusher {
   }
 }
 
-const encodeItems = (items: readonly Item[]): Uint8Array =>
+const encodeItems = (items: readonly Item[], { store }: PusherDeps): Uint8Array =>
   encodePush({
     versions: items.map(({ version }) => version.envelope),
     contents: items.flatMap(({ content }) => (content === undefined ? [] : [content])),
+    end: { life: store.incarnation, n: store.end },
   });

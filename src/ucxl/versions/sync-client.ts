@@ -54,6 +54,7 @@ export class SyncClient {
   readonly #deps: SyncDeps;
   readonly #signal: AbortSignal;
   #hasStarted = false;
+  #isRolledBack = false;
   #incarnation = '';
 
   constructor(deps: SyncDeps, peer: PeerId, signal: AbortSignal) {
@@ -92,8 +93,22 @@ export class SyncClient {
     this.#incarnation = feed.life;
     if (!isFirst && !isNext)
       throw this.#badResponse('the page does not start at the requested offset');
-    if (feed.from < request.from) this.#deps.onRollback(this.peer);
+    if (feed.from < request.from) this.#reportRollback();
     return feed;
+  }
+
+  /**
+   * Reports a rollback if the peer's feed no longer reaches a position that it once had.
+   * @param hash the peer's own root hash, so that the response lists no ids.
+   */
+  async checkReaches({ life, n }: Cursor, hash: Uint8Array): Promise<void> {
+    const body = encodeFeedRequest({ life, from: n, hash });
+    if (decodeFeedPage(await this.#request(TOPICS.feed, body)).from < n) this.#reportRollback();
+  }
+
+  #reportRollback(): void {
+    if (!this.#isRolledBack) this.#deps.onRollback(this.peer);
+    this.#isRolledBack = true;
   }
 
   /** Returns the ids of the peer's newest heads (versions without children) at an address. */

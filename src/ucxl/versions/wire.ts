@@ -25,6 +25,7 @@ import {
   digestsToWire,
   type RangeDigests,
 } from '../../base/reconciliation.ts';
+import type { Cursor } from './incarnations.ts';
 
 export const TOPICS = {
   push: 'versions/new',
@@ -52,12 +53,15 @@ const content = field.bytesUpTo(LIMITS.contentBytes);
 const pushSchema = wireObject({
   versions: z.array(envelope).max(MAX_WANTS),
   contents: z.array(content).max(MAX_WANTS),
+  end: wireObject({ life: incarnationId, n: field.uint }).exactOptional(),
 });
 export interface Push {
   /** An empty list asks the receiver to pull from the sender. */
   readonly versions: readonly Uint8Array[];
   /** The small contents of those versions. */
   readonly contents: readonly Uint8Array[];
+  /** The end of the sender's feed. Release 0.3 neither sends nor reads it. */
+  readonly end?: Cursor;
 }
 export const encodePush = (push: Push): Uint8Array => encode(push);
 export const decodePush = (bytes: Uint8Array): Push =>

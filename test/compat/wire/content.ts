@@ -64,6 +64,11 @@ export const topics: Record<string, Samples> = {
   },
   'versions/new': {
     request: sample({ versions, contents }, wire.encodePush, wire.decodePush),
+    'request-with-end': sample(
+      { versions, contents, end: { life: incarnation, n: 3 } },
+      wire.encodePush,
+      wire.decodePush,
+    ),
     response: sample(
       ['added', 'known', 'held', 'bare', 'bare held', 'early', 'refused'],
       wire.encodePushResponse,

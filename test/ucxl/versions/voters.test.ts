@@ -204,6 +204,24 @@ describe('a host whose disk is rolled back', () => {
     expect(restarted.rollbacks).toEqual([]);
   });
 
+  it.each([
+    ['a rollback', true],
+    ['no rollback after a plain restart', false],
+  ])('a peer that received the last versions only by push detects %s', async (_, isRolledBack) => {
+    const { lan, a, b, copy, back } = await onDisks();
+    const { peerId } = a.signer;
+    await putText(a, 'before');
+    await lan.syncAll();
+    const old = await copy(a);
+    await putText(old, 'pushed');
+    const again = isRolledBack ? await back(old) : await lan.restart(old);
+    // The host catches up and pushes again before the peer's first pull.
+    await again.exchange.antiEntropy.sync(b.signer.peerId);
+    await putText(again, 'after');
+    await lan.syncAll();
+    expect(b.rollbacks).toEqual(isRolledBack ? [peerId] : []);
+  });
+
   it('recovers its versions, and peers that were further ahead detect it and miss nothing', async () => {
     const { lan, a, b, c, copy, back } = await onDisks();
     await putText(a, 'before');
