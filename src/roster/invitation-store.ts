@@ -45,6 +45,8 @@ export interface IssueOptions {
   readonly hosts: number;
   /** Multiaddrs where this node can be reached, best first. */
   readonly addresses: readonly string[];
+  /** The hash of this host's access list. */
+  readonly accessList?: string | undefined;
 }
 
 export interface InvitationStoreDeps {
@@ -107,7 +109,7 @@ export class InvitationStore {
    */
   async issue(options: IssueOptions): Promise<IssuedInvitation & { readonly text: string }> {
     const { roster, signer, random, clock } = this.#deps;
-    const { role, noVoter, ttlMs, hosts, addresses } = options;
+    const { role, noVoter, ttlMs, hosts, addresses, accessList } = options;
     if (!(ttlMs >= MIN_TTL_MS && ttlMs <= LIMITS.invitationTtlMs)) {
       throw new BzzzError('BAD_USAGE', `invalid invitation lifetime: ${durationText(ttlMs)}`, {
         hint: 'specify a --ttl between 1 second and 30 days, such as 1h',
@@ -130,7 +132,10 @@ export class InvitationStore {
         { id: random.bytes(ID_BYTES), secret: random.bytes(32), hosts },
       );
       const checkpoint = { epoch: view.epoch, head: view.head };
-      const text = encodeInvitation({ ...first, genesis, checkpoint, addresses }, further);
+      const text = encodeInvitation(
+        { ...first, genesis, checkpoint, addresses, accessList },
+        further,
+      );
       const stored: StoredInvitation = { v: 1, role, noVoter, expiresAt, revoked: false };
       await this.#save([first, ...further].map(({ token }) => [toHex(token.id), stored]));
       return { id: toHex(first.token.id), role, noVoter, expiresAt, state: 'open', text };

@@ -6,10 +6,11 @@
  * tagged SHA-256, detects truncation and typos. Base32 is case-insensitive and can be selected with
  * a double click.
  *
- * The payload is the DAG-CBOR map `{v, genesis, token, secret, checkpoint, addresses, further?}`.
- * The genesis is the first record of the cluster's membership log, and the checkpoint identifies
- * the log's newest entry. The token, signed by the inviting host, and its secret form a ticket,
- * which admits one host. `further` holds one signature for each additional ticket (see tickets.ts).
+ * The payload is the DAG-CBOR map `{v, genesis, token, secret, checkpoint, addresses, further?,
+ * accessList?}`. The genesis is the first record of the cluster's membership log, and the checkpoint
+ * identifies the log's newest entry. The token, signed by the inviting host, and its secret form a
+ * ticket, which admits one host. `further` holds one signature for each additional ticket (see
+ * tickets.ts).
  * @module
  */
 import { multiaddr } from '@multiformats/multiaddr';
@@ -41,6 +42,8 @@ export interface Invitation extends Ticket {
   readonly checkpoint: Checkpoint;
   /** The issuer's multiaddrs, best first. */
   readonly addresses: readonly string[];
+  /** The hash of the issuer's access list, which the joining host takes as its first. */
+  readonly accessList?: string | undefined;
 }
 
 const PREFIX = 'bzzz1';
@@ -59,6 +62,7 @@ const invitationSchema = wireObject({
     .min(1)
     .max(LIMITS.invitationHosts - 1)
     .exactOptional(),
+  accessList: field.hash().exactOptional(),
 });
 
 const checksum = (bytes: Uint8Array): Uint8Array =>
@@ -69,7 +73,10 @@ const checksum = (bytes: Uint8Array): Uint8Array =>
  * @throws BAD_USAGE if an address is invalid.
  */
 export function encodeInvitation(
-  parts: Pick<Invitation, 'genesis' | 'signedToken' | 'secret' | 'checkpoint' | 'addresses'>,
+  parts: Pick<
+    Invitation,
+    'genesis' | 'signedToken' | 'secret' | 'checkpoint' | 'addresses' | 'accessList'
+  >,
   further: readonly Ticket[] = [],
 ): string {
   const addresses = [...new Set(parts.addresses)].slice(0, LIMITS.invitationAddresses);
@@ -81,6 +88,8 @@ export function encodeInvitation(
     checkpoint: parts.checkpoint,
     addresses: addresses.map(addressBytes),
     ...(further.length === 0 ? {} : { further: further.map(ticketSignature) }),
+    // `must` makes release 0.3 refuse the invitation, because it would not enforce the list.
+    ...(parts.accessList && { accessList: parts.accessList, must: ['accessList'] }),
   });
   return PREFIX + toBase32(Buffer.concat([bytes, checksum(bytes)]));
 }
@@ -150,11 +159,11 @@ function readInvitation(bytes: Uint8Array): Invitation {
   if (!equalBytes(publicKeyOf(parts.secret), token.publicKey)) {
     throw new BzzzError('INVALID_INVITATION', "the invitation's secret does not match its token");
   }
-  const { checkpoint, secret } = parts;
+  const { checkpoint, secret, accessList } = parts;
   const ticket = { token, signedToken: parts.token, secret };
   const further = openFurther(genesis.clusterId, ticket, parts.further ?? []);
   const addresses = parts.addresses.map((address) => multiaddr(address).toString());
-  return { ...ticket, genesis, issuer, checkpoint, addresses, further };
+  return { ...ticket, genesis, issuer, checkpoint, addresses, further, accessList };
 }
 
 const invalid = (why: string): BzzzError =>

@@ -3,12 +3,14 @@
  * are the members that elect the leader and sign changes to the roster.
  * @module
  */
+
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Node } from '../../node/node.ts';
 import * as s from '../../node/schemas/schemas.ts';
+import { listToInherit } from '../../node/users/lists.ts';
 import { rosterOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
@@ -128,7 +130,12 @@ const createInvitation = operation({
     // The API starts before libp2p listens, and an invitation must contain this host's addresses.
     await node.listening;
     const addresses = node.network.addresses();
-    const { text, expiresAt, id } = await node.invitations.issue({ ...body, addresses });
+    const accessList = listToInherit(node.accessLists);
+    const { text, expiresAt, id } = await node.invitations.issue({
+      ...body,
+      addresses,
+      accessList,
+    });
     return { invitation: text, expiresAt: new Date(expiresAt).toISOString(), id };
   },
 });

@@ -4,6 +4,7 @@
  */
 import { AccessLists, type AccessListsDeps } from '../../access/replication/service.ts';
 import { ACCESS_TABLE } from '../../access/replication/store.ts';
+import type { ListHash } from '../../access/types.ts';
 import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { NodeFiles } from '../../storage/cluster.ts';
@@ -20,6 +21,7 @@ interface Deps extends Pick<AccessListsDeps, 'clock' | 'log' | 'ownAddress'> {
 export async function openAccessLists(deps: Deps): Promise<AccessLists> {
   const { store, files, roster, network, ...rest } = deps;
   const { announcer, direct, tags } = network;
+  const { accessList: hash, issuer: inviter } = files.invitation ?? {};
   const lists = await AccessLists.open({
     ...rest,
     clusterId: roster.view.clusterId,
@@ -27,6 +29,7 @@ export async function openAccessLists(deps: Deps): Promise<AccessLists> {
     direct,
     tags,
     peers: () => [...roster.view.members.keys()].filter((peer) => peer !== roster.self),
+    invitation: hash && inviter ? { hash, inviter } : undefined,
     announce: (access) => announcer.update({ access }),
     announced: (peer) => announcer.latest(peer)?.announcement.access,
     beforeFirstList: () => raiseFormat(store.root, formatFile(files.paths.db), 'access'),
@@ -40,3 +43,9 @@ export async function openAccessLists(deps: Deps): Promise<AccessLists> {
   });
   return lists;
 }
+
+/** The list that this host's invitations name. A new host may still be fetching its own. */
+export const listToInherit = ({
+  replica: { current, suspension },
+}: AccessLists): ListHash | undefined =>
+  suspension?.cause === 'invitation' ? suspension.hash : current?.hash;
