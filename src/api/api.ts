@@ -6,7 +6,7 @@
  * @module
  */
 import { setImmediate } from 'node:timers/promises';
-import type { AuditEvent } from '../audit/row.ts';
+import { type AuditEvent, REQUESTED } from '../audit/row.ts';
 import { type ClientIdentity, callerOf, usersOf } from '../auth/client-identity.ts';
 import {
   allows,
@@ -24,6 +24,7 @@ import { type CallRecord, isKeyAction, readEvent, writeEvent } from './audit-eve
 import { type DaemonContext, requireNode } from './core/context.ts';
 import { NO_QUERY, validate } from './core/input.ts';
 import type { Call, Operation } from './core/operation.ts';
+import { operationIdOf } from './core/operation-id.ts';
 import { LoadShedder } from './load-shedder.ts';
 import { ownerReason } from './owner-reasons.ts';
 import { type MeteredRequest, RateLimiter } from './rate-limiter.ts';
@@ -163,6 +164,9 @@ export class Api {
       streamBytes,
       onProgress: request.onProgress,
       idempotencyKey: operation.isIdempotent ? request.idempotencyKey : undefined,
+      ...(REQUESTED.includes(operation.audit?.action ?? '') && {
+        operationId: operationIdOf(value, request.query),
+      }),
       signal,
       target: undefined,
       grant,

@@ -96,6 +96,7 @@ export function writeEvent(audit: WriteAudit, record: CallRecord): AuditEvent | 
     outcome: description.outcome ?? outcomeOf(error),
     details: {
       ...who.details,
+      ...(call?.operationId && { operationId: call.operationId }),
       ...(params.id === undefined ? {} : { id: redactText(params.id) }),
       ...(params.component === undefined ? {} : { component: params.component }),
       ...detailsOf(fields, AUDITED_FIELDS),

@@ -10,13 +10,18 @@ import { truncate } from '../mpc/formats/display-text.ts';
 import type { ParsedMessage } from '../mpc/formats/types.ts';
 import { IDENTIFYING_FIELDS } from '../mpc/policy/identifying-fields.ts';
 import { redactText } from '../system/log/redact.ts';
-import { CLIENT_DETAILS, detailsOf } from './event-mapping.ts';
+import {
+  ATTRIBUTION_DETAILS,
+  type Attribution,
+  CLIENT_DETAILS,
+  detailsOf,
+} from './event-mapping.ts';
 import { type AuditEvent, CONTRIBUTED, type Detail } from './row.ts';
 
 type Details = Readonly<Record<string, Detail>>;
 
 /** The data of the node events `audit.contributed` and `audit.requested`. */
-export interface SignedContent {
+export interface SignedContent extends Attribution {
   readonly sessionId: string;
   /** A peer id, or `self`. */
   readonly requester: string;
@@ -99,6 +104,7 @@ export function contributionEvents(content: SignedContent): readonly AuditEvent[
   const fields = { ...what.fields, subjectKey: what.fields.key };
   const parts = split({
     form: what.form,
+    ...detailsOf({ ...content }, ATTRIBUTION_DETAILS),
     ...detailsOf({ ...content }, ['messageHash', 'hash', 'path', ...CLIENT_DETAILS]),
     ...detailsOf(fields, [...ids, ...more]),
     ...(ids.length === 0 && { what: what.text }),

@@ -7,11 +7,24 @@ import type { AuditEvent, Detail, Outcome } from './row.ts';
 
 type Data = Readonly<Record<string, unknown>>;
 
+/** The user behind a request. The detail `user` is taken: it names a Unix user. */
+export interface Attribution {
+  /** From the requester's signed origin or the user's evidence, never from `claimedClient`. */
+  readonly login?: string | undefined;
+  readonly attribution?: 'reported' | 'verified' | undefined;
+  readonly approvedBy?: readonly string[] | undefined;
+  /** The same in all entries of one client request, on every host. */
+  readonly operationId?: string | undefined;
+}
+
+/** These details come first, because an oversized row loses its last ones. */
+export const ATTRIBUTION_DETAILS = ['login', 'attribution', 'operationId', 'approvedBy'] as const;
+
 /**
  * What the audit log records about a session (one run of a threshold protocol). It never includes
  * the message or a share.
  */
-export interface SessionMetadata {
+export interface SessionMetadata extends Attribution {
   /** The audit action for this kind of session, such as `key.signed`. */
   readonly action: string;
   readonly requester: string;
@@ -54,7 +67,7 @@ const keyMapping = (...details: readonly string[]): Mapping => ({
 });
 
 const decryptionMapping = (...details: readonly string[]): Mapping => ({
-  ...keyMapping('requestId', 'count', 'label', 'claimedClient', ...details),
+  ...keyMapping(...ATTRIBUTION_DETAILS, 'requestId', 'count', 'label', 'claimedClient', ...details),
   action: 'key.decrypted',
   actor: 'requester',
 });
@@ -170,6 +183,11 @@ export function toAuditEvent(
 ): AuditEvent | undefined {
   const end = SESSION_OUTCOMES[kind];
   if (end !== undefined) return sessionEndEvent(end, data, lookup);
+  if (kind === 'audit.result') {
+    // This holder received only the result. It audits that if a user made the request.
+    const event = sessionEndEvent('ok', data, lookup);
+    return event?.details?.login === undefined ? undefined : event;
+  }
   if (kind === 'session.approval') {
     return approvalEvent({ keyId: lookup(String(data.sessionId))?.keyId, ...data });
   }
@@ -208,7 +226,14 @@ function sessionEndEvent(
     ...(key === undefined ? {} : { key }),
     outcome,
     details: {
-      ...detailsOf(rest, ['keyId', 'purpose', 'messageHash', 'hash', 'path']),
+      ...detailsOf(rest, [
+        'keyId',
+        ...ATTRIBUTION_DETAILS,
+        'messageHash',
+        'purpose',
+        'hash',
+        'path',
+      ]),
       ...summaryOf(data),
       ...detailsOf(data, ['sessionId', 'code', 'message', 'culprits']),
       ...detailsOf(rest, [...CLIENT_DETAILS, 'meta']),
@@ -260,7 +285,7 @@ function decisionEvent(data: Data): AuditEvent {
 
 /** Whether this kind of event is listed, as either audited or not audited. */
 export const isClassified = (kind: string): boolean =>
-  ['approval.decided', 'audit.contributed', 'audit.requested'].includes(kind) ||
+  ['approval.decided', 'audit.contributed', 'audit.requested', 'audit.result'].includes(kind) ||
   kind in AUDITED ||
   kind in NOT_AUDITED ||
   kind.replace(/\..*/, '.*') in NOT_AUDITED;

@@ -2,10 +2,12 @@
  * Matches audit log rows against the filters of a query.
  * @module
  */
+
 import { BzzzError } from '../base/errors.ts';
 import { series } from '../ucxl/address.ts';
 import { parse } from '../ucxl/parse.ts';
 import type { KeyFilter } from './key-references.ts';
+import { loginOf } from './labels.ts';
 import type { AuditRow, Outcome } from './row.ts';
 
 /** An omitted field matches every row. */
@@ -15,8 +17,12 @@ export interface AuditFilter {
   /** Matches the rows with a lower number. */
   readonly before?: number | undefined;
   readonly actor?: string | undefined;
-  /** The name of a token or Unix user, on this host or as another host claims it. */
+  /** The name of a user, token or Unix user, on this host or as another host claims it. */
   readonly client?: string | undefined;
+  /** A user whose entries match in addition to those of `actor`, a host with the same name. */
+  readonly orUser?: string | undefined;
+  /** The name of a user in the access list. */
+  readonly user?: string | undefined;
   /**
    * An action, or a prefix that ends at a dot. `key`, `key.` and `key.sign` all match `key.sign`.
    */
@@ -34,12 +40,13 @@ const matchesAction = (action: string, wanted: string): boolean =>
   action === wanted || action.startsWith(wanted.endsWith('.') ? wanted : `${wanted}.`);
 
 const isByClient = ({ actor, details }: AuditRow, name: string): boolean =>
-  [name, `token ${name}`].includes(actor) ||
+  [name, `token ${name}`, `login ${name}`].includes(actor) ||
+  details?.login === name ||
   details?.user === name ||
   [`token ${name}`, `user ${name}`].includes(String(details?.claimedClient));
 
 /** Also matches a serial number that is written with colons, as `openssl x509 -text` prints it. */
-function hasText({ details = {} }: AuditRow, text: string): boolean {
+export function hasText({ details = {} }: AuditRow, text: string): boolean {
   const lower = text.toLowerCase();
   const digits = /^(?:[0-9a-f]{2}:)+[0-9a-f]{2}$/.test(lower) ? lower.replaceAll(':', '') : lower;
   return Object.values(details).some((value) => {
@@ -73,9 +80,15 @@ export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
   const keyTexts = key?.texts.map((text) => Buffer.from(text));
   // Search only for the address's path, because a row may spell the other parts differently.
   const path = address?.split('/').slice(3).join('/');
-  const texts = [actor, client, action, peer, path, outcome].flatMap((text) =>
-    text === undefined ? [] : Buffer.from(text),
-  );
+  const texts = [
+    wanted.orUser ? undefined : actor,
+    wanted.user,
+    client,
+    action,
+    peer,
+    path,
+    outcome,
+  ].flatMap((text) => (text === undefined ? [] : Buffer.from(text)));
   return (row) => {
     const bytes = Buffer.from(row.buffer, row.byteOffset, row.length);
     const has = (text: Buffer): boolean => bytes.includes(text);
@@ -87,11 +100,13 @@ export function mayMatch(wanted: AuditFilter): (row: Uint8Array) => boolean {
 export function matches(row: AuditRow, wanted: AuditFilter): boolean {
   const timeMs = Date.parse(row.time);
   const { sinceMs, untilMs, before, actor, action, key, peer, address, outcome } = wanted;
+  const isBy = (user: string | undefined): boolean => user !== undefined && loginOf(row) === user;
   return (
     (sinceMs === undefined || timeMs >= sinceMs) &&
     (untilMs === undefined || timeMs < untilMs) &&
     (before === undefined || row.seq < before) &&
-    (actor === undefined || row.actor === actor) &&
+    (actor === undefined || row.actor === actor || isBy(wanted.orUser)) &&
+    (wanted.user === undefined || isBy(wanted.user)) &&
     (wanted.client === undefined || isByClient(row, wanted.client)) &&
     (action === undefined || matchesAction(row.action, action)) &&
     (key === undefined || key.matches(row)) &&

@@ -3,9 +3,11 @@
  * decryptions, and which of the signed certificates and tokens have not expired.
  * @module
  */
+import { loginCaller } from '../access/types.ts';
 import type { PeerId } from '../base/brands.ts';
+import { loginOf } from './labels.ts';
 import type { AuditReader } from './reader.ts';
-import { type AuditRow, CONTRIBUTED, type Detail } from './row.ts';
+import { type AuditRow, CONTRIBUTED, type Detail, REQUESTED, SERVED } from './row.ts';
 
 export const USE_LIMITS = {
   /** Only this many of the key's newest rows are read. */
@@ -18,7 +20,7 @@ interface RequesterUse {
   readonly peerId: PeerId;
   readonly count: number;
   readonly lastMs: number;
-  /** The most recent first. A host knows only its own clients. */
+  /** The most recent first. Of other hosts' clients, it lists only the users. */
   readonly clients: readonly string[];
 }
 
@@ -38,11 +40,6 @@ export interface KeyUse {
   /** The unexpired credentials that last longest. */
   readonly credentials: readonly Credential[];
 }
-
-/** The requester logs these actions, with the client as the actor. */
-const REQUESTED = ['key.sign', 'key.decrypt', 'key.decrypt-age'];
-/** A holder logs these actions, with the requester as the actor. */
-const SERVED = ['key.signed', 'key.decrypted'];
 
 /** Removes duplicates, and puts the credentials that last longest first. */
 export const longestFirst = (credentials: readonly Credential[]): readonly Credential[] =>
@@ -87,7 +84,16 @@ function requestersOf(rows: readonly AuditRow[], self: PeerId): readonly Request
   const clients = own.map(({ actor, details }) => (details?.user ? `user ${details.user}` : actor));
   return [
     ...(own.length === 0 ? [] : [use(self, own, clients.reverse())]),
-    ...[...others].map(([peerId, some]) => use(peerId, some, [])),
+    ...[...others].map(([peerId, some]) =>
+      use(
+        peerId,
+        some,
+        some
+          .flatMap((row) => loginOf(row) ?? [])
+          .map(loginCaller)
+          .reverse(),
+      ),
+    ),
   ];
 }
 

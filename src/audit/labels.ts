@@ -3,7 +3,8 @@
  * UI. The names were released, so entries and filters keep them. Pure.
  * @module
  */
-import type { Detail } from './row.ts';
+import { loginNameOf } from '../access/types.ts';
+import type { AuditEvent, Detail } from './row.ts';
 
 const ACTIONS: ReadonlyMap<string, string> = new Map([
   ['backup.keep', 'confirm backup'],
@@ -34,6 +35,13 @@ const RULES: ReadonlyMap<unknown, string> = new Map([
   ['program', 'refused by the policy program'],
   ['stanzas', 'more age recipients than the rate limit allows'],
 ]);
+
+/** Returns the user to whom an entry is attributed. An unsigned `claimedClient` does not count. */
+export const loginOf = ({
+  actor,
+  details,
+}: Pick<AuditEvent, 'actor' | 'details'>): string | undefined =>
+  loginNameOf(actor) ?? (typeof details?.login === 'string' ? details.login : undefined);
 
 /** Returns what an action means, or undefined if its name is clear. */
 export const actionMeaning = (action: string): string | undefined => ACTIONS.get(action);

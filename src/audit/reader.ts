@@ -66,7 +66,7 @@ export class AuditReader {
    * Returns matching rows in order: those after `query.after`, or else the newest.
    * @throws CONFLICT if `key` is a prefix of several key ids.
    */
-  async page(query: AuditQuery & Pick<AuditFilter, 'client'>): Promise<AuditPage> {
+  async page(query: AuditQuery & Pick<AuditFilter, 'client' | 'orUser'>): Promise<AuditPage> {
     const { since, until, limit = DEFAULT_PAGE_SIZE, after, before, key, ...fields } = query;
     const { keys, log } = this.#deps;
     // Read-your-writes: the row of a signature that the client has just received may be queued.

@@ -42,12 +42,17 @@ import { REPORT_INTERVAL_MS, type ViolationKind, Violations } from './violations
 /** Maximum events buffered before the log exists. Further events are only counted. */
 const MAX_BUFFERED = 1_024;
 
-/** The number of recent messages whose identifiers are added to `key.sign` and `key.signed` rows. */
+/** More users than fit into an access list. */
+const MAX_USERS = 1_024;
+
+/** The number of recent messages whose descriptions are added to `key.sign` and `key.signed` rows. */
 const RECENT_MESSAGES = 1_024;
 
 /** ECDSA keys parse the same bytes differently under each hash. */
-const messageId = ({ messageHash, hash }: Readonly<Record<string, unknown>> = {}): string =>
-  `${messageHash} ${hash}`;
+const messageId = ({
+  messageHash,
+  hash = 'sha256',
+}: Readonly<Record<string, unknown>> = {}): string => `${messageHash} ${hash}`;
 
 /** The rows that one sender can cause per ten minutes. */
 export const AUDIT_ROWS = {
@@ -135,7 +140,7 @@ const LOCAL: ReadonlySet<string> = new Set([
   'node.backup',
 ]);
 
-const isClient = (sender: string): boolean => /^(?:group$|token |page of )/.test(sender);
+const isClient = (sender: string): boolean => /^(?:group$|token |login |page of )/.test(sender);
 
 /**
  * These events always result from an API call. The signing session may emit them later, when the
@@ -186,7 +191,10 @@ const ROSTER_ACTIONS = {
 export class Recorder {
   readonly violations = new Violations();
   readonly #allowances: Readonly<Record<Limit, Allowance>>;
-  readonly #identifiers = new BoundedMap<string, AuditEvent['details']>(RECENT_MESSAGES);
+  readonly #identifiers = new BoundedMap<
+    string,
+    { readonly ids: AuditEvent['details']; readonly what: string }
+  >(RECENT_MESSAGES);
   readonly #clock: Clock;
   readonly #log: Logger;
   #target: RecorderTarget | undefined;
@@ -199,7 +207,7 @@ export class Recorder {
     const limits = {
       windowMs: REPORT_INTERVAL_MS,
       reserved: AUDIT_ROWS.reserved,
-      senders: LIMITS.rosterMembers + LIMITS.tokens,
+      senders: LIMITS.rosterMembers + LIMITS.tokens + MAX_USERS,
     };
     const allowance = (entries: number) => new Allowance({ ...limits, entries }, clock);
     this.#allowances = {
@@ -244,17 +252,18 @@ export class Recorder {
       this.#write(event);
   }
 
-  /** Adds the identifiers to the rows that name the client, to show what a token obtained. */
+  /** Adds the identifiers and the summary, to show what a client obtained or was refused. */
   #withIdentifiers(event: AuditEvent): AuditEvent {
     if (event.action !== 'key.sign' && event.action !== 'key.signed') return event;
-    const identifiers = this.#identifiers.get(messageId(event.details));
-    return identifiers ? { ...event, details: { ...identifiers, ...event.details } } : event;
+    const known = this.#identifiers.get(messageId(event.details));
+    if (known === undefined) return event;
+    const what = event.details?.what ?? known.what;
+    return { ...event, details: { ...known.ids, ...event.details, what } };
   }
 
   #signedContent(content: SignedContent, hasContributed: boolean): void {
-    const identifiers = identifiersOf(content.what);
-    if (Object.keys(identifiers).length > 0)
-      this.#identifiers.set(messageId({ ...content }), identifiers);
+    const { what } = content;
+    this.#identifiers.set(messageId({ ...content }), { ids: identifiersOf(what), what: what.text });
     if (hasContributed) for (const event of contributionEvents(content)) this.record(event);
   }
 

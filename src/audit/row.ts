@@ -28,7 +28,10 @@ export const auditRow = z.strictObject({
   time,
   actor: z
     .string()
-    .meta({ description: 'Who performed the action: owner, group, self, or a peer ID' }),
+    .meta({
+      description:
+        'Who performed the action: owner, group, self, `login NAME`, `token NAME` or a peer ID',
+    }),
   action: z.string().meta({ description: 'Name of the action, such as `key.sign`' }),
   key: z.string().exactOptional(),
   peer: peerId.exactOptional(),
@@ -47,6 +50,11 @@ export type Head = ViewOf<typeof head>;
 
 /** The action of the rows from contributions.ts, which limits their size without truncating lists. */
 export const CONTRIBUTED = 'key.contributed';
+
+/** The serving host logs these actions, with the client as the actor. */
+export const REQUESTED: readonly string[] = ['key.sign', 'key.decrypt', 'key.decrypt-age'];
+/** A holder logs these actions, with the requesting host as the actor. */
+export const SERVED: readonly string[] = ['key.signed', 'key.decrypted'];
 
 /** The size budget of a stored row. */
 const ROW_BYTES = 4_096;
@@ -101,7 +109,8 @@ function bounded(details: Readonly<Record<string, Detail>>): Record<string, Deta
   let remaining = ROW_BYTES / 2;
   for (const [name, value] of Object.entries(details)) {
     const truncated = truncateDetail(value);
-    remaining -= Buffer.byteLength(name) + Buffer.byteLength(String(truncated)) + 4 * MAX_ITEMS;
+    const headers = 4 * (2 + (Array.isArray(truncated) ? truncated.length : 0));
+    remaining -= Buffer.byteLength(name) + Buffer.byteLength(String(truncated)) + headers;
     if (remaining < 0) return out;
     out[name] = truncated;
   }

@@ -20,6 +20,7 @@ export const auditQuery = z.strictObject({
   since: z.iso.datetime().optional(),
   until: z.iso.datetime().optional(),
   actor: text(128).optional(),
+  user: text(64).toLowerCase().optional(),
   action: text(64).optional(),
   key: text(128).optional(),
   peer: text(128).optional(),

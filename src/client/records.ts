@@ -164,9 +164,9 @@ export class Records {
   async download(given: string, { signal, timeoutMs = IDLE_MS }: CallOptions): Promise<Download> {
     const options = { signal, timeoutMs };
     const found = await this.#resolve(await this.#expandSelf(given, options), options);
-    const { address, version, pin, stale, size } = found;
+    const { address, version, pin, by, stale, size } = found;
     const chunks = download(this.#deps, contentPath(found), timeoutMs, signal);
-    return { address, version, pin, stale, size, chunks };
+    return { address, version, pin, ...(by && { by }), stale, size, chunks };
   }
 
   /** A `Blob` is never queued, because the outbox would have to copy it. */
@@ -507,12 +507,13 @@ const contentPath = ({ pin, address }: Pick<Found, 'pin' | 'address'>): string =
   `/v1/records/content${queryText({ address: pin ?? address })}`;
 
 const contentOf = (
-  { address, version, pin, stale, queued }: Omit<Content, 'bytes' | 'text'>,
+  { address, version, pin, by, stale, queued }: Omit<Content, 'bytes' | 'text'>,
   bytes: Uint8Array,
 ): Content => ({
   address,
   version,
   pin,
+  ...(by && { by }),
   stale,
   queued,
   bytes,

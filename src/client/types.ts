@@ -88,7 +88,7 @@ export interface UploadOptions extends Omit<WriteOptions, 'optimistic'> {
 }
 
 /** A version whose content is streamed. */
-export interface Download extends Pick<Content, 'address' | 'version' | 'pin' | 'stale'> {
+export interface Download extends Pick<Content, 'address' | 'version' | 'pin' | 'by' | 'stale'> {
   readonly size: number;
   /** Can be read once. It throws if the content is incomplete. */
   readonly chunks: AsyncIterable<Uint8Array>;
@@ -106,6 +106,8 @@ export interface Content {
   /** Null for a value that is queued in the outbox, and for unversioned records. */
   readonly version: number | null;
   readonly pin: string | null;
+  /** The user who wrote the version. Absent if a token or a local client did. */
+  readonly by?: string;
   /** Whether a newer version may exist. */
   readonly stale: boolean;
   /** Whether the value is still queued in the outbox. */
@@ -133,6 +135,8 @@ export type WatchEvent =
       readonly address: string;
       readonly version: number;
       readonly pin: string | null;
+      /** The user who wrote the version. */
+      readonly by?: string;
       readonly cursor: string;
     }
   /** This program has queued a write. A version event follows when a daemon accepts it. */

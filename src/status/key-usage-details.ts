@@ -68,6 +68,7 @@ export function usageDetails(
     ...rows('last used', [last === undefined ? never : `${ago(last)}, at ${at(last)}`]),
     ...rows('used by', requesters),
     ...rows('not expired', credentials, usage.credentialCount),
+    ...rows('users', usage.users?.map(({ name, may }) => `${name} (${may.join(', ')})`) ?? []),
     ...rows('API tokens', tokens),
     ...rows('pending', pending),
     ...rows('searched', searched.length === 0 ? [] : [`audit logs of ${searched.join(', ')}`]),

@@ -3,6 +3,8 @@
  * cannot be undone. Pure.
  * @module
  */
+import { isExpired, keyIdIn, parseUserPermission } from '../access/permissions.ts';
+import type { AccessList } from '../access/types.ts';
 import { longestFirst, USE_LIMITS } from '../audit/key-use.ts';
 import { isoTime } from '../base/iso-time.ts';
 import type { KeyView, SessionResponse } from '../mpc/api/responses.ts';
@@ -15,6 +17,8 @@ export interface UsageSources {
   /** Undefined if the caller may not read audit logs. */
   readonly reports: readonly HostReport[] | undefined;
   readonly mayListTokens: boolean;
+  /** Undefined if the cluster has no users. */
+  readonly access?: { readonly list: AccessList; readonly mayList: boolean } | undefined;
   readonly sessions: readonly SessionResponse[];
   readonly nowMs: number;
   readonly nameOf: (peerId: string) => string;
@@ -41,12 +45,32 @@ function pendingOf({ key, sessions, nowMs }: UsageSources): KeyUsageResponse['pe
     .map(({ sessionId, initiator, requester = initiator }) => ({ sessionId, requester }));
 }
 
-function uncheckedOf({ reports, mayListTokens }: UsageSources): KeyUsageResponse['unchecked'] {
+function usersOf(list: AccessList, keyId: string, nowMs: number): KeyUsageResponse['users'] {
+  const isThisKey = (name: string): boolean => keyIdIn(list, name) === keyId;
+  return list.users.flatMap((user) => {
+    const may = [
+      ...user.may.filter((text) => {
+        const permission = parseUserPermission(text);
+        return permission !== undefined && 'key' in permission && isThisKey(permission.key);
+      }),
+      ...user.allow.flatMap(([key, rule]) => (isThisKey(key) ? `${key}=${rule}` : [])),
+    ];
+    return may.length === 0 || isExpired(user, nowMs) ? [] : { name: user.name, may };
+  });
+}
+
+function uncheckedOf({
+  reports,
+  mayListTokens,
+  access,
+}: UsageSources): KeyUsageResponse['unchecked'] {
   const logs = { what: 'audit logs', reason: 'reading them needs the scope operate' } as const;
+  const users = { what: 'users', reason: 'listing them needs the scope operate' } as const;
   const tokens = { what: 'API tokens', reason: "only the daemon's owner can list them" } as const;
   return [
     ...(reports === undefined ? [logs] : []),
     ...(mayListTokens ? [] : [tokens]),
+    ...(access?.mayList === false ? [users] : []),
     ...(reports ?? []).flatMap((one) =>
       'problem' in one ? { what: 'host' as const, peerId: one.peerId, reason: one.problem } : [],
     ),
@@ -54,7 +78,7 @@ function uncheckedOf({ reports, mayListTokens }: UsageSources): KeyUsageResponse
 }
 
 export function usageReport(sources: UsageSources): KeyUsageResponse {
-  const { key, reports = [], mayListTokens, nowMs, nameOf } = sources;
+  const { key, reports = [], mayListTokens, access, nowMs, nameOf } = sources;
   const usages = reports.flatMap((one) =>
     'usage' in one ? { ...one.usage, peerId: one.peerId } : [],
   );
@@ -71,6 +95,7 @@ export function usageReport(sources: UsageSources): KeyUsageResponse {
     tokens: (mayListTokens ? usages : []).flatMap(({ peerId, tokens }) =>
       tokens.map(({ name, usedMs }) => ({ peerId, name, usedAt: timeOrNull(usedMs) })),
     ),
+    ...(access?.mayList && { users: usersOf(access.list, key.keyId, nowMs) }),
     pending: pendingOf(sources),
     searched: usages.map(({ peerId, sinceMs }) => ({
       peerId,

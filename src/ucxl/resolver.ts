@@ -94,6 +94,8 @@ interface ResolvedMeta {
   readonly type: string;
   readonly size: number;
   readonly writer: PeerId | null;
+  /** The user who wrote the version. */
+  readonly by?: string;
   /** ISO 8601 UTC. */
   readonly time: string | null;
   /** Where the value came from. `sync` means that its author was asked directly. */
@@ -393,7 +395,7 @@ export class Resolver {
     options: ReadOptions,
   ): Promise<FoundContent> {
     const { version, siblings, purgedBy } = await versions.find(target);
-    const { pin, seq, type, author, timeMs } = version;
+    const { pin, seq, type, author, by, timeMs } = version;
     if (pin === null) throw gone(target, version, siblings);
     if (purgedBy !== undefined) throw contentPurged(target, { version, marker: purgedBy });
     const pinned: ConcreteAddress = { ...target, query: {}, temporal: { form: 'pin', cid: pin } };
@@ -409,6 +411,7 @@ export class Resolver {
       type,
       version: seq,
       writer: author,
+      ...(by && { by }),
       stale: versions.isStale,
       address: format({ ...target, fragment: '' }),
       time: new Date(timeMs).toISOString(),

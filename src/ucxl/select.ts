@@ -144,7 +144,7 @@ export function notFoundUncertain(address: ConcreteAddress): BzzzError {
  */
 export function gone(
   address: ConcreteAddress,
-  { seq, author, timeMs, isPurge }: VersionMetadata,
+  { seq, author, by, timeMs, isPurge }: VersionMetadata,
   conflicting: readonly VersionMetadata[] = [],
 ): BzzzError {
   const back = series(address);
@@ -160,7 +160,7 @@ export function gone(
     });
   }
   return new BzzzError('GONE', `${format(address)} was deleted`, {
-    why: `${author} deleted the record at ${new Date(timeMs).toISOString()} (version ${seq})`,
+    why: `${by === undefined ? '' : `${by} via `}${author} deleted the record at ${new Date(timeMs).toISOString()} (version ${seq})`,
     hint: `run \`bzzz history ${shellQuote(back)}\` to list the earlier versions, which are still available`,
     details,
   });

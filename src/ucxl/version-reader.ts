@@ -11,6 +11,8 @@ import type { ConcreteAddress } from './address.ts';
 export interface VersionMetadata {
   readonly seq: number;
   readonly author: PeerId;
+  /** The user for whom the author wrote it. */
+  readonly by?: string;
   readonly timeMs: number;
   /** Null for a deletion. */
   readonly pin: string | null;

@@ -31,6 +31,8 @@ export interface Call<Query = unknown, Body = unknown> {
   readonly onProgress?: ((bytes: number) => void) | undefined;
   /** Makes a retry of a write return the result of the first attempt. */
   readonly idempotencyKey: string | undefined;
+  /** Correlates the audit entries of a signature or decryption (operation-id.ts). */
+  readonly operationId?: string;
   /** Aborts if the client disconnects, or its token is revoked or expires. */
   readonly signal: AbortSignal;
   /** The key or address that was checked against the caller's token, if the caller has one. */

@@ -18,8 +18,8 @@ import { matchesMember, resolveMember } from '../../net/members/reference.ts';
 import { postureOf } from '../../status/posture.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
-/** Any other actor that is not a host is the name of a token or a Unix user. */
-const EXACT_ACTOR = /^(?:owner|group|mcp|self|token .*|12D3Koo\w{45})$/;
+/** Any other actor that is not a host is the name of a user, a token or a Unix user. */
+const EXACT_ACTOR = /^(?:owner|group|mcp|self|token .*|login .*|12D3Koo\w{45})$/;
 
 const listAuditEvents = operation({
   summary:
@@ -41,6 +41,7 @@ const listAuditEvents = operation({
     return node.audit.reader.page({
       ...query,
       peer: resolve(query.peer),
+      orUser: actor === query.actor ? undefined : query.actor,
       ...(isClient ? { actor: undefined, client: actor } : { actor }),
     });
   },

@@ -101,10 +101,12 @@ const getKeyUsage = operation({
     const mayReadLogs = typeof grant === 'string' || allows(grant, 'operate');
     const { names } = node.network;
     const hosts = [...names.list(), ...names.removed()];
+    const list = node.accessLists.current?.list;
     return usageReport({
       key: view,
       reports: mayReadLogs ? await node.keyUsage.collect(view) : undefined,
       mayListTokens: grant === 'owner',
+      access: list && { list, mayList: typeof grant === 'string' || allows(grant, 'operate') },
       sessions: node.party.sessions.list(),
       nowMs: clock.wallMs(),
       nameOf: (peerId) => quoteIfOdd(shortNameOf(hosts, peerId)),

@@ -6,6 +6,7 @@
  */
 
 import { z } from 'zod';
+import { loginNameOf } from '../../access/types.ts';
 import { allows } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
@@ -99,7 +100,7 @@ function requireAddress(inBody: string | undefined, inQuery: string | undefined)
 
 /** Merges the options of a write. The body takes precedence over the query. */
 function writeOptions(
-  { query, idempotencyKey }: Call<WriteFields>,
+  { query, idempotencyKey, caller }: Call<WriteFields>,
   body: WriteFields = {},
 ): PutRequest {
   const type = body.type ?? query.type;
@@ -107,7 +108,9 @@ function writeOptions(
   const ifVersion = body.ifVersion ?? query.ifVersion;
   const request = writeRequestId(idempotencyKey, body.request ?? query.request);
   const readers = body.readers ?? query.readers;
+  const by = loginNameOf(caller);
   return {
+    ...(by === undefined ? {} : { by }),
     ...(type === undefined ? {} : { type }),
     ...(query.optimistic === true ? { optimistic: true } : {}),
     ...(query.seen === undefined ? {} : { seen: query.seen }),
@@ -254,9 +257,14 @@ const discover = operation({
   auditRead: 'record.discover',
   query: discoverQuery,
   response: s.discovered,
-  run: async ({ addresses }, { query }) => {
+  run: async ({ addresses, node }, { query }) => {
     const { address, after, removed } = query;
-    return addresses.discover(address, { removed, ...(after === undefined ? {} : { after }) });
+    const withUsers = node.accessLists.current !== undefined;
+    return addresses.discover(address, {
+      removed,
+      withUsers,
+      ...(after === undefined ? {} : { after }),
+    });
   },
 });
 

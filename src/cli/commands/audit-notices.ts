@@ -3,6 +3,7 @@
  * that a filter matches nothing and may be misspelled.
  * @module
  */
+import { loginOf } from '../../audit/labels.ts';
 import type { AuditPage } from '../../audit/schemas.ts';
 import { nearest } from '../../config/nearest.ts';
 import { matchesMember } from '../../net/members/reference.ts';
@@ -15,6 +16,7 @@ const MAX_LIMIT = 1_000;
 
 export interface Filters {
   readonly actor?: string;
+  readonly user?: string;
   readonly action?: string;
   readonly key?: string;
   readonly peer?: string;
@@ -62,15 +64,18 @@ const ACTORS: readonly string[] = ['owner', 'group', 'mcp', 'self'];
 
 /** Reports each filter value that matches no row and no member, and suggests the closest match. */
 function unmatchedFilters(
-  { actor, action, key, peer }: Filters,
+  { actor, user, action, key, peer }: Filters,
   rows: AuditPage['rows'],
   members: RosterResponse['members'],
 ): readonly string[] {
   const actions = [...new Set(rows.map((row) => row.action))];
   const keys = [...new Set(rows.flatMap((row) => row.key ?? []))];
   const names = members.flatMap(({ name }) => name ?? []);
+  const users = [...new Set(rows.flatMap((row) => loginOf(row) ?? []))];
   const isActor = (who: string): boolean =>
-    matchesMember(members, who) || rows.some((row) => row.actor === who || row.peer === who);
+    matchesMember(members, who) ||
+    users.includes(who) ||
+    rows.some((row) => row.actor === who || row.peer === who);
   const out: string[] = [];
   const report = (option: string, word: string, near: string | undefined): void => {
     const meant = near === undefined ? '' : `; did you mean ${near}?`;
@@ -81,8 +86,9 @@ function unmatchedFilters(
     report('--action', action, nearestAction(action, actions));
   }
   if (actor !== undefined && !ACTORS.includes(actor) && !isActor(actor)) {
-    report('--actor', actor, nearest(actor, [...ACTORS, ...names]));
+    report('--actor', actor, nearest(actor, [...ACTORS, ...names, ...users]));
   }
+  if (user !== undefined && !users.includes(user)) report('--user', user, nearest(user, users));
   if (peer !== undefined && !isActor(peer)) report('--peer', peer, nearest(peer, names));
   return out;
 }

@@ -107,6 +107,8 @@ const cellsOf = (
 
 /** Adds the approver, client or Unix user, as in `cellar (token alice)`. Scripts get the bare actor. */
 function actorText({ quiet }: Context, { actor, details }: AuditRow, nameOf: NameLookup): string {
+  if (details?.attribution !== undefined && !quiet)
+    return `${nameOf(actor)} (${details.login}, ${details.attribution})`;
   // `by` has other meanings in other actions.
   const client = actor === 'self' ? undefined : details?.claimedClient;
   const person = client ?? (details?.sessionId === undefined ? details?.user : details.by);
@@ -280,6 +282,7 @@ export function addAudit(program: Command, act: Act): void {
       '--actor <actor>',
       'Filter by actor: owner, group, mcp, self, a host, or the name of a token or user',
     )
+    .option('--user <name>', 'Filter by user, whichever host served the request')
     .option('--action <name>', 'Filter by action or action prefix, such as key.sign or key.')
     .option('--key <name>', 'Filter by key name, ID or ID prefix')
     .option('--peer <host>', 'Filter by host name or peer ID')

@@ -19,7 +19,7 @@ import {
   FILE_ARGUMENT,
   withPath,
 } from '../terminal/file-arguments.ts';
-import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
+import { type NameLookup, namesOrIds, userVia } from '../terminal/host-names.ts';
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { fields, table } from '../terminal/text.ts';
 import { withFileArgument } from './content/directories.ts';
@@ -47,7 +47,7 @@ const resolvedText = (r: Resolved, nameOf: NameLookup): string =>
     ['type', r.type],
     ...(r.readers === undefined ? [] : [['readers', r.readers.map(nameOf).join(', ')] as const]),
     ['size', r.size],
-    ['author', r.writer === null ? 'unknown' : nameOf(r.writer)],
+    ['author', r.writer === null ? 'unknown' : userVia(r.by, nameOf(r.writer))],
     ['time', r.time ?? 'unknown'],
     ['source', r.source],
     ['stale', r.stale ? 'yes' : 'no'],

@@ -62,6 +62,10 @@ export function nameWithId(nameOf: NameLookup, peerId: string): string {
   return hasId ? name : `${name} (..${end})`;
 }
 
+/** Names a host, and the user for whom it acted, as in `ada via cellar`. */
+export const userVia = (user: string | undefined, host: string): string =>
+  user === undefined ? host : `${visible(user)} via ${host}`;
+
 /** A short timeout, so that fetching names does not delay an error. */
 const NAMES_MS = 2_000;
 

@@ -171,9 +171,14 @@ export interface KeysRoutes {
       credentialCount: number;
       credentials: { what: string; until: string | null }[];
       tokens: { peerId: string; name: string; usedAt: string | null }[];
+      users?: { name: string; may: string[] }[];
       pending: { sessionId: string; requester: string }[];
       searched: { peerId: string; since: string | null }[];
-      unchecked: { what: 'audit logs' | 'API tokens' | 'host'; peerId?: string; reason: string }[];
+      unchecked: {
+        what: 'audit logs' | 'API tokens' | 'users' | 'host';
+        peerId?: string;
+        reason: string;
+      }[];
       details: { name: string; values: string[] }[];
     };
   };

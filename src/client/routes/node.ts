@@ -110,6 +110,7 @@ export interface NodeRoutes {
           decrypts?: true;
           suite?: string;
           policy?: string;
+          guard?: { approvals: number };
           formats?: string[];
           threshold: number;
           spare: number;
@@ -152,6 +153,7 @@ export interface NodeRoutes {
         time: string;
         key: string;
         asker: string;
+        user?: string;
         purpose: string;
         what: string | null;
         outcome: 'ok' | 'refused' | 'failed';
@@ -311,6 +313,7 @@ export interface NodeRoutes {
       since?: string;
       until?: string;
       actor?: string;
+      user?: string;
       action?: string;
       key?: string;
       peer?: string;

@@ -11,6 +11,7 @@ export interface RecordsRoutes {
       type: string;
       size: number;
       writer: string | null;
+      by?: string;
       time: string | null;
       source: 'cache' | 'local' | 'dht' | 'sync';
       stale: boolean;
@@ -27,6 +28,7 @@ export interface RecordsRoutes {
       type: string;
       size: number;
       writer: string | null;
+      by?: string;
       time: string | null;
       source: 'cache' | 'local' | 'dht' | 'sync';
       stale: boolean;
@@ -48,6 +50,7 @@ export interface RecordsRoutes {
       pin: string | null;
       time: string;
       author: string;
+      by?: string;
       size: number;
       type: string;
       deleted: boolean;
@@ -60,6 +63,7 @@ export interface RecordsRoutes {
         pin: string | null;
         time: string;
         author: string;
+        by?: string;
         size: number;
         type: string;
         deleted: boolean;
@@ -79,6 +83,7 @@ export interface RecordsRoutes {
         pin: string | null;
         time: string;
         writer: string;
+        by?: string;
       }[];
       partial: boolean;
       unasked: string[];

@@ -365,6 +365,7 @@ export type Version = {
   pin: string | null;
   time: string;
   author: string;
+  by?: string;
   size: number;
   type: string;
   deleted: boolean;

@@ -133,11 +133,12 @@ export function addressServices(
       const wanted = resolver.expand(parseSearchPattern(pattern));
       const { entries: heads, next } = await versions.discover(wanted, page);
       const announced = page.after === undefined ? announcements.find(wanted) : [];
-      const written = heads.map(({ at, seq, pin, timeMs, author }) => ({
+      const written = heads.map(({ at, seq, pin, timeMs, author, by }) => ({
         address: at,
         version: seq,
         pin,
         writer: author,
+        ...(by && { by }),
         time: new Date(timeMs).toISOString(),
       }));
       return {
@@ -191,10 +192,19 @@ const typed = (type: string, size: number, parts: AsyncIterable<Uint8Array>): Co
   [Symbol.asyncIterator]: () => parts[Symbol.asyncIterator](),
 });
 
-const versionOf = ({ seq, pin, timeMs, author, size, type }: VersionMetadata): VersionResponse => ({
+const versionOf = ({
+  seq,
+  pin,
+  timeMs,
+  author,
+  by,
+  size,
+  type,
+}: VersionMetadata): VersionResponse => ({
   version: seq,
   pin,
   author,
+  ...(by && { by }),
   size,
   type,
   deleted: pin === null,

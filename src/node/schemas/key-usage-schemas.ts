@@ -17,6 +17,12 @@ export const keyUsage = z.strictObject({
   tokens: z
     .array(z.strictObject({ peerId, name: z.string(), usedAt: time.nullable() }))
     .meta({ description: 'API tokens whose scopes name the key' }),
+  users: z
+    .array(z.strictObject({ name: z.string(), may: z.array(z.string()) }))
+    .optional()
+    .meta({
+      description: 'Unexpired users whose permissions name the key, with those permissions',
+    }),
   pending: z.array(z.strictObject({ sessionId: hex, requester: peerId })),
   searched: z.array(z.strictObject({ peerId, since: time.nullable() })).meta({
     description: 'Audit logs that were read. `since` is null if one goes back to the key creation.',
@@ -24,7 +30,7 @@ export const keyUsage = z.strictObject({
   unchecked: z
     .array(
       z.strictObject({
-        what: z.enum(['audit logs', 'API tokens', 'host']),
+        what: z.enum(['audit logs', 'API tokens', 'users', 'host']),
         peerId: peerId.optional(),
         reason: z.string(),
       }),

@@ -40,6 +40,7 @@ const keyRow = z.strictObject({
     .meta({ description: 'Set if the key decrypts instead of signing' }),
   suite: z.string().optional(),
   policy: z.string().optional().meta({ description: '`approve` if each request needs approval' }),
+  guard: z.strictObject({ approvals: count }).optional(),
   formats: z.array(z.string()).optional().meta({
     description: "Message formats that the key's rules allow. Absent if the key has no rules.",
   }),
@@ -90,6 +91,7 @@ const signatureRow = z.strictObject({
   time,
   key: z.string(),
   asker: z.string(),
+  user: z.string().optional().meta({ description: 'User who made the request' }),
   purpose: z.string(),
   what: z
     .string()
@@ -110,7 +112,9 @@ export const overview = z.strictObject({
   startedAt: time,
   caller: z
     .strictObject({
-      name: z.string().meta({ description: '`token NAME`, `user NAME`, `owner` or `group`' }),
+      name: z
+        .string()
+        .meta({ description: '`login NAME`, `token NAME`, `user NAME`, `owner` or `group`' }),
       isOwner: z
         .boolean()
         .meta({ description: "Whether the request came through the owner's socket" }),

@@ -381,6 +381,10 @@ export const jobRequest = z.strictObject({
 });
 export type JobRequest = ViewOf<typeof jobRequest>;
 
+const by = z.string().optional().meta({
+  description: 'User who wrote the version, according to the host that signed it',
+});
+
 export const version = z.strictObject({
   version: count,
   pin: z
@@ -389,6 +393,7 @@ export const version = z.strictObject({
     .meta({ description: 'Content hash, or null if the content was deleted' }),
   time,
   author: peerId,
+  by,
   size: count,
   type: z.string().meta({ description: 'Media type specified by the author' }),
   deleted: z.boolean(),
@@ -430,6 +435,7 @@ export const discovered = z.strictObject({
         .meta({ description: 'Content hash, or null if the content was deleted' }),
       time,
       writer: peerId,
+      by,
     }),
   ),
   partial: z.boolean().meta({ description: 'Whether this host may be missing recent versions' }),
@@ -449,6 +455,7 @@ export const resolved = z.strictObject({
   type: z.string(),
   size: count,
   writer: peerId.nullable(),
+  by,
   time: time.nullable(),
   source: z.enum(['cache', 'local', 'dht', 'sync']),
   stale: z.boolean(),

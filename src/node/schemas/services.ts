@@ -50,6 +50,8 @@ export interface WriteRequest {
   readonly seen?: number;
   /** The idempotency key: 16 bytes in hex. */
   readonly request?: string;
+  /** The user who writes. */
+  readonly by?: string;
   readonly require?: 'local' | 'one' | 'quorum';
   /** Responds as soon as this host has stored the write. */
   readonly optimistic?: true;
@@ -86,6 +88,8 @@ interface DiscoverPage {
   readonly after?: string;
   /** Whether to include deleted addresses. */
   readonly removed: boolean;
+  /** Whether to add the user who wrote each version. */
+  readonly withUsers?: boolean;
 }
 
 /** A stream of new versions. */

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { loginOf } from '../../audit/labels.ts';
 import type { AuditRow } from '../../audit/row.ts';
 import type { BackendMetrics } from '../../base/backend-meter.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
@@ -241,6 +242,7 @@ const signatureOf = (row: AuditRow, self: string): OverviewResponse['signatures'
   key: row.key ?? '',
   outcome: row.outcome,
   asker: row.actor === 'self' ? self : row.actor,
+  user: loginOf(row),
   purpose: asString(row.details?.purpose),
   what: stringOr(row.details?.what, null),
   reason: stringOr(row.details?.message, null),

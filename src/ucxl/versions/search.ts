@@ -17,6 +17,8 @@ export interface SearchOptions {
   readonly after?: string;
   /** Whether to include deleted addresses. @default false */
   readonly removed?: boolean;
+  /** Adds `by`. That reads each version, because release 0.3 rejects an index with a new field. */
+  readonly withUsers?: boolean;
 }
 
 export interface SearchPage {
@@ -55,10 +57,27 @@ export function parseSearchPattern(text: string): Address {
  * @throws DISK_FAILED.
  */
 export async function searchLatest(
+  store: Pick<VersionStore, 'latest' | 'scanAddresses' | 'version'>,
+  pattern: Address,
+  nextTurn: () => Promise<void>,
+  options: SearchOptions = {},
+): Promise<SearchPage> {
+  const page = await searchIndex(store, pattern, nextTurn, options);
+  if (options.withUsers !== true) return page;
+  const entries: LatestEntry[] = [];
+  for (const entry of page.entries) {
+    const by = (await store.version(entry.id))?.by;
+    entries.push(by === undefined ? entry : { ...entry, by });
+    if (entries.length % YIELD_EVERY === 0) await nextTurn();
+  }
+  return { ...page, entries };
+}
+
+async function searchIndex(
   store: Pick<VersionStore, 'latest' | 'scanAddresses'>,
   pattern: Address,
   nextTurn: () => Promise<void>,
-  { after, removed = false }: SearchOptions = {},
+  { after, removed = false }: SearchOptions,
 ): Promise<SearchPage> {
   const isIncluded = (entry: LatestEntry | undefined): entry is LatestEntry =>
     entry !== undefined && (removed || entry.pin !== null);

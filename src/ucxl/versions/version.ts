@@ -3,7 +3,7 @@
  *
  * ```
  * envelope("bzzz/<clusterId>/version/1",
- *          {v: 1, at, seq, parents, time, pin, size, type, request?, purge?})   DAG-CBOR
+ *          {v: 1, at, seq, parents, time, pin, size, type, request?, purge?, by?})   DAG-CBOR
  * ```
  *
  * Versions form a Merkle DAG, like Git commits. A version's id is a hash of its author and payload,
@@ -11,8 +11,10 @@
  * later releases are ignored, but they are part of the hash.
  * @module
  */
+
 import { CID } from 'multiformats/cid';
 import { z } from 'zod';
+import { LOGIN_NAME } from '../../access/types.ts';
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
 import { compareText, fromHex, taggedHashHex, toBase32, toHex } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
@@ -47,6 +49,11 @@ export interface VersionBody {
    * stores and relays it as a plain deletion.
    */
   readonly isPurge?: true;
+  /**
+   * The user for whom the author wrote the version, according to the author. Release 0.3 stores and
+   * relays it unchanged.
+   */
+  readonly by?: string;
 }
 
 export interface Version extends VersionBody {
@@ -75,8 +82,9 @@ const schema = wireObject({
   size: z.int().min(0).max(LIMITS.chunkedBytes),
   type: field.text(TYPE_BYTES),
   request: field.bytes(REQUEST_BYTES).exactOptional(),
-  // Release 0.3 accepts any value here, and all hosts must accept the same versions.
+  // Release 0.3 accepts any value in these fields, and all hosts must accept the same versions.
   purge: z.unknown().optional(),
+  by: z.unknown().optional(),
 });
 
 const domainOf = (clusterId: ClusterId): string => `bzzz/${clusterId}/version/1`;
@@ -90,7 +98,7 @@ export const areDuplicates = (a: Version, b: Version): boolean =>
 
 /** @throws BAD_MESSAGE if the record is too large. */
 export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionBody): Version {
-  const { at, seq, parents, timeMs, pin, size, type, request, isPurge } = body;
+  const { at, seq, parents, timeMs, pin, size, type, request, isPurge, by } = body;
   const payload = encode({
     v: 1,
     at,
@@ -102,6 +110,7 @@ export function signVersion(signer: Signer, clusterId: ClusterId, body: VersionB
     parents: parents.map((id) => fromHex(id)),
     ...(request === undefined ? {} : { request: fromHex(request) }),
     ...(isPurge && { purge: true }),
+    ...(by === undefined ? {} : { by }),
   });
   return read(signer.seal(domainOf(clusterId), payload), { signer: signer.peerId, payload });
 }
@@ -132,7 +141,7 @@ function read(
   id = taggedHashHex(ID_TAG, signer, payload) as VersionId,
 ): Version {
   const body = decode('version', schema, payload, LIMITS.versionBytes);
-  const { at, seq, size, type, time, pin, parents, request, purge } = body;
+  const { at, seq, size, type, time, pin, parents, request, purge, by } = body;
   return {
     id,
     author: signer,
@@ -146,5 +155,6 @@ function read(
     parents: parents.map((id) => toHex(id) as VersionId),
     ...(request === undefined ? {} : { request: toHex(request) }),
     ...(purge === true && pin === null && { isPurge: true as const }),
+    ...(typeof by === 'string' && LOGIN_NAME.test(by) && { by }),
   };
 }

@@ -33,6 +33,8 @@ export interface WatchedVersion {
    * and this is one of them.
    */
   readonly kind: 'put' | 'rm' | 'conflict';
+  /** The user who wrote the version. */
+  readonly by?: string;
   /** The cursor for resuming after this event. */
   readonly cursor: string;
 }
@@ -40,7 +42,15 @@ export interface WatchedVersion {
 export interface WatchDeps {
   readonly store: Pick<
     VersionStore,
-    'incarnation' | 'end' | 'offsetOf' | 'feed' | 'onAdded' | 'latest' | 'heads' | 'scanAddresses'
+    | 'incarnation'
+    | 'end'
+    | 'offsetOf'
+    | 'feed'
+    | 'onAdded'
+    | 'latest'
+    | 'heads'
+    | 'scanAddresses'
+    | 'version'
   >;
   readonly nextTurn: () => Promise<void>;
   /** Ends the watch. */
@@ -126,9 +136,9 @@ export class Watch implements AsyncIterable<WatchedVersion> {
     let last: WatchedVersion | undefined;
     let after: string | undefined;
     do {
-      const options = { removed: true, ...(after === undefined ? {} : { after }) };
+      const options = { removed: true, withUsers: true, ...(after === undefined ? {} : { after }) };
       const page = await searchLatest(store, this.#pattern, nextTurn, options);
-      for (const { at, seq, pin, open } of page.entries) {
+      for (const { at, seq, pin, open, by } of page.entries) {
         if (last !== undefined) yield last;
         // Repeat the client's own cursor, so that an interrupted snapshot starts over.
         last = {
@@ -136,6 +146,7 @@ export class Watch implements AsyncIterable<WatchedVersion> {
           version: seq,
           pin,
           kind: kindOf(pin, open > 1),
+          ...(by && { by }),
           cursor: this.#initialCursor,
         };
       }
@@ -158,10 +169,17 @@ export class Watch implements AsyncIterable<WatchedVersion> {
   }
 
   async *#emit(version: Version, n: number): AsyncGenerator<WatchedVersion, void, undefined> {
-    const { at, seq, pin } = version;
+    const { at, seq, pin, by } = version;
     if (matchesPattern(this.#pattern, parseSeries(at))) {
       const kind = kindOf(pin, await this.#isConflict(version));
-      yield { address: at, version: seq, pin, kind, cursor: this.#cursorAt(n + 1) };
+      yield {
+        address: at,
+        version: seq,
+        pin,
+        kind,
+        ...(by && { by }),
+        cursor: this.#cursorAt(n + 1),
+      };
     }
     // Advance only after the `yield`, when the client has certainly received the event.
     this.#next = n + 1;

@@ -50,7 +50,10 @@ export interface VersionWriterDeps {
 }
 
 /** The fields of a new version that the caller chooses. */
-export type VersionInput = Pick<VersionBody, 'pin' | 'size' | 'type' | 'request' | 'isPurge'> & {
+export type VersionInput = Pick<
+  VersionBody,
+  'pin' | 'size' | 'type' | 'request' | 'isPurge' | 'by'
+> & {
   /** The content, if it is small enough to be pushed with the version. `pin` is its hash. */
   readonly content?: Uint8Array;
 };
@@ -270,7 +273,7 @@ export class VersionWriter {
 
   #sign(at: string, input: VersionInput, heads: readonly Version[]): Version {
     const { signer, clusterId, clock } = this.#deps;
-    const { pin, size, type, request, isPurge } = input;
+    const { pin, size, type, request, isPurge, by } = input;
     return signVersion(signer, clusterId, {
       at,
       pin,
@@ -281,6 +284,7 @@ export class VersionWriter {
       seq: 1 + (heads[0]?.seq ?? 0),
       ...(request === undefined ? {} : { request }),
       ...(isPurge && { isPurge }),
+      ...(by && { by }),
     });
   }
 

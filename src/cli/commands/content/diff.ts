@@ -18,7 +18,7 @@ import type { Side } from '../../terminal/editor.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { beforeFatalSignal } from '../../terminal/fatal-signals.ts';
 import { displayName, FILE_ARGUMENT, withPath } from '../../terminal/file-arguments.ts';
-import { namesOrIds } from '../../terminal/host-names.ts';
+import { namesOrIds, userVia } from '../../terminal/host-names.ts';
 import { mebibytes, visible } from '../../terminal/text.ts';
 import { withFileArgument } from './directories.ts';
 import { findVersion, VERSION_FORMS, type Version } from './find-version.ts';
@@ -55,7 +55,7 @@ async function diff(
   const labelOf = (one: Version | undefined): string => {
     if (one === undefined) return '/dev/null';
     const file = one.deleted ? '/dev/null' : name;
-    return `${file}\tversion ${one.version} by ${nameOf(one.author)}, ${one.time}`;
+    return `${file}\tversion ${one.version} by ${userVia(one.by, nameOf(one.author))}, ${one.time}`;
   };
   const sideOf = async (one: Version | undefined): Promise<Side> => ({
     label: labelOf(one),

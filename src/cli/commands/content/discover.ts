@@ -20,7 +20,7 @@ import {
   unknownHostIn,
   withPath,
 } from '../../terminal/file-arguments.ts';
-import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
+import { type NameLookup, namesOrIds, userVia } from '../../terminal/host-names.ts';
 import { parseOptionalTime } from '../../terminal/input.ts';
 import { printPages } from '../../terminal/pagination.ts';
 import { table, visible } from '../../terminal/text.ts';
@@ -33,10 +33,10 @@ const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
 
 /** Formats one page of results. Only the first page has a heading. */
 function foundText({ found }: DiscoverResponse, nameOf: NameLookup, isFirst: boolean): string {
-  const rows = found.map(({ address, version, pin, time, writer }) => [
+  const rows = found.map(({ address, version, pin, time, writer, by }) => [
     time,
     `${version ?? ''}`.padEnd('VERSION'.length),
-    nameOf(writer),
+    userVia(by, nameOf(writer)),
     address,
     pin === null ? 'removed' : '',
   ]);
@@ -138,13 +138,13 @@ type Listed = DiscoverResponse['found'][number] & { readonly path?: string };
 const printable = ({ path, address }: Listed): string => path ?? visible(address);
 
 function listText(found: readonly Listed[], nameOf: NameLookup): string {
-  const authors = new Set(found.map(({ writer }) => nameOf(writer)));
+  const authors = new Set(found.map(({ writer, by }) => userVia(by, nameOf(writer))));
   const width = Math.max('AUTHOR'.length, ...[...authors].map(({ length }) => length));
   const line = (time: string, version: string, author: string, path: string): string =>
     `${time.padEnd(TIME_WIDTH)}  ${version.padEnd('VERSION'.length)}  ${author.padEnd(width)}  ${path}\n`;
   const rows = found.map((one) => {
     const path = `${printable(one)}${one.pin === null ? '  (removed)' : ''}`;
-    return line(one.time, `${one.version ?? ''}`, nameOf(one.writer), path);
+    return line(one.time, `${one.version ?? ''}`, userVia(one.by, nameOf(one.writer)), path);
   });
   return line('TIME', 'VERSION', 'AUTHOR', 'PATH') + rows.join('');
 }
@@ -196,10 +196,18 @@ async function watch(
 /** A special cursor that makes the stream begin with the latest version of every match. */
 const BEGINNING = '0.0';
 
-const watchedText = ({ kind, version, address, pin }: WatchedVersion): string =>
+const watchedText = ({ kind, version, address, pin, by }: WatchedVersion): string =>
   table(
     [],
-    [[kind.padEnd('conflict'.length), `${version}`, displayName(address), pin ?? '']],
+    [
+      [
+        kind.padEnd('conflict'.length),
+        `${version}`,
+        displayName(address),
+        pin ?? '',
+        by ? `by ${by}` : '',
+      ],
+    ],
     Infinity,
   );
 

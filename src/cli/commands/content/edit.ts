@@ -18,7 +18,7 @@ import type { Context } from '../../terminal/context.ts';
 import { Editor, type Merged } from '../../terminal/editor.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { displayName, FILE_ARGUMENT, withPath } from '../../terminal/file-arguments.ts';
-import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
+import { type NameLookup, namesOrIds, userVia } from '../../terminal/host-names.ts';
 import { oneOf } from '../../terminal/input.ts';
 import { directoryName, onlyDirectory, withFileArgument } from './directories.ts';
 import { putKeepingReaders, putText } from './put.ts';
@@ -189,8 +189,8 @@ class EditSession {
     const query = { address: `${this.#address}?siblings` };
     try {
       const found = await this.#client.invoke('GET /v1/records/resolve', { query });
-      const { version, pin, type, writer, siblings = [] } = found;
-      return [{ version: version ?? 0, pin, type, author: writer }, ...siblings];
+      const { version, pin, type, writer, by, siblings = [] } = found;
+      return [{ version: version ?? 0, pin, type, author: writer, by }, ...siblings];
     } catch (thrown) {
       const { code, details } = toBzzzError(thrown);
       if (code === 'NOT_FOUND') return [];
@@ -226,8 +226,8 @@ class EditSession {
   }
 
   #labelOf(versions: readonly VersionRef[]): string {
-    const names = versions.map(({ version, pin, author }) => {
-      const by = author === null ? '' : ` by ${this.#nameOf(author)}`;
+    const names = versions.map(({ version, pin, author, by: user }) => {
+      const by = author === null ? '' : ` by ${userVia(user, this.#nameOf(author))}`;
       return `version ${version}${by}${pin === null ? ' (removed)' : ''}`;
     });
     return names.join(' and ');

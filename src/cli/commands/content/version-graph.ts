@@ -11,6 +11,7 @@ export interface VersionRef {
   /** The content hash, or null if this version is a deletion. */
   readonly pin: string | null;
   readonly author: string | null;
+  readonly by?: string | undefined;
   readonly type: string;
 }
 

@@ -13,7 +13,7 @@ import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { addressRows, FILE_ARGUMENT, withPath } from '../../terminal/file-arguments.ts';
-import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
+import { type NameLookup, namesOrIds, userVia } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
 import { fields, table } from '../../terminal/text.ts';
 import { withFileArgument } from './directories.ts';
@@ -91,8 +91,8 @@ export function versionRows(
   return versions.map((one, i) => [i === 0 ? name : '', lineOf(nameOf, one)]);
 }
 
-const lineOf = (nameOf: NameLookup, { version, pin, author, time }: VersionResponse): string =>
-  `version ${version} by ${nameOf(author)}, ${time}, ${pin ?? 'removed'}`;
+const lineOf = (nameOf: NameLookup, { version, pin, author, by, time }: VersionResponse): string =>
+  `version ${version} by ${userVia(by, nameOf(author))}, ${time}, ${pin ?? 'removed'}`;
 
 /** Deletes the content at an address by writing a tombstone version. */
 export async function removeVersion(
@@ -147,7 +147,7 @@ const rowOf = (nameOf: NameLookup, one: VersionResponse, number: string): string
   number,
   one.time,
   sizeOf(one),
-  nameOf(one.author),
+  userVia(one.by, nameOf(one.author)),
   typeText(one.type),
   one.pin ?? (one.purged === true ? 'purge' : 'removed'),
 ];

@@ -15,7 +15,7 @@ import {
 } from '../../../mpc/keys/key-labels.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { OverviewResponse } from '../../../node/schemas/overview-schemas.ts';
-import { type NameLookup, nameLookup } from '../../terminal/host-names.ts';
+import { type NameLookup, nameLookup, userVia } from '../../terminal/host-names.ts';
 import type { Size } from '../../terminal/screen.ts';
 import { clip, fold, table, visible, widthOf } from '../../terminal/text.ts';
 import { listedDetailsText } from './details-text.ts';
@@ -164,10 +164,10 @@ function sectionsOf(
   ]);
   const signatureRows = signatures
     .slice(0, SIGNATURES)
-    .map(({ time, key, asker, purpose, what, outcome, reason }) => [
+    .map(({ time, key, asker, user, purpose, what, outcome, reason }) => [
       `${since(time)} ago`,
       key,
-      `by ${nameOf(asker)}`,
+      `by ${userVia(user, nameOf(asker))}`,
       purpose,
       outcome === 'ok' ? 'signed' : (reason ?? outcome),
       what ?? '',
