@@ -14,6 +14,10 @@ Options:
   --keep-going   Continue after a violation
   --only ID,...  Count only violations of these invariants`,
   choices: {
+    access: {
+      file: 'access/run.ts',
+      summary: 'Access lists, with removed administrators and a faulty host',
+    },
     election: {
       file: 'run.ts',
       summary: 'Leader election; --outcomes turns off the white-box checks',

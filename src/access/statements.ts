@@ -31,12 +31,11 @@ export interface Login {
 
 /**
  * The operation that a user requests. A client derives it from its own input, and needs nothing
- * from the host, which could lie.
+ * from the host, which could lie. `key` is the key's name or ID, as the user typed it.
  */
 export type Subject =
   | {
       readonly action: 'sign';
-      /** The key's name or ID, as the user typed it. */
       readonly key: string;
       /** Set if the user selected the key by its public key, as ssh does. */
       readonly publicKey?: Uint8Array;
@@ -49,10 +48,16 @@ export type Subject =
       readonly note?: string;
     }
   /** `point` is U of a `tdh2` ciphertext, whose own proof binds it to one key. */
-  | { readonly action: 'decrypt'; readonly label: string; readonly point: Uint8Array }
+  | {
+      readonly action: 'decrypt';
+      readonly key?: string;
+      readonly label: string;
+      readonly point: Uint8Array;
+    }
   /** The age identity, and the ephemeral shares of the file's stanzas. */
   | {
       readonly action: 'decrypt-age';
+      readonly key?: string;
       readonly identity: string;
       readonly shares: readonly Uint8Array[];
     };
@@ -71,8 +76,10 @@ export interface Approval {
   readonly user: string;
   /** The {@link requestHash}. */
   readonly request: string;
-  /** The name of the key that the approver was shown. */
+  /** The key as the approver's client knew it. Its suite and public key affect the decoding. */
   readonly key: string;
+  readonly suite: string;
+  readonly groupKey: Uint8Array;
 }
 
 export interface Statements {

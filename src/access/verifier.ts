@@ -55,11 +55,13 @@ const subject = z.discriminatedUnion('action', [
   }),
   z.strictObject({
     action: z.literal('decrypt'),
+    key: field.text(64).exactOptional(),
     label: field.text(LIMITS.labelBytes),
     point: bytes32,
   }),
   z.strictObject({
     action: z.literal('decrypt-age'),
+    key: field.text(64).exactOptional(),
     identity: field.text(256),
     shares: z.array(bytes32).max(LIMITS.ageStanzas),
   }),
@@ -83,7 +85,13 @@ const SCHEMAS: { readonly [Kind in StatementKind]: z.ZodType<Signed<Statements[K
     nonce: field.bytes(16),
     expires: field.uint,
   }),
-  approval: signed({ user, request: field.hash(), key: field.text(64) }),
+  approval: signed({
+    user,
+    request: field.hash(),
+    key: field.text(64),
+    suite: field.text(32),
+    groupKey: field.bytesUpTo(64),
+  }),
 };
 
 /**

@@ -160,6 +160,10 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     request: (n, world) =>
       signCheckpoint(clusterOf(world), world.mallory.signer, { seq: n, hash: hex(n), timeMs: n }),
   },
+  'access/sync': ask(
+    (n) => encode({ after: hex(n), invited: hex(n) }),
+    (n) => encode({ head: hex(n), isSuspended: false, address: null, lists: junk(4, 512) }),
+  ),
   'audit/seals': ask(
     (n) => encode({ n }),
     () => encode({ seals: junk(4, 512) }),

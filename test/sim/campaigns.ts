@@ -28,7 +28,7 @@ export function electionHolds({ from, seeds }: Seeds): void {
   expect(campaign.stats.replacedAtRest).toBeGreaterThan(seeds / 10);
 }
 
-type Simulated = 'keys' | 'lifecycle' | 'roster' | 'sessions' | 'versions';
+type Simulated = 'access' | 'keys' | 'lifecycle' | 'roster' | 'sessions' | 'versions';
 
 export interface Ended {
   readonly code: number | null;
@@ -82,6 +82,14 @@ export async function sessionsHold(seeds: Seeds): Promise<void> {
     expect(count(summary, 'signatures returned')).toBeGreaterThan(half);
     expect(count(summary, 'refusals')).toBeGreaterThan(half / 2);
     expect(count(summary, 'crashes')).toBeGreaterThan(half);
+  }
+}
+
+/** Asserts that removed users stay removed, and that forks of the access list can be merged. */
+export async function accessHolds(seeds: Seeds): Promise<void> {
+  for (const summary of await noneFails('access', seeds)) {
+    for (const what of ['removals', 'attacks', 'restores', 'joins', 'merges'])
+      expect(count(summary, what), what).toBeGreaterThan(seeds.seeds / 20);
   }
 }
 

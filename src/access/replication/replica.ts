@@ -215,10 +215,12 @@ function receive(state: Replica, { from, report, lists }: Input & { type: 'repor
   const { current, suspension } = state;
   const reports = new Map(state.reports).set(from, report);
   if (current === undefined) {
-    const invited = suspension?.cause === 'invitation' ? suspension.hash : undefined;
-    const first = lists.find(({ hash }) => hash === invited);
-    if (first === undefined) return unchanged({ ...state, reports });
-    return adopt({ ...state, reports }, [first], true);
+    const invitation = suspension?.cause === 'invitation' ? suspension : undefined;
+    const first = lists.filter(({ hash }) => hash === invitation?.hash).slice(0, 1);
+    return awaiting(
+      adopt({ ...state, reports }, first, true),
+      (peer) => peer === invitation?.inviter,
+    );
   }
   const added = successors(state, tipOf(state, from), lists);
   const offer = [...(state.offers.get(from) ?? []), ...added].slice(0, OFFERED_LISTS);
@@ -243,9 +245,14 @@ function chooseOffer(state: Replica): Step {
     offers.find((offer) => offers.every((other) => supersedes(offer, other))) ??
     offers.find((offer) => isMajority(state, support(offer)));
   const step = adopt(state, chosen ?? []);
-  if (chosen?.length !== OFFERED_LISTS) return step;
-  const awaited = state.peers.filter((peer) => needsReport(step.state, peer));
-  return { ...step, state: { ...step.state, awaited } };
+  return chosen?.length === OFFERED_LISTS ? awaiting(step, () => true) : step;
+}
+
+/** After an adoption that is known to be incomplete, waits for further offers from these members. */
+function awaiting({ state, adopted }: Step, isWanted: (peer: PeerId) => boolean): Step {
+  if (adopted.length === 0) return unchanged(state);
+  const awaited = state.peers.filter((peer) => isWanted(peer) && needsReport(state, peer));
+  return { state: { ...state, awaited }, adopted };
 }
 
 /** A new host trusts its inviter anyway. Hosts that join together could never form a majority. */

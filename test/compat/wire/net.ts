@@ -1,5 +1,6 @@
 /** Samples of the transport, of announcements and of the small services of a node. */
 
+import { syncRpc as accessRpc } from '../../../src/access/replication/wire.ts';
 import { openCheckpoint, signCheckpoint } from '../../../src/audit/checkpoint.ts';
 import * as witness from '../../../src/audit/witness.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
@@ -194,6 +195,16 @@ export const topics: Record<string, Samples> = {
   },
   // The request has no body.
   'audit/seals': { response: plain(witness.checkpointsSchema, { seals: [bytes(9)] }) },
+  'access/sync': {
+    request: coded(accessRpc.request, { after: 'ef'.repeat(32) }),
+    'request, invited': coded(accessRpc.request, { after: null, invited: 'ef'.repeat(32) }),
+    response: coded(accessRpc.response, {
+      head: 'ef'.repeat(32),
+      isSuspended: false,
+      address: { pin: `${'A'.repeat(43)}=`, endpoints: ['192.0.2.1:4001'] },
+      lists: [bytes(9)],
+    }),
+  },
   'audit/key-use': {
     request: sample({ keyId }, keyUsageRpc.request.encode, keyUsageRpc.request.decode),
     response: sample(
