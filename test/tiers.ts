@@ -82,6 +82,7 @@ export const CI: readonly string[] = [
   'net/slow-link',
   'storage/store-full',
   'storage/passphrase',
+  'sim/access',
   'sim/key-cluster',
   'sim/key-mutants',
   'sim/keys',

@@ -76,8 +76,9 @@ export interface Approval {
   readonly user: string;
   /** The {@link requestHash}. */
   readonly request: string;
-  /** The key as the approver's client knew it. Its suite and public key affect the decoding. */
+  /** The key as the approver's client knew it. These fields affect what it displays. */
   readonly key: string;
+  readonly keyId: string;
   readonly suite: string;
   readonly groupKey: Uint8Array;
 }

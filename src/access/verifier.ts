@@ -89,6 +89,7 @@ const SCHEMAS: { readonly [Kind in StatementKind]: z.ZodType<Signed<Statements[K
     user,
     request: field.hash(),
     key: field.text(64),
+    keyId: field.hash(),
     suite: field.text(32),
     groupKey: field.bytesUpTo(64),
   }),

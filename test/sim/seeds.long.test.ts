@@ -1,6 +1,7 @@
 /** Runs each simulator with the seeds that follow those of the regular tests. */
 import { it } from 'vitest';
 import {
+  accessHolds,
   electionHolds,
   keysHold,
   lifecycleHolds,
@@ -19,6 +20,10 @@ it('upholds A1, A2, A5, A8 and A9 for 1,800 more seeds', LONG, () => versionsHol
 
 it('upholds the outcomes of a key lifecycle for 600 more seeds', LONG, () =>
   lifecycleHolds({ from: 121, seeds: 600 }),
+);
+
+it('keeps removed users out for 900 more seeds', LONG, () =>
+  accessHolds({ from: 101, seeds: 900 }),
 );
 
 it('upholds the key history rule for 1,800 more seeds', LONG, () => keysHold(SEEDS));

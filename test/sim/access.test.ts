@@ -1,0 +1,13 @@
+/** Runs the simulator of access lists on its first seeds, and with each planted bug. */
+import { expect, it } from 'vitest';
+import { ACCESS_MUTANTS } from './access/mutants.ts';
+import { accessHolds } from './campaigns.ts';
+import { runMutant } from './mutate.ts';
+
+it('keeps removed users out in 100 seeds', () => accessHolds({ from: 1, seeds: 100 }));
+
+it.each(ACCESS_MUTANTS)('detects that $name', ({ name, seed, edit }) => {
+  const [script, flags] = ['test/sim/access/run.ts', ['--only', 'AUTHORIZED']];
+  const found = runMutant({ name, edits: [edit], from: seed, script, flags });
+  expect(found.violation, found.output.slice(0, 2000)).toMatch(/^AUTHORIZED/);
+});
