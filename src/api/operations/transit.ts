@@ -3,7 +3,7 @@
  * scopes, budgets and audit events of the operations that they wrap.
  * @module
  */
-import { allows, checkTarget, type Grant, maySign } from '../../auth/scope.ts';
+import { allows, checkTarget, type Grant, maySign, permissionText } from '../../auth/scope.ts';
 import { tokenOfGrant } from '../../auth/token-store.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -127,7 +127,7 @@ export const lookUpToken = operation({
   budget: API_BUDGETS.read,
   run(_context, { grant }) {
     const token = tokenOfGrant(grant);
-    if (token !== undefined) return token;
+    if (token !== undefined) return { ...token, policies: token.may.map(permissionText) };
     throw new BzzzError('BAD_REQUEST', 'the request has no API token', {
       hint: 'send it to the HTTP listener, with the header X-Vault-Token',
     });

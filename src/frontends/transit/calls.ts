@@ -1,53 +1,35 @@
 /**
- * Translates each verb of the transit engine to an operation of the API, which supplies its scope,
- * budget and audit event.
+ * Translates each verb of the transit engine to a call of the backend, and its result to Vault's format.
  * @module
  */
 import { randomBytes } from 'node:crypto';
 import type { z } from 'zod';
-import type { Operation } from '../../api/core/operation.ts';
-import { encrypt } from '../../api/operations/decryption.ts';
-import {
-  decryptInTime,
-  readKey,
-  rewrap,
-  signInTime,
-  verifyAsSigner,
-} from '../../api/operations/transit.ts';
-import type { Operations } from '../../api/routes.ts';
-import { allows, type Grant, maySign } from '../../auth/scope.ts';
 import { toBase64 } from '../../base/base64.ts';
-import type { KeyId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { KeyView } from '../../mpc/api/responses.ts';
 import { publicPem } from '../../mpc/keys/public-formats.ts';
 import { signatureToDer } from '../../mpc/suites/ecdsa-encoding.ts';
 import { isDecryptionSuite, isEcdsaSuite } from '../../mpc/types.ts';
+import type { Backend, CallName, Results } from './backend.ts';
 import { BODIES, type Fields, fromBase64, fromPrefixed, parseFields } from './fields.ts';
 
 /** What is known about a request before its body is read. */
-export interface CallContext {
+interface CallContext extends Pick<Backend, 'couldRead'> {
   readonly label: string;
-  readonly grant: Grant;
-  /** On the monotonic clock. */
-  readonly receivedAt: number;
 }
 
-/** One request, or one item of a batch, as a call of an operation. */
+/** One request, or one item of a batch. */
 interface Translation<Result> {
   readonly body?: object;
   /** Converts the operation's result to the `data` of Vault's response. */
   toData(result: Result): object;
 }
 
-export interface Verb<Result = unknown> {
-  /** The native route. Both APIs draw on its rate limit. */
-  readonly name: keyof Operations;
-  operation(context: CallContext): Operation<Result>;
+export interface Verb<Name extends CallName = CallName> {
+  readonly call: Name;
   /** @throws BAD_REQUEST. */
-  translate(fields: Fields, context: CallContext): Translation<Result>;
-  warning?(result: Result): string | undefined;
+  translate(fields: Fields, context: CallContext): Translation<Results[Name]>;
+  warning?(result: Results[Name]): string | undefined;
   /** Present if the verb accepts `batch_input`. */
   readonly batch?: {
     /** Whether a failed item changes the status of the response. */
@@ -57,8 +39,8 @@ export interface Verb<Result = unknown> {
   };
 }
 
-/** Infers the type of the result from the operation. */
-const verb = <Result>(spec: Verb<Result>): Verb => spec;
+/** Infers the type of the result from the call. */
+const verb = <Name extends CallName>(spec: Verb<Name>): Verb => spec;
 
 const checkedBase64 = (name: string, text: string): string => toBase64(fromBase64(name, text));
 
@@ -76,7 +58,7 @@ function chooseVersion(requested: number, latest = 1): number {
 }
 
 function ciphertextData(
-  { ciphertext, transitVersion }: Awaited<ReturnType<typeof encrypt.run>>,
+  { ciphertext, transitVersion }: Results['encrypt'],
   requested: number,
 ): object {
   const version = chooseVersion(requested, transitVersion);
@@ -101,8 +83,7 @@ function messageOf({ input, prehashed, key_version }: z.output<typeof BODIES.sig
 }
 
 export const ENCRYPT = verb({
-  name: 'POST /v1/keys/:name/encrypt',
-  operation: () => encrypt,
+  call: 'encrypt',
   batch: { setsStatus: true },
   translate(fields, context) {
     const body = parseFields(BODIES.encrypt, fields);
@@ -116,8 +97,7 @@ export const ENCRYPT = verb({
 /** Generates a random key for the client, and encrypts it. */
 export const dataKey = (form: 'plaintext' | 'wrapped'): Verb =>
   verb({
-    name: 'POST /v1/keys/:name/encrypt',
-    operation: () => encrypt,
+    call: 'encrypt',
     translate(fields, context) {
       const body = parseFields(BODIES.datakey, fields);
       const plaintext = toBase64(randomBytes(body.bits / 8));
@@ -132,8 +112,7 @@ export const dataKey = (form: 'plaintext' | 'wrapped'): Verb =>
   });
 
 export const DECRYPT = verb({
-  name: 'POST /v1/decrypt',
-  operation: ({ receivedAt }) => decryptInTime(receivedAt),
+  call: 'decrypt',
   batch: { setsStatus: true, failed: { plaintext: '' } },
   translate: (fields, context) => ({
     body: decryptionOf(parseFields(BODIES.decrypt, fields), context),
@@ -143,8 +122,7 @@ export const DECRYPT = verb({
 });
 
 export const REWRAP = verb({
-  name: 'POST /v1/decrypt',
-  operation: ({ receivedAt }) => rewrap(receivedAt),
+  call: 'rewrap',
   batch: { setsStatus: false },
   translate(fields, context) {
     const body = parseFields(BODIES.decrypt, fields);
@@ -158,8 +136,7 @@ export const REWRAP = verb({
 /** Signing keys always have version 1. */
 export const signWith = (key: string): Verb =>
   verb({
-    name: 'POST /v1/sign',
-    operation: ({ receivedAt }) => signInTime(receivedAt),
+    call: 'sign',
     batch: { setsStatus: false, failed: { key_version: 0 } },
     translate: (fields) => ({
       body: { key, ...messageOf(parseFields(BODIES.sign, fields)) },
@@ -172,8 +149,7 @@ export const signWith = (key: string): Verb =>
   });
 
 export const VERIFY = verb({
-  name: 'POST /v1/keys/:name/verify',
-  operation: () => verifyAsSigner,
+  call: 'verify',
   batch: { setsStatus: false, failed: { valid: false } },
   translate(fields) {
     const body = parseFields(BODIES.verify, fields);
@@ -187,7 +163,7 @@ export const VERIFY = verb({
 });
 
 /** The suites `ed25519` and `ecdsa-p256` have the same names as Vault's key types. */
-function keyData(key: KeyView, grant: Grant): object {
+function keyData(key: Results['readKey'], { couldRead }: CallContext): object {
   const { name, suite, transitVersion: latest = 1 } = key;
   const bytes = Buffer.from(key.publicKey, 'hex');
   const publicKey = isEcdsaSuite(suite) ? publicPem(suite, bytes) : toBase64(bytes);
@@ -196,10 +172,8 @@ function keyData(key: KeyView, grant: Grant): object {
   const encrypts = suite === 'tdh2';
   // Vault describes the version of an encryption key by a timestamp. Clients that could read the key
   // from bzzz 0.3 keep getting the object, because they may depend on its fields.
-  const couldRead =
-    typeof grant === 'string' || allows(grant, 'read') || maySign(grant, key.keyId as KeyId);
   const version =
-    encrypts && !couldRead
+    encrypts && !couldRead(key.keyId)
       ? Math.floor(created.getTime() / 1_000)
       : {
           name: suite === 'ecdsa-p256' ? 'P-256' : suite,
@@ -231,7 +205,6 @@ function keyData(key: KeyView, grant: Grant): object {
 }
 
 export const READ_KEY = verb({
-  name: 'GET /v1/keys/:name',
-  operation: ({ grant }) => readKey(grant),
-  translate: (_fields, { grant }) => ({ toData: (key) => keyData(key, grant) }),
+  call: 'readKey',
+  translate: (_fields, context) => ({ toData: (key) => keyData(key, context) }),
 });

@@ -1,23 +1,16 @@
 /**
- * Serves a request to the transit engine. Each item of a batch is a separate call of `Api.invoke`,
- * so it is authorized, rate limited and audited like a single request.
+ * Serves a request to the transit engine. Each item of a batch is a separate call of the backend.
  * @module
  */
 import type { Context } from 'hono';
-import type { ApiRequest } from '../../api/api.ts';
 import { NO_QUERY, validate } from '../../api/core/input.ts';
 import { type BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { CallContext, Verb } from './calls.ts';
+import type { Backend, BackendCall, CallName, Results } from './backend.ts';
+import type { Verb } from './calls.ts';
 import { type Fields, type Items, itemsOf } from './fields.ts';
-import {
-  envelope,
-  refuseWrapping,
-  type TransitDeps,
-  transitError,
-  transitStatus,
-} from './protocol.ts';
+import { envelope, refuseWrapping, transitError, transitStatus } from './protocol.ts';
 
-export interface EngineRoute {
+interface EngineRoute {
   readonly verb: Verb;
   readonly key: string;
   readonly label: string;
@@ -29,35 +22,27 @@ type Outcome =
 
 /** @throws the error of a single request, or of a batch that failed as a whole. */
 export async function serveEngine(
-  deps: TransitDeps,
+  backend: Backend,
   { verb, key, label }: EngineRoute,
-  receivedAt: number,
   c: Context,
 ): Promise<Response> {
-  const context: CallContext = { label, receivedAt, grant: c.get('grant') };
-  const operation = verb.operation(context);
-  const { onTransferred, ...request } = deps.apiRequest(verb.name, operation);
+  const context = { label, couldRead: backend.couldRead };
 
-  function invoke(read: () => Promise<Fields>, more?: Partial<ApiRequest>): Promise<Outcome> {
+  function invoke(
+    read: () => Promise<Fields>,
+    more: Partial<BackendCall<CallName>>,
+  ): Promise<Outcome> {
     let translation: ReturnType<Verb['translate']> | undefined;
-    const item: ApiRequest = {
-      ...request,
-      label: `${c.req.method} ${c.req.path}`,
-      params: { name: key },
-      query: {},
-      async readBody() {
-        translation = verb.translate(await read(), context);
-        return { value: translation.body };
-      },
-      peekBody: async () => undefined,
-      ...more,
-    };
-    const respond = (result: unknown): Outcome => ({
+    async function readBody(): Promise<object | undefined> {
+      translation = verb.translate(await read(), context);
+      return translation.body;
+    }
+    const respond = (result: Results[CallName]): Outcome => ({
       data: (translation ?? verb.translate({}, context)).toData(result),
       warning: verb.warning?.(result),
     });
-    return deps.api
-      .invoke(operation, item, respond)
+    return backend
+      .invoke({ name: verb.call, key, readBody, ...more }, respond)
       .catch((thrown) => ({ error: toBzzzError(thrown) }));
   }
 
@@ -66,19 +51,19 @@ export async function serveEngine(
   let batch: Items['batch'];
   let others: readonly Promise<Outcome>[] = [];
   async function readFirst(): Promise<Fields> {
-    const body = itemsOf(await deps.readJson(operation.budget.request), verb.batch !== undefined);
+    const body = itemsOf(await backend.readJson(), verb.batch !== undefined);
     const [fields = {}, ...rest] = body.items;
     batch = body.batch;
-    others = rest.map((item) => invoke(async () => item));
+    others = rest.map((item) => invoke(async () => item, { isLaterItem: true }));
     return fields;
   }
   function checkSyntax(): void {
     refuseWrapping(c);
     validate('query', NO_QUERY, c.req.query());
   }
-  const first = await invoke(readFirst, { checkSyntax, ...(onTransferred && { onTransferred }) });
+  const first = await invoke(readFirst, { checkSyntax });
   if (batch !== undefined)
-    return sendBatch(deps, c, verb, batch, [first, ...(await Promise.all(others))]);
+    return sendBatch(backend, c, verb, batch, [first, ...(await Promise.all(others))]);
   if ('error' in first) throw first.error;
   return c.json(envelope(c, 'transit', first.data, warningsOf([first])));
 }
@@ -87,7 +72,7 @@ const warningsOf = (outcomes: readonly Outcome[]): readonly string[] =>
   outcomes.flatMap((outcome) => ('data' in outcome ? (outcome.warning ?? []) : []));
 
 function sendBatch(
-  { errorHeaders }: TransitDeps,
+  { errorHeaders }: Backend,
   c: Context,
   verb: Verb,
   { references, partialStatus }: NonNullable<Items['batch']>,

@@ -6,31 +6,8 @@
 
 import { randomUUID } from 'node:crypto';
 import type { Context } from 'hono';
-import type { Api, ApiRequest } from '../../api/api.ts';
-import type { Operation } from '../../api/core/operation.ts';
 import { errorLine } from '../../base/error-line.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { Clock } from '../../base/ports.ts';
-
-/** What the HTTP front end supplies for one request. */
-export interface TransitDeps {
-  readonly api: Api;
-  readonly clock: Clock;
-  /** Translates the request for `Api.invoke`. Call it only after authentication. */
-  apiRequest(name: string, operation: Operation): ApiRequest;
-  /** Reads the body as JSON, whatever its content type. An empty body is null. */
-  readJson(limit: Operation['budget']['request']): Promise<unknown>;
-  errorHeaders(error: BzzzError): Record<string, string>;
-}
-
-export interface TransitEndpoint {
-  /** The name of the rate limit. */
-  readonly name: string;
-  readonly operation: Operation;
-  /** Whether clients need no token. */
-  readonly isPublic?: boolean;
-  serve(): Promise<Response>;
-}
 
 export const READ = ['GET', 'HEAD'];
 export const WRITE = ['PUT', 'POST'];

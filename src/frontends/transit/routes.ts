@@ -5,8 +5,8 @@
  * before the verb the mount path, so users choose a ciphertext's label by configuring that.
  * @module
  */
-import type { Context } from 'hono';
 import { BzzzError } from '../../base/errors.ts';
+import type { TransitRoute } from './backend.ts';
 import {
   DECRYPT,
   dataKey,
@@ -17,8 +17,8 @@ import {
   VERIFY,
   type Verb,
 } from './calls.ts';
-import { type EngineRoute, serveEngine } from './engine.ts';
-import { READ, type TransitDeps, type TransitEndpoint, WRITE } from './protocol.ts';
+import { serveEngine } from './engine.ts';
+import { READ, WRITE } from './protocol.ts';
 import { SYSTEM_ROUTES } from './system.ts';
 
 const ENGINE_PATH = '/v1/transit/';
@@ -48,26 +48,20 @@ const ENGINE_ROUTES = [
   route(WRITE, `rewrap${KEY}`, () => REWRAP),
 ];
 
-function engineRoute(method: string, path: string): EngineRoute | undefined {
+/** @returns undefined if the route is not supported. */
+export function transitRoute(method: string, path: string): TransitRoute | undefined {
   for (const { methods, pattern, verb } of ENGINE_ROUTES) {
     const [, label = '', key] = (methods.includes(method) && pattern.exec(path)) || [];
-    if (key !== undefined) return { verb: verb(key), key, label: label.slice(0, -1) };
+    if (key === undefined) continue;
+    const found = { verb: verb(key), key, label: label.slice(0, -1) };
+    return {
+      call: found.verb.call,
+      isPublic: false,
+      serve: (backend, c) => serveEngine(backend, found, c),
+    };
   }
-  return undefined;
-}
-
-/** @returns undefined if the route is not supported. */
-export function transitEndpoint(deps: TransitDeps, c: Context): TransitEndpoint | undefined {
-  const { method, path } = c.req;
-  const found = engineRoute(method, path);
-  if (found === undefined) return SYSTEM_ROUTES.get(path)?.(deps, c);
-  const context = { label: found.label, receivedAt: deps.clock.now() };
-  return {
-    name: found.verb.name,
-    // The grant is known only after authentication.
-    operation: found.verb.operation({ ...context, grant: 'anyone' }),
-    serve: () => serveEngine(deps, found, context.receivedAt, c),
-  };
+  const system = SYSTEM_ROUTES.get(path);
+  return system?.methods.includes(method) ? system : undefined;
 }
 
 export const unknownTransitRoute = (method: string, path: string): BzzzError =>

@@ -6,35 +6,32 @@
 import type { Context } from 'hono';
 import { z } from 'zod';
 import { countParam, validate } from '../../api/core/input.ts';
-import type { Operation } from '../../api/core/operation.ts';
-import { getState, lookUpToken } from '../../api/operations/transit.ts';
-import { permissionText } from '../../auth/scope.ts';
-import type { TokenInfo } from '../../auth/token-store.ts';
 import { BzzzError } from '../../base/errors.ts';
-import {
-  envelope,
-  READ,
-  refuseWrapping,
-  type TransitDeps,
-  type TransitEndpoint,
-  WRITE,
-} from './protocol.ts';
+import type { CallName, Results, TransitRoute } from './backend.ts';
+import { envelope, READ, refuseWrapping, WRITE } from './protocol.ts';
+
+type TokenInfo = Results['lookUpToken'];
 
 const seconds = (ms: number): number => Math.floor(ms / 1_000);
 
-function tokenData({ id, name, may, createdMs, expiresMs }: TokenInfo, c: Context, nowMs: number) {
+function tokenData(
+  { id, name, policies, createdMs, expiresMs }: TokenInfo,
+  c: Context,
+  nowMs: number,
+) {
+  const lifetime = seconds((expiresMs ?? createdMs) - createdMs);
   return {
     id: c.req.header('x-vault-token') ?? '',
     accessor: id,
     display_name: name,
-    policies: may.map(permissionText),
+    policies,
     creation_time: seconds(createdMs),
     issue_time: new Date(createdMs).toISOString(),
-    expire_time: new Date(expiresMs).toISOString(),
-    creation_ttl: seconds(expiresMs - createdMs),
-    explicit_max_ttl: seconds(expiresMs - createdMs),
+    expire_time: expiresMs === undefined ? null : new Date(expiresMs).toISOString(),
+    creation_ttl: lifetime,
+    explicit_max_ttl: lifetime,
     // Round up, because 0 means that a token never expires.
-    ttl: Math.max(1, Math.ceil((expiresMs - nowMs) / 1_000)),
+    ttl: expiresMs === undefined ? 0 : Math.max(1, Math.ceil((expiresMs - nowMs) / 1_000)),
     renewable: false,
     orphan: true,
     num_uses: 0,
@@ -46,6 +43,12 @@ function tokenData({ id, name, may, createdMs, expiresMs }: TokenInfo, c: Contex
 }
 
 function refuseRenewal({ name, expiresMs }: TokenInfo): never {
+  if (expiresMs === undefined) {
+    throw new BzzzError('BAD_REQUEST', 'lease is not renewable', {
+      why: 'this token never expires',
+      hint: 'turn off renewal in the client',
+    });
+  }
   throw new BzzzError('BAD_REQUEST', 'lease is not renewable', {
     why: `API tokens have a fixed lifetime, and this one expires at ${new Date(expiresMs).toISOString()}`,
     hint: `run \`bzzz token rotate ${name}\` on the host before then`,
@@ -60,9 +63,7 @@ const healthQuery = z.object({
   uninitcode: status(501),
 });
 
-type State = Awaited<ReturnType<typeof getState.run>>;
-
-function sendHealth(state: State, c: Context, nowMs: number): Response {
+function sendHealth(state: Results['getState'], c: Context, nowMs: number): Response {
   const { activecode, sealedcode, uninitcode } = validate('query', healthQuery, c.req.query());
   const code = state.initialized ? (state.sealed ? sealedcode : activecode) : uninitcode;
   if ([204, 205, 304].includes(code)) return c.body(null, code as 204);
@@ -96,36 +97,33 @@ const LEADER = {
   leader_cluster_address: '',
 };
 
-type Serve = (deps: TransitDeps, c: Context) => TransitEndpoint | undefined;
-
-function route<Result>(
-  methods: readonly string[],
-  operation: Operation<Result>,
-  respond: (result: Result, c: Context, nowMs: number) => Response,
-): Serve {
-  return ({ api, clock, apiRequest }, c) => {
-    if (!methods.includes(c.req.method)) return undefined;
-    const name = `${methods[0]} ${c.req.path}`;
-    function serve(): Promise<Response> {
-      const request = apiRequest(name, operation);
-      const checkSyntax = (): void => refuseWrapping(c);
-      return api.invoke(operation, { ...request, query: {}, checkSyntax }, (result) =>
-        respond(result, c, clock.wallMs()),
-      );
-    }
-    return { name, operation, isPublic: c.req.path.startsWith('/v1/sys/'), serve };
-  };
+interface SystemRoute extends TransitRoute {
+  readonly methods: readonly string[];
 }
 
-export const SYSTEM_ROUTES: ReadonlyMap<string, Serve> = new Map([
+const route = <Name extends CallName>(
+  methods: readonly string[],
+  name: Name,
+  respond: (result: Results[Name], c: Context, nowMs: number) => Response,
+): SystemRoute => ({
+  methods,
+  call: name,
+  isPublic: name === 'getState',
+  serve: (backend, c) =>
+    backend.invoke({ name, checkSyntax: () => refuseWrapping(c) }, (result) =>
+      respond(result, c, backend.clock.wallMs()),
+    ),
+});
+
+export const SYSTEM_ROUTES: ReadonlyMap<string, SystemRoute> = new Map([
   [
     '/v1/auth/token/lookup-self',
-    route(READ, lookUpToken, (token, c, nowMs) =>
+    route(READ, 'lookUpToken', (token, c, nowMs) =>
       c.json(envelope(c, 'token', tokenData(token, c, nowMs))),
     ),
   ],
-  ['/v1/auth/token/renew-self', route(WRITE, lookUpToken, refuseRenewal)],
-  ['/v1/sys/health', route(READ, getState, sendHealth)],
-  ['/v1/sys/seal-status', route(READ, getState, (state, c) => c.json({ ...SEAL, ...state }))],
-  ['/v1/sys/leader', route(READ, getState, (_state, c) => c.json(LEADER))],
+  ['/v1/auth/token/renew-self', route(WRITE, 'lookUpToken', refuseRenewal)],
+  ['/v1/sys/health', route(READ, 'getState', sendHealth)],
+  ['/v1/sys/seal-status', route(READ, 'getState', (state, c) => c.json({ ...SEAL, ...state }))],
+  ['/v1/sys/leader', route(READ, 'getState', (_state, c) => c.json(LEADER))],
 ]);
