@@ -51,11 +51,20 @@ const isKubernetesVariable = (name: string, value: string): boolean =>
   /_PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?$/.test(name) ||
   (name.endsWith('_PORT') && /^(?:tcp|udp|sctp):\/\//.test(value));
 
-/** Variables that `--exec` and `leader run` pass to a child process, which may itself run bzzz. */
+/** Variables that commands such as `leader run` pass to a child process, which may itself run bzzz. */
 const CHILD_VARIABLES: ReadonlySet<string> = new Set(
-  ['ADDRESS', 'PATH', 'VERSION', 'PIN', 'KIND', 'CHANNEL', 'SENDER', 'SENDER_ID', 'TERM'].map(
-    (name) => `BZZZ_${name}`,
-  ),
+  [
+    'ADDRESS',
+    'PATH',
+    'VERSION',
+    'PIN',
+    'KIND',
+    'CHANNEL',
+    'SENDER',
+    'SENDER_ID',
+    'TERM',
+    'AUDIENCE',
+  ].map((name) => `BZZZ_${name}`),
 );
 
 /**

@@ -40,6 +40,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/node/backup',
     'src/node/snapshot/files.ts itemSchema',
   ],
+  'comes from an identity provider': ['src/auth/oidc/'],
   'stays on the disk of its host': [
     'src/dht/blocks/store.ts',
     'src/election/evidence.ts',
