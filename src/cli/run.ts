@@ -18,7 +18,7 @@ import { normalizeArgs, usageError, withVersionCommand } from './terminal/usage.
 /** The grace period after Ctrl-C. The demo needs a longer one to stop its daemons. */
 const INTERRUPT_MS = 500;
 const INTERRUPT_DEMO_MS = 15_000;
-/** Commands that handle signals themselves. */
+/** Commands that handle signals themselves, as `agent --transit` does too. */
 const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'dev', 'edit', 'run']);
 
 const GROUPS: HelpGroups = {
@@ -170,11 +170,14 @@ export async function run(
   let code = 0;
   let exitNow = false;
   const interrupt = new Interrupt();
-  const signal = (command: { name(): string }): AbortSignal => {
+  const signal = (command: {
+    name(): string;
+    getOptionValue(key: string): unknown;
+  }): AbortSignal => {
     const isDaemon = command.name() === 'daemon';
     // `doctor` may have pending calls to a disk or name server that never responds.
     exitNow = isDaemon || command.name() === 'doctor';
-    if (!HANDLE_SIGNALS.has(command.name())) {
+    if (!HANDLE_SIGNALS.has(command.name()) && !command.getOptionValue('transit')) {
       interrupt.listen(command.name() === 'demo' ? INTERRUPT_DEMO_MS : INTERRUPT_MS);
     }
     return interrupt.signal;

@@ -128,8 +128,14 @@ export class Program {
    * Runs a program until it exits.
    * @throws the errors of `start`.
    */
-  static async run(file: string, args: readonly string[], options: ProgramOptions): Promise<Exit> {
+  static async run(
+    file: string,
+    args: readonly string[],
+    options: ProgramOptions,
+    onStart?: (program: Program) => void,
+  ): Promise<Exit> {
     const program = await Program.start(file, args, options);
+    onStart?.(program);
     const exit = await program.exited;
     await Promise.race([program.drained, sleep(DRAIN_MS, undefined, { ref: false })]);
     // Descendants may keep writing, but must not keep this process alive.
@@ -137,7 +143,7 @@ export class Program {
     return exit;
   }
 
-  /** The process ID of a `direct` program. */
+  /** The process ID of a `direct` program, or else of the shell that runs it. */
   get pid(): number | undefined {
     return this.#child.pid;
   }
