@@ -22,8 +22,9 @@ export class Adversary {
       const { after, invited } = syncRpc.request.decode(body);
       const parent = this.isQuiet ? undefined : this.known.get(after ?? invited ?? '');
       const lists = parent === undefined ? [] : this.#offer(parent, after === null);
+      const head = world.rng.chance(0.3) ? parent : (lists.at(-1) ?? parent);
       return syncRpc.response.encode({
-        head: (lists.at(-1) ?? parent)?.hash ?? null,
+        head: head?.hash ?? null,
         isSuspended: false,
         address: null,
         lists: lists.map(encodeSignedList),
