@@ -13,12 +13,13 @@ const SCOPE_NAME = /^(?:read|sign|write|approve|replace|operate|write-ucxl-.*)$/
 const COUNTER = /-(?:[2-9]|[1-9]\d+)$/;
 
 /**
- * Whether the caller is a token whose name identifies a person or a program. A default name, such as
- * `read-2`, does not, because unrelated tokens on different hosts share it.
+ * Whether the caller is a user, or a token whose name identifies a person or a program. A default name,
+ * such as `read-2`, does not, because unrelated tokens on different hosts share it.
  * @param key the name of the request's key. `sign-alice` is a default name only for the key `alice`.
  */
 export function isNamedToken(caller: string, key?: string): boolean {
   const [kind, name = ''] = caller.split(' ');
+  if (kind === 'login') return true;
   const forKey = key === undefined ? [] : [`sign:${key}`, `decrypt:${key}`].map(defaultTokenName);
   const isDefault = (base: string): boolean => SCOPE_NAME.test(base) || forKey.includes(base);
   return kind === 'token' && !isDefault(name) && !isDefault(name.replace(COUNTER, ''));

@@ -9,6 +9,7 @@
  * @module
  */
 import { z } from 'zod';
+import { ACCESS_LIMITS } from '../access/types.ts';
 import type { PeerId } from '../base/brands.ts';
 import { compareText, equalBytes, taggedHash } from '../base/bytes.ts';
 import { encode, field } from '../base/codec.ts';
@@ -63,6 +64,9 @@ export const allow = z
   )
   .readonly();
 
+/** Requires the tag `access/1`. */
+export const guard = z.strictObject({ approvals: z.int().min(0).max(ACCESS_LIMITS.approvals) });
+
 export const threshold = z.int().min(2).max(LIMITS.parties);
 export const parties = z.array(party).min(2).max(LIMITS.parties);
 export const requesters = z
@@ -97,6 +101,7 @@ const fields = {
   policy: z.enum(POLICIES),
   limits: limits.exactOptional(),
   allow: allow.exactOptional(),
+  guard: guard.exactOptional(),
 } satisfies Record<keyof KeyConfig, z.ZodType>;
 const shape = z.strictObject(fields);
 

@@ -57,6 +57,20 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
       `run \`bzzz token create --name PERSON --may read,sign:${key}\` (or decrypt:${key} to decrypt), ` +
       'and pass the token with --token-file',
   ],
+  ['user', () => 'run `bzzz whoami` to see your permissions; an administrator can change them'],
+  ['user-rule', () => 'run `bzzz whoami` to see the rules that apply to you'],
+  [
+    'guard',
+    () =>
+      "run `bzzz login LINK` and use that login, for ssh and Vault through `bzzz agent`; API tokens and the daemon's sockets cannot use a guarded key",
+  ],
+  ['evidence', () => "check this machine's clock, and repeat the request"],
+  ['approver', (key) => `ask other users with the permission approve:${key} to approve it`],
+  [
+    'list',
+    () =>
+      'compare `bzzz access export` on the hosts, and install the correct list with `bzzz access init`',
+  ],
   ['stopped', (key) => `run \`bzzz key start ${key}\` on those hosts to enable the key again`],
   [
     'age',

@@ -14,7 +14,10 @@ import { commaList, parseInteger } from '../terminal/input.ts';
 import {
   ACCEPT_RULES,
   ALLOW,
+  APPROVALS,
   confirmRules,
+  GUARD,
+  type GuardOptions,
   NAMED_TOKENS,
   type RuleOptions,
   ruleList,
@@ -65,7 +68,7 @@ async function stopOrStart(context: Context, name: string, verb: 'stop' | 'start
   }
 }
 
-interface RulesOptions extends RuleOptions {
+interface RulesOptions extends RuleOptions, GuardOptions {
   readonly requester?: readonly string[];
   readonly policy?: string;
   readonly maxMessage?: string;
@@ -77,6 +80,14 @@ interface RulesOptions extends RuleOptions {
 const limitOf = (option: string, text: string): number | null =>
   text === 'none' ? null : parseInteger(option, text);
 
+function guardOf({ guard, approvals }: GuardOptions): object {
+  if (approvals === undefined) return guard === undefined ? {} : { guard: guard ? {} : null };
+  if (guard !== false) return { guard: { approvals: parseInteger('--approvals', approvals) } };
+  throw new BzzzError('BAD_USAGE', '--approvals cannot be used with --no-guard', {
+    hint: 'use --no-guard to remove the guard and its approvals, or --approvals 0 to keep the guard',
+  });
+}
+
 function rulesOf({
   requester,
   policy,
@@ -84,6 +95,7 @@ function rulesOf({
   maxRate,
   namedTokens,
   allow,
+  ...rest
 }: RulesOptions): object {
   const isHolders = requester?.length === 1 && requester[0] === 'holders';
   const isAnything = allow?.length === 1 && allow[0] === 'anything';
@@ -97,10 +109,11 @@ function rulesOf({
     ...(policy === undefined ? {} : { policy }),
     ...(Object.keys(limits).length === 0 ? {} : { limits }),
     ...(allow === undefined ? {} : { allow: isAnything ? null : allow }),
+    ...guardOf(rest),
   };
   if (Object.keys(rules).length > 0) return rules;
   throw new BzzzError('BAD_USAGE', 'no change specified', {
-    hint: 'specify --requester, --policy, --max-message, --max-rate, --named-tokens or --allow; see `bzzz key show`',
+    hint: 'specify --requester, --policy, --max-message, --max-rate, --named-tokens, --guard, --approvals or --allow; see `bzzz key show`',
   });
 }
 
@@ -150,6 +163,7 @@ export function addKeyLifecycle(key: Command, act: Act): void {
     .description('Change the requesters, signing rules, approval policy or limits of a key')
     .examples(
       'bzzz key rules release --policy approve',
+      'bzzz key rules release --guard --approvals 2',
       'bzzz key rules release --requester attic,cellar --max-rate 10',
     )
     .argument('<name>', 'Key name or ID')
@@ -163,6 +177,9 @@ export function addKeyLifecycle(key: Command, act: Act): void {
     .option('--max-rate <n>', 'Maximum requests per minute for each requester, or `none`')
     .option('--named-tokens', NAMED_TOKENS)
     .option('--no-named-tokens', 'Accept requests from all clients again')
+    .option(...GUARD)
+    .option('--no-guard', 'Remove the guard and its approvals')
+    .option(...APPROVALS)
     .option('--allow <rule>', `${ALLOW}; \`anything\` removes all rules`, ruleList)
     .option(...ACCEPT_RULES)
     .addHelpText(

@@ -63,10 +63,25 @@ export async function confirmRules(
   });
 }
 
-export const NAMED_TOKENS = 'Accept requests only from API tokens that were created with --name';
+export const NAMED_TOKENS =
+  'Accept requests only from users, and from API tokens created with --name';
+
+export const GUARD = [
+  '--guard',
+  "Make every holder verify a user's signature on each request",
+] as const;
+export const APPROVALS = [
+  '--approvals <n>',
+  'Number of other users who must approve each request (implies --guard)',
+] as const;
+
+export interface GuardOptions {
+  readonly guard?: boolean;
+  readonly approvals?: string;
+}
 
 /** The configuration options for a new or imported key. */
-interface KeyConfigOptions {
+interface KeyConfigOptions extends GuardOptions {
   readonly purpose?: string;
   readonly requester?: readonly string[];
   readonly policy?: string;
@@ -86,7 +101,9 @@ const addKeyConfigOptions = (command: Command): Command =>
     )
     .option('--max-message <bytes>', 'Maximum message size')
     .option('--max-rate <n>', 'Maximum requests per minute for each requester')
-    .option('--named-tokens', NAMED_TOKENS);
+    .option('--named-tokens', NAMED_TOKENS)
+    .option(...GUARD)
+    .option(...APPROVALS);
 
 /**
  * Converts the options to request fields.
@@ -99,6 +116,8 @@ export function keyConfigFields({
   maxMessage,
   maxRate,
   namedTokens,
+  guard,
+  approvals = guard ? '0' : undefined,
 }: KeyConfigOptions) {
   const limits = {
     ...(maxMessage === undefined
@@ -112,6 +131,9 @@ export function keyConfigFields({
     ...(requester === undefined ? {} : { requesters: requester }),
     ...(policy === undefined ? {} : { policy }),
     ...(Object.keys(limits).length === 0 ? {} : { limits }),
+    ...(approvals === undefined
+      ? {}
+      : { guard: { approvals: parseInteger('--approvals', approvals) } }),
   };
 }
 
@@ -166,9 +188,11 @@ export function newKeyFields(options: NewKeyOptions) {
 }
 
 /** Returns the notes to print after creating or importing a key. */
-export function notesOn({ name, suite, policy }: KeyView): readonly string[] {
+export function notesOn({ name, suite, policy, guard }: KeyView): readonly string[] {
   const ifAuto = (risk: string): readonly string[] =>
-    policy === 'auto' ? [`with policy auto, one compromised requester can ${risk}`] : [];
+    policy === 'auto' && guard === undefined
+      ? [`with policy auto, one compromised requester can ${risk}`]
+      : [];
   if (isDecryptionSuite(suite)) {
     return [
       ...ifAuto('decrypt any ciphertext that it has'),

@@ -14,6 +14,7 @@ export interface KeysRoutes {
       requesters?: string[];
       policy?: 'auto' | 'approve';
       limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      guard?: { approvals: number };
       allow?: string[];
       ephemeral?: boolean;
       meta?: string;
@@ -55,6 +56,7 @@ export interface KeysRoutes {
       requesters?: string[];
       policy?: 'auto' | 'approve';
       limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      guard?: { approvals: number };
       timeoutMs?: number;
     };
     result: { state: 'done' | 'waiting'; waitingFor: string[]; key: Key | null };
@@ -71,6 +73,7 @@ export interface KeysRoutes {
       requesters?: string[];
       policy?: 'auto' | 'approve';
       limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      guard?: { approvals: number };
       allow?: string[];
       ephemeral?: boolean;
       meta?: string;
@@ -151,6 +154,7 @@ export interface KeysRoutes {
         namedTokens?: boolean | null;
       };
       allow?: string[] | null;
+      guard?: { approvals?: number } | null;
       timeoutMs?: number;
     };
     result: Key;

@@ -201,6 +201,8 @@ export type Key = {
   policy: 'auto' | 'approve';
   limits: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
   allow?: string[];
+  guard?: { approvals: number };
+  guardWarnings?: string[];
   ruleWarnings?: string[];
   imported: boolean;
   existedInFull?: true;
@@ -213,6 +215,7 @@ export type KeyTerms = {
   requesters: string[];
   policy: 'auto' | 'approve';
   limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+  guard?: { approvals: number };
   allow?: { form: string; limits: [string, string][] }[];
 };
 

@@ -12,7 +12,7 @@ import type { SuppliedShare } from '../keys/supplied-share.ts';
 import type { Content } from '../policy/request.ts';
 import { reasonSchema } from '../sessions/approver.ts';
 import { ECDSA_HASHES, POLICIES } from '../types.ts';
-import { limits } from './responses.ts';
+import { guard, limits } from './responses.ts';
 
 /** A request plus the name or id of the key, which comes from the URL path. */
 type WithKey<R> = R & { readonly key: string };
@@ -45,6 +45,7 @@ export const createKeyRequest = z.strictObject({
   requesters: z.array(reference).max(LIMITS.requesters).optional(),
   policy: z.enum(POLICIES).optional(),
   limits: limits.optional(),
+  guard: guard.optional(),
   allow: rules.optional(),
   ephemeral: z.boolean().optional(),
   meta,
@@ -91,6 +92,10 @@ export const rulesRequest = z.strictObject({
     .nullable()
     .optional()
     .meta({ description: 'Signing rules, or null to remove all rules' }),
+  guard: guard.partial().nullable().optional().meta({
+    description:
+      "Require users' signatures, or null to remove the guard. Without `approvals`, their number is kept.",
+  }),
   timeoutMs: timeoutMs.optional(),
 });
 export type KeyRulesRequest = WithKey<ViewOf<typeof rulesRequest>>;
@@ -113,6 +118,7 @@ export const importKeyRequest = z.strictObject({
   requesters: z.array(reference).max(LIMITS.requesters).optional(),
   policy: z.enum(POLICIES).optional(),
   limits: limits.optional(),
+  guard: guard.optional(),
   timeoutMs: timeoutMs.optional(),
 });
 export type ImportKeyRequest = ViewOf<typeof importKeyRequest>;

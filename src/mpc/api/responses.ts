@@ -58,12 +58,18 @@ const ruleWarnings = z.array(z.string()).optional().meta({
   description: 'Ways in which the signing rules may allow more than intended. Absent if none.',
 });
 
+export const guard = z.strictObject({ approvals: z.number() }).meta({
+  description:
+    "Holders require a user's signature on every request, and this many approvals by other users",
+});
+
 const keyConfig = z.strictObject({
   threshold: count,
   parties: z.array(party),
   requesters: z.array(peerId),
   policy: z.enum(POLICIES),
   limits: limits.optional(),
+  guard: guard.optional(),
   allow: z
     .array(z.strictObject({ form: z.string(), limits: z.array(z.tuple([z.string(), z.string()])) }))
     .optional(),
@@ -250,6 +256,10 @@ export const key = z.strictObject({
    * Allowed message formats, in the syntax of `bzzz key create --allow`. Absent if unrestricted.
    */
   allow: z.array(z.string()).optional(),
+  guard: guard.optional(),
+  guardWarnings: z.array(z.string()).optional().meta({
+    description: "Problems of the key's approvals under this host's access list. Absent if none.",
+  }),
   ruleWarnings,
   /** The key was generated elsewhere, so someone may have had the full private key. */
   imported: z.boolean(),

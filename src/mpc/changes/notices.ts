@@ -3,6 +3,9 @@
  * undecided reshare, a certificate that is filling up, or another key with the same public key.
  * @module
  */
+
+import { isExpired, mayUseKey } from '../../access/permissions.ts';
+import { counted } from '../../base/counted.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { KeyView } from '../api/responses.ts';
 import { historyUsage } from '../certificate/certificate.ts';
@@ -11,7 +14,10 @@ import { isTerminal } from '../sessions/fold.ts';
 import type { KeyServices } from './services.ts';
 
 type NoticeServices = Pick<KeyServices, 'deps' | 'states' | 'redundancy'>;
-type Notices = Pick<KeyView, 'lastChange' | 'undecidedReshare' | 'historyPercent' | 'duplicate'>;
+type Notices = Pick<
+  KeyView,
+  'lastChange' | 'undecidedReshare' | 'historyPercent' | 'duplicate' | 'guardWarnings'
+>;
 
 const WARNING_PERCENT = 75;
 
@@ -22,12 +28,28 @@ export function noticesOf(entry: KeyEntry, services: NoticeServices): Notices {
   const undecidedReshare = undecidedReshareOf(entry, services);
   const historyPercent = percentOf(entry);
   const other = services.deps.keyring.duplicateOf(entry);
+  const guardWarnings = guardWarningsOf(entry, services);
   return {
+    ...(guardWarnings.length > 0 && { guardWarnings }),
     ...(lastChange && { lastChange }),
     ...(undecidedReshare && { undecidedReshare }),
     ...(historyPercent >= WARNING_PERCENT && { historyPercent }),
     ...(other && { duplicate: { keyId: other.key.keyId, proven: isProven(entry, services) } }),
   };
+}
+
+function guardWarningsOf({ key }: KeyEntry, { deps }: NoticeServices): readonly string[] {
+  const { name, keyId, guard } = key;
+  const list = deps.access?.lists.current?.list;
+  if (!guard?.approvals || list === undefined) return [];
+  const { length } = list.users.filter(
+    (user) =>
+      !isExpired(user, deps.clock.wallMs()) && mayUseKey(list, user, { scope: 'approve', keyId }),
+  );
+  const shortage = `key ${name} requires ${counted(guard.approvals, 'approval')}, but ${counted(length, 'user')} can approve; give more users the permission approve:${name}`;
+  const quorum =
+    "the access list's quorum is 1, so one administrator can add approvers; raise it with `bzzz access export` and `bzzz access apply`";
+  return [...(length < guard.approvals ? [shortage] : []), ...(list.quorum === 1 ? [quorum] : [])];
 }
 
 /** The keys of a list that can have a warning. Cached, because the status is polled. */

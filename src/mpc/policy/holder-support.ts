@@ -1,7 +1,7 @@
 /**
  * Checks that a key's holders can enforce its configuration. A holder that runs version 0.3 refuses
  * every request under a limit that it does not know, so such a configuration is not proposed unless
- * all holders have announced the tag `policy/1`.
+ * all holders have announced the tag `policy/1`, or `access/1` for a guard.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -14,6 +14,13 @@ import { newLimits } from './formats/limits.ts';
 const newFeatures = (config: KeyConfig): readonly string[] => [
   ...newLimits(config.allow ?? []).map((limit) => `the limit ${limit}`),
   ...(config.limits?.namedTokens ? ['--named-tokens'] : []),
+];
+
+const hostsOf = ({
+  parties,
+  requesters,
+}: Pick<KeyConfig, 'parties' | 'requesters'>): readonly PeerId[] => [
+  ...new Set([...parties.map(({ peerId }) => peerId), ...requesters]),
 ];
 
 interface SupportDeps {
@@ -30,19 +37,41 @@ interface SupportDeps {
 export function checkHolderSupport(
   config: KeyConfig,
   before: KeyConfig | undefined,
-  { tags, nameOf = (peer) => peer }: SupportDeps,
+  deps: SupportDeps,
 ): void {
+  if (config.guard !== undefined) {
+    const known = before?.guard === undefined ? [] : hostsOf(before);
+    const added = hostsOf(config).filter((peer) => !known.includes(peer));
+    requireTag('access/1', '--guard', added, 'holder and requester', deps);
+  }
   const [feature] = newFeatures(config);
   if (feature === undefined) return;
   const checked = before !== undefined && newFeatures(before).length > 0 ? before.parties : [];
   // Version 0.3 cannot read a configuration with a new field, even to make a request.
   const readers = config.limits?.namedTokens ? config.requesters : [];
-  const lacking = [...new Set([...config.parties.map(({ peerId }) => peerId), ...readers])]
-    .filter((peer) => !checked.some(({ peerId }) => peerId === peer))
-    .filter((peer) => !tags.supports(peer, 'policy/1'));
+  const hosts = hostsOf({ ...config, requesters: readers }).filter(
+    (peer) => !checked.some(({ peerId }) => peerId === peer),
+  );
+  requireTag(
+    'policy/1',
+    feature,
+    hosts,
+    readers.length > 0 ? 'holder and requester' : 'holder',
+    deps,
+  );
+}
+
+function requireTag(
+  tag: 'policy/1' | 'access/1',
+  feature: string,
+  peers: readonly PeerId[],
+  role: string,
+  { tags, nameOf = (peer) => peer }: SupportDeps,
+): void {
+  const lacking = peers.filter((peer) => !tags.supports(peer, tag));
   if (lacking.length === 0) return;
-  const why = `${feature} requires bzzz 0.4 or later on every holder${readers.length > 0 ? ' and requester' : ''}`;
-  const outdated = lacking.filter((peer) => tags.support(peer, 'policy/1') === 'no');
+  const why = `${feature} requires bzzz 0.4 or later on every ${role}`;
+  const outdated = lacking.filter((peer) => tags.support(peer, tag) === 'no');
   if (outdated.length > 0) {
     const hosts = outdated.map(nameOf).join(', ');
     throw new BzzzError('NOT_SUPPORTED', `${feature} is not supported by ${hosts}`, {

@@ -5,6 +5,8 @@
  * proposer's checks. The functions are pure, and get the host's state as a {@link PolicyContext}.
  * @module
  */
+
+import { ACCESS_LIMITS } from '../../access/types.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -13,7 +15,7 @@ import type { RosterView } from '../../roster/types.ts';
 import { userIdOf } from '../formats/files/openpgp-write.ts';
 import { keyQuotaExceeded } from '../keys/key-admission.ts';
 import { NAME_TAKEN_HINT, refusalHint } from '../request-errors.ts';
-import type { KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
+import type { KeyConfig, KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
 import { validateRules } from './formats/rule-text.ts';
 import { whyNotAllowed } from './formats/rules.ts';
 import {
@@ -100,6 +102,21 @@ export function checkCommon(proposal: Proposal, context: PolicyContext, bytes = 
   }
 }
 
+/** @throws BAD_REQUEST. */
+export function validateGuard({ guard, policy }: Pick<KeyConfig, 'guard' | 'policy'>): void {
+  const { approvals = 0 } = guard ?? {};
+  if (!Number.isInteger(approvals) || approvals < 0 || approvals > ACCESS_LIMITS.approvals) {
+    throw new BzzzError('BAD_REQUEST', `invalid number of approvals: ${approvals}`, {
+      hint: `specify an integer from 0 to ${ACCESS_LIMITS.approvals}`,
+    });
+  }
+  if (approvals === 0 || policy !== 'approve') return;
+  throw new BzzzError('BAD_REQUEST', 'a key cannot have both --approvals and --policy approve', {
+    why: "--approvals counts users, and --policy approve counts the holders' operators",
+    hint: 'specify --policy auto or --approvals 0',
+  });
+}
+
 /**
  * Checks a key generation proposal.
  * @param nameTaken whether a key or an active session on this host has the name.
@@ -140,6 +157,7 @@ export function checkKeygen(
   }
   checkSuiteOptions(proposal.suite, proposal);
   validateRules(proposal.allow);
+  validateGuard(proposal);
   if (nameTaken(proposal.name)) {
     throw new BzzzError('CONFLICT', `a key named ${proposal.name} already exists`, {
       hint: NAME_TAKEN_HINT,

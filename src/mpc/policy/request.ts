@@ -45,7 +45,7 @@ export interface SigningRequest extends Content {
   readonly requestId: RequestId;
   /** The requester's note. It is neither signed with the key nor part of the request id. */
   readonly meta?: string | undefined;
-  /** Set if the key requires approval or named tokens, unless the sender of the proposal omitted it. */
+  /** Always set for a user. For other callers, see sessions/origin.ts. */
   readonly origin?: Origin | undefined;
 }
 

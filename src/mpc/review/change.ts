@@ -10,6 +10,7 @@ import { ruleText } from '../policy/formats/rule-text.ts';
 import { ruleWarnings } from '../policy/formats/warnings.ts';
 import type { FormatRule, KeyConfig } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';
+import { guardText } from './guard.ts';
 
 type ConfigView = KeyChangeView['before'];
 /** Returns the display name of a host. */
@@ -158,6 +159,8 @@ const COMPARISONS: Readonly<Record<keyof ConfigView | keyof KeyConfig, Compariso
   policy: (before, after) => changed('policy', before.policy, after.policy, identity),
   limits,
   allow: rules,
+  guard: (before, after) =>
+    changed('guard', guardText(before.guard), guardText(after.guard), identity),
 };
 
 /** Returns one row per difference, and then the warnings about the resulting rules. */

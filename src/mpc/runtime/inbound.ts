@@ -12,7 +12,7 @@ import { KeyQueue } from '../../base/key-queue.ts';
 import { openProposal } from '../proposal.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import { openMeta } from '../sessions/meta.ts';
-import { clientClaim } from '../sessions/origin.ts';
+import { clientClaim, openOrigin } from '../sessions/origin.ts';
 import type { RegisterOptions } from '../sessions/store.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
 import type { ActiveSession } from './active-session.ts';
@@ -251,9 +251,10 @@ export class Inbound {
       const error = toBzzzError(thrown);
       if (from === signed.proposal.proposer || followsFromProposal(error)) {
         const meta = openMeta(body.meta, signed, this.#context.deps.log);
+        const origin = openOrigin(body.origin, signed, this.#context.deps.log);
         await this.#recordRefusal(signed, error, {
           meta,
-          client: clientClaim(body.client, from, signed),
+          client: clientClaim(body.client, from, signed, origin),
         });
       } else if (isBadMessage(error)) {
         throw new ForgedProposal(error.code, error.message, { cause: error });
@@ -310,12 +311,16 @@ export class Inbound {
 }
 
 /**
- * The part of a refusal that may be gossiped to all members. The `form` rule restricts what a key
- * may sign, and its refusals quote the message. Only the requester and the key's holders may see
+ * The part of a refusal that may be gossiped to all members. Signing rules restrict what a key
+ * may sign, and their refusals quote the message. Only the requester and the key's holders may see
  * that text.
  */
 const publicRefusal = ({ code, message, details }: BzzzError) => ({
   code,
-  message:
-    details.rule === 'form' ? 'the signing rules of the key do not allow this message' : message,
+  message: PUBLIC_REASONS.get(details.rule) ?? message,
 });
+
+const PUBLIC_REASONS = new Map<unknown, string>([
+  ['form', 'the signing rules of the key do not allow this message'],
+  ['user-rule', 'the signing rules of the user do not allow this message'],
+]);

@@ -4,6 +4,9 @@
  * own.
  * @module
  */
+
+import type { AccessLists } from '../../access/replication/service.ts';
+import type { StatementVerifier } from '../../access/verifier.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import type { Clock, Direct, Gossip, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
@@ -91,6 +94,14 @@ export interface PartyDeps {
    * The features that each member has announced, which determine the messages that it may be sent.
    */
   readonly tags: TagSupport;
+  /** Without it, this host has no users and refuses all requests for guarded keys. */
+  readonly access?: {
+    readonly lists: Pick<
+      AccessLists,
+      'mode' | 'current' | 'replica' | 'serving' | 'started' | 'ask' | 'onChange'
+    >;
+    readonly verifier: Pick<StatementVerifier, 'verify'>;
+  };
   readonly keystore: Keystore;
   /** This host's recovery list and pass. */
   readonly protection: Protection;

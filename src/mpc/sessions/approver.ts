@@ -1,7 +1,7 @@
 /**
  * Separation of duties for approvals. A *caller* is the label under which a host knows the client
- * that made a request or a decision: `token alice`, `user alice` (the Unix user that a local client
- * reported), `mcp`, `owner` or `group`.
+ * that made a request or a decision: `login alice`, `token alice`, `user alice` (the Unix user
+ * that a local client reported), `mcp`, `owner` or `group`.
  *
  * Tokens are valid on one host only, so a person with tokens for several hosts is recognized by
  * the name that the tokens share. The token that made a request cannot approve it under any name,

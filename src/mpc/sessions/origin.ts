@@ -1,10 +1,11 @@
 /**
  * Signs and verifies the *origin* of a session: who made the request, and how long the client
  * waits. A request can span many sessions, so its deadline is not that of a session. The origin is
- * sent if the key requires approval or named tokens.
+ * sent if the caller is a user, or if the key requires approval or named tokens.
  *
  * Proposals with unknown fields are rejected, so the origin travels next to the proposal,
  * like the note in meta.ts. A host that relays the proposal can drop the origin, but cannot alter it.
+ * A user's proposal therefore has a flag, which makes it invalid without the origin.
  * @module
  */
 import { z } from 'zod';
@@ -15,6 +16,7 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Logger, Signer } from '../../base/ports.ts';
 import { USER_NAME } from '../../base/token-text.ts';
+import { type Attribution, reportedUser } from '../policy/guard.ts';
 import type { Origin, SignedProposal } from '../types.ts';
 import { callerSchema, DEFAULT_CALLER, type RequestCaller } from './approver.ts';
 
@@ -39,7 +41,7 @@ export const callerOfRequest = ({
 }): RequestCaller => (users.length === 0 ? { by } : { by, users });
 
 /** Who asked for a signature, according to another host. It must never decide anything. */
-export interface ClientClaim {
+export interface ClientClaim extends Partial<Attribution> {
   /** The caller on the requesting host, such as `token ci`. */
   readonly claimedClient: string;
   /** The host that passed the claim on and could have altered it, if it was not the requester. */
@@ -47,17 +49,20 @@ export interface ClientClaim {
 }
 
 /**
- * Reads the caller that every signing proposal names for the audit log. It is unsigned, which saves
- * a signature and a verification, so only the connection to `from` authenticates it.
+ * Reads the caller that every signing proposal names for the audit log.
+ * @param client is used if there is no origin. It is unsigned, which saves a signature and a
+ * verification, so only the connection to `from` authenticates it. It cannot name a user.
  * @returns undefined if the caller is missing or malformed.
  */
 export function clientClaim(
   client: string | undefined,
   from: PeerId,
   { proposal }: SignedProposal,
+  origin?: Origin,
 ): ClientClaim | undefined {
+  if (origin !== undefined) return { claimedClient: origin.by, ...reportedUser(origin.by) };
   const { data: claimedClient } = callerSchema.safeParse(client);
-  if (claimedClient === undefined) return undefined;
+  if (claimedClient === undefined || reportedUser(claimedClient)) return undefined;
   return from === proposal.proposer ? { claimedClient } : { claimedClient, relayedBy: from };
 }
 

@@ -17,7 +17,15 @@ const hostList = (peers: readonly string[], nameOf: NameLookup): string =>
   [...new Set(peers)].map(nameOf).sort().join(', ');
 
 export const configRows = (
-  { threshold, parties, requesters, policy, limits = {}, allow = [] }: RecoveryReview['config'],
+  {
+    threshold,
+    parties,
+    requesters,
+    policy,
+    limits = {},
+    allow = [],
+    guard,
+  }: RecoveryReview['config'],
   suite: KeyView['suite'],
   nameOf: NameLookup,
 ): readonly Detail[] => [
@@ -30,7 +38,7 @@ export const configRows = (
   ),
   row('requesters', hostList(requesters, nameOf)),
   row('policy', policy),
-  ...limitRows({ limits, suite }).map(([label, text]) => row(label, text)),
+  ...limitRows({ limits, suite, ...(guard && { guard }) }).map(([label, text]) => row(label, text)),
   ...allow.map((rule) => row('may sign', ruleText(rule, quoteIfOdd))),
 ];
 

@@ -12,6 +12,7 @@ import {
   PROTECTION_TEXTS,
   SHARE_CONDITIONS,
 } from '../../../mpc/redundancy/health-labels.ts';
+import { guardText } from '../../../mpc/review/guard.ts';
 import { isDecryptionSuite } from '../../../mpc/types.ts';
 import type { Named } from '../../../net/members/reference.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -24,7 +25,8 @@ import { noticeRows } from './key-notices.ts';
 export const limitRows = ({
   limits,
   suite,
-}: Pick<KeyView, 'limits' | 'suite'>): readonly (readonly [string, string])[] => [
+  guard,
+}: Pick<KeyView, 'limits' | 'suite' | 'guard'>): readonly (readonly [string, string])[] => [
   ...(limits.messageBytes === undefined
     ? []
     : [['max message', counted(limits.messageBytes, 'byte')] as const]),
@@ -37,6 +39,7 @@ export const limitRows = ({
         ] as const,
       ]),
   ...(limits.namedTokens ? [['clients', 'only named tokens'] as const] : []),
+  ...(guard ? [['guard', guardText(guard)] as const] : []),
 ];
 
 const changeHint = (id: string): string =>
@@ -173,6 +176,7 @@ export const keyText = (
     ['purpose', k.purpose],
     ['policy', k.policy],
     ...limitRows(k),
+    ...(k.guardWarnings ?? []).map((warning) => ['warning', visible(warning)] as const),
     ...(k.allow ?? []).map((rule) => ['may sign', visible(rule)] as const),
     ['created', k.createdAt ?? 'unknown'],
     ['session', k.sessionId],

@@ -10,6 +10,7 @@
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { bytesToNumberLE } from '@noble/curves/utils.js';
 import sodium from 'libsodium-wrappers-sumo';
+import { memoizeWeak } from '../../../base/memoize.ts';
 import { openBody, TAG_BYTES } from './aead.ts';
 import { EDWARDS, POINT_BYTES } from './groups.ts';
 
@@ -36,6 +37,11 @@ export function toEdwards(bytes: Uint8Array): Uint8Array | undefined {
   const point = Fp.toBytes(Fp.div(Fp.sub(u, 1n), Fp.add(u, 1n)));
   return EDWARDS.isElement(point) ? point : undefined;
 }
+
+/** The inverse of {@link toEdwards}, for valid public points. */
+export const toMontgomery = memoizeWeak(
+  (point: Uint8Array): Uint8Array => sodium.crypto_sign_ed25519_pk_to_curve25519(point),
+);
 
 /** True if two Edwards points are the same X25519 public key. */
 export const equalUpToSign = (a: Uint8Array, b: Uint8Array): boolean =>

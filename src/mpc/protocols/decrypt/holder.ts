@@ -1,7 +1,7 @@
 /**
  * A holder's side of the exchange. The holder does not trust the requester. It checks, in this
- * order, the input, the requester, the key's status, the epoch, the policy program, the operator's
- * approval and the rate limit. Only then does it open its share.
+ * order, the input, the requester, the key's status, the epoch, the user, the policy program, the
+ * operator's approval and the rate limit. Only then does it open its share.
  *
  * Partial results go into the response and nowhere else. A repeated request is checked, charged,
  * computed and audited again.
@@ -11,14 +11,17 @@ import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { EventCounters } from '../../../base/event-counters.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
+import { needsList, reportedUser } from '../../policy/guard.ts';
 import { type PolicyInput, runProgram } from '../../policy/policy-program.ts';
 import { checkRate } from '../../policy/rate.ts';
 import { ensureKey, openOwnShare, ownParticipant } from '../../runtime/admit.ts';
 import type { Services } from '../../runtime/services.ts';
+import { checkServing, verifyEvidence } from '../../runtime/users.ts';
 import type { KeyInfo, KeyShare } from '../../types.ts';
 import type { DecryptionApprovals } from './approvals.ts';
 import { createOwnPartials, createPartials, type OwnPartials } from './partials.ts';
 import {
+  checkDecryptingUser,
   checkInput,
   checkMayDecrypt,
   createRequest,
@@ -75,7 +78,7 @@ export class Holder {
   async #serve<Result>(
     from: PeerId,
     key: KeyInfo,
-    { epoch, link, input, origin }: DecryptMessage,
+    { epoch, link, input, origin, evidence: encoded }: DecryptMessage,
     compute: Compute<Result>,
   ): Promise<Result | typeof WAITING> {
     const { clusterId, deps } = this.#services;
@@ -88,12 +91,19 @@ export class Holder {
     });
     this.#approvals.repeatDecision(request);
     try {
-      return await this.#answer(request, compute);
+      // A starting host refuses with BUSY instead of waiting, and the requester asks again.
+      if (needsList(key, origin.by)) checkServing(deps);
+      const evidence = encoded && (await verifyEvidence(key, encoded, deps));
+      return await this.#answer({ ...request, evidence }, compute);
     } catch (thrown) {
       if (thrown instanceof BzzzError && thrown.code === 'REFUSED_BY_POLICY') {
         const refusal = { code: thrown.code, message: thrown.message, rule: thrown.details.rule };
         this.counters.add('refused');
-        deps.emit('key.decrypt-refused', { ...eventOf(request), ...refusal });
+        deps.emit('key.decrypt-refused', {
+          ...eventOf(request),
+          ...reportedUser(origin.by),
+          ...refusal,
+        });
       }
       throw thrown;
     }
@@ -119,7 +129,8 @@ export class Holder {
     // Nothing is awaited between this check and the computation, so a denial or a change of the
     // key either takes effect here or comes too late.
     if (!this.#isAllowed(request)) return WAITING;
-    deps.emit('key.decrypted', eventOf(request));
+    const user = checkDecryptingUser(deps.keyring.get(key.keyId).key, request, deps);
+    deps.emit('key.decrypted', { ...eventOf(request), ...user });
     this.counters.add('answered');
     this.#approvals.markAnswered(request);
     return compute(request, share);
@@ -132,11 +143,12 @@ export class Holder {
    * @throws the errors of `checkMayDecrypt` and `checkEpoch`; REFUSED_BY_POLICY after a denial.
    */
   #isAllowed(request: DecryptionRequest): boolean {
-    const { self } = this.#services;
+    const { self, deps } = this.#services;
     const { key, requester } = request;
     const current = checkMayDecrypt(key.keyId, request, this.#services);
     checkEpoch(current, key.epoch, key.sid);
     ownParticipant(self, current.parties);
+    checkDecryptingUser(current, request, deps);
     if (current.policy !== 'approve' || requester === self) return true;
     return this.#approvals.isApproved(request);
   }

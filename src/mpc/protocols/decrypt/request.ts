@@ -10,10 +10,19 @@ import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
 import type { RequestSummary } from '../../formats/types.ts';
+import {
+  type Attribution,
+  type KeyRequest,
+  needsList,
+  type Operation,
+  type VerifiedEvidence,
+} from '../../policy/guard.ts';
 import { checkAge } from '../../policy/max-age.ts';
 import { checkCaller, checkMember, checkRequester } from '../../policy/policy.ts';
 import type { Services } from '../../runtime/services.ts';
+import { checkUser } from '../../runtime/users.ts';
 import type { KeyInfo } from '../../types.ts';
+import { toMontgomery } from './age.ts';
 import { EDWARDS, RISTRETTO } from './groups.ts';
 import type { Multiplication } from './partials.ts';
 import { type Header, isValidHeader } from './tdh2.ts';
@@ -30,10 +39,13 @@ export interface Client {
   readonly users?: readonly string[] | undefined;
   /** When the caller stops waiting, by this host's wall clock. It is only displayed. */
   readonly deadlineMs: number;
+  /** Set if the key is guarded. */
+  readonly evidence?: VerifiedEvidence | undefined;
 }
 
 export interface DecryptionRequest extends Multiplication, Client {
   readonly key: KeyInfo;
+  readonly input: Input;
   /** Null for an `x25519` key, whose holders cannot tell what is being decrypted. */
   readonly label: string | null;
 }
@@ -51,7 +63,7 @@ export function createRequest(
   input: Input,
   client: Client,
 ): DecryptionRequest {
-  const common = { ...client, key, requestId: requestIdOf(clusterId, key.keyId, input) };
+  const common = { ...client, key, input, requestId: requestIdOf(clusterId, key.keyId, input) };
   return 'header' in input
     ? { ...common, group: RISTRETTO, points: [input.header.U], label: input.header.label }
     : { ...common, group: EDWARDS, points: input.points, label: null };
@@ -77,7 +89,7 @@ export function checkInput({ name, suite, groupKey }: KeyInfo, input: Input): vo
  */
 export function checkMayDecrypt(
   keyId: KeyId,
-  { requester, requestedBy }: Client,
+  { requester, requestedBy }: Pick<Client, 'requester' | 'requestedBy'>,
   { deps, options, shares }: Pick<Services, 'deps' | 'options' | 'shares'>,
 ): KeyInfo {
   checkMember(requester, deps.roster());
@@ -88,6 +100,32 @@ export function checkMayDecrypt(
   checkAge(entry, options.settings.current.keyMaxAge, deps.clock.wallMs());
   return entry.key;
 }
+
+type UserInput = Pick<DecryptionRequest, 'input' | 'requester' | 'requestedBy' | 'evidence'>;
+
+/** Describes a request with a valid input for `checkUser`. */
+export function keyRequestOf(
+  key: KeyInfo,
+  { input, requester, requestedBy, evidence }: UserInput,
+): KeyRequest {
+  const operation: Operation =
+    'header' in input
+      ? { action: 'decrypt', label: input.header.label, point: input.header.U }
+      : {
+          action: 'decrypt-age',
+          recipient: toMontgomery(key.groupKey),
+          shares: input.points.map(toMontgomery),
+        };
+  return { key, operation, via: requester, by: requestedBy, evidence };
+}
+
+/** @throws the errors of `checkUser`. */
+export const checkDecryptingUser = (
+  key: KeyInfo,
+  request: UserInput,
+  deps: Services['deps'],
+): Attribution | undefined =>
+  needsList(key, request.requestedBy) ? checkUser(keyRequestOf(key, request), deps) : undefined;
 
 /** Describes a request for approvers and for the policy program. */
 export function summaryOf({ points, label }: DecryptionRequest): RequestSummary {

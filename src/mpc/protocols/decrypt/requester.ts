@@ -8,15 +8,23 @@ import type { KeyId, PeerId, RequestId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { pause, Wakeup } from '../../../base/pause.ts';
 import type { DecisionView } from '../../api/responses.ts';
+import type { VerifiedEvidence } from '../../policy/guard.ts';
 import { RateQueue } from '../../policy/rate-queue.ts';
 import { connectedPeers } from '../../runtime/presence.ts';
 import type { Services } from '../../runtime/services.ts';
 import { throwIfAborted } from '../../runtime/wait.ts';
 import { callerOfRequest } from '../../sessions/origin.ts';
+import type { KeyInfo } from '../../types.ts';
 import type { DecryptionApprovals } from './approvals.ts';
 import type { Holder } from './holder.ts';
 import type { OwnPartials } from './partials.ts';
-import { checkMayDecrypt, createRequest, type Input, sessionIdOf } from './request.ts';
+import {
+  checkDecryptingUser,
+  checkMayDecrypt,
+  createRequest,
+  type Input,
+  sessionIdOf,
+} from './request.ts';
 import { Tally } from './tally.ts';
 import { decryptRpc, type RequestMessage, type ResponseMessage } from './wire.ts';
 
@@ -32,6 +40,8 @@ export interface Job {
   /** On the monotonic clock. */
   readonly deadline: number;
   readonly signal: AbortSignal;
+  /** Set if the key is guarded. */
+  readonly evidence?: VerifiedEvidence | undefined;
 }
 
 export interface SharedSecrets {
@@ -65,20 +75,26 @@ export class Requester {
   async multiply(keyId: KeyId, input: Input, job: Job): Promise<SharedSecrets> {
     const { deps, self, clusterId } = this.#services;
     const { clock } = deps;
-    const { requestedBy, deadline, signal } = job;
+    const { requestedBy, deadline, signal, evidence } = job;
     const client = {
       requester: self,
       requestedBy,
+      evidence,
       deadlineMs: clock.wallMs() + deadline - clock.now(),
     };
     const count = 'points' in input ? input.points.length : 1;
-    await this.#rates.enter(checkMayDecrypt(keyId, client, this.#services), job, count);
+    const allowedKey = (): KeyInfo => {
+      const current = checkMayDecrypt(keyId, client, this.#services);
+      checkDecryptingUser(current, { ...client, input }, deps);
+      return current;
+    };
+    await this.#rates.enter(allowedKey(), job, count);
     let tally: Tally | undefined;
     const wakeup = new Wakeup();
     try {
       for (;;) {
         throwIfAborted(signal);
-        const key = checkMayDecrypt(keyId, client, this.#services);
+        const key = allowedKey();
         if (tally?.request.key.sid !== key.sid) {
           tally?.wipe();
           tally = new Tally(createRequest(clusterId, key, input, client), clock.now());
@@ -115,7 +131,15 @@ export class Requester {
     const { keyId, name, epoch, sid: link } = key;
     const remainingMs = Math.max(0, Math.floor(job.deadline - deps.clock.now()));
     const origin = { ...callerOfRequest(job), remainingMs };
-    const response = await this.#call(peer, { type: 'decrypt', keyId, epoch, link, input, origin });
+    const caller = { origin, ...(job.evidence && { evidence: job.evidence.encoded }) };
+    const response = await this.#call(peer, {
+      type: 'decrypt',
+      keyId,
+      epoch,
+      link,
+      input,
+      ...caller,
+    });
     const isStale = 'code' in response && response.code === 'STALE_EPOCH';
     if (isStale && peer !== self) await certificates.pull(peer);
     if (!tally.record(peer, response, deps.clock.now())) return;

@@ -16,12 +16,19 @@ import { checkInUse } from '../../certificate/retirement.ts';
 import type { Decisions } from '../../runtime/decisions.ts';
 import { timeoutOf } from '../../runtime/plan.ts';
 import type { Services } from '../../runtime/services.ts';
+import {
+  admitUser,
+  approvalTimeoutMs,
+  completeEvidence,
+  type GuardedCall,
+} from '../../runtime/users.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import type { KeyInfo } from '../../types.ts';
 import { equalUpToSign, pointOf, type Stanza, toEdwards, unwrapStanza } from './age.ts';
 import { DecryptionApprovals } from './approvals.ts';
 import { Holder } from './holder.ts';
 import type { Input } from './request.ts';
+import { checkMayDecrypt, keyRequestOf } from './request.ts';
 import { type Job, Requester, type SharedSecrets } from './requester.ts';
 import {
   checkLabel,
@@ -35,7 +42,7 @@ import {
 import { decryptRpc } from './wire.ts';
 
 /** The client's permissions, name and timeout for one decryption. */
-export interface Caller {
+export interface Caller extends GuardedCall {
   /**
    * Returns the candidate keys that the client may use.
    * @throws UNAUTHORISED if there are none.
@@ -192,8 +199,10 @@ export class Decryption {
   async #race(
     keys: readonly KeyInfo[],
     attempts: readonly Attempt[],
-    { requestedBy = DEFAULT_CALLER, users, timeoutMs, signal }: Caller,
+    caller: Caller,
   ): Promise<Decrypted | undefined> {
+    const { requestedBy = DEFAULT_CALLER, users, signal } = caller;
+    const timeoutMs = caller.timeoutMs ?? keys.map(approvalTimeoutMs).find(Boolean);
     const { deps, options } = this.#services;
     const deadline = deps.clock.now() + timeoutOf(timeoutMs, options, LIMITS.signRequestMs);
     const race = new AbortController();
@@ -202,7 +211,8 @@ export class Decryption {
     const errors: BzzzError[] = [];
     const runs = keys.map(async (key) => {
       try {
-        const decrypted = await this.#tryKey(key, attempts, job);
+        const admitted = await this.#withEvidence(key, attempts, job, caller);
+        const decrypted = await this.#tryKey(key, attempts, admitted);
         if (decrypted !== undefined) winner.resolve(decrypted);
       } catch (thrown) {
         errors.push(toBzzzError(thrown).withDetails({ keyId: key.keyId }));
@@ -219,6 +229,23 @@ export class Decryption {
     }
     this.counters.add(error.code === 'REFUSED_BY_POLICY' ? 'refused' : 'failed');
     throw error;
+  }
+
+  /** Admits the user, and collects approvals once for all attempts. The timeout then starts again. */
+  async #withEvidence(
+    key: KeyInfo,
+    [first]: readonly Attempt[],
+    job: Job,
+    { evidence: encoded, collectApprovals }: GuardedCall,
+  ): Promise<Job> {
+    const { deps, self } = this.#services;
+    const admitted = { ...job, evidence: await admitUser(key, job.requestedBy, encoded, deps) };
+    if (!key.guard?.approvals || first === undefined) return admitted;
+    const client = { ...admitted, requester: self, input: first.input };
+    const request = keyRequestOf(checkMayDecrypt(key.keyId, client, this.#services), client);
+    const remainingMs = job.deadline - deps.clock.now();
+    const evidence = await completeEvidence(request, { ...job, collectApprovals }, deps);
+    return { ...job, evidence, deadline: deps.clock.now() + remainingMs };
   }
 
   async #tryKey(

@@ -5,6 +5,7 @@
  * | status        | the holder                                      | is asked again    |
  * | ------------- | ----------------------------------------------- | ----------------- |
  * | `unavailable` | has not responded, is offline, or is busy       | after `POLL_MS`   |
+ * | `starting`    | is still fetching the access list               | after `POLL_MS`   |
  * | `waiting`     | is waiting for its operator's approval          | after `POLL_MS`   |
  * | `limited`     | refused because of the key's rate limit         | after `POLL_MS`   |
  * | `answered`    | sent valid partial results                      | no                |
@@ -35,7 +36,14 @@ const MISSING_MS = 10_000;
 const REASON_LENGTH = 512;
 const TRANSIENT: readonly ErrorCode[] = ['PEER_UNREACHABLE', 'TIMEOUT', 'BUSY', 'DRAINING'];
 
-type Status = 'unavailable' | 'waiting' | 'limited' | 'answered' | 'refused' | 'faulty';
+type Status =
+  | 'unavailable'
+  | 'starting'
+  | 'waiting'
+  | 'limited'
+  | 'answered'
+  | 'refused'
+  | 'faulty';
 
 interface HolderState {
   readonly peerId: PeerId;
@@ -91,8 +99,8 @@ export class Tally {
     if (response instanceof BzzzError) {
       const { code, message, details } = response;
       const rule = code === 'REFUSED_BY_POLICY' ? String(details.rule).slice(0, 32) : undefined;
-      const status =
-        rule === 'rate' ? 'limited' : TRANSIENT.includes(code) ? 'unavailable' : 'refused';
+      const transient = details.access === 'starting' ? 'starting' : 'unavailable';
+      const status = rule === 'rate' ? 'limited' : TRANSIENT.includes(code) ? transient : 'refused';
       set(holder, status, message.slice(0, REASON_LENGTH));
       if (status !== 'refused') holder.askAt = now + POLL_MS;
       else if (rule !== undefined) holder.rule = rule;
@@ -121,8 +129,9 @@ export class Tally {
     if (this.#holders.length - this.#with('refused', 'faulty').length < threshold) {
       throw this.#refusal() ?? this.#shortage();
     }
-    if (this.#with('answered', 'waiting', 'limited').length >= threshold) {
+    if (this.#with('answered', 'waiting', 'limited', 'starting').length >= threshold)
       this.#availableAt = now;
+    if (this.#with('answered', 'waiting', 'limited').length >= threshold) {
       if (now >= deadline) throw this.#needsLimited ? this.#limitError() : this.#timeout();
     } else if (now >= Math.min(deadline, this.#availableAt + MISSING_MS)) throw this.#shortage();
     return undefined;
@@ -192,7 +201,7 @@ export class Tally {
     const { name, threshold: need } = this.request.key;
     const { why, details } = this.#explanation();
     const have = this.#with('answered', 'waiting', 'limited').length;
-    const missing = this.#with('unavailable', 'refused', 'faulty');
+    const missing = this.#with('unavailable', 'starting', 'refused', 'faulty');
     const message = `key ${name} needs ${need} holders to decrypt, but has only ${have} available`;
     return tooFewHolders(message, { why, need, have, missing }).withDetails(details);
   }

@@ -14,6 +14,8 @@ import { TOPIC_BUDGETS } from '../../../base/budgets.ts';
 import { field, wireObject } from '../../../base/codec.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
+import type { Evidence } from '../../policy/guard.ts';
+import { evidenceSchema } from '../../runtime/users.ts';
 import { originFields } from '../../sessions/origin.ts';
 import type { Origin } from '../../types.ts';
 import { PROOF_BYTES } from './dleq.ts';
@@ -30,6 +32,8 @@ export interface DecryptMessage {
   readonly input: Input;
   /** Who made the request, and how much longer that client waits. Approvers see both. */
   readonly origin: Origin;
+  /** Only for a guarded key. */
+  readonly evidence?: Evidence;
 }
 
 export type RequestMessage =
@@ -64,6 +68,7 @@ const request = z.discriminatedUnion('type', [
     link: field.hash<SessionId>(),
     input,
     origin: wireObject(originFields),
+    evidence: evidenceSchema.exactOptional(),
   }),
   wireObject({ type: z.literal('finished'), requestId: field.hash<RequestId>() }),
 ]);

@@ -24,6 +24,7 @@ import type { RecoverKeyRequest } from '../../api/requests.ts';
 import type { RecoveryReview, ResolveResponse } from '../../api/responses.ts';
 import { currentLink, keyOf } from '../../certificate/history.ts';
 import { changesRules } from '../../certificate/recovery.ts';
+import { requireListsToDeal } from '../../changes/same-list.ts';
 import { sameHolders, sameKeyConfig, samePeers } from '../../key-config.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import { linkRef } from '../../keys/links.ts';
@@ -172,6 +173,9 @@ export class Recoveries {
     const { keyId } = entry.key;
     if ((request.planHash ?? plan.hash) !== plan.hash)
       throw changedSinceReview(entry.key, { rule: 'plan' });
+    // The sources have shares already, and can always recover the key without the other hosts.
+    const recipients = plan.config.parties.filter(({ peerId }) => !found.sources.includes(peerId));
+    await requireListsToDeal(plan.config, recipients, deps);
     throwIfAborted(signal);
     const consent = this.#consent(found);
     const peers = peersOf(plan.config);

@@ -9,6 +9,7 @@ import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { checkMember, checkRequester } from '../../policy/policy.ts';
 import { ensureKey, ownParticipant } from '../../runtime/admit.ts';
+import { admitUser, checkUser } from '../../runtime/users.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
 import type { KeyInfo } from '../../types.ts';
 import { checkMaySign } from './admit.ts';
@@ -34,7 +35,7 @@ export function serveBlockRequests(context: SignContext): void {
  * @throws the refusal.
  */
 async function poll(from: PeerId, bytes: Uint8Array, context: SignContext): Promise<Progress> {
-  const { keyId, list, isOver } = wire.readBlocksRequest(bytes);
+  const { keyId, list, isOver, by, evidence: encoded } = wire.readBlocksRequest(bytes);
   try {
     const key = await allowedKey(from, keyId, context);
     if (isOver) {
@@ -42,6 +43,8 @@ async function poll(from: PeerId, bytes: Uint8Array, context: SignContext): Prom
       return { have: 0, isHere: false };
     }
     checkLength(key, list);
+    const evidence = await admitUser(key, by, encoded, context.deps);
+    checkUser({ key, via: from, by, evidence, operation: { action: 'sign' } }, context.deps);
     return context.large.poll(list, key, sourcesOf([from], key, context.self));
   } catch (thrown) {
     context.large.release(list);

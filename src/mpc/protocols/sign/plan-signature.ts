@@ -10,10 +10,11 @@ import type { SignRequest } from '../../api/requests.ts';
 import { wireOptions } from '../../ecdsa-options.ts';
 import { parseEcdsaOptions } from '../../policy/ecdsa-request.ts';
 import { explainRefusal } from '../../policy/ethereum-mistakes.ts';
+import { type KeyRequest, reportedUser, type VerifiedEvidence } from '../../policy/guard.ts';
 import { checkCaller, checkMessage, checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import { hashRequest, type SigningRequest } from '../../policy/request.ts';
-import { REQUEST_TAG_BYTES } from '../../proposal.ts';
+import { REQUEST_TAG_BYTES, withFlag } from '../../proposal.ts';
 import {
   keyFields,
   type Plan,
@@ -23,6 +24,7 @@ import {
   withLink,
 } from '../../runtime/plan.ts';
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
+import { approvalTimeoutMs } from '../../runtime/users.ts';
 import { signMeta } from '../../sessions/meta.ts';
 import { callerOfRequest, signOrigin } from '../../sessions/origin.ts';
 import type { KeyInfo, Origin, SignProposal } from '../../types.ts';
@@ -36,6 +38,8 @@ export interface CheckedRequest
   /** The client's timeout. `until` is the resulting deadline on the monotonic clock. */
   readonly timeoutMs: number;
   readonly until: Millis;
+  /** Set if the key is guarded. */
+  readonly evidence?: VerifiedEvidence | undefined;
   /** For a message above 1 MiB, tracks which of the key's share holders have downloaded it. */
   readonly distribution?: Pick<PayloadDistribution, 'pieces' | 'onHolderReady'>;
 }
@@ -71,7 +75,7 @@ export function checkSignRequest(
   context: SignContext,
 ): CheckedRequest {
   const { clusterId, options, deps } = context;
-  const timeoutMs = timeoutOf(requestedMs, options, LIMITS.signRequestMs);
+  const timeoutMs = timeoutOf(requestedMs ?? approvalTimeoutMs(key), options, LIMITS.signRequestMs);
   const until = millis(deps.clock.now() + timeoutMs);
   const ecdsa = parseEcdsaOptions(key, { hash, path });
   const hashed = hashRequest(key, { message, shown, ecdsa }, clusterId);
@@ -102,6 +106,15 @@ export function withNewEpoch(
   }
   return { ...request, key, fresh: request.fresh || isPrivate({ ...request, key }) };
 }
+
+/** Describes a client's request for `checkUser`, with the key's current configuration. */
+export const keyRequestOf = (content: CheckedRequest, { self, deps }: SignContext): KeyRequest => ({
+  key: deps.keyring.get(content.key.keyId).key,
+  operation: { action: 'sign', content },
+  via: self,
+  by: callerOfRequest(content).by,
+  evidence: content.evidence,
+});
 
 /**
  * Returns the duration of the next session. If the remaining time needs several sessions, it is
@@ -138,15 +151,18 @@ export function planSignature(
     fresh,
   };
   const inMemory = message instanceof Uint8Array ? message : null;
-  const { signed, body } = signPlan(proposal, key.parties, inMemory, deps);
+  const isUser = reportedUser(request.requestedBy) !== undefined;
+  const flagged = isUser ? withFlag(proposal, 'user') : proposal;
+  const { signed, body } = signPlan(flagged, key.parties, inMemory, deps);
   const remainingMs = Math.max(0, Math.floor(until - deps.clock.now()));
   const origin =
-    key.policy === 'approve' || key.limits?.namedTokens
+    isUser || key.policy === 'approve' || key.limits?.namedTokens
       ? { ...callerOfRequest(request), remainingMs }
       : undefined;
   const extras = {
     client: callerOfRequest(request).by,
     ...(shown && { shown }),
+    ...(request.evidence && { evidence: request.evidence.encoded }),
     ...(distribution && { pieces: distribution.pieces }),
     ...(meta === undefined ? {} : { meta: signMeta(meta, signed, deps.signer) }),
     ...(origin && { origin: signOrigin(origin, signed, deps.signer) }),

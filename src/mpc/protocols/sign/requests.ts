@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { RequestId } from '../../../base/brands.ts';
+import { loginNameOf } from '../../../access/types.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { pause } from '../../../base/pause.ts';
 import { sameHolders } from '../../key-config.ts';
@@ -18,6 +18,7 @@ import { RateQueue } from '../../policy/rate-queue.ts';
 import { tooFewHolders } from '../../request-errors.ts';
 import { membership } from '../../runtime/plan.ts';
 import { waitForPeers } from '../../runtime/presence.ts';
+import { checkUser } from '../../runtime/users.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
 import { DEFAULT_CALLER } from '../../sessions/approver.ts';
 import type { SignatureResult } from '../../types.ts';
@@ -25,7 +26,12 @@ import { checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
-import { type CheckedRequest, planSignature, type RequestTag } from './plan-signature.ts';
+import {
+  type CheckedRequest,
+  keyRequestOf,
+  planSignature,
+  type RequestTag,
+} from './plan-signature.ts';
 import { RequestQueue } from './request-queue.ts';
 import { nextStep, noSignature, retryDelayMs, withRetryTime } from './retry.ts';
 import type { SigningSession } from './session.ts';
@@ -58,11 +64,15 @@ interface SharedRequest extends RequestTag {
   clients: number;
 }
 
+/** Equal for requests that may share a session. Holders check and audit one user per session. */
+const sharingId = ({ requestId, requestedBy }: CheckedRequest): string =>
+  `${requestId} ${loginNameOf(requestedBy) ?? ''}`;
+
 export class SignRequests {
   readonly #context: SignContext;
   readonly #sessions: SigningSessions;
-  readonly #running = new Map<RequestId, Running>();
-  readonly #requested = new Map<RequestId, SharedRequest>();
+  readonly #running = new Map<string, Running>();
+  readonly #requested = new Map<string, SharedRequest>();
   readonly #queue = new RequestQueue();
   readonly #rates: RateQueue;
 
@@ -85,14 +95,16 @@ export class SignRequests {
    * INTERRUPTED.
    */
   async get(request: CheckedRequest, signal: AbortSignal): Promise<SignResult> {
-    const { requestId, fresh, until } = request;
+    const { fresh, until } = request;
+    const id = sharingId(request);
     const { clock } = this.#context.deps;
-    const shared = (fresh ? undefined : this.#requested.get(requestId)) ?? newSharedRequest();
-    if (!fresh) this.#requested.set(requestId, shared);
+    const shared = (fresh ? undefined : this.#requested.get(id)) ?? newSharedRequest();
+    if (!fresh) this.#requested.set(id, shared);
     shared.clients++;
     try {
       for (;;) {
         throwIfAborted(signal);
+        checkUser(keyRequestOf(request, this.#context), this.#context.deps);
         const isRetry = shared.bytes !== undefined;
         try {
           return await this.#attempt(request, shared, signal);
@@ -107,7 +119,7 @@ export class SignRequests {
       }
     } finally {
       shared.clients--;
-      if (shared.clients === 0 && !fresh) this.#requested.delete(requestId);
+      if (shared.clients === 0 && !fresh) this.#requested.delete(id);
     }
   }
 
@@ -174,6 +186,7 @@ export class SignRequests {
     const { self } = this.#context;
     for (const session of this.#sessions.running()) {
       if (session.ended) continue;
+      if (loginNameOf(request.requestedBy) || loginNameOf(session.content.origin?.by)) continue;
       const { proposal } = session.signed;
       if (proposal.requestId !== requestId || proposal.fresh || proposal.proposer === self)
         continue;
@@ -214,13 +227,13 @@ export class SignRequests {
   }
 
   #join(request: CheckedRequest, tag: RequestTag, signal: AbortSignal): Running {
-    const { requestId } = request;
-    const known = this.#running.get(requestId);
+    const id = sharingId(request);
+    const known = this.#running.get(id);
     if (known !== undefined) return known;
     const running: Running = { session: this.#open(request, tag, signal), clients: 0 };
-    this.#running.set(requestId, running);
+    this.#running.set(id, running);
     const onLeave = (): void => {
-      if (this.#running.get(requestId) === running) this.#running.delete(requestId);
+      if (this.#running.get(id) === running) this.#running.delete(id);
     };
     running.session.then((session) => {
       session.onEnd(onLeave);
@@ -295,6 +308,7 @@ export class SignRequests {
       requestId,
       meta,
       origin,
+      evidence: request.evidence,
       ...(share === undefined ? {} : { share }),
     };
     const session = await this.#sessions.open(start, body, []);

@@ -12,12 +12,15 @@ import { checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import { hashRequest } from '../../policy/request.ts';
+import { hasFlag } from '../../proposal.ts';
+import { verifyEvidence } from '../../runtime/users.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { isSameApprovalScope } from '../../sessions/approvals.ts';
-import { clientClaim } from '../../sessions/origin.ts';
+import { openMeta } from '../../sessions/meta.ts';
+import { type ClientClaim, clientClaim, openOrigin } from '../../sessions/origin.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
-import { checkStart } from './admit.ts';
+import { checkSessionUser, checkStart } from './admit.ts';
 import { Arbitration } from './arbiter.ts';
 import type { SignContext } from './context.ts';
 import { unpackResult } from './machine/messages.ts';
@@ -81,10 +84,8 @@ export class SigningSessions {
     const { registry, self } = this.#context;
     const start = checkStart(given, this.#context);
     const session = new SigningSession(this.#context, start, body, informed);
-    // The requester signed the origin, so a host that relayed it cannot have changed it.
-    const client = start.origin
-      ? { claimedClient: start.origin.by }
-      : clientClaim(body.client, informed[0] ?? self, start.signed);
+    const claim = clientClaim(body.client, informed[0] ?? self, start.signed, start.origin);
+    const client = claim && { ...claim, ...start.user };
     const options = { participating: true, sync: false, meta: start.meta, client };
     const written = registry.register(session, start.key.threshold, options);
     registry.begin(session);
@@ -133,10 +134,11 @@ export class SigningSessions {
    */
   async acceptResult(
     signed: SignedProposal<SignProposal>,
-    { message, shown }: ProposeBody,
+    body: ProposeBody,
     first: Uint8Array,
   ): Promise<boolean> {
     const { deps, clusterId, background } = this.#context;
+    const { message, shown } = body;
     const record = unpackResult(first);
     if (message === null || record === undefined) return false;
     const key = deps.keyring.byId(signed.proposal.keyId)?.key;
@@ -153,10 +155,41 @@ export class SigningSessions {
     const result = verifyResultOfAny(opened, epochs, { ...request, suite });
     this.learnResult(signed, result, request);
     const parties = key.parties.map(({ peerId }) => peerId);
-    const options = { participating: false, sync: false, evidence: true };
+    const client =
+      hasFlag(proposal, 'user') || key.guard
+        ? await this.#userOf(signed, body, request)
+        : undefined;
+    const options = { participating: false, sync: false, evidence: true, client };
     // Do not wait for the disk, so that consecutive results can share one write.
     background('store a session', deps.sessions.register(signed, parties, key.threshold, options));
     return true;
+  }
+
+  /** Attributes a result. The signature exists already, so a failed check only leaves it `reported`. */
+  async #userOf(
+    signed: SignedProposal<SignProposal>,
+    body: ProposeBody,
+    request: SigningRequest,
+  ): Promise<ClientClaim | undefined> {
+    const { deps, self } = this.#context;
+    const origin = openOrigin(body.origin, signed, deps.log);
+    const claim = clientClaim(undefined, self, signed, origin);
+    if (claim === undefined || request.key.guard === undefined) return claim;
+    try {
+      const evidence = await verifyEvidence(request.key, body.evidence, deps);
+      const meta = openMeta(body.meta, signed, deps.log);
+      return {
+        ...claim,
+        ...checkSessionUser({ ...request, signed, origin, meta, evidence }, deps),
+      };
+    } catch (thrown) {
+      if (!(thrown instanceof BzzzError)) throw thrown;
+      deps.log.info(
+        { sessionId: signed.sid },
+        `cannot verify the user of a signature: ${thrown.message}`,
+      );
+      return claim;
+    }
   }
 
   onPeer(peer: PeerId, connected: boolean): void {

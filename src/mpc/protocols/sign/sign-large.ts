@@ -6,14 +6,16 @@
  */
 import { millis } from '../../../base/brands.ts';
 import type { SignRequest } from '../../api/requests.ts';
+import { type KeyRequest, reportedUser } from '../../policy/guard.ts';
 import { checkLarge, checkRequester } from '../../policy/policy.ts';
-import type { KeyInfo } from '../../types.ts';
+import { checkUnapproved, checkUser, type GuardedCall } from '../../runtime/users.ts';
 import type { SignContext } from './context.ts';
 import { PayloadDistribution } from './payload-distribution.ts';
 import type { CheckedRequest } from './plan-signature.ts';
+import { keyRequestOf } from './plan-signature.ts';
 
 /** A signing request. A message above 1 MiB is given as a stream. */
-export interface SignCall extends Omit<SignRequest, 'message'> {
+export interface SignCall extends Omit<SignRequest, 'message' | 'evidence'>, GuardedCall {
   readonly message: SignRequest['message'] | AsyncIterable<Uint8Array>;
 }
 
@@ -23,15 +25,17 @@ export interface SignCall extends Omit<SignRequest, 'message'> {
  * large messages; the errors of the stream and of `LargeMessages.receive`.
  */
 export async function withMessage<T>(
-  request: SignCall,
-  key: KeyInfo,
-  { large, self }: SignContext,
+  request: Omit<SignCall, 'evidence'>,
+  caller: Omit<KeyRequest, 'operation'>,
+  { large, self, deps }: SignContext,
   work: (request: SignRequest) => Promise<T>,
 ): Promise<T> {
   const { message } = request;
   if (!(Symbol.asyncIterator in message)) return work({ ...request, message });
+  const { key } = caller;
   checkRequester(key, self);
   checkLarge(key);
+  checkUnapproved({ ...caller, operation: { action: 'sign' } }, deps);
   const received = await large.receive(message, key);
   const leave = large.use(received);
   try {
@@ -57,8 +61,11 @@ export async function withDistribution<T>(
   const { key, message, fresh, timeoutMs } = request;
   const { results, large, deps } = context;
   if (message instanceof Uint8Array) return work(request);
+  checkUser(keyRequestOf(request, context), deps);
   if (!fresh && (await results.find(request, 'anywhere')) !== undefined) return work(request);
-  const distribution = new PayloadDistribution(key, large.listFor(message, key), context);
+  const { requestedBy: by = '', evidence } = request;
+  const user = { ...(reportedUser(by) && { by }), ...(evidence && { evidence: evidence.encoded }) };
+  const distribution = new PayloadDistribution(key, large.listFor(message, key), user, context);
   const over = new AbortController();
   try {
     await distribution.start(AbortSignal.any([signal, over.signal]));

@@ -29,6 +29,7 @@
 
 import type { PeerId, SessionId } from '../../../../base/brands.ts';
 import type { Step } from '../../../../base/machine-runner.ts';
+import type { VerifiedEvidence } from '../../../policy/guard.ts';
 import type { SigningRequest } from '../../../policy/request.ts';
 import type { EcdsaSuite, FrostSuite, NonceCommitment } from '../../../suites/types.ts';
 import type {
@@ -53,6 +54,8 @@ import type { SigningTiming } from './timing.ts';
 
 /** The inputs of a session: the signed proposal and the request that it refers to. */
 export interface SigningStart extends SigningRequest {
+  /** Set if the key is guarded. Only the shell reads it. */
+  readonly evidence?: VerifiedEvidence | undefined;
   readonly signed: SignedProposal<SignProposal>;
   /**
    * The key share. Absent on a proposer that has no share, and on a holder that is waiting for its

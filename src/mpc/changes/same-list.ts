@@ -1,0 +1,99 @@
+/**
+ * Compares access lists before a key comes to depend on another host's list. A host takes its first
+ * list from its invitation, so a compromised inviter can plant one in which it is every user. If
+ * that host then got a share, the inviter would control two.
+ *
+ * Each host asks the others itself. Their mode is ignored, so restored hosts can recover keys
+ * before they serve users again.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { pause } from '../../base/pause.ts';
+import { isHolder } from '../keys/key-entry.ts';
+import { refusalHint } from '../request-errors.ts';
+import type { PartyDeps } from '../runtime/ports.ts';
+import type { KeyConfig } from '../types.ts';
+
+type Deps = Pick<PartyDeps, 'access' | 'tags' | 'clock' | 'signer' | 'nameOf'>;
+
+const POLL_MS = 250;
+
+const refusal = (message: string): BzzzError =>
+  new BzzzError('REFUSED_BY_POLICY', message, {
+    ...refusalHint('list'),
+    details: { rule: 'list' },
+  });
+
+/**
+ * Waits briefly, because a change may be on its way to either host.
+ * @param mayLack accepts a host that has no list and expects none from an inviter.
+ */
+async function compare(peer: PeerId, mayLack: boolean, deps: Deps): Promise<void> {
+  const { access, tags, clock, signer, nameOf = String } = deps;
+  if (access === undefined || peer === signer.peerId) return;
+  if (mayLack && tags.support(peer, 'access/1') === 'no') return;
+  const { lists } = access;
+  const until = clock.now() + LIMITS.connectingMs;
+  for (;;) {
+    const head = await lists.ask(peer).catch((cause: unknown) => {
+      throw new BzzzError('PEER_UNREACHABLE', `cannot compare access lists with ${nameOf(peer)}`, {
+        why: errorText(cause),
+        hint: 'start that host, and try again',
+      });
+    });
+    if (head === lists.current?.hash) return;
+    if (head === null && mayLack && lists.replica.reports.get(peer)?.isSuspended === false) return;
+    if (clock.now() >= until) {
+      const other = `a different access list than ${nameOf(signer.peerId)}`;
+      throw refusal(`${nameOf(peer)} has ${head === null ? 'no access list' : other}`);
+    }
+    await pause(clock, POLL_MS);
+  }
+}
+
+/**
+ * Checks the holders of a key that gets a guard.
+ * @param before undefined for a new key.
+ * @throws REFUSED_BY_POLICY, PEER_UNREACHABLE.
+ */
+export async function requireListsToGuard(
+  { guard, parties }: KeyConfig,
+  before: KeyConfig | undefined,
+  deps: Deps,
+): Promise<void> {
+  if (guard === undefined || before?.guard !== undefined) return;
+  if (deps.access?.lists.current === undefined)
+    throw refusal('a guarded key requires an access list, and this host has none');
+  await Promise.all(parties.map(({ peerId }) => compare(peerId, false, deps)));
+}
+
+/**
+ * Checks hosts that are about to get a share of an existing key.
+ * @throws REFUSED_BY_POLICY, PEER_UNREACHABLE.
+ */
+export async function requireListsToDeal(
+  key: KeyConfig,
+  recipients: KeyConfig['parties'],
+  deps: Deps,
+): Promise<void> {
+  if (key.guard === undefined && deps.access?.lists.current === undefined) return;
+  const mayLack = (peer: PeerId): boolean => key.guard === undefined || isHolder(key, peer);
+  await Promise.all(recipients.map(({ peerId }) => compare(peerId, mayLack(peerId), deps)));
+}
+
+/**
+ * Checks the new holders in a reshare. For a guarded key it checks all holders, also in a refresh,
+ * because one may have lost its disk and been invited again.
+ */
+export const requireListsToReshare = (
+  key: KeyConfig,
+  { parties }: Pick<KeyConfig, 'parties'>,
+  deps: Deps,
+): Promise<void> =>
+  requireListsToDeal(
+    key,
+    parties.filter(({ peerId }) => key.guard || !isHolder(key, peerId)),
+    deps,
+  );

@@ -1,0 +1,301 @@
+/**
+ * Decides whether a user may use a key, according to this host's own access list. For an ordinary
+ * key, the requesting host reports who the user is. A *guarded* key requires *evidence* instead: the
+ * user's signed request, and any approvals. Pure and synchronous, so that a holder can repeat the
+ * decision immediately before it uses its share. runtime/users.ts verifies the signatures.
+ * @module
+ */
+import { checkUnexpired, userOf } from '../../access/identity.ts';
+import { findUser, keyIdIn, mayUseKey, signingRulesOf } from '../../access/permissions.ts';
+import {
+  type Approval,
+  requestHash,
+  type Subject,
+  type UserRequest,
+} from '../../access/statements.ts';
+import {
+  ACCESS_LIMITS,
+  type AccessList,
+  loginCaller,
+  loginNameOf,
+  type User,
+} from '../../access/types.ts';
+import type { Verified } from '../../access/verifier.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { counted } from '../../base/counted.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { parseAgeIdentity } from '../formats/age-key.ts';
+import { refusalHint } from '../request-errors.ts';
+import type { KeyInfo } from '../types.ts';
+import { type EcdsaFields, ecdsaFields, parseEcdsaOptions } from './ecdsa-request.ts';
+import { parseRule } from './formats/rule-text.ts';
+import { whyNotAllowed } from './formats/rules.ts';
+import type { SigningRequest } from './request.ts';
+
+/** Signed statements, as `signStatement` encodes them. */
+export interface Evidence {
+  readonly request: Uint8Array;
+  readonly approvals: readonly Uint8Array[];
+}
+
+/** Evidence with valid signatures. That alone grants nothing. */
+export interface VerifiedEvidence {
+  readonly encoded: Evidence;
+  readonly request: Verified<UserRequest>;
+  readonly approvals: readonly Verified<Approval>[];
+}
+
+/** What this host is about to do with a key. */
+export type Operation =
+  /** `content` is absent while a message above 1 MiB has not been received yet. */
+  | { readonly action: 'sign'; readonly content?: SigningRequest }
+  | { readonly action: 'decrypt'; readonly label: string; readonly point: Uint8Array }
+  /** The key and the points as X25519 values. */
+  | {
+      readonly action: 'decrypt-age';
+      readonly recipient: Uint8Array;
+      readonly shares: readonly Uint8Array[];
+    };
+
+export interface KeyRequest {
+  /** With the configuration that this host has now. */
+  readonly key: KeyInfo;
+  readonly operation: Operation;
+  /** The authenticated host that made the request. */
+  readonly via: PeerId;
+  /** The caller according to that host, such as `login alice` or `token ci`. */
+  readonly by: string | undefined;
+  readonly evidence: VerifiedEvidence | undefined;
+}
+
+/** The user behind a request, for the audit log. */
+export interface Attribution {
+  readonly login: string;
+  /** `reported` rests on the requesting host's word, and `verified` on the user's signature. */
+  readonly attribution: 'reported' | 'verified';
+  /** The approvers that this host counted, as callers. */
+  readonly approvedBy?: readonly string[];
+}
+
+/** Returns undefined unless the caller is a user. */
+export function reportedUser(by: string | undefined): Attribution | undefined {
+  const login = loginNameOf(by);
+  return login === undefined ? undefined : { login, attribution: 'reported' };
+}
+
+/** Whether the access list has a say in a request. */
+export const needsList = ({ guard }: KeyInfo, by: string | undefined): boolean =>
+  guard !== undefined || loginNameOf(by) !== undefined;
+
+type Rule = 'user' | 'user-rule' | 'guard' | 'evidence' | 'approver' | 'list';
+
+export const userRefusal = (rule: Rule, { name }: KeyInfo, message: string): BzzzError =>
+  new BzzzError('REFUSED_BY_POLICY', message, { ...refusalHint(rule, name), details: { rule } });
+
+/** Turns the errors of a check into refusals, which the protocols report and audit as such. */
+function refusing<T>(rule: Rule, key: KeyInfo, check: () => T): T {
+  try {
+    return check();
+  } catch (thrown) {
+    throw thrown instanceof BzzzError ? userRefusal(rule, key, thrown.message) : thrown;
+  }
+}
+
+/**
+ * @param list undefined if this host has none.
+ * @returns undefined if the caller is not a user.
+ * @throws REFUSED_BY_POLICY.
+ */
+export function authorize(
+  list: AccessList | undefined,
+  request: KeyRequest,
+  wallMs: number,
+): Attribution | undefined {
+  const { key, operation, by, evidence } = request;
+  const reported = reportedUser(by);
+  if (key.guard === undefined) {
+    if (reported && list) checkPermission(list, reported.login, key, operation, wallMs);
+    return reported;
+  }
+  if (reported === undefined || evidence === undefined) {
+    const who = by ?? 'an unidentified client';
+    throw userRefusal(
+      'guard',
+      key,
+      `key ${key.name} is guarded, and no user signed this request from ${who}`,
+    );
+  }
+  if (list === undefined)
+    throw userRefusal('list', key, `key ${key.name} is guarded, but this host has no access list`);
+  const { name } = signerOf(list, key, evidence.request, wallMs);
+  checkPermission(list, name, key, operation, wallMs);
+  const mismatch = whyNotCovered(list, evidence.request.body, request, wallMs);
+  if (mismatch !== undefined)
+    throw userRefusal('evidence', key, `the signed request of user ${name} ${mismatch}`);
+  const approvedBy = checkApprovals(list, key, evidence, wallMs).map(loginCaller);
+  return { login: name, attribution: 'verified', ...(approvedBy.length > 0 && { approvedBy }) };
+}
+
+function signerOf(
+  list: AccessList,
+  key: KeyInfo,
+  { body, identity }: Verified<UserRequest | Approval>,
+  wallMs: number,
+): User {
+  const user = refusing('user', key, () => userOf(list, identity, wallMs));
+  if (user.name === body.user) return user;
+  throw userRefusal('evidence', key, `user ${user.name} cannot act as user ${body.user}`);
+}
+
+function checkPermission(
+  list: AccessList,
+  name: string,
+  key: KeyInfo,
+  operation: Operation,
+  wallMs: number,
+): void {
+  const user = findUser(list, name);
+  if (user === undefined) throw userRefusal('user', key, `user ${name} is not in the access list`);
+  refusing('user', key, () => checkUnexpired(user, wallMs));
+  const { keyId } = key;
+  if (operation.action !== 'sign') {
+    const label = operation.action === 'decrypt' ? operation.label : null;
+    if (mayUseKey(list, user, { scope: 'decrypt', keyId, label })) return;
+    const what = label ? ` the label "${label}"` : '';
+    throw userRefusal('user', key, `user ${name} may not decrypt${what} with key ${key.name}`);
+  }
+  if (mayUseKey(list, user, { scope: 'sign', keyId })) return;
+  const rules = signingRulesOf(list, user, keyId);
+  if (rules.length === 0)
+    throw userRefusal('user', key, `user ${name} may not sign with key ${key.name}`);
+  const why = refusing('user-rule', key, () => whyOutside(rules, operation.content, wallMs));
+  if (why !== undefined)
+    throw userRefusal(
+      'user-rule',
+      key,
+      `user ${name} may not sign this message with key ${key.name}: ${why}`,
+    );
+}
+
+/** Checks a limited permission. The key's own rules apply in addition. */
+function whyOutside(
+  rules: readonly string[],
+  content: SigningRequest | undefined,
+  wallMs: number,
+): string | undefined {
+  if (!(content?.message instanceof Uint8Array))
+    return "it is too large to check against the user's rules";
+  const parsed = content.parsed();
+  // A limit on names says nothing about revocation lists, or about the CA's own certificate.
+  const isLeaf = parsed.fields.kind === 'certificate' && parsed.fields.authority === 'none';
+  if (parsed.form === 'x509' && !isLeaf) return "a user's rule covers only leaf certificates";
+  return whyNotAllowed(
+    rules.map((rule) => parseRule(rule)),
+    parsed,
+    wallMs,
+  );
+}
+
+/** Any member can give a key any name, so only the list says which key a name means. */
+const namesKey = (list: AccessList, nameOrId: string, { keyId }: KeyInfo): boolean =>
+  nameOrId === keyId || keyIdIn(list, nameOrId) === keyId;
+
+/** A replay can only repeat the same operation for the same host, so nonces are not recorded. */
+function whyNotCovered(
+  list: AccessList,
+  { user, subject, via, expires }: UserRequest,
+  request: KeyRequest,
+  wallMs: number,
+): string | undefined {
+  const { clockSkewMs } = ACCESS_LIMITS;
+  if (loginCaller(user) !== request.by) return `was presented by ${request.by}`;
+  if (via !== request.via) return 'was made through another host';
+  if (wallMs >= expires + clockSkewMs) return 'has expired';
+  if (expires > wallMs + LIMITS.signRequestMs + clockSkewMs) return 'is valid for too long';
+  if (subject.key !== undefined && !namesKey(list, subject.key, request.key))
+    return 'is for another key';
+  const other = differenceOf(subject, request);
+  return other && `is for another ${other}`;
+}
+
+/** Names the first part of an operation that the user did not request. */
+function differenceOf(subject: Subject, { key, operation }: KeyRequest): string | undefined {
+  if (subject.action === 'sign' && operation.action === 'sign') {
+    const { content } = operation;
+    if (subject.publicKey && !equalBytes(subject.publicKey, key.groupKey)) return 'public key';
+    if (content === undefined) return undefined;
+    if (!equalBytes(subject.messageHash, content.messageHash)) return 'message';
+    const options = refusing('evidence', key, () => parseEcdsaOptions(key, subject as EcdsaFields));
+    const [wanted, actual] = [ecdsaFields(options), ecdsaFields(content.ecdsa)];
+    if (wanted.hash !== actual.hash) return 'hash function';
+    if (wanted.path !== actual.path) return 'derivation path';
+    return (subject.note ?? '') === (content.meta ?? '') ? undefined : 'note';
+  }
+  if (subject.action === 'decrypt' && operation.action === 'decrypt') {
+    if (subject.label !== operation.label) return 'label';
+    return equalBytes(subject.point, operation.point) ? undefined : 'ciphertext';
+  }
+  if (subject.action === 'decrypt-age' && operation.action === 'decrypt-age') {
+    const recipient = parseAgeIdentity(subject.identity);
+    if (!recipient || !equalBytes(recipient, operation.recipient)) return 'age identity';
+    const isRequested = (share: Uint8Array): boolean =>
+      subject.shares.some((one) => equalBytes(one, share));
+    return operation.shares.every(isRequested) ? undefined : 'age file';
+  }
+  return 'operation';
+}
+
+/**
+ * Returns the user who gave an approval, if it counts for this request and key.
+ * @throws REFUSED_BY_POLICY.
+ */
+export function approverOf(
+  list: AccessList,
+  key: KeyInfo,
+  request: UserRequest,
+  approval: Verified<Approval>,
+  wallMs: number,
+): User {
+  const user = signerOf(list, key, approval, wallMs);
+  const { body } = approval;
+  const refusal = (why: string): BzzzError =>
+    userRefusal('approver', key, `user ${user.name} ${why}`);
+  if (user.name === request.user) throw refusal('cannot approve their own request');
+  if (!mayUseKey(list, user, { scope: 'approve', keyId: key.keyId }))
+    throw refusal(`may not approve requests for key ${key.name}`);
+  if (body.request !== requestHash(list.clusterId, request))
+    throw refusal('approved another request');
+  // The approver's display of the message depends on all of these, and a host supplied them.
+  const isSameKey =
+    namesKey(list, body.key, key) &&
+    body.keyId === key.keyId &&
+    body.suite === key.suite &&
+    equalBytes(body.groupKey, key.groupKey);
+  if (!isSameKey) throw refusal('approved the request for another key');
+  return user;
+}
+
+/** Returns the distinct approvers. An approval that no longer counts does not void the others. */
+function checkApprovals(
+  list: AccessList,
+  key: KeyInfo,
+  { request, approvals }: VerifiedEvidence,
+  wallMs: number,
+): readonly string[] {
+  const names = new Set<string>();
+  let reason = '';
+  for (const approval of approvals) {
+    try {
+      names.add(approverOf(list, key, request.body, approval, wallMs).name);
+    } catch (thrown) {
+      if (!(thrown instanceof BzzzError)) throw thrown;
+      reason = `; ${thrown.message}`;
+    }
+  }
+  const needed = key.guard?.approvals ?? 0;
+  if (names.size >= needed) return [...names];
+  const message = `key ${key.name} requires ${counted(needed, 'approval')}, but the request has ${names.size}`;
+  throw userRefusal('approver', key, message + reason);
+}
