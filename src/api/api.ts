@@ -5,22 +5,16 @@
  * audit event, in that order. README.md in this folder describes the model.
  * @module
  */
+
 import { setImmediate } from 'node:timers/promises';
 import { type AuditEvent, REQUESTED } from '../audit/row.ts';
 import { type ClientIdentity, callerOf, usersOf } from '../auth/client-identity.ts';
-import {
-  allows,
-  checkOwner,
-  checkScope,
-  checkTarget,
-  type Grant,
-  type Scope,
-  type TokenGrant,
-} from '../auth/scope.ts';
+import { checkOwner, checkTarget, type Grant } from '../auth/scope.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
 import { runAs } from '../system/limits/sender.ts';
 import { type CallRecord, isKeyAction, readEvent, writeEvent } from './audit-events.ts';
+import { admitCaller } from './core/admission.ts';
 import { type DaemonContext, requireNode } from './core/context.ts';
 import { NO_QUERY, validate } from './core/input.ts';
 import type { Call, Operation } from './core/operation.ts';
@@ -142,10 +136,10 @@ export class Api {
     const { grant, signal } = request;
     const token = typeof grant === 'string' ? undefined : grant;
     // The scope comes first, so that a refusal reveals nothing about the rest of the request.
-    const scope = scopeFor(operation, token);
-    const why = scope === 'owner' && grant !== 'anyone' ? ownerReason(request.name) : undefined;
+    const why =
+      operation.scope === 'owner' && grant !== 'anyone' ? ownerReason(request.name) : undefined;
     if (why !== undefined) checkOwner(grant, request.label, why);
-    checkScope(scope, grant, request.label);
+    const scope = admitCaller(operation, grant, request.label);
     request.checkSyntax?.();
     const query = validate('query', operation.query ?? NO_QUERY, request.query ?? {});
 
@@ -178,7 +172,9 @@ export class Api {
     // An upload can take minutes, and the token may have been revoked meanwhile.
     token?.ended.throwIfAborted();
     const context = daemon && needs === 'node' ? requireNode(daemon) : daemon;
-    const target = token && scope !== 'read' ? operation.target?.(context, call) : undefined;
+    if (scope === 'users') await operation.users?.check?.(context, call);
+    const hasTarget = token !== undefined && scope !== 'read' && scope !== 'users';
+    const target = hasTarget ? operation.target?.(context, call) : undefined;
     if (target !== undefined) checkTarget(grant, target);
 
     const run = async (): Promise<Result> => {
@@ -216,10 +212,6 @@ function afterShutdown(thrown: unknown): unknown {
   if (code !== 'DISK_FAILED' && code !== 'INTERNAL') return thrown;
   return new BzzzError('DRAINING', 'this host is shutting down', { cause: thrown });
 }
-
-/** Returns the operation's `keyScope` if only that admits the token, and otherwise its `scope`. */
-const scopeFor = ({ scope, keyScope }: Operation, token: TokenGrant | undefined): Scope =>
-  token && keyScope && !allows(token, scope) && allows(token, keyScope) ? keyScope : scope;
 
 /**
  * Returns the raw body of a failed request. An unread body is read only if the audit event needs

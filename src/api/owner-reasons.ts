@@ -10,6 +10,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     /^tokens\b/,
     'API tokens decide who can use this host, so only its owner may list or change them',
   ],
+  [
+    /^access\/init/,
+    "the operation replaces the access list without its administrators' signatures",
+  ],
   [/^audit\//, 'archiving deletes entries from the audit log'],
   [/^backup\b/, "a backup contains this host's identity and key shares"],
   [/^snapshot\b/, 'a snapshot contains the sealed key shares and all stored files'],

@@ -5,6 +5,7 @@
  */
 
 import type { HttpBinding } from './core/operation.ts';
+import { accessRoutes } from './operations/access.ts';
 import { auditRoutes } from './operations/audit.ts';
 import { backendRoutes } from './operations/backends.ts';
 import { channelRoutes } from './operations/channels.ts';
@@ -13,6 +14,7 @@ import { dhtRoutes } from './operations/dht.ts';
 import { keyChangeRoutes } from './operations/key-changes.ts';
 import { keyRoutes } from './operations/keys.ts';
 import { leaderRoutes } from './operations/leader.ts';
+import { loginRoutes } from './operations/login.ts';
 import { nodeRoutes } from './operations/node.ts';
 import { notificationRoutes } from './operations/notifications.ts';
 import { recordLinkRoutes } from './operations/record-links.ts';
@@ -44,6 +46,8 @@ const TABLE = {
   ...channelRoutes,
   ...backendRoutes,
   ...auditRoutes,
+  ...loginRoutes,
+  ...accessRoutes,
   ...tokenRoutes,
   ...resumeRoutes,
   ...notificationRoutes,

@@ -122,6 +122,7 @@ const AUDITED: Readonly<Record<string, Mapping>> = {
  * here or in `AUDITED`.
  */
 const NOT_AUDITED: Readonly<Record<string, string>> = {
+  'access.changed': 'recorded directly, together with a row for each user',
   'agent.refused': 'a refused signature is already recorded as `key.sign`',
   'approval.pending': 'the request and its outcome are already recorded',
   'backend.*': 'network status',

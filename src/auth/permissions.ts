@@ -3,9 +3,12 @@
  * `write:handbook/`, `write:ucxl://shared:notes@lab:any/**`.
  * @module
  */
+
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import type { Address } from '../ucxl/address.ts';
 import { hasLiteralStar, isPlainPath, patternOfGlob } from '../ucxl/file-paths.ts';
+import { parseSearchPattern } from '../ucxl/versions/search.ts';
 import { EVERY_KEY, type Permission } from './scope.ts';
 
 export interface PermissionDeps {
@@ -31,14 +34,21 @@ export const parsePermissions = (
 ): readonly Permission[] => texts.map((text) => parsePermission(text.trim(), deps));
 
 /** A plain path is stored as an address pattern, which release 0.3 can read too. */
-function addressPattern(text: string): string {
+function addressPattern(text: string, scope: string): string {
   if (!isPlainPath(text)) return text;
   if (!hasLiteralStar(text)) return patternOfGlob(text);
-  throw new BzzzError('BAD_USAGE', `invalid scope "write:${text}"`, {
+  throw new BzzzError('BAD_USAGE', `invalid scope "${scope}:${text}"`, {
     why: '"*" and "**" are wildcards only as whole names',
-    hint: 'specify a file, or a directory such as write:handbook/',
+    hint: `specify a file, or a directory such as ${scope}:handbook/`,
   });
 }
+
+/**
+ * Parses the path of a user's `read`, `write` or `unseal` permission.
+ * @throws BAD_USAGE, INVALID_ADDRESS.
+ */
+export const permissionPattern = (path: string, scope = 'write'): Address =>
+  parseSearchPattern(addressPattern(path, scope));
 
 function parsePermission(
   text: string,
@@ -54,7 +64,10 @@ function parsePermission(
     return { scope, key: of === '*' ? EVERY_KEY : resolveKey(of), name: of };
   }
   if (scope === 'write') {
-    return { scope, address: of === undefined ? null : canonicalPattern(addressPattern(of)) };
+    return {
+      scope,
+      address: of === undefined ? null : canonicalPattern(addressPattern(of, scope)),
+    };
   }
   const isPlain =
     scope === 'read' || scope === 'approve' || scope === 'replace' || scope === 'operate';

@@ -5,10 +5,13 @@
 import { globOfPattern, hasLiteralStar } from '../ucxl/file-paths.ts';
 
 /**
- * Replaces the address in a `write` scope with its plain path, if `--may` would read that as the same
+ * Replaces the address in a scope with its plain path, if `--may` would read that as the same
  * scope. The JSON field `may` keeps the address, as released clients expect.
  */
 export function scopeLabel(text: string): string {
-  const glob = text.startsWith('write:') ? globOfPattern(text.slice('write:'.length)) : undefined;
-  return glob === undefined || glob.includes(',') || hasLiteralStar(glob) ? text : `write:${glob}`;
+  const [, scope, pattern = ''] = /^(read|write|unseal):(.*)$/s.exec(text) ?? [];
+  const glob = globOfPattern(pattern);
+  return glob === undefined || glob.includes(',') || hasLiteralStar(glob)
+    ? text
+    : `${scope}:${glob}`;
 }

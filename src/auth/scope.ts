@@ -6,7 +6,8 @@
  *
  * | scope | allows |
  * | --- | --- |
- * | `open` | liveness and readiness probes |
+ * | `open` | liveness and readiness probes, and requests that carry their own signature |
+ * | `authenticated` | what every token and user may do |
  * | `read` | reading everything except settings and the audit log |
  * | `sign` | signing with one key, or with all keys |
  * | `decrypt` | encrypting to and decrypting with one key, or with all keys; no other scope includes it |
@@ -15,18 +16,25 @@
  * | `replace` | approving and denying host replacements; the daemon's group does not have it |
  * | `operate` | every reversible change; includes `read` |
  * | `owner` | revealing a share, transferring a key, irreversible changes; no token has it |
+ *
+ * A user's grant comes from the access list (user-rights.ts). It never has `approve`, `replace` or
+ * `owner`, because a user is valid on all hosts and could consent for each of them.
  * @module
  */
 
+import type { KeyScope } from '../access/permissions.ts';
+import type { User } from '../access/types.ts';
 import type { KeyId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import { shellQuote } from '../base/shell-quote.ts';
+import { type Address, series } from '../ucxl/address.ts';
 import { parse, parseSeries } from '../ucxl/parse.ts';
 import { matchesPattern } from '../ucxl/pattern.ts';
 import { scopeLabel } from './scope-label.ts';
 
 export type Scope =
   | 'open'
+  | 'authenticated'
   | 'read'
   | 'sign'
   | 'decrypt'
@@ -46,23 +54,48 @@ export type Permission =
   | { readonly scope: 'read' | 'approve' | 'replace' | 'operate' }
   /** A null key means every key. */
   | { readonly scope: 'sign'; readonly key: KeyId | null; readonly name: string }
-  | { readonly scope: 'decrypt'; readonly key: KeyId; readonly name: string }
+  /** Only a user's permission can be limited to the ciphertexts with one label. */
+  | {
+      readonly scope: 'decrypt';
+      readonly key: KeyId;
+      readonly name: string;
+      readonly label?: string;
+    }
   /** An address or pattern in canonical form. Null means every address. */
   | { readonly scope: 'write'; readonly address: string | null };
 
-/** The rights of a valid token. `token` is its name. */
-export interface TokenGrant {
+/** A logged-in user, and the permissions that host tokens cannot have. */
+export interface Login {
+  readonly user: User;
+  /** Each of these permissions includes reading its key. */
+  readonly keys: readonly { readonly scope: KeyScope; readonly key: KeyId }[];
+  /** Each of these includes reading its addresses. A null pattern means every address. */
+  readonly paths: readonly {
+    readonly scope: 'read' | 'write' | 'unseal';
+    readonly pattern: Address | null;
+  }[];
+  /** Set for an administrator on a forked host. Most requests fail with this error. */
+  readonly forked?: BzzzError;
+}
+
+export interface Rights {
+  /** The name of a host token, or `login NAME`. */
   readonly token: string;
+  readonly may: readonly Permission[];
+  readonly login?: Login;
+}
+
+/** The grant of a valid host token or login token. */
+export interface TokenGrant extends Rights {
   /** The caller's name in the audit log. */
   readonly actor: string;
   /** Identifies the caller for rate limits and for limits on its log output. @default the actor */
   readonly sender?: string;
-  readonly may: readonly Permission[];
   /**
    * Programs can share a queue of pending writes, so one program may deliver a write that another
-   * queued. This is the token that queued the write, which must allow it too.
+   * queued. This is the token or user that queued the write, which must allow it too.
    */
-  readonly queuedBy?: Pick<TokenGrant, 'token' | 'may'> | undefined;
+  readonly queuedBy?: Rights | undefined;
   /** Aborts when the token is revoked or has expired. */
   readonly ended: AbortSignal;
 }
@@ -76,16 +109,34 @@ export type Grant = 'owner' | 'group' | 'anyone' | TokenGrant;
 /** The caller's name in the audit log. */
 export const actorOf = (grant: Grant): string => (typeof grant === 'string' ? grant : grant.actor);
 
+export const loginOf = (grant: Grant): Login | undefined =>
+  typeof grant === 'string' ? undefined : grant.login;
+
+/** Names a token or user in a message, given `Rights.token`. */
+export const holderText = (token: string): string =>
+  token.startsWith('login ') ? token.replace('login', 'user') : `the token ${token}`;
+
+/** A kind of permission that admits a user to some operations in place of their scope. */
+export type UserScope = 'key' | 'path' | 'unseal' | 'audit';
+
+export function hasUserScope({ user, keys, paths }: Login, needed: UserScope): boolean {
+  if (needed === 'key') return keys.length > 0;
+  if (needed === 'audit') return user.may.includes('audit');
+  return paths.some(({ scope }) => needed === 'path' || scope === 'unseal');
+}
+
 /** Whether a token has the scope for at least one key or address. */
 export const allows = ({ may }: TokenGrant, needed: Scope): boolean =>
   needed === 'open' ||
+  needed === 'authenticated' ||
   may.some(({ scope }) => scope === needed || (scope === 'operate' && needed === 'read'));
 
 /**
  * @param what names the request in the error, such as `POST /v1/leave`.
+ * @param narrower the permission that would have admitted a user instead, for the hint.
  * @throws UNAUTHORISED if the grant lacks the scope; NO_TOKEN for an unauthenticated client.
  */
-export function checkScope(needed: Scope, grant: Grant, what: string): void {
+export function checkScope(needed: Scope, grant: Grant, what: string, narrower?: UserScope): void {
   if (needed === 'open' || grant === 'owner') return;
   if (grant === 'anyone') throw noToken(what);
   const isFromGroup = actorOf(grant) === 'group';
@@ -95,18 +146,68 @@ export function checkScope(needed: Scope, grant: Grant, what: string): void {
     throw onlyOwner(grant, what, 'replacing a host moves its key shares to another host');
   }
   if (grant === 'group' || allows(grant, needed)) return;
-  throw missingPermission(grant, what, needed, needed === 'decrypt' ? 'KEY' : undefined);
+  if (grant.login === undefined)
+    throw missingPermission(grant, what, needed, needed === 'decrypt' ? 'KEY' : undefined);
+  if (needed === 'approve' || needed === 'replace') {
+    throw new BzzzError('UNAUTHORISED', `${what} is not available to users`, {
+      why: 'it acts for one host, and a user could otherwise consent for all of them',
+      hint: `run the command on the host, or with a host token that has the scope ${needed}`,
+      details: { scope: needed },
+    });
+  }
+  throw userLacks(grant.login, what, SUGGESTIONS[narrower ?? needed] ?? needed);
+}
+
+const SUGGESTIONS: Partial<Record<Scope | UserScope, string>> = {
+  sign: 'sign:KEY',
+  decrypt: 'decrypt:KEY',
+  write: 'write:PATH',
+  path: 'read:PATH',
+  unseal: 'unseal:PATH',
+  audit: 'audit',
+};
+
+/** @param permission in the syntax of `--may`. */
+export function userLacks({ user }: Login, what: string, permission: string): BzzzError {
+  const missing = scopeLabel(permission);
+  return new BzzzError('UNAUTHORISED', `user ${user.name} has no permission for ${what}`, {
+    why: `the request needs the permission ${missing}`,
+    hint: `ask an administrator to run \`bzzz user edit ${user.name} --add ${shellQuote(missing)}\``,
+    details: { scope: permission.replace(/:.*/s, '') },
+  });
+}
+
+/** Returns the caller if it is a user without `read`, who sees only some keys and addresses. */
+export const limitedReader = (grant: Grant): Login | undefined =>
+  typeof grant === 'string' || allows(grant, 'read') ? undefined : grant.login;
+
+/** For callers that an operation has admitted. Only users can be limited to some keys. */
+export const maySeeKey = (grant: Grant, keyId: string): boolean =>
+  limitedReader(grant)?.keys.some(({ key }) => key === keyId) ?? true;
+
+export const coversPath = (
+  { paths }: Login,
+  needed: 'read' | 'unseal',
+  address: Address,
+): boolean =>
+  paths.some(
+    ({ scope, pattern }) =>
+      (needed === 'read' || scope === needed) &&
+      (pattern === null || matchesPattern(pattern, address)),
+  );
+
+/** @throws UNAUTHORISED unless one of the user's paths covers the address. */
+export function checkPath(login: Login, needed: 'read' | 'unseal', address: Address): void {
+  if (coversPath(login, needed, address)) return;
+  const what = `${needed === 'read' ? 'reading' : 'decrypting'} ${series(address)}`;
+  throw userLacks(login, what, `${needed}:${series(address)}`);
 }
 
 /** The hint suggests a token that keeps the current permissions and adds the missing one. */
-function missingPermission(
-  grant: Pick<TokenGrant, 'token' | 'may'>,
-  what: string,
-  scope: Scope,
-  target?: string,
-): BzzzError {
+function missingPermission(grant: Rights, what: string, scope: Scope, target?: string): BzzzError {
   const current = grant.may.map(permissionText).map(scopeLabel);
   const missing = target === undefined ? scope : scopeLabel(`${scope}:${target}`);
+  if (grant.login !== undefined) return userLacks(grant.login, what, missing);
   // `write:site` covers one file. Its owner meant `write:site/` if the target is below that path.
   const file = current.find((one) => scope === 'write' && missing.startsWith(`${one}/`));
   const wanted =
@@ -139,14 +240,19 @@ function onlyOwner(grant: Grant, what: string, why: string): BzzzError {
     hint: isGroup
       ? 'run the command as root with `sudo bzzz ...`'
       : 'run the command locally on the host',
-    details: { scope: 'owner', ...(actorOf(grant).startsWith('token ') && { byToken: true }) },
+    details: { scope: 'owner', ...(/^(?:token|login) /.test(actorOf(grant)) && { byToken: true }) },
   });
 }
 
 /** What an operation acts on: the key that signs or decrypts, or the address that is written. */
 export type Target =
   /** `scope` is the permission that must cover the key. It defaults to `sign`. */
-  | { readonly key: KeyId; readonly name: string; readonly scope?: 'sign' | 'decrypt' }
+  | {
+      readonly key: KeyId;
+      readonly name: string;
+      readonly scope?: 'sign' | 'decrypt';
+      readonly label?: string | undefined;
+    }
   /** The address in canonical form, without a version. */
   | { readonly address: string };
 
@@ -165,32 +271,41 @@ export const maySign = (grant: Grant, key: KeyId): boolean =>
 
 /**
  * Returns the keys with which the caller may decrypt, among those that match a ciphertext.
+ * @param label the ciphertext's label. Age files have none.
  * @throws UNAUTHORISED if the caller's token covers none of them.
  */
 export function coveredKeys<Key extends { readonly keyId: KeyId; readonly name: string }>(
   grant: Grant,
   keys: readonly Key[],
+  label?: string,
 ): readonly Key[] {
   if (typeof grant === 'string') return keys;
-  const targetOf = ({ keyId, name }: Key): Target => ({ key: keyId, name, scope: 'decrypt' });
+  const targetOf = ({ keyId, name }: Key): Target => ({
+    key: keyId,
+    name,
+    scope: 'decrypt',
+    label,
+  });
   const covered = keys.filter((key) => grant.may.some((one) => covers(one, targetOf(key))));
   const [first] = keys;
   if (covered.length === 0 && first !== undefined) checkCovered(grant, targetOf(first));
   return covered;
 }
 
-function checkCovered(grant: Pick<TokenGrant, 'token' | 'may'>, target: Target): void {
+function checkCovered(grant: Rights, target: Target): void {
   if (grant.may.some((one) => covers(one, target))) return;
   if ('address' in target) {
     throw missingPermission(grant, `writing to ${target.address}`, 'write', target.address);
   }
   const { key: keyId, name, scope = 'sign' } = target;
   if (scope === 'sign') throw missingPermission(grant, `signing with key ${name}`, scope, name);
-  throw missingPermission(grant, `using key ${name}`, scope, name).withDetails({ keyId });
+  const needed = grant.login && target.label ? `${name}/${target.label}` : name;
+  throw missingPermission(grant, `using key ${name}`, scope, needed).withDetails({ keyId });
 }
 
 function covers(permission: Permission, target: Target): boolean {
   if ('key' in permission && 'key' in target) {
+    if ('label' in permission && permission.label !== target.label) return false;
     const isSameScope = permission.scope === (target.scope ?? 'sign');
     const everyKey = permission.scope === 'decrypt' ? EVERY_KEY : null;
     return isSameScope && (permission.key === everyKey || permission.key === target.key);

@@ -35,7 +35,7 @@ import type { Cancel, Env, KeyValue } from '../base/ports.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import { every, Timer } from '../base/task.ts';
 import { parseBearer, type TokenText } from '../base/token-text.ts';
-import type { Grant, Permission, TokenGrant } from './scope.ts';
+import type { Grant, Permission, Rights, TokenGrant } from './scope.ts';
 
 export const SUSPENDED_TOKENS = 'suspended-tokens';
 
@@ -332,6 +332,22 @@ export class TokenStore {
   }
 
   /**
+   * Revokes all tokens that have one of these lowercase names, in any case and in any state.
+   * @throws DISK_FAILED, like {@link revoke}.
+   */
+  async revokeNamed(names: readonly string[]): Promise<readonly TokenInfo[]> {
+    const named = (): readonly TokenEntry[] =>
+      [...this.#entries.values()].filter(({ info }) => names.includes(info.name.toLowerCase()));
+    if (named().length === 0) return [];
+    return this.#change(async () => {
+      const entries = named();
+      for (const entry of entries) entry.undo = undefined;
+      await this.#remove(entries);
+      return entries.flatMap(({ info }) => (info.successor === undefined ? info : []));
+    });
+  }
+
+  /**
    * Reactivates a suspended token. Idempotent.
    * @throws NOT_FOUND; CONFLICT if the store is full; DISK_FAILED.
    */
@@ -365,12 +381,9 @@ export class TokenStore {
 
   /**
    * Returns the rights of a bearer token, or undefined if it is invalid.
-   * @param queuedBy the token ids of the program that queued a write, if the caller only delivers
-   * that write. The first of these tokens that this host knows, expired or not, must also allow the
-   * write.
    * @throws NO_TOKEN if the secret is correct but the token has expired or is suspended.
    */
-  check(bearer: string, queuedBy: readonly string[] = []): StoredGrant | undefined {
+  check(bearer: string): StoredGrant | undefined {
     const given = parseBearer(bearer);
     const entry = given && this.#entries.get(given.id);
     const hash = sha256(utf8Bytes(given?.secret ?? ''));
@@ -389,15 +402,19 @@ export class TokenStore {
     entry.info = { ...entry.info, usedMs: Math.floor(this.#deps.clock.wallMs()) };
     entry.isDirty = true;
     const { name, may } = entry.info;
-    const [author] = queuedBy.flatMap((id) => this.#entries.get(id)?.info ?? []);
     return {
       token: name,
       actor: `token ${name}`,
       may,
-      queuedBy: author && { token: author.name, may: author.may },
       ended: entry.end.signal,
       info: entry.info,
     };
+  }
+
+  /** Returns the rights of the first of these token ids that this host knows, expired or not. */
+  rightsOf(ids: readonly string[]): Rights | undefined {
+    const [info] = ids.flatMap((id) => this.#entries.get(id)?.info ?? []);
+    return info && { token: info.name, may: info.may };
   }
 
   /** Saves the times of last use if possible, and aborts all requests that use a token. */

@@ -100,7 +100,7 @@ export const TOPIC_BUDGETS = {
   'storage/held': row(size(32 * KIB, 512), size(4 * KIB, 512), STEADY),
   'storage/push': row(size(260 * KIB, 128), size(64 * KIB, 128), STEADY),
   'mpc/propose': row(size(FRAME, 128), size(64 * KIB, 128), BULK),
-  'mpc/pieces': row(size(64 * KIB, 128), SMALL, STEADY),
+  'mpc/pieces': row(size(96 * KIB, 128), SMALL, STEADY),
   'mpc/fetch': row(SMALL, size(FRAME, 128), BULK),
   'mpc/msg': row(size(128 * KIB, 128), NONE, BULK),
   'mpc/cancel': row(SMALL, NONE, BULK),
@@ -114,7 +114,7 @@ export const TOPIC_BUDGETS = {
   'mpc/inventory': row(SMALL, size(320 * KIB, 512), STEADY),
   'mpc/recover': row(SMALL, SMALL, RARE),
   'mpc/nonces': row(SMALL, opaque(64 * KIB), STEADY),
-  'mpc/decrypt': row(SMALL, size(8 * KIB, 128), BULK),
+  'mpc/decrypt': row(size(56 * KIB, 128), size(8 * KIB, 128), BULK),
   'mpc/ot-setup': row(size(16 * KIB, 128), size(16 * KIB, 128), RARE),
   'mpc/import': row(SMALL, SMALL, RARE),
   'mpc/join': row(SMALL, SMALL, RARE),
@@ -156,6 +156,9 @@ export const API_BUDGETS = {
    * who keeps it outside the daemon, and purges.
    */
   session: { ...WORK, shared: { name: 'session calls', rate: rate(16_384, 256) } },
+  /** Unauthenticated clients can make these two calls, so the rates apply to each IP address. */
+  login: row(size(16 * KIB, 128), ANSWER, RARE),
+  accessList: row(size(192 * KIB, 128), ANSWER, rate(1_024, 32)),
   admin: {
     ...row(BODY, ANSWER, RARE),
     shared: { name: 'administrative calls', rate: rate(8_192, 16) },

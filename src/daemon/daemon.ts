@@ -6,6 +6,7 @@
  */
 
 import { flushCompileCache } from 'node:module';
+import { hostsDigest } from '../access/hosts-digest.ts';
 import { Api } from '../api/api.ts';
 import {
   createNodeContext,
@@ -13,13 +14,15 @@ import {
   type NodeContext,
   requireNode,
 } from '../api/core/context.ts';
+import { hostsOf } from '../api/operations/login.ts';
 import { Recorder } from '../audit/recorder.ts';
-import { openNetworkAccess } from '../auth/listener/network-access.ts';
+import { authenticate } from '../auth/authenticate.ts';
+import { type NetworkAccessDeps, openNetworkAccess } from '../auth/listener/network-access.ts';
 import { BzzzError, errorText, toBzzzError } from '../base/errors.ts';
 import { nativeSodium } from '../base/native-sodium.ts';
 import { watchOverload } from '../base/overload.ts';
 import type { Cancel, Logger } from '../base/ports.ts';
-import type { Config, EffectiveConfig } from '../config/config.ts';
+import { type Config, type EffectiveConfig, isGiven } from '../config/config.ts';
 import { createControlServer } from '../frontends/http/server.ts';
 import { createAgent } from '../frontends/ssh-agent/agent.ts';
 import type { NodeDeps } from '../node/assembly.ts';
@@ -107,15 +110,17 @@ async function run(
     record: (event) => recorder.record(event),
     auditsReads: () => (node?.liveSettings.current ?? config).auditReads,
   });
-  const access = await openNetworkAccess(config, {
+  const accessDeps: NetworkAccessDeps = {
     clock,
     log: log.child({ component: 'control' }),
     source:
       found?.source ??
       keySource(dataDirPaths(config.dataDir), config.keyPassphraseFile, systemRandom),
     check: async (bearer, queuedBy) =>
-      requireNode(await context()).node.tokens.check(bearer, queuedBy),
-  });
+      authenticate(requireNode(await context()).node, bearer, queuedBy),
+    hostsDigest: () => node && hostsDigest(hostsOf(node)),
+  };
+  let access = await openNetworkAccess(config, accessDeps);
   const control = createControlServer(
     {
       socketPath: config.controlSocket,
@@ -138,6 +143,12 @@ async function run(
   let opening: Promise<void> | undefined;
   const openControl = (): Promise<void> => (opening ??= control.start().then(() => agent.start()));
   let node: Node | undefined;
+  const listenOnPeerPort = async ({ source }: NodeFiles): Promise<void> => {
+    const peerAddresses = (): readonly string[] => node?.network.addresses() ?? [];
+    access = await openNetworkAccess(config, { ...accessDeps, source, peerAddresses });
+    if (access !== undefined) await control.listen(access);
+    accessDeps.log.info({ at: access?.listener.endpoints }, 'listening for API clients');
+  };
   let stopNotifications: Cancel | undefined;
   let isWaiting = host instanceof WaitingHost;
   void joinFromFile(config.invitationFile, {
@@ -172,7 +183,12 @@ async function run(
         events,
         recorder,
         party,
-        access,
+        get access() {
+          return access;
+        },
+        listenOnPeerPort: isGiven(effective, 'httpListen')
+          ? undefined
+          : () => listenOnPeerPort(files),
       });
       const reloader = new ConfigReloader(effective, { load: reload, node, setLogLevel: setLevel });
       hangup.handle(() => void reloader.reload());

@@ -72,8 +72,8 @@ export interface HostDeps extends NetEnv {
   readonly connectivity: () => MemberConnectivity;
   /** Whether peering is dialling this peer. The connection gater denies all other dials. */
   readonly mayDial: (peer: PeerId) => boolean;
-  /** Receives HTTP and TLS connections if the control API shares the libp2p port. */
-  readonly onHttp?: HttpHandler | undefined;
+  /** Returns the receiver of HTTP and TLS connections while the control API shares the libp2p port. */
+  readonly onHttp?: (() => HttpHandler | undefined) | undefined;
 }
 
 interface HostServices extends Record<string, unknown> {

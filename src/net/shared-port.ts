@@ -18,15 +18,18 @@ type Factory = ReturnType<typeof tcp>;
 /** How long running HTTP requests get to finish when the port closes. */
 const GRACE_MS = 500;
 
-/** Wraps the TCP transport so that its listeners pass non-libp2p connections to `onHttp`. */
+/**
+ * Wraps the TCP transport so that its listeners pass non-libp2p connections to a handler.
+ * @param handler returns undefined while the port is not shared.
+ */
 export const sharedPort =
-  (factory: Factory, onHttp: HttpHandler): Factory =>
+  (factory: Factory, handler: () => HttpHandler | undefined): Factory =>
   (components) => {
     const transport: Transport = factory(components);
     const create = transport.createListener.bind(transport);
     transport.createListener = (options: CreateListenerOptions): Listener => {
       const listener = create(options);
-      const others = demultiplex(serverOf(listener), onHttp);
+      const others = demultiplex(serverOf(listener), handler);
       const close = listener.close.bind(listener);
       listener.close = async () => {
         // The server finishes closing only when all its connections have ended. The transport ends
@@ -53,12 +56,17 @@ function serverOf(listener: Listener): Server {
  * Installs the demultiplexer.
  * @returns a live set of the connections not known to be libp2p.
  */
-function demultiplex(server: Server, onHttp: HttpHandler): ReadonlySet<Socket> {
+function demultiplex(server: Server, handler: () => HttpHandler | undefined): ReadonlySet<Socket> {
   const others = new Set<Socket>();
   const peers = server.listeners('connection');
   server.removeAllListeners('connection');
   const firstBytes = new ProtocolSniffer();
   server.on('connection', (connection: Socket) => {
+    const onHttp = handler();
+    if (onHttp === undefined) {
+      for (const listener of peers) listener.call(server, connection);
+      return;
+    }
     others.add(connection);
     connection.once('close', () => others.delete(connection));
     firstBytes.sniff(connection, (protocol) => {

@@ -102,7 +102,10 @@ export class NetworkHarness {
         log,
         limits,
         setupMs,
-        check: async (...asked) => tokens.check(...asked),
+        check: async (bearer, queuedBy) => {
+          const grant = tokens.check(bearer);
+          return grant && { ...grant, queuedBy: tokens.rightsOf(queuedBy) };
+        },
       },
     );
     if (access === undefined) throw new Error('it is off');

@@ -18,7 +18,7 @@ const clients: Socket[] = [];
 
 beforeEach(async () => {
   met.length = 0;
-  const transport = sharedPort(tcp(), (connection, protocol) => {
+  const transport = sharedPort(tcp(), () => (connection, protocol) => {
     connection
       .on('error', () => undefined)
       .once('data', (first) => met.push(`${protocol} ${first}`));

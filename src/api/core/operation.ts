@@ -9,7 +9,7 @@
 import type { z } from 'zod';
 import type { READ_ACTIONS } from '../../audit/recorder.ts';
 import type { Detail, Outcome } from '../../audit/row.ts';
-import type { Grant, Scope, Target } from '../../auth/scope.ts';
+import type { Grant, Scope, Target, UserScope } from '../../auth/scope.ts';
 import type { ViewOf } from '../../base/api-schemas.ts';
 import type { Budget } from '../../base/budgets.ts';
 import type { DaemonContext, NodeContext } from './context.ts';
@@ -94,6 +94,13 @@ type Authorization<Context, C> =
 
 type KeyScope = 'sign' | 'decrypt';
 
+/** Admits users who lack an operation's scope, but have a narrower permission. */
+export interface UserAccess<Context, C> {
+  readonly with: UserScope;
+  /** Throws unless the permission covers the request. A listing filters its result instead. */
+  check?(context: Context, call: C): void | Promise<void>;
+}
+
 interface Properties<Query, Body, Response, Needs> {
   /** The summary in the OpenAPI document. */
   readonly summary?: string;
@@ -106,6 +113,8 @@ interface Properties<Query, Body, Response, Needs> {
    * @default 'node'
    */
   readonly needs?: Needs;
+  /** Whether administrators may call it on a host that has conflicting access lists. */
+  readonly whileForked?: boolean;
   /** Audits calls under this action while the setting `audit.reads` is on. */
   readonly auditRead?: (typeof READ_ACTIONS)[number];
   /** Whether the operation is queued while the daemon is overloaded (load shedding). */
@@ -142,6 +151,7 @@ export interface Operation<
 > extends Properties<Query, Body, Schema, keyof Contexts> {
   readonly scope: Scope;
   readonly keyScope?: KeyScope;
+  readonly users?: UserAccess<unknown, Call>;
   readonly audit?: WriteAudit;
   target?(context: unknown, call: Call): Target;
   run(context: unknown, call: Call): Result | Promise<Result>;
@@ -157,6 +167,7 @@ export function operation<
 >(
   spec: Properties<Query, Body, Response, Needs> &
     Authorization<Contexts[Needs], CallOf<Query, Body>> & {
+      readonly users?: UserAccess<Contexts[Needs], CallOf<Query, Body>>;
       /** The audit action. Every operation that changes something must have one. */
       readonly audit?: string | WriteAudit<CallOf<Query, Body>, ResultOf<Response, Other>>;
       run(

@@ -5,8 +5,10 @@
  * headers checked, and each token has a concurrency limit.
  * @module
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { HOSTS_HEADER } from '../../access/hosts-digest.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { Clock } from '../../base/ports.ts';
@@ -37,6 +39,8 @@ export interface NetworkCallers {
    * @param queuedBy for a write that a client queued earlier, the ids of the tokens that queued it.
    */
   readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
+  /** Returns the digest of the hosts' addresses, which responses to users carry. */
+  readonly hostsDigest?: (() => string | undefined) | undefined;
 }
 
 /**
@@ -67,12 +71,12 @@ export class Callers {
   /** The remaining scopes of connections that have dropped privileges. */
   readonly #restricted = new WeakMap<Socket, readonly PlainScope[]>();
   readonly #clock: Clock;
-  readonly #network: NetworkCallers | undefined;
+  readonly #network: () => NetworkCallers | undefined;
   readonly #slots: RequestSlots;
   /** Connections that exceeded the limit of their unix socket. */
   readonly #overLimit = new WeakSet<Socket>();
 
-  constructor(clock: Clock, network?: NetworkCallers) {
+  constructor(clock: Clock, network: () => NetworkCallers | undefined) {
     this.#clock = clock;
     this.#network = network;
     this.#slots = new RequestSlots(clock);
@@ -105,6 +109,11 @@ export class Callers {
       wanted.includes(scope),
     );
     this.#restricted.set(socket, remaining);
+  }
+
+  /** Exempts the client's address from the rate limit on connections, as a valid token does. */
+  loggedIn({ remoteAddress = '' }: Socket): void {
+    this.#network()?.rateLimiter.markAuthenticated(remoteAddress, this.#clock.now());
   }
 
   isFromNetwork(connection: object): boolean {
@@ -144,7 +153,7 @@ export class Callers {
     const origin = this.#origins.get(socket);
     if (origin === 'owner' || origin === 'group')
       return localGrant(origin, this.#restricted.get(socket));
-    const network = this.#network;
+    const network = this.#network();
     if (network === undefined) return 'anyone';
     const { connections } = network.listener;
     let grant: TokenGrant | undefined;
@@ -153,11 +162,13 @@ export class Callers {
     } finally {
       // An invalid token counts as no token. A BUSY error from this call replaces the token's
       // error.
-      if (grant === undefined) connections.anonymous(socket);
+      if (grant === undefined) connections.anonymous(socket, incoming.url === '/v1/login');
     }
     if (grant === undefined) return 'anyone';
     network.rateLimiter.markAuthenticated(socket.remoteAddress ?? '', this.#clock.now());
     if (!connections.authenticated(socket, grant)) outgoing.shouldKeepAlive = false;
+    const hosts = grant.login && network.hostsDigest?.();
+    if (hosts !== undefined) outgoing.setHeader(HOSTS_HEADER, hosts);
     addNotice(outgoing, grant, this.#clock.wallMs());
     return grant;
   }

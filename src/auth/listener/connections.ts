@@ -4,7 +4,7 @@
  *
  * | pool            | connections                     | when the pool is full                  |
  * | --------------- | ------------------------------- | -------------------------------------- |
- * | `new`           | have not sent a request yet     | one is evicted                         |
+ * | `new`           | have sent no request but logins | one is evicted                         |
  * | `anonymous`     | have sent no valid token        | one is evicted                         |
  * | `authenticated` | have sent a token that is valid | the request is answered with `BUSY`    |
  *
@@ -17,7 +17,7 @@
 import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
-import type { TokenGrant } from '../scope.ts';
+import { holderText, type TokenGrant } from '../scope.ts';
 import type { ConnectionRateLimiter } from './connection-rate.ts';
 
 type Pool = 'new' | 'anonymous' | 'authenticated';
@@ -121,12 +121,13 @@ export class Connections {
 
   /**
    * Records a request without a valid token.
+   * @param isLogin keeps the connection in the larger pool, so that a burst of logins succeeds.
    * @throws BUSY if the connection exceeded the rate limit and therefore needs a token.
    */
-  anonymous(socket: Socket): void {
+  anonymous(socket: Socket, isLogin = false): void {
     const connection = this.#open.get(tupleOf(socket));
     if (connection === undefined) return;
-    this.#noteRequest(connection);
+    if (!isLogin) this.#noteRequest(connection);
     const { needsToken, from, startedMs } = connection;
     if (!needsToken || this.#rateLimiter.isAuthenticated(from, startedMs)) return;
     throw new BzzzError('BUSY', `too many unauthenticated connections from ${from}`, {
@@ -147,7 +148,7 @@ export class Connections {
     const own = all.filter((other) => other.grant?.token === grant.token).length;
     if (own >= this.#poolSize || all.length >= BUSY_TOKENS * this.#poolSize) {
       this.#noteRequest(connection);
-      const who = own >= this.#poolSize ? `the token ${grant.token}` : 'this host';
+      const who = own >= this.#poolSize ? holderText(grant.token) : 'this host';
       throw new BzzzError('BUSY', `${who} has too many open connections`, {
         hint: 'retry in a second, and send fewer requests in parallel',
       });

@@ -21,6 +21,8 @@ export interface ListenerOptions {
   readonly listen: HttpListenAddress;
   /** Whether libp2p owns the port, and hands API connections to `acceptShared`. */
   readonly isShared: boolean;
+  /** Returns the `host:port` addresses for clients, if they do not follow from `listen`. */
+  readonly endpoints?: (() => readonly string[]) | undefined;
   /** Time limit for the first byte, and for the TLS handshake. @default 15,000 */
   readonly setupMs?: number | undefined;
 }
@@ -99,7 +101,8 @@ export class HttpListener {
 
   /** The `host:port` addresses at which clients can connect. */
   get endpoints(): readonly string[] {
-    const { listen } = this.#options;
+    const { listen, endpoints } = this.#options;
+    if (endpoints !== undefined) return endpoints();
     const address = this.#server.address();
     const port = typeof address === 'object' && address !== null ? address.port : listen.port;
     const hosts = listen.host === '' ? this.#deps.names.list.filter(isReachable) : [listen.host];

@@ -1,7 +1,6 @@
 /**
  * Assembles the parts that serve API clients over the network: host names, TLS identity, connection
- * rate limit and listener. They are created before the libp2p node, because the listener may share
- * its port.
+ * rate limit and listener. The listener may share the port of the libp2p node.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -9,16 +8,14 @@ import type { Clock, Logger } from '../../base/ports.ts';
 import type { Config } from '../../config/config.ts';
 import { parseHttpListen, sharesPort } from '../../config/http-listen.ts';
 import type { KeySource } from '../../mpc/keys/keyfile.ts';
-import type { TokenGrant } from '../scope.ts';
+import type { NetworkCallers } from './callers.ts';
 import { ConnectionRateLimiter, type ConnectionRateLimits } from './connection-rate.ts';
 import { HostNames } from './host-names.ts';
 import { TlsIdentityWatcher } from './identity-watcher.ts';
 import { HttpListener } from './listener.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
-export interface NetworkAccess {
-  readonly names: HostNames;
-  readonly rateLimiter: ConnectionRateLimiter;
+export interface NetworkAccess extends NetworkCallers {
   readonly listener: HttpListener;
   readonly identity: () => TlsIdentity;
   readonly reloadOwnKey: TlsIdentityWatcher['reloadOwnKey'];
@@ -26,19 +23,29 @@ export interface NetworkAccess {
   readonly warnings: () => readonly string[];
   /** Takes over API connections from the libp2p port. Undefined unless the port is shared. */
   readonly acceptShared: HttpListener['acceptShared'] | undefined;
-  readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
 }
 
-export interface NetworkAccessDeps {
+export interface NetworkAccessDeps extends Pick<NetworkCallers, 'check' | 'hostsDigest'> {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Returns the rights of a bearer token, or undefined if it is invalid. */
-  readonly check: NetworkAccess['check'];
   /** Needed if the host's keys are encrypted. */
   readonly source?: KeySource;
   readonly limits?: ConnectionRateLimits;
   readonly setupMs?: number | undefined;
+  /** Returns libp2p's multiaddrs. If it is given, the API is served there, whatever the setting. */
+  readonly peerAddresses?: (() => readonly string[]) | undefined;
 }
+
+/** Accepts every connection that libp2p hands over. */
+const PEER_PORTS = { host: '', port: 0, isPlain: false };
+
+const tcpAddresses = (multiaddrs: readonly string[]) =>
+  multiaddrs.flatMap((text) => {
+    const [, host, port] =
+      /^\/(?:ip[46]|dns[46]?)\/([^/]+)\/tcp\/(\d+)(?:\/p2p\/\w+)?$/.exec(text) ?? [];
+    if (host === undefined) return [];
+    return { host, endpoint: `${host.includes(':') ? `[${host}]` : host}:${port}` };
+  });
 
 /**
  * Returns undefined if `BZZZ_HTTP_LISTEN` is off.
@@ -49,9 +56,9 @@ export async function openNetworkAccess(
     Config,
     'dataDir' | 'httpListen' | 'httpNames' | 'httpCertificate' | 'httpKey' | 'listen'
   >,
-  { clock, log, check, source, limits, setupMs }: NetworkAccessDeps,
+  { clock, log, check, hostsDigest, source, limits, setupMs, peerAddresses }: NetworkAccessDeps,
 ): Promise<NetworkAccess | undefined> {
-  const listenAddress = parseHttpListen(config.httpListen);
+  const listenAddress = peerAddresses ? PEER_PORTS : parseHttpListen(config.httpListen);
   if (listenAddress === undefined) return undefined;
   const watch = await TlsIdentityWatcher.open(
     {
@@ -63,14 +70,16 @@ export async function openNetworkAccess(
     { clock, log },
   );
   const identity = (): TlsIdentity => watch.current;
+  const shared = () => tcpAddresses(peerAddresses?.() ?? []);
+  const endpoints = peerAddresses && (() => shared().map(({ endpoint }) => endpoint));
   const names = new HostNames(
-    () => [...config.httpNames, ...(identity().names ?? [])],
+    () => [...config.httpNames, ...(identity().names ?? []), ...shared().map(({ host }) => host)],
     () => clock.now(),
   );
   const rateLimiter = new ConnectionRateLimiter(limits);
-  const isShared = sharesPort(listenAddress, config.listen);
+  const isShared = peerAddresses !== undefined || sharesPort(listenAddress, config.listen);
   const listener = new HttpListener(
-    { listen: listenAddress, isShared, setupMs },
+    { listen: listenAddress, isShared, endpoints, setupMs },
     { identity, names, rateLimiter, clock, log },
   );
   return {
@@ -78,6 +87,7 @@ export async function openNetworkAccess(
     rateLimiter,
     listener,
     check,
+    hostsDigest,
     identity,
     reloadOwnKey: (current) => watch.reloadOwnKey(current),
     acceptShared: isShared ? listener.acceptShared.bind(listener) : undefined,

@@ -4,8 +4,10 @@
  * once, because a running stream rarely ends soon.
  * @module
  */
+
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
+import { holderText } from '../scope.ts';
 
 const LIMITS = {
   request: { running: 64, waiting: 1_024 },
@@ -45,9 +47,9 @@ export class RequestSlots {
     else if (slots.waiting.size >= waiting || !(await this.#wait(slots))) {
       throw new BzzzError(
         'BUSY',
-        `the token ${token} has reached the limit of ${running} concurrent ${kind}s`,
+        `${holderText(token)} has reached the limit of ${running} concurrent ${kind}s`,
         {
-          hint: 'wait for some to finish, or use a separate token for each client',
+          hint: 'wait for some to finish, or use a separate token or user for each client',
         },
       );
     }

@@ -376,6 +376,95 @@ export interface NodeRoutes {
     };
   };
   'POST /v1/audit/archived': { body: { seq: number; hash: string }; result: { rows: number } };
+  'POST /v1/login': {
+    body: { login: string };
+    result: {
+      caller: string;
+      user: {
+        name: string;
+        admin: boolean;
+        may: string[];
+        allow: string[];
+        expiresAt: string | null;
+      } | null;
+      host: string;
+      clusterId: string;
+      clusterName: string;
+      hosts: { peerId: string; name: string; pin: string; endpoints: string[] }[];
+      members: { peerId: string; name: string }[];
+      providers: { issuer: string; client: string }[];
+      token: string;
+      expiresAt: string;
+    };
+  };
+  'GET /v1/whoami': {
+    result: {
+      caller: string;
+      user: {
+        name: string;
+        admin: boolean;
+        may: string[];
+        allow: string[];
+        expiresAt: string | null;
+      } | null;
+      host: string;
+      clusterId: string;
+      clusterName: string;
+      hosts: { peerId: string; name: string; pin: string; endpoints: string[] }[];
+      members: { peerId: string; name: string }[];
+      providers: { issuer: string; client: string }[];
+    };
+  };
+  'POST /v1/logout': { result: { loggedOut: boolean } };
+  'GET /v1/access': {
+    result: {
+      mode: 'none' | 'starting' | 'suspended' | 'forked' | 'serving';
+      hash: string | null;
+      list: string | null;
+      serial: number;
+      quorum: number;
+      users: {
+        name: string;
+        admin: boolean;
+        may: string[];
+        allow: string[];
+        expiresAt: string | null;
+        credentials: string[];
+      }[];
+      link: string | null;
+      host: string;
+      clusterId: string;
+      hosts: { peerId: string; name: string; pin: string; endpoints: string[] }[];
+      members: { peerId: string; name: string; hash: string | null }[];
+      warnings: string[];
+    };
+  };
+  'POST /v1/access': { body: { list: string }; result: { hash: string } };
+  'GET /v1/access/history': { query: { after?: string }; result: { lists: string[] } };
+  'POST /v1/access/init': {
+    body: { list: string };
+    result: {
+      mode: 'none' | 'starting' | 'suspended' | 'forked' | 'serving';
+      hash: string | null;
+      list: string | null;
+      serial: number;
+      quorum: number;
+      users: {
+        name: string;
+        admin: boolean;
+        may: string[];
+        allow: string[];
+        expiresAt: string | null;
+        credentials: string[];
+      }[];
+      link: string | null;
+      host: string;
+      clusterId: string;
+      hosts: { peerId: string; name: string; pin: string; endpoints: string[] }[];
+      members: { peerId: string; name: string; hash: string | null }[];
+      warnings: string[];
+    };
+  };
   'POST /v1/tokens': {
     body: { may: string[]; name?: string; ttlMs?: number };
     result: {

@@ -3,12 +3,15 @@
  * it for `Api.invoke`, and formats the result or the error.
  * @module
  */
+
 import { randomBytes, randomUUID } from 'node:crypto';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Hono } from 'hono';
 import { z } from 'zod';
 import type { Api } from '../../api/api.ts';
+import { admitCaller } from '../../api/core/admission.ts';
 import { type Operation, operation } from '../../api/core/operation.ts';
+import { logIn } from '../../api/operations/login.ts';
 import { ROUTES, type Route } from '../../api/routes.ts';
 import type { Callers } from '../../auth/listener/callers.ts';
 import { closeIfUnread } from '../../auth/listener/lingering-close.ts';
@@ -42,7 +45,7 @@ export interface AppDeps {
   readonly version: string;
   /** Interval of keep-alive comments on an idle event stream, in ms. */
   readonly heartbeatMs: number;
-  readonly callers: Pick<Callers, 'grantOf' | 'takeSlot'>;
+  readonly callers: Pick<Callers, 'grantOf' | 'takeSlot' | 'loggedIn'>;
   /** Aborts when the server stops, which ends all event streams. */
   readonly stopping: AbortSignal;
 }
@@ -78,8 +81,9 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
     if (c.env.incoming.method === 'HEAD') await c.res.body?.cancel();
   });
   for (const route of ROUTES) {
+    const endpoint = { ...route, isPublic: route.operation.scope === 'open' };
     app.on(route.method, route.path, (c) =>
-      handle(deps, route, c, () => serveJson(deps, route, c)),
+      handle(deps, endpoint, c, () => serveJson(deps, route, c)),
     );
   }
   const server = {
@@ -143,7 +147,7 @@ async function admit({ callers }: AppDeps, c: HttpContext, isPublic: boolean): P
   const { method, path } = c.req;
   const raw = RAW_BY_PATH.get(path);
   // `invoke` checks the scope too, but later. A refused stream must not take a slot first.
-  if (raw !== undefined) checkScope(raw.operation.scope, grant, `${method} ${path}`);
+  if (raw !== undefined) admitCaller(raw.operation, grant, `${method} ${path}`);
   else if (grant === 'anyone' && !isPublic && path !== '/livez') checkScope('read', grant, path);
   const release = await callers.takeSlot(grant, raw?.isEventStream ? 'stream' : 'request');
   if (outgoing.destroyed) release();
@@ -177,6 +181,7 @@ async function serveJson(deps: AppDeps, route: Route, c: HttpContext): Promise<R
   } finally {
     progress?.stop();
   }
+  if (operation === logIn) deps.callers.loggedIn(c.env.incoming.socket);
   if (!outgoing.headersSent) return sendJson(c, status, json);
   outgoing.end(`${json}\n`);
   return RESPONSE_ALREADY_SENT;

@@ -67,11 +67,16 @@ const TOO_SLOW = Object.assign(new Error('timed out waiting for the request'), {
   code: 'ERR_HTTP_REQUEST_TIMEOUT',
 });
 
+export interface ControlServer extends Service {
+  /** Adds a network listener to a running server that has none. */
+  listen(network: NetworkEntry): Promise<void>;
+}
+
 /** Creates the server. It listens from `start` to `stop`. */
-export function createControlServer(options: ControlOptions, deps: ControlDeps): Service {
+export function createControlServer(options: ControlOptions, deps: ControlDeps): ControlServer {
   const stopping = new AbortController();
-  const { network } = deps;
-  const callers = new Callers(deps.clock, network);
+  let { network } = deps;
+  const callers = new Callers(deps.clock, () => network);
   const app = createApp({
     ...deps,
     version: options.version,
@@ -88,8 +93,7 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
     // after the response.
     autoCleanupIncoming: false,
   });
-  const requestLimit =
-    network && new UnauthenticatedRequestLimit(network.rateLimiter, () => deps.clock.now());
+  let requestLimit: UnauthenticatedRequestLimit | undefined;
   const refuse = (error: NodeJS.ErrnoException, socket: Socket): void =>
     // Only debug level for network clients, which could otherwise fill the log.
     refuseConnection(deps, callers.isFromNetwork(socket) ? 'debug' : 'warn', error, socket);
@@ -144,20 +148,26 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
     if (callers.register(socket, 'owner')) limitOwner(socket);
   });
   const { socketPath, groupSocketPath } = options;
+  const listen = (entry: NetworkEntry): Promise<void> => {
+    network = entry;
+    requestLimit = new UnauthenticatedRequestLimit(entry.rateLimiter, () => deps.clock.now());
+    return entry.listener.start((connection) =>
+      peek(connection, Math.max(headerMs, SETUP_MS), (bytes) => {
+        if (blankTrailingReturns(bytes)) singleUse.add(connection);
+        callers.register(connection, 'network');
+        server.emit('connection', connection);
+      }),
+    );
+  };
   return {
     name: 'control',
+    listen,
     async start() {
       await open(server, { path: socketPath, access: 'owner' }, deps.log);
       if (groupSocketPath !== undefined) {
         await open(group, { path: groupSocketPath, access: 'group' }, deps.log);
       }
-      await network?.listener.start((connection) =>
-        peek(connection, Math.max(headerMs, SETUP_MS), (bytes) => {
-          if (blankTrailingReturns(bytes)) singleUse.add(connection);
-          callers.register(connection, 'network');
-          server.emit('connection', connection);
-        }),
-      );
+      if (network !== undefined) await listen(network);
     },
     async stop() {
       stopping.abort();

@@ -1,0 +1,178 @@
+/**
+ * Operations that read, change and install the access list.
+ * @module
+ */
+import { z } from 'zod';
+import { formatLink } from '../../access/link.ts';
+import { decodeSignedList, encodeSignedList, type SignedList } from '../../access/list.ts';
+import { credentialText } from '../../access/list-rules.ts';
+import type { AccessList } from '../../access/types.ts';
+import { hex } from '../../base/api-schemas.ts';
+import { toBase64 } from '../../base/base64.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { field } from '../../base/codec.ts';
+import { joinNames } from '../../base/counted.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { pause } from '../../base/pause.ts';
+import { sshFingerprint, sshKeyBlob } from '../../mpc/formats/ssh-key.ts';
+import type { Node } from '../../node/node.ts';
+import * as s from '../../node/schemas/access-schemas.ts';
+import { checkMember } from '../core/context.ts';
+import { decodeField } from '../core/input.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+import { linkOf, membersOf, userView } from './login.ts';
+
+/** A page of the history ends with the list that exceeds this size. */
+const PAGE_BYTES = 512 * 1_024;
+/** How long `init` waits for members that have just started or joined to announce their release. */
+const ANNOUNCEMENT_MS = 3_000;
+const POLL_MS = 100;
+
+function accessOf(node: Node): s.AccessResponse {
+  const { current, mode, replica } = node.accessLists;
+  const { self } = node.roster;
+  const link = linkOf(node);
+  return {
+    mode,
+    hash: current?.hash ?? null,
+    list: current ? toBase64(encodeSignedList(current)) : null,
+    serial: current?.list.serial ?? 0,
+    quorum: current?.list.quorum ?? 0,
+    users: (current?.list.users ?? []).map((user) => ({
+      ...userView(user),
+      credentials: user.credentials.map(credentialText),
+    })),
+    link: current && link.hosts.length > 0 ? formatLink(link) : null,
+    host: self,
+    clusterId: link.clusterId,
+    hosts: link.hosts,
+    members: membersOf(node).map(({ peerId, name }) => ({
+      peerId,
+      name,
+      hash: (peerId === self ? current?.hash : replica.reports.get(peerId)?.head) ?? null,
+    })),
+    warnings: node.userListener.warnings,
+  };
+}
+
+const listOf = ({ roster }: Node, base64: string): SignedList =>
+  decodeSignedList(decodeField('list', base64, 'base64'), roster.view.clusterId);
+
+/** @throws NOT_SUPPORTED or PEER_UNREACHABLE unless every member is known to support users. */
+async function checkMembers(node: Node, signal: AbortSignal): Promise<void> {
+  const namesWith = (answer: 'no' | 'unknown'): readonly string[] =>
+    membersOf(node).flatMap(({ peerId, name }) =>
+      node.network.tags.support(peerId, 'access/1') === answer ? name : [],
+    );
+  for (let ms = 0; ms < ANNOUNCEMENT_MS && namesWith('unknown').length > 0; ms += POLL_MS)
+    await pause(node.deps.clock, POLL_MS, signal);
+  const why = "every host must run bzzz 0.4 or later, because older ones ignore users' permissions";
+  const [old, offline] = [namesWith('no'), namesWith('unknown')];
+  if (old.length > 0) {
+    const hint = 'upgrade all hosts, and run the command again';
+    const message = `the release on ${joinNames(old)} does not support users`;
+    throw new BzzzError('NOT_SUPPORTED', message, { why, hint });
+  }
+  if (offline.length > 0) {
+    const hint = 'start all hosts, or remove a lost one with `bzzz roster remove HOST`';
+    const message = `cannot check the release of ${joinNames(offline)}: not connected`;
+    throw new BzzzError('PEER_UNREACHABLE', message, { why, hint });
+  }
+}
+
+/** @throws BAD_REQUEST if a credential that the current list lacks is one of the cluster's keys. */
+function checkCredentials({ party, accessLists }: Node, { users }: AccessList): void {
+  const known = new Set(
+    accessLists.current?.list.users.flatMap(({ credentials }) => credentials.map(credentialText)),
+  );
+  const keys = new Map(
+    party
+      .candidateKeys(({ suite }) => suite === 'ed25519' || suite === 'ecdsa-p256')
+      .map((key) => [sshFingerprint(sshKeyBlob(Buffer.from(key.publicKey, 'hex'))), key.name]),
+  );
+  for (const { name, credentials } of users) {
+    const own = credentials.map(credentialText).find((one) => keys.has(one) && !known.has(one));
+    if (own === undefined) continue;
+    const message = `the SSH key of user ${name} is the cluster's own key ${keys.get(own)}`;
+    throw new BzzzError('BAD_REQUEST', message, {
+      why: 'any host that can sign with that key could impersonate the user',
+      hint: "specify a key from the user's own machine, such as ~/.ssh/id_ed25519.pub",
+    });
+  }
+}
+
+const getAccess = operation({
+  summary: 'Get the access list, the link for logging in, and the list that each host reports',
+  scope: 'operate',
+  whileForked: true,
+  budget: API_BUDGETS.read,
+  response: s.access,
+  run: ({ node }) => accessOf(node),
+});
+
+const getHistory = operation({
+  summary: 'Get one page of signed access lists, oldest first (continue with `after`)',
+  scope: 'operate',
+  whileForked: true,
+  budget: API_BUDGETS.read,
+  query: z.strictObject({ after: field.hash<string>().optional() }),
+  response: s.history,
+  run: async ({ node }, { query }) => {
+    const lists: string[] = [];
+    let bytes = 0;
+    for await (const list of node.accessLists.history(query.after)) {
+      lists.push(toBase64(list));
+      bytes += list.length;
+      if (bytes > PAGE_BYTES) break;
+    }
+    return { lists };
+  },
+});
+
+/**
+ * The list authenticates itself, and an administrator who removes themself must still collect every
+ * host's confirmation. The change is audited when it is applied (node/users/changes.ts).
+ */
+const submitList = operation({
+  summary: 'Submit an access list that administrators have signed',
+  scope: 'open',
+  budget: API_BUDGETS.accessList,
+  body: s.listRequest,
+  response: z.strictObject({ hash: hex }),
+  run: async ({ node }, { body }) => {
+    const list = listOf(node, body.list);
+    await node.accessLists.submit(list);
+    await node.accessChanges.apply();
+    return { hash: list.hash };
+  },
+});
+
+const installList = operation({
+  summary: "Install this host's first access list, or replace its list without any signatures",
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: {
+    action: 'access.init',
+    describe: (_call, result) => ({ details: result?.hash ? { hash: result.hash } : {} }),
+  },
+  body: s.listRequest,
+  response: s.access,
+  run: async ({ node }, { body, signal }) => {
+    checkMember(node);
+    const list = listOf(node, body.list);
+    checkCredentials(node, list.list);
+    await node.listening;
+    if (node.accessLists.current === undefined) await checkMembers(node, signal);
+    await node.accessLists.install(list);
+    await node.userListener.update();
+    await node.accessChanges.apply();
+    return accessOf(node);
+  },
+});
+
+export const accessRoutes = {
+  'GET /v1/access': { operation: getAccess },
+  'GET /v1/access/history': { operation: getHistory },
+  'POST /v1/access': { operation: submitList },
+  'POST /v1/access/init': { operation: installList },
+} satisfies RouteTable;

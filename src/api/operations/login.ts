@@ -1,0 +1,88 @@
+/**
+ * Operations with which users log in and out, and learn who they are and which hosts exist.
+ * @module
+ */
+import { z } from 'zod';
+import { type Link, providersOf } from '../../access/link.ts';
+import type { User } from '../../access/types.ts';
+import { type Grant, loginOf } from '../../auth/scope.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import type { Node } from '../../node/node.ts';
+import * as s from '../../node/schemas/access-schemas.ts';
+import { decodeField } from '../core/input.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+export const userView = ({ name, admin, may, allow, expires }: User): s.UserView => ({
+  name,
+  admin,
+  may,
+  allow: allow.map((pair) => pair.join('=')),
+  expiresAt: expires === undefined ? null : new Date(expires).toISOString(),
+});
+
+export const membersOf = ({ roster, network }: Node) =>
+  [...roster.view.members.keys()].map((peerId) => ({
+    peerId,
+    name: network.names.reference(peerId),
+  }));
+
+export function hostsOf(node: Node): Link['hosts'] {
+  const { roster, accessLists: lists } = node;
+  return membersOf(node).flatMap(({ peerId, name }) => {
+    const address = peerId === roster.self ? lists.ownAddress : lists.addressOf(peerId);
+    return address ? { peerId, name, pin: address.pin, endpoints: address.endpoints } : [];
+  });
+}
+
+export function linkOf(node: Node): Link {
+  const { clusterId, clusterName } = node.roster.view;
+  const { current } = node.accessLists;
+  const providers = current ? providersOf(current.list) : [];
+  return { clusterId, clusterName, hosts: hostsOf(node), providers };
+}
+
+function whoamiOf(node: Node, grant: Grant, caller: string): s.WhoamiResponse {
+  const login = loginOf(grant);
+  const user = login ? userView(login.user) : null;
+  return { caller, user, host: node.roster.self, ...linkOf(node), members: membersOf(node) };
+}
+
+/** `Logins` writes the audit event, because the caller is anonymous until the login succeeds. */
+export const logIn = operation({
+  summary: "Exchange a user's signed login for a bearer token that is valid on this host",
+  scope: 'open',
+  budget: API_BUDGETS.login,
+  body: s.loginRequest,
+  response: s.login,
+  isSecret: true,
+  run: async ({ node }, { body }) => {
+    const statement = decodeField('login', body.login, 'base64');
+    const { token, expiresMs, grant } = await node.logins.logIn(statement);
+    const expiresAt = new Date(expiresMs).toISOString();
+    return { token, expiresAt, ...whoamiOf(node, grant, grant.actor) };
+  },
+});
+
+const whoami = operation({
+  summary: "Get the caller's name and permissions, and the hosts that serve users",
+  scope: 'authenticated',
+  whileForked: true,
+  budget: API_BUDGETS.read,
+  response: s.whoami,
+  run: ({ node }, { grant, caller }) => whoamiOf(node, grant, caller),
+});
+
+const logOut = operation({
+  summary: "End the caller's login token and cancel its requests (host tokens are not affected)",
+  scope: 'authenticated',
+  whileForked: true,
+  budget: API_BUDGETS.login,
+  response: z.strictObject({ loggedOut: z.boolean() }),
+  run: ({ node }, { grant }) => ({ loggedOut: node.logins.logOut(grant) }),
+});
+
+export const loginRoutes = {
+  'POST /v1/login': { operation: logIn },
+  'GET /v1/whoami': { operation: whoami },
+  'POST /v1/logout': { operation: logOut },
+} satisfies RouteTable;

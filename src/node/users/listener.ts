@@ -1,0 +1,77 @@
+/**
+ * Serves the API on the peer port once this host has an access list, unless `BZZZ_HTTP_LISTEN` is
+ * set. It opens no socket of its own, so it is reachable exactly where libp2p is.
+ * @module
+ */
+import type { AccessLists } from '../../access/replication/service.ts';
+import { errorText } from '../../base/errors.ts';
+import type { Env } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
+import { Timer } from '../../base/task.ts';
+
+const RETRY_MS = 30_000;
+
+interface Deps extends Pick<Env, 'clock' | 'log'> {
+  readonly lists: Pick<AccessLists, 'current' | 'onChange' | 'announce'>;
+  readonly isListening: () => boolean;
+  /** Undefined if `BZZZ_HTTP_LISTEN` is set. */
+  readonly listen: (() => Promise<void>) | undefined;
+  /** Called when the TLS key may have been created. */
+  readonly onListening: () => void;
+}
+
+export class UserListener {
+  readonly #deps: Deps;
+  readonly #queue = new SerialQueue();
+  readonly #retry: Timer;
+  #warning: string | undefined;
+  #isRunning = false;
+
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    this.#retry = new Timer(deps.clock);
+    deps.lists.onChange(() => void this.update());
+  }
+
+  /** Warnings for `bzzz status` and `bzzz access init`. */
+  get warnings(): readonly string[] {
+    return this.#warning === undefined ? [] : [this.#warning];
+  }
+
+  /** Call it once libp2p listens, because the certificate names its addresses. */
+  start(): Promise<void> {
+    this.#isRunning = true;
+    return this.update();
+  }
+
+  async stop(): Promise<void> {
+    this.#isRunning = false;
+    await this.#queue.idle();
+    this.#retry.clear();
+  }
+
+  /** Starts listening if necessary. A failure becomes a warning, because peers still need this host. */
+  update(): Promise<void> {
+    const { lists, isListening, listen, onListening } = this.#deps;
+    return this.#queue.run(async () => {
+      if (!this.#isRunning || lists.current === undefined || isListening()) return;
+      if (listen === undefined)
+        return this.#warn('BZZZ_HTTP_LISTEN is off; remove that setting, and restart the daemon');
+      try {
+        await listen();
+      } catch (thrown) {
+        this.#retry.set(RETRY_MS, () => void this.update());
+        return this.#warn(errorText(thrown));
+      }
+      this.#warning = undefined;
+      lists.announce();
+      onListening();
+    });
+  }
+
+  #warn(reason: string): void {
+    const warning = `users cannot log in to this host: ${reason}`;
+    if (warning !== this.#warning) this.#deps.log.warn({}, warning);
+    this.#warning = warning;
+  }
+}
