@@ -67,6 +67,9 @@ const subject = z.discriminatedUnion('action', [
   }),
 ]);
 
+const request = { user, subject, via: field.peerId, nonce: field.bytes(16), expires: field.uint };
+const bareRequest = z.strictObject(request);
+
 interface Signed<Body> {
   readonly body: Body;
   readonly proof: Proof;
@@ -78,13 +81,7 @@ const signed = <Shape extends z.core.$ZodLooseShape>(body: Shape) =>
 
 const SCHEMAS: { readonly [Kind in StatementKind]: z.ZodType<Signed<Statements[Kind]>> } = {
   login: signed({ peerId: field.peerId, pin: field.text(64), expires: field.uint }),
-  request: signed({
-    user,
-    subject,
-    via: field.peerId,
-    nonce: field.bytes(16),
-    expires: field.uint,
-  }),
+  request: signed(request),
   approval: signed({
     user,
     request: field.hash(),
@@ -104,6 +101,13 @@ export const decodeStatement = <Kind extends StatementKind>(
   bytes: Uint8Array,
 ): Signed<Statements[Kind]> =>
   decode(`signed ${kind}`, SCHEMAS[kind], bytes, ACCESS_LIMITS.evidenceBytes);
+
+/**
+ * Decodes a request as approvers receive it: without the proof, which may contain an ID token.
+ * @throws BAD_MESSAGE.
+ */
+export const decodeRequest = (bytes: Uint8Array): Statements['request'] =>
+  decode('request', bareRequest, bytes, ACCESS_LIMITS.evidenceBytes);
 
 export interface Verified<Body> {
   readonly body: Body;

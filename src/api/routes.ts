@@ -6,6 +6,7 @@
 
 import type { HttpBinding } from './core/operation.ts';
 import { accessRoutes } from './operations/access.ts';
+import { approvalRoutes } from './operations/approvals.ts';
 import { auditRoutes } from './operations/audit.ts';
 import { backendRoutes } from './operations/backends.ts';
 import { channelRoutes } from './operations/channels.ts';
@@ -40,6 +41,7 @@ const TABLE = {
   ...recoveryRoutes,
   ...decryptionRoutes,
   ...sessionRoutes,
+  ...approvalRoutes,
   ...recordRoutes,
   ...recordLinkRoutes,
   ...dhtRoutes,

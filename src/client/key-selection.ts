@@ -7,3 +7,6 @@
 
 /** For a signature: the public key in hex. */
 export const PUBLIC_KEY_HEADER = 'x-bzzz-public-key';
+
+/** For a decryption: the name or ID that the user typed, percent-encoded. */
+export const KEY_NAME_HEADER = 'x-bzzz-key';

@@ -23,6 +23,7 @@ import { approversOf } from '../../mpc/sessions/approver.ts';
 import { memberParty } from '../core/context.ts';
 import { decodeField } from '../core/input.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
+import { evidenceField, useEvidence } from './approvals.ts';
 
 const base64 = z.string().meta({ description: 'Base64' });
 /** The length leaves room for twice the largest plaintext, whose exact limit is checked later. */
@@ -129,7 +130,7 @@ export const decrypt = operation({
     describe: (call, result) => describe(call?.body.label, result),
     errorDetails: ERROR_DETAILS,
   },
-  body: z.strictObject({ ciphertext: data, ...context, timeoutMs }),
+  body: z.strictObject({ ciphertext: data, ...context, timeoutMs, evidence: evidenceField }),
   response: z.strictObject({
     plaintext: base64,
     key: z.string(),
@@ -146,7 +147,9 @@ export const decrypt = operation({
       ciphertext: fromBase64('ciphertext', body.ciphertext),
       associatedData: fromBase64('associatedData', body.associatedData),
     };
-    const decrypted = await memberParty(node).decrypt(request, clientOf(call));
+    const decrypted = await useEvidence(node, body.evidence, (guarded) =>
+      memberParty(node).decrypt(request, { ...clientOf(call), ...guarded }),
+    );
     return { plaintext: toBase64(decrypted.plaintext), ...sourceOf(decrypted) };
   },
 });
@@ -178,6 +181,7 @@ const decryptAge = operation({
     identity: text(256),
     stanzas: z.array(stanza).max(LIMITS.ageStanzas),
     timeoutMs,
+    evidence: evidenceField,
   }),
   response: z.strictObject({
     fileKey: base64.nullable().meta({ description: 'Base64, or null if no stanza is for the key' }),
@@ -194,7 +198,9 @@ const decryptAge = operation({
       share: fromBase64('stanza share', share),
       body: fromBase64('stanza body', body),
     }));
-    const unwrapped = await memberParty(node).unwrapFileKey(recipient, stanzas, clientOf(call));
+    const unwrapped = await useEvidence(node, call.body.evidence, (guarded) =>
+      memberParty(node).unwrapFileKey(recipient, stanzas, { ...clientOf(call), ...guarded }),
+    );
     if (unwrapped === undefined) return { fileKey: null };
     return { fileKey: toBase64(unwrapped.plaintext), ...sourceOf(unwrapped) };
   },

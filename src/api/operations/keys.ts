@@ -2,6 +2,7 @@
  * Operations that create, import, list and export keys, and that sign and verify with them.
  * @module
  */
+
 import { z } from 'zod';
 import { checkScope, maySign } from '../../auth/scope.ts';
 import { reference } from '../../base/api-schemas.ts';
@@ -20,6 +21,7 @@ import type { Node } from '../../node/node.ts';
 import { memberParty, resolvePeerIfKnown } from '../core/context.ts';
 import { countParam, decodeField, flagParam } from '../core/input.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
+import { evidenceField, useEvidence } from './approvals.ts';
 
 /** If the body is the raw message, the other fields of a sign request are query parameters. */
 const signQuery = z.strictObject({
@@ -28,9 +30,12 @@ const signQuery = z.strictObject({
   ...r.ecdsaFields,
   meta: r.meta,
   timeoutMs: countParam(LIMITS.signRequestMs).optional(),
+  evidence: evidenceField,
 });
 
-type SignCall = Call<z.output<typeof signQuery>, z.output<typeof r.signRequest> | undefined>;
+const signBody = r.signRequest.extend({ evidence: evidenceField });
+
+type SignCall = Call<z.output<typeof signQuery>, z.output<typeof signBody> | undefined>;
 
 /** Returns the ECDSA options of a request, from the body or else the query. */
 const ecdsaFieldsOf = (body: EcdsaFields | undefined, query: EcdsaFields): EcdsaFields => ({
@@ -273,7 +278,7 @@ export const sign = operation({
   },
   audit: { action: 'key.sign', describe: describeSignature },
   query: signQuery,
-  body: r.signRequest,
+  body: signBody,
   binary: 'message',
   response: s.signature,
   isExpensive: true,
@@ -294,7 +299,9 @@ export const sign = operation({
       requestedBy: call.caller,
       users: call.users,
     };
-    return memberParty(node).sign(request, signal);
+    return useEvidence(node, body?.evidence ?? query.evidence, (guarded) =>
+      memberParty(node).sign({ ...request, ...guarded }, signal),
+    );
   },
 });
 

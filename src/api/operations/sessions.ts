@@ -4,6 +4,7 @@
  * the API calls a `gathering`.
  * @module
  */
+
 import { z } from 'zod';
 import { checkScope } from '../../auth/scope.ts';
 import { text } from '../../base/api-schemas.ts';
@@ -19,6 +20,7 @@ import type { Node } from '../../node/node.ts';
 import { memberParty } from '../core/context.ts';
 import { flagParam } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
+import { loginRequired } from './approvals.ts';
 
 /**
  * Returns the id of the session to approve or deny. If the session proposes a key change, such as
@@ -27,6 +29,7 @@ import { type Call, operation, type RouteTable } from '../core/operation.ts';
  * @throws UNAUTHORISED, NOT_FOUND, CONFLICT.
  */
 function authorizeDecision(node: Node, { params: { id = '' }, grant }: Call): string {
+  if (node.pendingRequests.isWaiting(id)) throw loginRequired();
   if (grant === 'owner') return id;
   const { sessionId, change } = node.party.sessions.get(id);
   if (change !== undefined) checkScope('owner', grant, 'approving or denying a key change');
@@ -64,7 +67,10 @@ const getSession = operation({
   scope: 'read',
   budget: API_BUDGETS.read,
   response: s.session,
-  run: ({ node }, { params }) => node.party.sessions.inspect(params.id ?? ''),
+  run: ({ node }, { params: { id = '' } }) => {
+    if (node.pendingRequests.isWaiting(id)) throw loginRequired();
+    return node.party.sessions.inspect(id);
+  },
 });
 
 const getSessionMessage = operation({

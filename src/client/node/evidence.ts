@@ -8,7 +8,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { type LoginKey, type Subject, signStatement } from '../../access/statements.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { PUBLIC_KEY_HEADER } from '../key-selection.ts';
+import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../key-selection.ts';
 
 /** Each call of `read` must start from the beginning. */
 type Body = Uint8Array | Blob | { read(): AsyncIterable<Uint8Array> };
@@ -73,22 +73,30 @@ async function signSubject(fields: Fields, request: OutgoingRequest): Promise<Su
   };
 }
 
+function namedKey({ headers }: OutgoingRequest): { readonly key?: string } {
+  const name = headers?.[KEY_NAME_HEADER];
+  return name === undefined ? {} : { key: decodeURIComponent(name) };
+}
+
 /** The label is the one that the user expects, whatever the ciphertext says. */
-function decryptSubject({ ciphertext, label = '' }: Fields): Subject | undefined {
+function decryptSubject(
+  { ciphertext, label = '' }: Fields,
+  request: OutgoingRequest,
+): Subject | undefined {
   const bytes = fromBase64(ciphertext);
   const at = LABEL_LENGTH_AT + 1 + (bytes[LABEL_LENGTH_AT] ?? 0);
   const point = bytes.subarray(at, at + POINT_BYTES);
   if (!isText(label) || point.length !== POINT_BYTES) return undefined;
-  return { action: 'decrypt', label, point };
+  return { action: 'decrypt', label, point, ...namedKey(request) };
 }
 
-function ageSubject({ identity, stanzas }: Fields): Subject | undefined {
+function ageSubject({ identity, stanzas }: Fields, request: OutgoingRequest): Subject | undefined {
   if (!isText(identity) || !Array.isArray(stanzas)) return undefined;
   // The daemon skips invalid stanzas too.
   const shares = stanzas
     .map((stanza) => fromBase64(stanza?.share))
     .filter(({ length }) => length === POINT_BYTES);
-  return { action: 'decrypt-age', identity, shares };
+  return { action: 'decrypt-age', identity, shares, ...namedKey(request) };
 }
 
 type SubjectOf = (

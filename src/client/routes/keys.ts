@@ -102,6 +102,7 @@ export interface KeysRoutes {
       path?: string;
       meta?: string;
       timeoutMs?: string;
+      evidence?: string;
     };
     body: {
       key: string;
@@ -114,6 +115,7 @@ export interface KeysRoutes {
       fresh?: boolean;
       share?: string;
       timeoutMs?: number;
+      evidence?: string;
     };
     result: {
       signature: string;

@@ -8,6 +8,7 @@ import type {
   MessageFormat,
   Reachability,
   Role,
+  Suite,
   Token,
 } from './shared.ts';
 
@@ -245,7 +246,13 @@ export interface NodeRoutes {
     result: { unlockedUntil: string; keys: { keyId: string; name: string }[] };
   };
   'POST /v1/decrypt': {
-    body: { ciphertext: string; label?: string; associatedData?: string; timeoutMs?: number };
+    body: {
+      ciphertext: string;
+      label?: string;
+      associatedData?: string;
+      timeoutMs?: number;
+      evidence?: string;
+    };
     result: {
       plaintext: string;
       key: string;
@@ -255,13 +262,65 @@ export interface NodeRoutes {
     };
   };
   'POST /v1/decrypt/age': {
-    body: { identity: string; stanzas: { share: string; body: string }[]; timeoutMs?: number };
+    body: {
+      identity: string;
+      stanzas: { share: string; body: string }[];
+      timeoutMs?: number;
+      evidence?: string;
+    };
     result: {
       fileKey: string | null;
       key?: string;
       keyId?: string;
       requestId?: string;
       decisions?: Decision[];
+    };
+  };
+  'GET /v1/approvals': {
+    result: {
+      id: string;
+      request: string;
+      key: { name: string; keyId: string; suite: Suite; groupKey: string };
+      state: 'waiting' | 'approved' | 'denied' | 'cancelled' | 'expired';
+      needs: number;
+      waitingFor: string[];
+      decisions?: Decision[];
+      createdAt: string;
+      deadline: string;
+    }[];
+  };
+  'GET /v1/approvals/{id}/message': {
+    path: { id: string };
+    result: { message?: string; shown?: string };
+  };
+  'POST /v1/approvals/{id}/approve': {
+    path: { id: string };
+    body: { reason?: string; approval: string };
+    result: {
+      id: string;
+      request: string;
+      key: { name: string; keyId: string; suite: Suite; groupKey: string };
+      state: 'waiting' | 'approved' | 'denied' | 'cancelled' | 'expired';
+      needs: number;
+      waitingFor: string[];
+      decisions?: Decision[];
+      createdAt: string;
+      deadline: string;
+    };
+  };
+  'POST /v1/approvals/{id}/deny': {
+    path: { id: string };
+    body: { reason?: string };
+    result: {
+      id: string;
+      request: string;
+      key: { name: string; keyId: string; suite: Suite; groupKey: string };
+      state: 'waiting' | 'approved' | 'denied' | 'cancelled' | 'expired';
+      needs: number;
+      waitingFor: string[];
+      decisions?: Decision[];
+      createdAt: string;
+      deadline: string;
     };
   };
   'GET /v1/dht/peers': {

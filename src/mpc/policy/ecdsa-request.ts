@@ -67,7 +67,7 @@ export interface EcdsaRequest extends EcdsaOptions {
  * `deriveKey`.
  */
 export function prepareEcdsa(
-  key: KeyInfo,
+  key: Pick<KeyInfo, 'suite' | 'keyId' | 'groupKey'>,
   message: Message,
   ecdsa: EcdsaOptions | undefined,
 ): EcdsaRequest | undefined {

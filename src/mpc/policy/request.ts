@@ -32,9 +32,12 @@ export interface Content {
  */
 const MESSAGE_HEADROOM_BYTES = 4_096;
 
+/** The part of a key that is needed to hash and decode its requests. */
+export type DecodingKey = Pick<KeyInfo, 'keyId' | 'purpose' | 'suite' | 'groupKey'>;
+
 /** A message with the key that is to sign it. Create it only with {@link hashRequest}. */
-export interface SigningRequest extends Content {
-  readonly key: KeyInfo;
+export interface SigningRequest<Key = KeyInfo> extends Content {
+  readonly key: Key;
   /** Returns the parsed message. It parses on the first call and caches the result. */
   readonly parsed: () => ParsedMessage;
   /** SHA-256 of the message. */
@@ -53,11 +56,11 @@ export interface SigningRequest extends Content {
  * @throws TOO_LARGE if an in-memory message or its preimage is larger than 1 MiB; the errors of
  * `prepareEcdsa`.
  */
-export function hashRequest(
-  key: KeyInfo,
+export function hashRequest<Key extends DecodingKey>(
+  key: Key,
   { message, shown: preimage, ecdsa: options }: Content & { ecdsa?: EcdsaOptions | undefined },
   clusterId: ClusterId,
-): SigningRequest {
+): SigningRequest<Key> {
   const inMemory = message instanceof Uint8Array;
   if (inMemory && message.length > LIMITS.signMessageBytes) {
     throw new BzzzError('TOO_LARGE', `message is too large: ${message.length} bytes`, {

@@ -13,7 +13,7 @@ import {
 } from '../formats/types.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
 import type { EcdsaRequest } from '../policy/ecdsa-request.ts';
-import type { SigningRequest } from '../policy/request.ts';
+import type { DecodingKey, SigningRequest } from '../policy/request.ts';
 import { formatPath } from '../suites/ecdsa-encoding.ts';
 import { contentRows, type Detail, row } from './detail.ts';
 import { personalMessageDetails, transactionDetails, typedDataDetails } from './ethereum.ts';
@@ -84,7 +84,7 @@ export function requestDetails({
   shown: preimage,
   ecdsa,
   parsed,
-}: SigningRequest): readonly Detail[] {
+}: SigningRequest<DecodingKey>): readonly Detail[] {
   if (message instanceof Uint8Array) {
     const { suite, groupKey } = key;
     const input = { message, preimage, groupKey, ...(isStandardSuite(suite) ? { suite } : {}) };

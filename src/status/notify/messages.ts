@@ -98,7 +98,7 @@ function requestText(request: PendingApproval, nameOf: NameLookup): string {
     request;
   const who = `${requestedBy === undefined ? '' : `${requestedBy} on `}${nameOf(requester)}`;
   const warning = warningOf(request);
-  const hosts = inert(listNames(approvers.map(nameOf).sort()));
+  const hosts = inert(listNames(request.users ?? approvers.map(nameOf).sort()));
   const [olds, news] = (['old', 'new'] as const).map((side) =>
     request.hosts?.map((pair) => nameOf(pair[side])).join(),
   );
@@ -106,7 +106,7 @@ function requestText(request: PendingApproval, nameOf: NameLookup): string {
     request.hosts === undefined
       ? [
           `${WHAT[kind] ?? 'the use of'} key ${inert(key)}`,
-          `session approve ${sessionId.slice(0, 16)}`,
+          `session approve ${request.users ? sessionId : sessionId.slice(0, 16)}`,
         ]
       : [inert(`moving ${key} from ${olds} to ${news}`), `roster replace ${olds} ${news}`];
   return [
@@ -139,6 +139,7 @@ export function approvalNotification(
       requestedBy: one.requestedBy,
       warning: warningOf(one),
       approvers: one.approvers.map(host),
+      users: one.users,
       needs: one.needs,
       deadline: one.deadline,
       hosts: one.hosts?.map((pair) => ({ old: host(pair.old), new: host(pair.new) })),

@@ -17,6 +17,7 @@ const SECRET_NAMES = new Set([
   'invitation',
   'authorization',
   'cookie',
+  'evidence',
   'identitykey',
   'kek',
   'dek',

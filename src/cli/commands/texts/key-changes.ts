@@ -17,7 +17,8 @@ import { detailsText } from './details-text.ts';
 
 /** Abbreviates a session id to a prefix that commands accept. */
 export const shortId = (context: Context, id: string): string =>
-  context.full ? id : id.slice(0, 16);
+  // A request that users approve has a shorter ID, of which every digit is needed.
+  context.full || id.length < 64 ? id : id.slice(0, 16);
 
 const list = (names: readonly string[], conjunction: string): string =>
   names.length < 2

@@ -239,7 +239,7 @@ export const sessionText = (
 
 const partiesText = ({ kind, parties }: SessionResponse, nameOf: NameLookup): string =>
   // The holders of a decryption do not learn each other's states.
-  kind === 'decrypt'
+  kind === 'decrypt' || parties.length === 0
     ? ''
     : table(
         ['INDEX', 'HOST', 'ROLE', 'STATE'],
@@ -271,7 +271,7 @@ const row = (name: string, text: string | undefined): readonly Row[] =>
   text === undefined ? [] : [[name, text]];
 
 const sizeText = ({ approval }: SessionResponse): string =>
-  approval === undefined ? '' : `, ${counted(approval.messageSize, 'byte')}`;
+  approval?.messageSize ? `, ${counted(approval.messageSize, 'byte')}` : '';
 
 const messageText = (session: SessionResponse): string | undefined =>
   session.messageHash && `SHA-256 ${session.messageHash}${sizeText(session)}`;

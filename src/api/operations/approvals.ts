@@ -1,0 +1,116 @@
+/**
+ * Operations on requests that wait for approval by users, and the `evidence` field of the requests
+ * themselves. Approvals on behalf of a host are in sessions.ts.
+ * @module
+ */
+import { z } from 'zod';
+import { ACCESS_LIMITS } from '../../access/types.ts';
+import { loginOf } from '../../auth/scope.ts';
+import { toBase64 } from '../../base/base64.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { denyRequest } from '../../mpc/api/requests.ts';
+import type { DecisionView } from '../../mpc/api/responses.ts';
+import type { Caller } from '../../mpc/protocols/decrypt/service.ts';
+import type { Node } from '../../node/node.ts';
+import { pendingContent, pendingRequest } from '../../node/schemas/approval-schemas.ts';
+import { decodeField } from '../core/input.ts';
+import { type Call, operation, type RouteTable } from '../core/operation.ts';
+
+const statement = z.string().max((ACCESS_LIMITS.evidenceBytes / 3) * 4);
+
+export const evidenceField = statement.optional().meta({
+  description:
+    "The user's signed request, which a guarded key requires. In base64, or base64url in a query.",
+});
+
+/**
+ * Signs or decrypts with a request's evidence, and adds the approving users to the result.
+ * @throws BAD_REQUEST if the evidence is not base64; the errors of `use`.
+ */
+export async function useEvidence<Result extends object | undefined>(
+  node: Node,
+  text: string | undefined,
+  use: (input: Pick<Caller, 'evidence' | 'collectApprovals'>) => Promise<Result>,
+): Promise<Result> {
+  if (text === undefined) return use({});
+  const request = decodeField('evidence', text.replaceAll('-', '+').replaceAll('_', '/'), 'base64');
+  let decisions: readonly DecisionView[] = [];
+  const result = await use({
+    evidence: { request, approvals: [] },
+    async collectApprovals(need) {
+      const collected = await node.pendingRequests.collect(need);
+      decisions = collected.decisions;
+      return collected.approvals;
+    },
+  });
+  return result === undefined || decisions.length === 0 ? result : { ...result, decisions };
+}
+
+export const loginRequired = (): BzzzError =>
+  new BzzzError('UNAUTHORISED', 'requests for keys with --approvals are decided by users', {
+    why: "a token or the host's socket cannot sign an approval",
+    hint: "run `bzzz login LINK` on the approver's own machine, and repeat the command there",
+  });
+
+function userOf({ grant }: Call): string {
+  const login = loginOf(grant);
+  if (login === undefined) throw loginRequired();
+  return login.user.name;
+}
+
+/** Every user may call these operations. `PendingRequests` checks the permission for each key. */
+const FOR_USERS = { scope: 'authenticated' } as const;
+
+const listRequests = operation({
+  summary: 'List the requests on this host that the user made or may approve',
+  ...FOR_USERS,
+  budget: API_BUDGETS.read,
+  response: z.array(pendingRequest),
+  run: ({ node }, call) => node.pendingRequests.list(userOf(call)),
+});
+
+const getMessage = operation({
+  summary: 'Get the message of a request that is waiting for approval by users',
+  ...FOR_USERS,
+  budget: API_BUDGETS.read,
+  auditRead: 'session.message',
+  response: pendingContent,
+  run: ({ node }, call) => {
+    const content = node.pendingRequests.content(userOf(call), call.params.id ?? '');
+    if (!(content?.message instanceof Uint8Array)) return {};
+    return { message: toBase64(content.message), shown: content.shown && toBase64(content.shown) };
+  },
+});
+
+const approveRequest = operation({
+  summary: "Add the user's signed approval to a request",
+  ...FOR_USERS,
+  budget: API_BUDGETS.session,
+  audit: 'session.approve',
+  body: denyRequest.extend({ approval: statement.meta({ description: 'Base64' }) }),
+  response: pendingRequest,
+  run: ({ node }, call) => {
+    const { body, params } = call;
+    const approval = decodeField('approval', body.approval, 'base64');
+    return node.pendingRequests.approve(userOf(call), params.id ?? '', approval, body.reason);
+  },
+});
+
+const denyPending = operation({
+  summary: 'End a request that is waiting for approval by users',
+  ...FOR_USERS,
+  budget: API_BUDGETS.session,
+  audit: 'session.deny',
+  body: denyRequest,
+  response: pendingRequest,
+  run: ({ node }, call) =>
+    node.pendingRequests.deny(userOf(call), call.params.id ?? '', call.body.reason),
+});
+
+export const approvalRoutes = {
+  'GET /v1/approvals': { operation: listRequests },
+  'GET /v1/approvals/:id/message': { operation: getMessage },
+  'POST /v1/approvals/:id/approve': { operation: approveRequest },
+  'POST /v1/approvals/:id/deny': { operation: denyPending },
+} satisfies RouteTable;
