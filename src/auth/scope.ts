@@ -117,9 +117,10 @@ export const holderText = (token: string): string =>
   token.startsWith('login ') ? token.replace('login', 'user') : `the token ${token}`;
 
 /** A kind of permission that admits a user to some operations in place of their scope. */
-export type UserScope = 'key' | 'path' | 'unseal' | 'audit';
+export type UserScope = 'any' | 'key' | 'path' | 'unseal' | 'audit';
 
 export function hasUserScope({ user, keys, paths }: Login, needed: UserScope): boolean {
+  if (needed === 'any') return true;
   if (needed === 'key') return keys.length > 0;
   if (needed === 'audit') return user.may.includes('audit');
   return paths.some(({ scope }) => needed === 'path' || scope === 'unseal');

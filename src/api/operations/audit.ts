@@ -25,6 +25,7 @@ const listAuditEvents = operation({
   summary:
     'List audit log entries, oldest first (the most recent page, or those after a given entry)',
   scope: 'operate',
+  users: { with: 'audit' },
   budget: API_BUDGETS.read,
   query: auditQuery,
   response: auditPage,
@@ -50,6 +51,7 @@ const listAuditEvents = operation({
 const verifyAuditLog = operation({
   summary: 'Verify the audit log against the checkpoints stored on this host and on other hosts',
   scope: 'operate',
+  users: { with: 'audit' },
   budget: API_BUDGETS.scan,
   query: z.strictObject({ since: z.iso.datetime().optional() }),
   response: auditVerified,
@@ -60,6 +62,7 @@ const verifyAuditLog = operation({
 const getSecurityScore = operation({
   summary: 'Get the security score (0 to 100) and recommendations for improving it',
   scope: 'operate',
+  users: { with: 'audit' },
   budget: API_BUDGETS.scan,
   response: scoreResponse,
   run: async ({ node, settings }) => scoreOf(await postureOf(node, settings.effective.config)),

@@ -2,6 +2,7 @@
  * Operations on application channels: publishing a message, and streaming a channel's messages.
  * @module
  */
+import { checkReadable } from '../core/user-access.ts';
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -55,6 +56,7 @@ const publish = operation({
 /** Streams a channel's messages from now on. */
 export const subscribeToChannel = operation({
   scope: 'read',
+  users: { with: 'path', check: (context, { grant, query }) => checkReadable(context, grant, addressOf(query.channel)) },
   budget: API_BUDGETS.read,
   auditRead: 'channel.subscribe',
   query: z.strictObject({ channel }),

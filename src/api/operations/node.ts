@@ -4,7 +4,7 @@
  */
 
 import { z } from 'zod';
-import { actorOf } from '../../auth/scope.ts';
+import { limitedReader, actorOf } from '../../auth/scope.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -154,10 +154,18 @@ function makeBackup(
 const getStatus = operation({
   summary: 'Get the identity, state, health and warnings of this host',
   scope: 'read',
+  users: { with: 'any' },
   budget: API_BUDGETS.read,
   needs: 'daemon',
   response: s.status.or(s.setupStatus),
-  run: (context) => (context.node === undefined ? setupStatus(context) : nodeStatus(context)),
+  run: async (context, { grant }) => {
+    if (context.node === undefined) return setupStatus(context);
+    const status = await nodeStatus(context);
+    if (limitedReader(grant) === undefined) return status;
+    // Every client needs the host's identity and state. These fields name keys, tokens and files.
+    const backup = { createdAt: null, missing: [], outdated: [] };
+    return { ...status, backup, components: [], warnings: [] };
+  },
 });
 
 const getOverview = operation({
@@ -324,7 +332,7 @@ export const getReadiness = operation({
   run: async ({ node }, { grant, query }) => {
     const reasons = node?.unready() ?? [NO_CLUSTER];
     const ready = reasons.length === 0;
-    if (grant === 'anyone') return { ready };
+    if (grant === 'anyone' || limitedReader(grant)) return { ready };
     if (query.verbose === undefined) return { ready, reasons };
     return { ready, reasons, components: await probeHealth(node) };
   },

@@ -4,6 +4,8 @@
  * between records that document decisions.
  * @module
  */
+import { NAMED_FILE } from '../core/user-access.ts';
+import { limitedReader } from '../../auth/scope.ts';
 import { z } from 'zod';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -68,6 +70,7 @@ function signedSteps({ direction, steps }: z.output<typeof navigateQuery>): numb
 const navigate = operation({
   summary: 'Move forward or backward through the version history of an address',
   scope: 'read',
+  users: NAMED_FILE,
   budget: API_BUDGETS.read,
   auditRead: 'record.navigate',
   query: navigateQuery,
@@ -102,14 +105,16 @@ const queryLinks = operation({
   summary:
     'List addresses linked to an address by decision records (1,000 per page, continue with `after`)',
   scope: 'read',
+  users: NAMED_FILE,
   budget: API_BUDGETS.read,
   auditRead: 'record.query',
   query: linkQuery,
   response: o.linked,
   isExpensive: true,
-  run: ({ addresses }, { query: { address: start, type, after, ...query } }) =>
+  run: ({ addresses }, { query: { address: start, type, after, ...query }, grant }) =>
     addresses.query(start, {
       ...query,
+ within: limitedReader(grant)?.paths.map(({ pattern }) => pattern),
       ...(type === undefined ? {} : { type }),
       ...(after === undefined ? {} : { after }),
     }),

@@ -5,9 +5,12 @@
  * @module
  */
 
+import { checkReadable, fileFilter, NAMED_FILE } from '../core/user-access.ts';
+import { readPreamble } from '../../ucxl/encrypted/preamble.ts';
+import { parseSeries } from '../../ucxl/parse.ts';
 import { z } from 'zod';
 import { loginNameOf } from '../../access/types.ts';
-import { allows } from '../../auth/scope.ts';
+import { allows, checkPath, loginOf } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -188,6 +191,7 @@ const writeOperation = (spec: { action: string; summary: string; isCreateOnly?: 
 const resolveRecord = operation({
   summary: 'Get the metadata of a record',
   scope: 'read',
+  users: NAMED_FILE,
   budget: API_BUDGETS.read,
   auditRead: 'record.resolve',
   query: byAddress,
@@ -199,6 +203,7 @@ const resolveRecord = operation({
 const getRecord = operation({
   summary: 'Get a record and its hex-encoded content (up to 4 MiB)',
   scope: 'read',
+  users: NAMED_FILE,
   budget: API_BUDGETS.read,
   auditRead: 'record.get',
   query: getQuery,
@@ -226,19 +231,25 @@ const decryptContentKey = operation({
   // The scope `read` is not enough: a monitoring token must not be able to decrypt content that
   // only chosen members may read.
   scope: 'operate',
+  users: { with: 'unseal' },
   budget: API_BUDGETS.work,
   audit: 'record.unseal',
   body: unsealRequest,
   response: unsealed,
-  run: async ({ addresses }, { body: { address, preamble } }) => {
-    const key = await addresses.unseal(address, decodeField('preamble', preamble, 'hex'));
-    return { key: toHex(key) };
+  run: async (context, { body, grant }) => {
+    const preamble = decodeField('preamble', body.preamble, 'hex');
+    const login = loginOf(grant);
+    // A user's `operate` applies on all hosts, so it would open every encrypted file.
+    if (login !== undefined) checkPath(login, 'unseal', parseSeries(readPreamble(preamble).at));
+    await checkReadable(context, grant, body.address);
+    return { key: toHex(await context.addresses.unseal(body.address, preamble)) };
   },
 });
 
 const getHistory = operation({
   summary: 'List the versions of an address, oldest first (use `before` for earlier versions)',
   scope: 'read',
+  users: NAMED_FILE,
   budget: API_BUDGETS.read,
   auditRead: 'record.history',
   query: historyQuery,
@@ -253,16 +264,18 @@ const discover = operation({
   summary:
     'List the latest version of each matching address (1,000 per page, continue with `after`)',
   scope: 'read',
+  users: { with: 'path' },
   budget: API_BUDGETS.read,
   auditRead: 'record.discover',
   query: discoverQuery,
   response: s.discovered,
-  run: async ({ addresses, node }, { query }) => {
+  run: async ({ addresses, node }, { query, grant }) => {
     const { address, after, removed } = query;
     const withUsers = node.accessLists.current !== undefined;
     return addresses.discover(address, {
       removed,
       withUsers,
+ isVisible: fileFilter(grant),
       ...(after === undefined ? {} : { after }),
     });
   },
@@ -330,6 +343,7 @@ const removeContent = operation({
 /** Streams content of any size. */
 export const readContent = operation({
   scope: 'read',
+  users: NAMED_FILE,
   budget: API_BUDGETS.read,
   auditRead: 'record.get',
   query: z.object({ address: z.string().optional(), fast: z.string().optional() }),
@@ -344,11 +358,23 @@ export const readContent = operation({
 /** Streams new versions of the addresses that match a pattern, starting after the cursor `from`. */
 export const watchRecords = operation({
   scope: 'read',
+  users: { with: 'path' },
   budget: API_BUDGETS.read,
   auditRead: 'record.watch',
   query: z.strictObject({ address: s.address, from: z.string().max(64).optional() }),
-  run: ({ addresses }, { query, params, signal }) =>
-    addresses.watch(query.address, signal, params.cursor ?? query.from),
+  run: ({ addresses }, { query, params, signal, grant }): ReturnType<typeof addresses.watch> => {
+    const watch = addresses.watch(query.address, signal, params.cursor ?? query.from);
+    const isVisible = fileFilter(grant);
+    if (isVisible === undefined) return watch;
+    return {
+      get cursor() {
+        return watch.cursor;
+      },
+      async *[Symbol.asyncIterator]() {
+        for await (const one of watch) if (isVisible(parseSeries(one.address))) yield one;
+      },
+    };
+  },
 });
 
 export const recordRoutes = {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { loginOf } from '../../auth/scope.ts';
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -32,6 +33,7 @@ function requireConnected({ roster, network }: Node, peer: PeerId): void {
 const getRoster = operation({
   summary: 'List the cluster members',
   scope: 'read',
+  users: { with: 'any' },
   budget: API_BUDGETS.read,
   response: s.roster,
   run: ({ node }) => rosterOf(node),
@@ -116,7 +118,7 @@ const createInvitation = operation({
   audit: 'invitation.make',
   body: s.inviteRequest,
   response: s.inviteResponse,
-  run: async ({ node }, { body }) => {
+  run: async ({ node }, { body, grant, signal }) => {
     const [missing] = node.missingAddresses;
     if (missing !== undefined) {
       throw new BzzzError(
@@ -136,6 +138,12 @@ const createInvitation = operation({
       addresses,
       accessList,
     });
+    const login = loginOf(grant);
+    if (login !== undefined) {
+      await node.accessChanges.invitedBy(login.user.name, id);
+      // A user who was removed in the meantime must not get the secret.
+      signal.throwIfAborted();
+    }
     return { invitation: text, expiresAt: new Date(expiresAt).toISOString(), id };
   },
 });

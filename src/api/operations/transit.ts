@@ -3,7 +3,8 @@
  * scopes, budgets and audit events of the operations that they wrap.
  * @module
  */
-import { allows, checkTarget, type Grant, maySign, permissionText } from '../../auth/scope.ts';
+import { NAMED_KEY } from '../core/user-access.ts';
+import { allows, checkTarget, type Grant, loginOf, maySign, permissionText } from '../../auth/scope.ts';
 import { tokenOfGrant } from '../../auth/token-store.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -108,7 +109,8 @@ export const rewrap = (
     const { grant, body } = call;
     const { key, name } = namedKey(context, call);
     const target = { key, name, scope: 'decrypt' } as const;
-    if (typeof grant !== 'string' && !allows(grant, 'read')) checkTarget(grant, target);
+    if (loginOf(grant)) NAMED_KEY.check(context, call);
+    else if (typeof grant !== 'string' && !allows(grant, 'read')) checkTarget(grant, target);
     const encryptAgain = (plaintext: string) =>
       encrypt.run(context, { ...call, target, body: { ...body, plaintext } });
     // If the new key is unusable, fail before any holder is asked.

@@ -4,6 +4,7 @@
  * is the hash of a version's content.
  * @module
  */
+import type { SearchOptions } from '../../ucxl/versions/search.ts';
 import type { LinkQuery } from '../../ucxl/decisions/follow-links.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 import type { PurgeResponse } from './purge-schemas.ts';
@@ -83,7 +84,7 @@ interface HistoryPage {
   readonly before?: number;
 }
 
-interface DiscoverPage {
+interface DiscoverPage extends Pick<SearchOptions, 'isVisible'> {
   /** The `next` value of the previous page. */
   readonly after?: string;
   /** Whether to include deleted addresses. */

@@ -7,6 +7,9 @@
  * resume it. A request that comes later, or to another host, repeats the search up to its page.
  * @module
  */
+import type { Address } from '../address.ts';
+import { parseSeries } from '../parse.ts';
+import { matchesPattern } from '../pattern.ts';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
@@ -22,6 +25,8 @@ export interface LinkQuery {
   readonly depth?: number;
   /** The `next` value of the previous page. */
   readonly after?: string;
+  /** Visit only the addresses that match one of these patterns. Null matches all. */
+  readonly within?: readonly (Address | null)[] | undefined;
 }
 
 interface Reached extends Link {
@@ -111,13 +116,13 @@ export class LinkWalks {
   }
 }
 
-const keyOf = (start: string, { back, type, depth, after }: LinkQuery): string =>
-  JSON.stringify([start, back, type, depth, after]);
+const keyOf = (start: string, { back, type, depth, after, within }: LinkQuery): string =>
+  JSON.stringify([start, back, type, depth, after, within]);
 
 async function* follow(
   links: Links,
   start: string,
-  { back = false, type: wanted, depth: maxDepth = 1 }: LinkQuery,
+  { back = false, type: wanted, depth: maxDepth = 1, within = [null] }: LinkQuery,
 ): AsyncGenerator<Reached, void> {
   const seen = new Set([start]);
   // This array is the queue: the loop also visits the entries that it appends.
@@ -127,6 +132,7 @@ async function* follow(
     for await (const link of back ? links.linksTo(at) : links.linksFrom(at)) {
       const { address, type } = link;
       if (seen.has(address) || (wanted !== undefined && type !== wanted)) continue;
+      if (!within.some((one) => !one || matchesPattern(one, parseSeries(address)))) continue;
       if (seen.size > MAX_VISITED) throw tooMany(start);
       seen.add(address);
       reached.push({ at: address, depth: depth + 1 });

@@ -17,6 +17,8 @@ export interface SearchOptions {
   readonly after?: string;
   /** Whether to include deleted addresses. @default false */
   readonly removed?: boolean;
+  /** Hides the other addresses, also from `next`. */
+  readonly isVisible?: ((address: Address) => boolean) | undefined;
   /** Adds `by`. That reads each version, because release 0.3 rejects an index with a new field. */
   readonly withUsers?: boolean;
 }
@@ -77,24 +79,25 @@ async function searchIndex(
   store: Pick<VersionStore, 'latest' | 'scanAddresses'>,
   pattern: Address,
   nextTurn: () => Promise<void>,
-  { after, removed = false }: SearchOptions,
+  { after, removed = false, isVisible = () => true }: SearchOptions,
 ): Promise<SearchPage> {
   const isIncluded = (entry: LatestEntry | undefined): entry is LatestEntry =>
     entry !== undefined && (removed || entry.pin !== null);
   const prefix = prefixOf(pattern);
   const last = after === undefined ? undefined : rowKeys.address(parseSeries(after));
   if (prefix === rowKeys.address(pattern)) {
-    return { entries: [await store.latest(pattern)].filter(isIncluded), next: undefined };
+    const entry = isVisible(pattern) ? await store.latest(pattern) : undefined;
+    return { entries: [entry].filter(isIncluded), next: undefined };
   }
   const entries: LatestEntry[] = [];
   let rows = 0;
   for await (const [key, read] of store.scanAddresses(prefix, last)) {
     if (key === last) continue;
     const address = addressAt(key);
-    const entry = matchesPattern(pattern, address) ? read() : undefined;
+    const entry = matchesPattern(pattern, address) && isVisible(address) ? read() : undefined;
     if (isIncluded(entry)) entries.push(entry);
     rows++;
-    if (entries.length === PAGE_SIZE || rows === MAX_SCANNED_ROWS)
+    if (entries.length === PAGE_SIZE || (rows >= MAX_SCANNED_ROWS && isVisible(address)))
       return { entries, next: series(address) };
     if (rows % YIELD_EVERY === 0) await nextTurn();
   }

@@ -1,0 +1,53 @@
+/**
+ * The checks for users who may read only some keys or addresses. An operation that names none of
+ * them in `users` refuses those users.
+ * @module
+ */
+import { checkPath, coversPath, type Grant, limitedReader, maySeeKey, userLacks } from '../../auth/scope.ts';
+import { addressOf } from '../../node/records/content.ts';
+import { type Address, series } from '../../ucxl/address.ts';
+import { parseConcrete } from '../../ucxl/parse.ts';
+import type { NodeContext } from './context.ts';
+import type { Call } from './operation.ts';
+
+/** Every permission for the key in the route's path includes using its public half. */
+export const NAMED_KEY = {
+  with: 'key',
+  check({ node }: NodeContext, { grant, params: { name = '' } }: Call): void {
+    const login = limitedReader(grant);
+    if (login !== undefined && !maySeeKey(grant, node.party.findKey(name).keyId))
+      throw userLacks(login, `reading key ${name}`, 'read');
+  },
+} as const;
+
+/** @throws UNAUTHORISED unless the caller may read the file at this address; INVALID_ADDRESS. */
+export async function checkReadable({ node }: NodeContext, grant: Grant, text: string): Promise<void> {
+  const login = limitedReader(grant);
+  if (login === undefined) return;
+  const { resolver, versions } = node.records;
+  const full = addressOf(text, node.roster.view.clusterName);
+  const address = resolver.expand(parseConcrete(full));
+  const { temporal } = address;
+  // The cluster's own records include signatures, some of which are bearer tokens.
+  if (!resolver.hasVersions({ ...address, temporal: { form: 'latest' } }))
+    throw userLacks(login, `reading the record ${series(address)}`, 'read');
+  const byHash = () => userLacks(login, 'reading content by its hash', 'read');
+  if (full !== text) throw byHash();
+  checkPath(login, 'read', address);
+  // The resolver finds a hash under any address, so the file must really have had this content.
+  if (temporal.form === 'pin' && !(await versions.withContent(series(address), temporal.cid)))
+    throw byHash();
+}
+
+/** For operations that read the one file in the query parameter `address`. */
+export const NAMED_FILE = {
+  with: 'path',
+  check: (context: NodeContext, { grant, query }: Call<{ readonly address?: string | undefined }>) =>
+    checkReadable(context, grant, query.address ?? ''),
+} as const;
+
+/** Returns the filter for listings of files, or undefined if the caller may see all. */
+export function fileFilter(grant: Grant): ((address: Address) => boolean) | undefined {
+  const login = limitedReader(grant);
+  return login && ((address) => coversPath(login, 'read', address));
+}
