@@ -98,7 +98,7 @@ export const HOST = {
     'BZZZ_HTTP_LISTEN',
     is.httpListen,
     'off',
-    'Listen address for the HTTP API (requires a token, and uses TLS except on loopback)',
+    'Listen address for the HTTP API (requires a token, and uses TLS except on loopback). If unset, a host with users serves it on the peer port',
     { flag: '--http' },
   ),
   httpNames: defineSetting(

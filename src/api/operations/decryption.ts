@@ -7,6 +7,7 @@
  * @module
  */
 
+import { NAMED_KEY } from '../core/user-access.ts';
 import { z } from 'zod';
 import { coveredKeys } from '../../auth/scope.ts';
 import { hex, text } from '../../base/api-schemas.ts';
@@ -46,8 +47,8 @@ const clientOf = ({
   users,
   signal,
   body,
-}: Call<unknown, Pick<Caller, 'timeoutMs'>>): Caller => ({
-  permit: (candidates) => coveredKeys(grant, candidates),
+}: Call<unknown, Pick<Caller, 'timeoutMs'> & { readonly label?: string }>): Caller => ({
+  permit: (candidates) => coveredKeys(grant, candidates, body.label),
   requestedBy: caller,
   users,
   timeoutMs: body.timeoutMs,
@@ -88,6 +89,7 @@ const ERROR_DETAILS = ['keyId', 'rule', 'culprits'];
 export const encrypt = operation({
   summary: 'Encrypt to a tdh2 key (also allowed by the permission decrypt:KEY)',
   scope: 'read',
+  users: NAMED_KEY,
   keyScope: 'decrypt',
   budget: API_BUDGETS.work,
   target: ({ node }, { params: { name = '' } }) => ({

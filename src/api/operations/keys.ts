@@ -3,8 +3,9 @@
  * @module
  */
 
+import { NAMED_KEY } from '../core/user-access.ts';
 import { z } from 'zod';
-import { checkScope, maySign } from '../../auth/scope.ts';
+import { checkScope, maySeeKey, maySign } from '../../auth/scope.ts';
 import { reference } from '../../base/api-schemas.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -120,11 +121,12 @@ const createKey = operation({
 const listKeys = operation({
   summary: 'List keys (with ?signable=1, those that the caller can sign with on this host)',
   scope: 'read',
+  users: { with: 'key' },
   budget: API_BUDGETS.read,
   query: z.strictObject({ signable: flagParam }),
   response: z.array(s.key),
   run: ({ node }, { query, grant }) => {
-    const keys = node.party.keys();
+    const keys = node.party.keys().filter(({ keyId }) => maySeeKey(grant, keyId));
     if (!query.signable) return keys;
     return keys.filter(
       ({ keyId, requesters }) =>
@@ -136,6 +138,7 @@ const listKeys = operation({
 export const getKey = operation({
   summary: 'Get a key by name or ID',
   scope: 'read',
+  users: NAMED_KEY,
   // `bzzz encrypt` and `bzzz decrypt` need the key's suite, public key and status.
   keyScope: 'decrypt',
   target: ({ node }, { params: { name = '' }, grant }) => {
@@ -151,6 +154,7 @@ export const getKey = operation({
 const exportKey = operation({
   summary: 'Export a public key in a format that other tools can read',
   scope: 'read',
+  users: NAMED_KEY,
   budget: API_BUDGETS.read,
   query: z.strictObject({
     format: s.exportFormat,
@@ -248,6 +252,7 @@ const importPrivateKey = operation({
 export const verify = operation({
   summary: 'Verify a signature (send JSON, or the raw message with ?signature=HEX)',
   scope: 'read',
+  users: NAMED_KEY,
   budget: API_BUDGETS.work,
   audit: {
     action: 'key.verify',
