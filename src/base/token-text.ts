@@ -25,12 +25,23 @@ const PARTS = /^bzzz-token1\.([0-9a-f]{16})\.([\w-]{43})\.([A-Za-z0-9+/]{43}=)\.
 const BEARER = /^([0-9a-f]{16})\.([A-Za-z0-9_-]{43})$/;
 
 /** The environment variables of clients. The daemon ignores them. */
-export const TOKEN_VARIABLES = ['BZZZ_TOKEN', 'BZZZ_TOKEN_FILE', 'BZZZ_ENDPOINT'] as const;
+export const TOKEN_VARIABLES = [
+  'BZZZ_TOKEN',
+  'BZZZ_TOKEN_FILE',
+  'BZZZ_ENDPOINT',
+  'BZZZ_LOGIN',
+] as const;
+
+/** The text of a login file, which can take the place of a token, starts with this. */
+export const LOGIN_PREFIX = 'bzzz-login1.';
+
+export const isLoginText = (text: string): boolean => text.trimStart().startsWith(LOGIN_PREFIX);
 
 export const isToken = (text: string): boolean => PARTS.test(text);
 
 /** Whether a text holds a token, even a damaged one, and so must not be quoted in an error. */
-export const containsToken = (text: string): boolean => /bzzz-token1\.[0-9a-f]+\./.test(text);
+export const containsToken = (text: string): boolean =>
+  /bzzz-token1\.[0-9a-f]+\.|bzzz-login1\.[\w-]{20}/.test(text);
 
 export const formatToken = ({ id, secret, pin, endpoints }: TokenText): string =>
   [PREFIX, id, secret, pin, endpoints.join(',')].join('.');

@@ -36,13 +36,15 @@ async function serve(argument: string): Promise<void> {
   const io = { stdin, out, err, env, startupMs: performance.now() };
   const context = new Context({}, new Map(), channel.closed, io);
   await runPlugin(machine, channel, {
-    async hosts() {
-      const clients = await context.clients({ waitForStart: true, timeoutMs: CALL_MS });
-      return clients.map((client) => async (identity, stanzas) => {
-        const json = { identity, stanzas, timeoutMs: APPROVAL_MS };
-        const { fileKey } = await client.invoke('POST /v1/decrypt/age', { json });
-        return fileKey === null ? undefined : Buffer.from(fileKey, 'base64');
+    async unwrap(identity, stanzas, onTokenFailover) {
+      const client = await context.client({
+        waitForStart: true,
+        timeoutMs: CALL_MS,
+        onTokenFailover,
       });
+      const json = { identity, stanzas, timeoutMs: APPROVAL_MS };
+      const { fileKey } = await client.invoke('POST /v1/decrypt/age', { json });
+      return fileKey === null ? undefined : Buffer.from(fileKey, 'base64');
     },
     describe: (error) => visible(errorLine(error)),
   });

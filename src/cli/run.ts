@@ -22,7 +22,18 @@ const INTERRUPT_DEMO_MS = 15_000;
 const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'dev', 'edit', 'run']);
 
 const GROUPS: HelpGroups = {
-  'Get started': ['dev', 'demo', 'init', 'invite', 'join', 'daemon', 'status'],
+  'Get started': [
+    'dev',
+    'demo',
+    'init',
+    'invite',
+    'join',
+    'daemon',
+    'status',
+    'login',
+    'logout',
+    'whoami',
+  ],
   'Keys, signing and encryption': [
     'key',
     'sign',
@@ -96,11 +107,15 @@ export async function buildProgram(
     )
     .option('--json', 'Print JSON (one document per line for streams)')
     .option('--socket <path>', "Path of the daemon's control socket")
-    .option('--endpoint <url>', 'URL of a remote daemon, such as http://attic:8750')
+    .option(
+      '--endpoint <url>',
+      'URL of a remote daemon, such as http://attic:8750, or with a login its name',
+    )
     .option(
       '--token-file <file>',
-      'File with API tokens for a remote daemon (default: BZZZ_TOKEN or BZZZ_TOKEN_FILE)',
+      'Login file, or file with API tokens (default: BZZZ_TOKEN or BZZZ_TOKEN_FILE)',
     )
+    .option('--login', 'Use the saved login instead of your local daemon')
     .option('--data-dir <dir>', 'Data directory')
     .option('--config <file>', 'Configuration file')
     .option(

@@ -44,7 +44,7 @@ import type {
 import type { WriteStore } from './write-store.ts';
 
 /** The parts that differ between Node and browsers. */
-export interface Platform extends Pick<DispatcherDeps, 'race'> {
+export interface Platform extends Pick<DispatcherDeps, 'race' | 'anyHost'> {
   readonly hosts: readonly Host[];
   readonly clock: Clock;
   /** A clock for background work. Its timers do not keep the process alive. */
@@ -87,7 +87,7 @@ export class Client implements Connector {
     this.#options = { backend, timeoutMs };
     this.#platform = platform;
     this.#closed = platform.closed ?? new AbortController();
-    const { hosts, race, clock, idleClock, random, store } = platform;
+    const { hosts, race, anyHost, clock, idleClock, random, store } = platform;
     // Count the daemons. An API token belongs to one daemon, so each distinct token counts as one,
     // however many endpoints use it. An endpoint without tokens also counts as one.
     const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length ? tokens : [id]]));
@@ -101,7 +101,7 @@ export class Client implements Connector {
     const report = this.#status.report.bind(this.#status);
     this.#dispatcher = new Dispatcher(
       { retryAttempts },
-      { hosts, race, clock, jitter, report, closed: this.#closed.signal },
+      { hosts, race, anyHost, clock, jitter, report, closed: this.#closed.signal },
     );
     const run: RunCall = (call, fallback) => this.#run(call, fallback);
     const isHybrid = backend === 'hybrid';
@@ -109,6 +109,7 @@ export class Client implements Connector {
     this.#signatures = new Signatures(run, isHybrid);
     this.#records = new Records({
       run,
+      anyHost,
       dispatcher: this.#dispatcher,
       clock,
       idleClock,
@@ -126,6 +127,7 @@ export class Client implements Connector {
     message: Uint8Array | string,
     options: SignOptions = {},
   ): Promise<Signature> {
+    this.#platform.anyHost?.check('POST', '', { share: options.share });
     checkRecipient({ share: options.share }, this.#daemons);
     return this.#signatures.sign(key, toBytes(message), options);
   }
@@ -206,19 +208,23 @@ export class Client implements Connector {
     const path = pattern.replaceAll(/\{(\w+)\}/g, (_, name) =>
       encodeURIComponent(parts[name] ?? ''),
     );
-    const kind = kindOf(route);
+    const { anyHost } = this.#platform;
+    const query = queryText((given.query ?? {}) as QueryValues);
+    const kind = anyHost?.kindOf(method, path + query, given.body) ?? kindOf(route);
     const {
       timeoutMs = kind === 'read' ? this.#options.timeoutMs : MUTATION_TIMEOUT_MS,
       signal,
       body,
     } = given;
-    checkRecipient(body, this.#daemons);
+    if (anyHost) anyHost.check(method, path, body);
+    else checkRecipient(body, this.#daemons);
     return this.#run({
       kind,
       method: method as Call<unknown>['method'],
       signal,
       timeoutMs,
-      path: path + queryText((given.query ?? {}) as QueryValues),
+      path: path + query,
+      isLong: kind === 'sign',
       ...(body === undefined
         ? {}
         : { body: toBytes(JSON.stringify(body)), headers: () => JSON_TYPE }),

@@ -68,8 +68,18 @@ export interface HostRace {
   readonly track: (index: number, connecting: Promise<unknown>) => Promise<void>;
 }
 
+/** The additional rules of retry-policy.ts for hosts that are interchangeable, as with a login. */
+export interface AnyHostPolicy {
+  /** @throws if a request is meant for a particular host. */
+  check(method: string, path: string, body?: unknown): void;
+  kindOf(method: string, path: string, body: unknown): CallKind;
+  isRefusal(path: string, error: BzzzError): boolean;
+}
+
 export interface DispatcherDeps {
+  /** A login appends the hosts that join its cluster. */
   readonly hosts: readonly Host[];
+  readonly anyHost?: AnyHostPolicy | undefined;
   /** Returns the first host to connect. Required if any host can have `isConnected: false`. */
   readonly race?: ((race: HostRace) => Promise<number>) | undefined;
   readonly clock: Clock;
@@ -122,7 +132,7 @@ export class Dispatcher {
   }
 
   get loads(): readonly HostLoad[] {
-    return this.#loads;
+    return this.#loads.filter((_, index) => !this.hosts[index]?.isRemoved);
   }
 
   /**
@@ -131,7 +141,8 @@ export class Dispatcher {
    * call; INTERRUPTED if the caller's signal aborts.
    */
   async run<T>(call: Call<T>): Promise<T> {
-    const { clock, report } = this.#deps;
+    const { clock, report, anyHost } = this.#deps;
+    anyHost?.check(call.method, call.path);
     const end = clock.now() + call.timeoutMs;
     let error: BzzzError;
     for (let round = 0, retries = 0; ; round++) {
@@ -184,11 +195,14 @@ export class Dispatcher {
     call: Call<T>,
     end: number,
   ): Promise<Attempt<T> & { readonly allRefused: boolean }> {
-    const { hosts, clock } = this.#deps;
+    const { hosts, clock, anyHost } = this.#deps;
+    for (const index of hosts.keys()) this.#loads[index] ??= UNKNOWN_LOAD;
     const { isEligible = () => true, kind } = call;
-    const left = new Set(hosts.flatMap((host, index) => (isEligible(host) ? [index] : [])));
+    const left = new Set(
+      hosts.flatMap((host, index) => (isEligible(host) && !host.isRemoved ? [index] : [])),
+    );
     let error = noHostError(hosts);
-    let allRefused = left.size === hosts.length;
+    let allRefused = left.size === this.loads.length;
     while (left.size > 0) {
       const best = this.#pick(call, left);
       if (best === undefined || clock.now() >= end) break;
@@ -212,7 +226,8 @@ export class Dispatcher {
       // error about the request itself.
       if (!isHostError(last) || isHostError(error)) error = last;
       allRefused &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
-      if (!shouldFailOver(kind, last)) return { error: last, allRefused };
+      if (!shouldFailOver(kind, last) && !anyHost?.isRefusal(call.path, last))
+        return { error: last, allRefused };
     }
     if (error.code === 'DAEMON_UNREACHABLE') error = this.busy ?? error;
     return { error, allRefused };
@@ -266,7 +281,7 @@ export class Dispatcher {
   async #attempt<T>(call: Call<T>, index: number, limitMs: number): Promise<Attempt<T>> {
     const { hosts, clock, closed } = this.#deps;
     const host = hosts[index];
-    if (host === undefined) return { error: noHostError(hosts) };
+    if (host === undefined || host.isRemoved) return { error: noHostError(hosts) };
     if (closed.aborted || call.signal?.aborted) return { error: interrupted() };
     const abort = new AbortController();
     let abortError: BzzzError | undefined;
@@ -328,6 +343,7 @@ export class Dispatcher {
     const response = await host.send({
       method,
       path,
+      call,
       signal: abort.signal,
       isRepeatable: kind !== 'other',
       onSent: (bytes) => {

@@ -23,6 +23,8 @@ export interface HostRequest {
    * Whether the request may run for hours. Such requests must not starve short ones of connections.
    */
   readonly isLong?: boolean;
+  /** The same object for all attempts of one call. */
+  readonly call?: object;
 }
 
 export interface HostResponse {
@@ -49,6 +51,8 @@ export interface Host {
   readonly tokens?: readonly string[];
   /** False until a connection has succeeded, and again after one has failed or timed out. */
   readonly isConnected?: boolean;
+  /** Set once the host has left the cluster of a login. */
+  readonly isRemoved?: boolean;
   /**
    * Resolves when the status and headers have arrived.
    * @throws DAEMON_UNREACHABLE. `details.sent` is false if the daemon cannot have received the

@@ -18,7 +18,7 @@ import { QUEUED_BY_HEADER } from '../base/token-text.ts';
 import { requireExactAddress } from '../base/write-address.ts';
 import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf } from './agents.ts';
-import type { Call, Dispatcher } from './dispatcher.ts';
+import type { AnyHostPolicy, Call, Dispatcher } from './dispatcher.ts';
 import { download } from './download.ts';
 import { fromHex, toHex } from './hex.ts';
 import type { Host, HostResponse } from './host.ts';
@@ -58,6 +58,7 @@ export type RunCall = <T>(call: Call<T>, fallback?: () => Promise<T | undefined>
 export interface RecordsDeps {
   readonly run: RunCall;
   readonly dispatcher: Dispatcher;
+  readonly anyHost: AnyHostPolicy | undefined;
   readonly clock: Clock;
   readonly idleClock: Clock;
   readonly store: WriteStore;
@@ -446,6 +447,7 @@ export class Records {
    */
   async #expandSelf(address: string, { signal, timeoutMs }: CallOptions): Promise<string> {
     if (!usesSelf(address) || globalThis.crypto?.subtle === undefined) return address;
+    this.#deps.anyHost?.check('GET', '', { address });
     const [known] = this.#agents.values();
     if (known !== undefined) return expandSelf(known, address);
     const status = await this.#deps.dispatcher.run({

@@ -89,15 +89,18 @@ export function decodeError(status: number, text: string): BzzzError {
  * Reads a whole response body.
  * @throws TOO_LARGE.
  */
-export async function readBytes({ chunks }: Pick<HostResponse, 'chunks'>): Promise<Uint8Array> {
+export async function readBytes(
+  { chunks }: Pick<HostResponse, 'chunks'>,
+  maxBytes = MAX_BYTES,
+): Promise<Uint8Array> {
   const all: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of chunks) {
     length += chunk.length;
-    if (length > MAX_BYTES) {
+    if (length > maxBytes) {
       throw new BzzzError(
         'TOO_LARGE',
-        `the daemon's response exceeds the limit of ${limitText(MAX_BYTES)}`,
+        `the daemon's response exceeds the limit of ${limitText(maxBytes)}`,
         {
           hint: 'request less data',
         },

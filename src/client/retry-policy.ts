@@ -16,9 +16,14 @@
  * | `sign`  | always: identical requests have the same id and join the running session     |
  * | `write` | always: `request` is its idempotency key                                     |
  * | `other` | only if nothing was sent                                                     |
+ *
+ * A login has the same rights on every host, so it also tries the others once after a refusal that
+ * may be particular to one host.
  * @module
  */
-import type { BzzzError, ErrorCode } from '../base/errors.ts';
+import { BzzzError, type ErrorCode } from '../base/errors.ts';
+import { usesSelf } from './addresses.ts';
+import { checkRecipient, checkRemoteBody } from './secrets.ts';
 
 export type CallKind = 'read' | 'sign' | 'write' | 'other';
 
@@ -70,3 +75,94 @@ export const isTransient = (error: BzzzError): boolean =>
 /** Whether to try the next host. */
 export const shouldFailOver = (kind: CallKind, error: BzzzError): boolean =>
   isTransient(error) && (kind !== 'other' || error.details.sent === false);
+
+// In the following functions, a path may have a query string.
+
+/** Whether a request makes the holders of a key sign or decrypt. */
+export const isKeyOperation = (path: string): boolean =>
+  /^\/v1\/(?:sign|decrypt|decrypt\/age)(?:\?|$)/.test(path);
+
+export const isWrite = (method: string, path: string): boolean =>
+  /^(?:POST \/v1\/records\/put|DELETE \/v1\/records)(?:\?|$)/.test(`${method} ${path}`);
+
+/** These POST routes change nothing. */
+const READ_ONLY = /^\/v1\/(?:keys\/[^/]+\/(?:verify|encrypt)|records\/unseal)(?:\?|$)/;
+/** These routes act on the serving host alone. */
+const HOST_SPECIFIC =
+  /^(?:GET \/v1\/leader\/lease|POST \/v1\/(?:backends|keys\/[^/]+\/(?:stop|start)))\b/;
+
+const parametersOf = (path: string, body: unknown): Readonly<Record<string, unknown>> => ({
+  ...Object.fromEntries(new URLSearchParams(path.split('?')[1])),
+  ...Object(body),
+});
+
+/** Classifies a login's request. A decryption is retried like a signature. */
+export function kindOfRequest(method: string, path: string, body: unknown): CallKind {
+  if (method === 'GET' || READ_ONLY.test(path)) return 'read';
+  const { fresh, request } = parametersOf(path, body);
+  if (isKeyOperation(path)) return ['1', 'true'].includes(String(fresh)) ? 'other' : 'sign';
+  return isWrite(method, path) && request !== undefined ? 'write' : 'other';
+}
+
+/** @throws BAD_REQUEST if the request is meant for a particular host. */
+export function checkAnyHost(method: string, path: string, body?: unknown): void {
+  const { address, share } = parametersOf(path, body);
+  const isSelf = typeof address === 'string' && usesSelf(address);
+  if (isSelf || share !== undefined || HOST_SPECIFIC.test(`${method} ${path}`)) {
+    const subject = isSelf ? `the address ${address}` : 'this operation';
+    throw new BzzzError('BAD_REQUEST', `${subject} needs a particular host`, {
+      why: 'a login uses any host of the cluster',
+      hint: 'name one host with --endpoint NAME, BZZZ_ENDPOINT or the `endpoints` option',
+    });
+  }
+  checkRemoteBody(`${method} ${path}`, body);
+  // Any host may encrypt a plaintext, because any may also serve its decryption.
+  checkRecipient({ ...Object(body), plaintext: undefined }, Number.POSITIVE_INFINITY);
+}
+
+/**
+ * Whether a host refused a request that another may accept: its access list or its keys lag behind,
+ * or it is not a key's requester, an encrypted file's reader or an address's writer.
+ */
+export function isHostRefusal(path: string, error: BzzzError): boolean {
+  const { code, details } = error;
+  if (isDenied(error)) return false;
+  if (details.sent === false || (details.access ?? details.own) !== undefined) return true;
+  if (code === 'UNAUTHORISED') return details.scope !== 'owner';
+  if (code === 'NOT_FOUND') return isKeyOperation(path) || path.startsWith('/v1/keys/');
+  if (code === 'REFUSED_BY_POLICY' && details.rule === 'stopped') return failedBeforeHolders(error);
+  return code === 'NOT_A_READER' || code === 'NOT_A_MEMBER' || isRequesterRejected(error);
+}
+
+/** Errors of a decryption that depend on the host or its token. */
+const BEFORE_HOLDERS =
+  /^(?:DRAINING|BUSY|NOT_INITIALISED|NOT_A_MEMBER|NO_TOKEN|UNAUTHORISED|NOT_FOUND|REFUSED_BY_POLICY)$/;
+
+/**
+ * Whether a host failed before it asked the holders. With API tokens their verdict is final: the
+ * next host would wait for them again, and its own request would count as its operator's approval.
+ */
+export function failedBeforeHolders({ code, details }: BzzzError): boolean {
+  // A connection can also break while the request waits for approval.
+  if (code === 'DAEMON_UNREACHABLE') return details.sent === false;
+  return (
+    BEFORE_HOLDERS.test(code) && details.waitingFor === undefined && details.rule !== 'retired'
+  );
+}
+
+/** Chooses the error to report after all hosts have failed: that of the host that got furthest. */
+export function mostTelling(errors: readonly BzzzError[]): BzzzError {
+  const rank = (error: BzzzError): number => {
+    if (error.code === 'DAEMON_UNREACHABLE') return 3;
+    if (isUnavailable(error)) return 2;
+    return isRequesterRejected(error) || error.details.sent === false ? 1 : 0;
+  };
+  const [best] = errors.toSorted((a, b) => rank(a) - rank(b));
+  if (best !== undefined && (errors.length === 1 || rank(best) < 3)) return best;
+  return new BzzzError('DAEMON_UNREACHABLE', 'cannot reach any host of the cluster', {
+    why: errors.map(({ message, why }) => (why ? `${message}: ${why}` : message)).join('; '),
+    hint: 'check the network; if the hosts were replaced, run `bzzz login LINK` with a new link',
+    details: { sent: errors.some(({ details }) => details.sent !== false) },
+    cause: best?.cause,
+  });
+}

@@ -4,8 +4,10 @@
  * responds. It never falls back to a mock signature.
  * @module
  */
+
 import { BoundedMap } from '../base/bounded-map.ts';
 import type { Call } from './dispatcher.ts';
+import { PUBLIC_KEY_HEADER } from './key-selection.ts';
 import type { RunCall } from './records.ts';
 import { queryText, readJson } from './responses.ts';
 import type { Signature, SignOptions } from './types.ts';
@@ -56,7 +58,7 @@ async function cacheKey(prefix: string, message: Uint8Array): Promise<string | u
 }
 
 function signCall(key: string, message: Uint8Array, options: SignOptions): Call<Signature> {
-  const { fresh = false, share, shown, meta, hash, path, signal, timeoutMs } = options;
+  const { fresh = false, share, shown, meta, hash, path, publicKey, signal, timeoutMs } = options;
   const isJson = (share ?? shown) !== undefined;
   const json = {
     key,
@@ -75,7 +77,7 @@ function signCall(key: string, message: Uint8Array, options: SignOptions): Call<
     isLong: true,
     signal,
     path: `/v1/sign${queryText({ ...query, meta, hash, path })}`,
-    headers: () => ({ 'content-type': type }),
+    headers: () => ({ 'content-type': type, ...(publicKey && { [PUBLIC_KEY_HEADER]: publicKey }) }),
     body: isJson ? new TextEncoder().encode(JSON.stringify(json)) : message,
     timeoutMs: timeoutMs === undefined ? MAX_TIMEOUT_MS : timeoutMs + GRACE_MS,
     read: async (response) => (await readJson(response)) as Signature,

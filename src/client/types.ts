@@ -61,6 +61,8 @@ export interface SignOptions extends CallOptions {
   readonly path?: string | undefined;
   /** The content whose hash is in the message, such as EIP-712 typed data, for holders to review. */
   readonly shown?: Uint8Array | undefined;
+  /** With a login: the expected public key in hex, which the holders of a guarded key check. */
+  readonly publicKey?: string | undefined;
 }
 
 export type Signature = Routes['POST /v1/sign']['result'];

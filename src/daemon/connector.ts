@@ -1,18 +1,46 @@
 /**
- * The Node.js entry point of the client library, `bzzz/client`. It re-exports the client and adds
+ * The Node.js entry point of the client library, `bzzz/client`. It adds the saved login, and
  * `fromSettings`, which reads the client's options from the environment and the configuration file.
  * @module
  */
+import { readSavedLogin } from '../auth/credentials/saved-login.ts';
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { ConnectOptions } from '../client/node/connect.ts';
+import {
+  type ConnectOptions,
+  type Connector,
+  connect as connectTo,
+} from '../client/node/connect.ts';
+import { hasSavedLogin } from '../client/node/home.ts';
+import { ownsDaemon } from '../client/node/local-sockets.ts';
 import { readTokens } from '../client/node/token-file.ts';
-import { endpointsFromEnv, tokensFromEnv } from '../client/node/token-variables.ts';
+import { endpointsFromEnv, loginFromEnv, tokensFromEnv } from '../client/node/token-variables.ts';
 import type { Config } from '../config/config.ts';
 
 export { BzzzError } from '../base/errors.ts';
-export * from '../client/node/connect.ts';
+export type * from '../client/node/connect.ts';
 export { readTokens };
+
+function usesSavedLogin({ login, backend, tokens = [], endpoints = [] }: ConnectOptions): boolean {
+  if (backend === 'mock') return false;
+  if (login !== undefined) return login === true;
+  if (tokens.length > 0) return false;
+  // Only a login understands a host's name. A socket or URL keeps its meaning without one.
+  if (endpoints.some((text) => text.includes('/'))) return false;
+  const { env } = process;
+  return loginFromEnv(env) ?? (hasSavedLogin(env) && (endpoints.length > 0 || !ownsDaemon()));
+}
+
+/**
+ * Creates a client, which connects on first use.
+ * @throws BAD_REQUEST if an endpoint or token is malformed; BAD_CONFIG if a login is; NO_TOKEN if
+ * the saved login is required and there is none.
+ */
+export function connect(options: ConnectOptions = {}): Connector {
+  if (!usesSavedLogin(options)) return connectTo(options);
+  const io = { env: process.env, isBackground: true };
+  return connectTo({ ...options, login: readSavedLogin(io, options.onTokenWarning) });
+}
 
 type Settings = Pick<
   Config,

@@ -2,10 +2,12 @@
  * `bzzz agent --listen`: runs the remote agent in the foreground until a signal stops it.
  * @module
  */
+
 import { once } from 'node:events';
 import { toBzzzError } from '../../base/errors.ts';
 import { parseToken } from '../../base/token-text.ts';
-import { connect, type TokenWarning } from '../../client/node/connect.ts';
+import { type ConnectOptions, type Connector, connect } from '../../client/node/connect.ts';
+import { Login } from '../../client/node/login.ts';
 import type { OfferedKey } from '../../frontends/ssh-agent/offered-keys.ts';
 import { RemoteAgent } from '../../frontends/ssh-agent/remote.ts';
 import { AgentSockets } from '../../frontends/ssh-agent/sockets.ts';
@@ -17,24 +19,23 @@ import { visible } from '../terminal/text.ts';
 /** Ctrl-C arrives through the context's signal. */
 const STOP_SIGNALS = ['SIGTERM', 'SIGHUP'] as const;
 
-/** Returns a client for each token's host, or for each given endpoint. The agent does the retrying. */
-function connectHosts(
-  tokens: readonly string[],
-  endpoints: readonly string[],
-  report: (text: string) => void,
-) {
-  const onTokenWarning = ({ message }: TokenWarning): void => report(`warning: ${message}`);
-  const options = { backend: 'real', retryAttempts: 0, onTokenWarning } as const;
-  if (endpoints.length > 0) {
-    return endpoints.map((name) => ({
-      name,
-      connector: connect({ ...options, tokens, endpoints: [name] }),
-    }));
-  }
-  return tokens.map((token) => ({
-    name: parseToken(token).endpoints[0] ?? '',
-    connector: connect({ ...options, tokens: [token] }),
-  }));
+/**
+ * Returns a client for each host of the login or the tokens, or for each given endpoint. The agent
+ * does the retrying.
+ * @param open the clients so far, which are reused and added to.
+ */
+function connectHosts(options: ConnectOptions, open: Map<string, Connector>) {
+  const { login, tokens = [], endpoints = [] } = options;
+  const hostOf = (name: string, id: string, only: ConnectOptions = { endpoints: [id] }) => {
+    const connector =
+      open.get(id) ?? connect({ ...options, ...only, backend: 'real', retryAttempts: 0 });
+    open.set(id, connector);
+    return { name, connector };
+  };
+  if (endpoints.length > 0) return endpoints.map((name) => hostOf(name, name));
+  if (login instanceof Login)
+    return login.link.hosts.map(({ name, peerId }) => hostOf(name, peerId));
+  return tokens.map((one) => hostOf(parseToken(one).endpoints[0] ?? '', one, { tokens: [one] }));
 }
 
 /** @param onListening receives the keys that the agent offers at first. */
@@ -46,8 +47,11 @@ export async function serveAgent(
   const address: SocketAddress = { path, access: 'owner', option: '--listen' };
   await checkSocketPath(address);
   const report = (text: string): void => void context.io.err.write(`${visible(text)}\n`);
-  const hosts = connectHosts(await context.tokens(), await context.endpoints(), report);
-  const agent = new RemoteAgent(hosts, { clock, report });
+  const options = await context.connectOptions();
+  const connectors = new Map<string, Connector>();
+  const agent = new RemoteAgent(connectHosts(options, connectors), { clock, report });
+  if (options.login instanceof Login)
+    options.login.changes.add(() => agent.setHosts(connectHosts(options, connectors)));
   const ended = new AbortController();
   const stop = (): void => ended.abort();
   let failure: Error | undefined;
@@ -66,14 +70,16 @@ export async function serveAgent(
     await sockets.listen(address, () => agent.createHandler());
     await onListening(keys);
     if (keys.length === 0) {
-      report('no keys are available; each needs an SSH rule, and a token with `read,sign:KEY`');
+      report(
+        'no keys are available; each needs an SSH rule, and a user with `sign:KEY` or a token with `read,sign:KEY`',
+      );
     }
     context.inform('the agent is running; press Ctrl-C to stop it');
     if (!ended.signal.aborted) await once(ended.signal, 'abort');
     if (failure !== undefined) throw toBzzzError(failure, 'DISK_FAILED');
   } finally {
     await sockets.close();
-    await Promise.all(hosts.map(({ connector }) => connector.close()));
+    await Promise.all([...connectors.values()].map((connector) => connector.close()));
     for (const name of STOP_SIGNALS) process.off(name, stop);
   }
 }

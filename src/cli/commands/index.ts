@@ -50,6 +50,7 @@ export const COMMAND_MODULES: readonly CommandModule[] = [
   [['offline'], async () => (await import('./offline.ts')).addOffline],
   [['snapshot'], async () => (await import('./snapshot.ts')).addSnapshot],
   [['audit'], async () => (await import('./audit.ts')).addAudit],
+  [['login', 'logout', 'whoami'], async () => (await import('./login.ts')).addLogin],
   [['token'], async () => (await import('./tokens.ts')).addTokens],
   [['resume'], async () => (await import('./resume.ts')).addResume],
   [['queue'], async () => (await import('./queue.ts')).addQueue],

@@ -48,11 +48,11 @@ const FATAL: readonly ErrorCode[] = [
 export async function runAsLeader(context: Context, program: LeaderProgram): Promise<number> {
   await checkProgram(program.file, context.io.env);
   // Unlike later requests, the first one must succeed, so that a wrong socket or token is noticed.
-  await (await context.client({ waitForStart: true })).invoke('GET /v1/leader/lease');
+  await (await context.onThisHost().client({ waitForStart: true })).invoke('GET /v1/leader/lease');
   const done = new AbortController();
   // The client's warnings would be written while the program runs, and could block.
   const silent = context.withErrors({ write: () => true }).withSignal(done.signal);
-  const client = await silent.client({ waitForStart: false });
+  const client = await silent.onThisHost().client({ waitForStart: false });
   const result = await new Supervisor(context, client, program).run().finally(() => done.abort());
   if (typeof result === 'number') return result;
   if (result instanceof BzzzError) throw result;

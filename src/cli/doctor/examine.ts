@@ -73,7 +73,7 @@ async function runChecks(context: Context): Promise<DiagnosisResponse> {
   const target = await settingsOfNode(own, context).catch(shapeOf);
   const findings = 'code' in target ? badSettings(target) : [];
   try {
-    const client = await context.client({ waitForStart: false });
+    const client = await context.onThisHost().client({ waitForStart: false });
     const timeoutMs = Math.min(context.timeoutMs ?? DAEMON_MS, DAEMON_MS);
     const found = await client.invoke('GET /v1/doctor', { timeoutMs });
     return { ...found, findings: [...findings, ...found.findings] };

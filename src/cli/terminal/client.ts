@@ -4,9 +4,11 @@
  * streams, and explains connection errors.
  * @module
  */
+
 import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { PeerId } from '../../base/brands.ts';
 import type { ChannelEvent } from '../../base/channel-message.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
@@ -19,24 +21,26 @@ import type { Host, HostRequest, HostResponse } from '../../client/host.ts';
 import { hostClock } from '../../client/host-clock.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import type { Connection } from '../../client/node/dial.ts';
-import type { Endpoint } from '../../client/node/endpoints.ts';
+import { type Endpoint, onlyPin } from '../../client/node/endpoints.ts';
 import { sendBody } from '../../client/node/send-body.ts';
 import type { HeaderObserver } from '../../client/node/token-warnings.ts';
-import {
-  decodeError,
-  parseBody,
-  type QueryValues,
-  queryText,
-  readAfterProgress,
-} from '../../client/responses.ts';
+import { decodeError, parseBody, queryText, readAfterProgress } from '../../client/responses.ts';
 import { checkRecipient, checkRemoteBody } from '../../client/secrets.ts';
 import { interrupted } from '../../client/signals.ts';
 import type { StreamEvent } from '../../client/streams.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketAddress } from '../../node/control-socket/socket.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
+import type { Attempt, Failover } from './failover.ts';
 import { isNetworkFailure, reconnect } from './reconnect.ts';
-import type { OnProgress, RouteArgs, RouteName, RouteResult, Upload } from './routes.ts';
+import type {
+  ClientCall,
+  OnProgress,
+  RouteArgs,
+  RouteName,
+  RouteResult,
+  Upload,
+} from './routes.ts';
 
 export interface ClientOptions {
   /** The socket path, or a function that locates the socket before each connection attempt. */
@@ -45,6 +49,8 @@ export interface ClientOptions {
   readonly dataDir?: string | undefined;
   /** A remote daemon to use instead of the socket. */
   readonly endpoint?: Endpoint | undefined;
+  /** Chooses among several remote daemons, in place of `endpoint`. */
+  readonly failover?: Failover | undefined;
   /** Sent with every request. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The timeout of one call. */
@@ -63,18 +69,6 @@ export interface ClientOptions {
   readonly clock?: Clock;
   /** Aborts every call with INTERRUPTED. */
   readonly signal?: AbortSignal;
-}
-
-/** The parameters of one call. `json` and `octets` are mutually exclusive. */
-export interface ClientCall {
-  readonly query?: QueryValues;
-  readonly json?: unknown;
-  readonly octets?: Uint8Array | Upload;
-  readonly timeoutMs?: number;
-  /** Receives the progress of a write. Each report restarts the timeout. */
-  readonly onProgress?: OnProgress;
-  /** Receives the headers of a streamed response, before its first byte. */
-  readonly onHeaders?: (headers: IncomingMessage['headers']) => void;
 }
 
 /** An event from the daemon. The event `lagged` reports that some were lost. */
@@ -107,6 +101,8 @@ export class ControlClient {
   #hasWaited = false;
   /** The socket of the last connection attempt. */
   #socket: SocketAddress;
+  /** For one attempt of a failover: the connection that won the race, and the original call. */
+  #attempt: { readonly connection: Connection | undefined; readonly call: object } | undefined;
 
   constructor(options: ClientOptions) {
     this.#options = options;
@@ -117,7 +113,38 @@ export class ControlClient {
 
   /** The daemon's address, for messages. */
   get name(): string {
-    return this.#socket.path;
+    return this.#endpoint?.name ?? this.#socket.path;
+  }
+
+  /** The peer ID of the current host. Only a login knows it. */
+  get peerId(): PeerId | undefined {
+    return this.#endpoint?.peerId;
+  }
+
+  get #endpoint(): Endpoint | undefined {
+    return this.#options.failover?.endpoints[0] ?? this.#options.endpoint;
+  }
+
+  /** Runs `work` with a client for one daemon, and again for each failover. */
+  #onAnyHost<T>(
+    method: Method,
+    path: string,
+    call: ClientCall,
+    work: (client: ControlClient, call: ClientCall) => Promise<T>,
+  ): Promise<T> {
+    const { failover, signal } = this.#options;
+    if (failover === undefined) return work(this, call);
+    const request = { method, path, call, limitMs: this.#limitMs(call), signal };
+    return failover.run(request, (attempt) => {
+      const client = this.#on(attempt);
+      client.#attempt = { connection: attempt.connection, call: request };
+      return work(client, attempt.call);
+    });
+  }
+
+  #on({ endpoint, signal }: Pick<Attempt, 'endpoint' | 'signal'>): ControlClient {
+    const client = new ControlClient({ ...this.#options, endpoint, failover: undefined });
+    return signal === undefined ? client : client.until(signal);
   }
 
   /** Returns a client for the same daemon whose calls are also aborted by `signal`. */
@@ -160,7 +187,11 @@ export class ControlClient {
    * host goes dead, a read or a signing request is sent again until the timeout. Identical signing
    * requests join one session.
    */
-  async text(method: Method, path: string, call: ClientCall = {}): Promise<string> {
+  text(method: Method, path: string, call: ClientCall = {}): Promise<string> {
+    return this.#onAnyHost(method, path, call, (client, one) => client.#text(method, path, one));
+  }
+
+  async #text(method: Method, path: string, call: ClientCall): Promise<string> {
     const limitMs = this.#limitMs(call);
     const late = new AbortController();
     const timeout = late.signal;
@@ -192,7 +223,13 @@ export class ControlClient {
         const error = explain(thrown);
         // A host that was never reached fails at once.
         const isOutage = isNetworkFailure(error) && (wasLost || error.details.sent !== false);
-        if (this.#options.endpoint === undefined || !isRepeatable(method, path) || !isOutage)
+        const hasOtherHosts = this.#attempt?.connection !== undefined;
+        if (
+          this.#endpoint === undefined ||
+          hasOtherHosts ||
+          !isRepeatable(method, path) ||
+          !isOutage
+        )
           throw error;
         if (!wasLost) this.#reportOutage(error);
         await sleep(RESEND_MS, undefined, { signal }).catch((aborted: unknown) => {
@@ -207,8 +244,36 @@ export class ControlClient {
    * failure of a local daemon ends the view.
    */
   async refresh<T>(attempt: () => Promise<T>): Promise<T> {
-    if (this.#options.endpoint === undefined) return attempt();
+    if (this.#endpoint === undefined) return attempt();
     return this.#reconnect(attempt);
+  }
+
+  /**
+   * Returns a successful response without reading it, for a proxy. The timeout applies only until
+   * the response begins.
+   * @throws the same errors as `call`.
+   */
+  open(
+    method: Method,
+    path: string,
+    call: ClientCall = {},
+    headers: Readonly<Record<string, string>> = {},
+  ): Promise<IncomingMessage> {
+    return this.#onAnyHost(method, path, call, async (client, one) => {
+      const late = new AbortController();
+      const timer = setTimeout(() => late.abort(), this.#limitMs(one));
+      try {
+        const signal = AbortSignal.any([late.signal, ...client.#signals()]);
+        const response = await client.#open(method, path, one, headers, signal);
+        const status = response.statusCode ?? 0;
+        if (status >= 400) throw decodeError(status, await readText(response));
+        return response;
+      } catch (thrown) {
+        throw client.#explain(thrown, late.signal, `${method} ${path}`, this.#limitMs(one));
+      } finally {
+        clearTimeout(timer);
+      }
+    });
   }
 
   /**
@@ -217,6 +282,18 @@ export class ControlClient {
    * UNSUPPORTED_MEDIA if an older daemon can only respond with JSON.
    */
   async *octets(method: Method, path: string, call: ClientCall = {}): AsyncGenerator<Uint8Array> {
+    const { failover } = this.#options;
+    if (failover === undefined) return yield* this.#octets(method, path, call);
+    const { resumed } = await import('./resume-download.ts');
+    const start = () =>
+      this.#onAnyHost(method, path, call, async (client, one) => {
+        const rest = client.#octets(method, path, one);
+        return { first: await rest.next(), rest };
+      });
+    yield* resumed(start, method === 'GET' ? failover.endpoints.length - 1 : 0);
+  }
+
+  async *#octets(method: Method, path: string, call: ClientCall): AsyncGenerator<Uint8Array> {
     const limitMs = this.#limitMs(call);
     const silence = new AbortController();
     const wait = (): NodeJS.Timeout => setTimeout(() => silence.abort(), limitMs);
@@ -269,12 +346,14 @@ export class ControlClient {
     const { after, follow, only = {} } = options;
     const path = `/v1/events${queryText({ ...only, follow: follow ? 1 : 0 })}`;
     let run: string | undefined;
+    let host = this.name;
     for await (const { id, event, data } of this.#stream(path, after, follow, false)) {
       const next = /^(\w+)\./.exec(id ?? '')?.[1] ?? run;
       if (run !== undefined && next !== run) {
-        this.#options.onWarning?.('the daemon has restarted, so earlier events may have been lost');
+        const cause = host === this.name ? 'the daemon has restarted' : `switched to ${this.name}`;
+        this.#options.onWarning?.(`${cause}, so earlier events may have been lost`);
       }
-      run = next;
+      [run, host] = [next, this.name];
       yield { event, data };
     }
   }
@@ -288,10 +367,16 @@ export class ControlClient {
     const path = `/v1/records/watch${queryText({ address })}`;
     // The initial listing does not advance the cursor, so it starts over after a reconnection.
     const listed = new Set<string>();
+    // After a failover, the next host repeats the versions since the watch began.
+    const { VersionDeduplicator } = await import('../../client/seen-versions.ts');
+    const versions = new VersionDeduplicator();
+    const hosts = new Set<unknown>();
     for await (const { data } of this.#stream(path, from, true, true)) {
       const one = data as WatchedVersion;
       const key = `${one.address} ${one.version} ${one.pin} ${one.kind}`;
-      if (!listed.has(key)) yield one;
+      hosts.add(this.peerId);
+      const isNew = this.peerId === undefined || versions.isNew(one) || hosts.size === 1;
+      if (isNew && !listed.has(key)) yield one;
       if (one.cursor === from) listed.add(key);
       else listed.clear();
     }
@@ -313,30 +398,40 @@ export class ControlClient {
   ): AsyncGenerator<StreamEvent, void, undefined> {
     // Import lazily, so that commands without a stream do not load the parser.
     const { EventStream } = await import('../../client/streams.ts');
-    const { signal, clock = hostClock } = this.#options;
-    const host: Host = { id: '', name: this.name, send: (one) => this.#send(one), close() {} };
-    const open = async <T>({ method, headers, read }: Call<T>): Promise<T> => {
-      const limitMs = Math.max(STREAM_OPEN_MS, this.#limitMs({}));
+    const { signal, failover, clock = hostClock } = this.#options;
+    const timeoutMs = Math.max(STREAM_OPEN_MS, this.#limitMs({}));
+    const hostOf = (client: ControlClient): Host => ({
+      id: client.#endpoint?.id ?? '',
+      name: client.name,
+      send: (one) => client.#send(one),
+      close() {},
+    });
+    const openOn = async <T>(client: ControlClient, call: Call<T>): Promise<T> => {
+      const { method, headers, read } = call;
+      const host = hostOf(client);
       const closed = new AbortController();
       const close = (): void => closed.abort();
-      const cancel = clock.after(limitMs, close);
+      const cancel = clock.after(timeoutMs, close);
       try {
         const request = { method, path, headers: headers?.(host) ?? {}, isRepeatable: true };
         return await read(await host.send({ ...request, signal: closed.signal }), host, close);
       } catch (thrown) {
-        throw this.#explain(thrown, closed.signal, `GET ${path}`, limitMs);
+        throw client.#explain(thrown, closed.signal, `GET ${path}`, timeoutMs);
       } finally {
         cancel();
       }
     };
+    const open = <T>(call: Call<T>): Promise<T> =>
+      this.#onAnyHost('GET', path, { timeoutMs }, (client) => openOn(client, call));
+    const clients = failover?.endpoints.map((endpoint) => this.#on({ endpoint })) ?? [this];
     let connections = 0;
     yield* new EventStream(
       // `run` does the retrying, so any error that reaches the stream is final.
       { path, after, isEndless, isPortable, signal, reconnectMs: 0 },
       {
         run: (call) => (connections++ === 0 ? open(call) : this.#reconnect(() => open(call))),
-        runOn: (_, call) => open(call),
-        hosts: [host],
+        runOn: (index, call) => openOn(clients[index] ?? this, call),
+        hosts: clients.map(hostOf),
         closed: new AbortController().signal,
       },
       clock,
@@ -359,9 +454,9 @@ export class ControlClient {
   }
 
   #reconnect<T>(attempt: () => Promise<T>): Promise<T> {
-    const { endpoint, signal, clock = hostClock } = this.#options;
+    const { signal, clock = hostClock } = this.#options;
     const onOutage = (error: BzzzError): void => this.#reportOutage(error);
-    return reconnect(attempt, { isRemote: endpoint !== undefined, clock, signal, onOutage });
+    return reconnect(attempt, { isRemote: this.#endpoint !== undefined, clock, signal, onOutage });
   }
 
   #reportOutage({ message }: BzzzError): void {
@@ -385,19 +480,16 @@ export class ControlClient {
     ownHeaders: Readonly<Record<string, string>>,
     signal: AbortSignal,
   ): Promise<IncomingMessage> {
-    const headers = { ...this.#options.headers, ...ownHeaders };
+    const headers = { ...this.#options.headers, ...call.headers, ...ownHeaders };
+    const outgoing = encodeRequest(method, path, call, headers, signal);
     const { socketPath, endpoint, dataDir, connectRetryMs = 0 } = this.#options;
     if (endpoint !== undefined) {
       // A forgotten BZZZ_TOKEN also redirects the commands that are meant for the local daemon.
       if (endpoint.targets.some(({ kind }) => kind === 'tcp'))
         checkRemoteBody(`${method} ${path}`, call.json);
-      checkRecipient(call.json, endpoint.bearers.size);
-      // Import lazily: TLS is slow to load, and most commands use the local socket.
-      const { dial } = await import('../../client/node/dial.ts');
-      const connection = await dial(endpoint, { signal });
-      // Keepalive also ends a connection that would recover, which is harmless only with a retry.
-      if (!isRepeatable(method, path)) connection.socket.setKeepAlive(false);
-      const response = await send(connection, method, path, call, headers, signal);
+      const json = endpoint.login ? { ...Object(call.json), plaintext: undefined } : call.json;
+      checkRecipient(json, endpoint.bearers.size);
+      const response = await this.#openRemote(endpoint, outgoing, isRepeatable(method, path));
       this.#options.onRemoteHeaders?.(this.name, response.headers);
       return response;
     }
@@ -415,7 +507,7 @@ export class ControlClient {
         sent = true;
       });
       try {
-        return await send(connection, method, path, call, headers, signal);
+        return await send(connection, outgoing);
       } catch (thrown) {
         if ((sent && signal.aborted) || thrown instanceof BzzzError) throw thrown;
         // If the timeout expires between attempts, report the error of the last attempt.
@@ -428,6 +520,28 @@ export class ControlClient {
         }
         throw (await busyError({ socket, sent, dataDir, cause: failure })) ?? failure;
       }
+    }
+  }
+
+  async #openRemote(endpoint: Endpoint, outgoing: Outgoing, mayRepeat: boolean) {
+    // Import lazily: TLS is slow to load, and most commands use the local socket.
+    const { dial } = await import('../../client/node/dial.ts');
+    const first = this.#attempt?.connection ?? (await dial(endpoint, outgoing));
+    let isUsed = false;
+    const transmit = async (one: Outgoing): Promise<IncomingMessage> => {
+      const isOpen = !isUsed && first.socket.readyState === 'open';
+      isUsed = true;
+      const connection = isOpen ? first : await dial(onlyPin(endpoint, first.pin), outgoing);
+      // Keepalive also ends a connection that would recover, which is harmless only with a retry.
+      if (!mayRepeat) connection.socket.setKeepAlive(false);
+      return send(connection, one);
+    };
+    try {
+      const attempt = { ...outgoing, call: this.#attempt?.call };
+      return await (endpoint.login?.send(endpoint, first.pin, attempt, transmit) ??
+        transmit(outgoing));
+    } finally {
+      if (!isUsed) first.socket.destroy();
     }
   }
 
@@ -494,28 +608,41 @@ const connectTo = (path: string): Connection => ({
   bearer: undefined,
 });
 
-function send(
-  { socket, hostHeader, bearer }: Connection,
+interface Outgoing {
+  readonly method: Method;
+  /** Includes the query string. */
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Uint8Array | Upload | undefined;
+  readonly onProgress: OnProgress | undefined;
+  readonly signal: AbortSignal;
+}
+
+function encodeRequest(
   method: Method,
   path: string,
-  call: ClientCall,
-  headers: Readonly<Record<string, string>>,
+  { query = {}, json, octets, onProgress }: ClientCall,
+  given: Outgoing['headers'],
   signal: AbortSignal,
+): Outgoing {
+  const body = octets ?? (json === undefined ? undefined : Buffer.from(JSON.stringify(json)));
+  const type = octets === undefined ? 'application/json' : OCTETS;
+  const headers = { ...(body && { 'content-type': type }), ...given };
+  return { method, path: path + queryText(query), headers, body, onProgress, signal };
+}
+
+function send(
+  { socket, hostHeader, bearer }: Connection,
+  { method, path, headers, body, onProgress, signal }: Outgoing,
 ): Promise<IncomingMessage> {
-  const body =
-    call.octets ?? (call.json === undefined ? undefined : Buffer.from(JSON.stringify(call.json)));
   const isStreamed = body !== undefined && 'read' in body;
-  const type = call.octets === undefined ? 'application/json' : OCTETS;
-  const content =
-    body === undefined
-      ? {}
-      : { 'content-type': type, 'content-length': isStreamed ? body.size : body.length };
+  const content = body && { 'content-length': isStreamed ? body.size : body.length };
   return new Promise((done, fail) => {
     // Use no HTTP agent: a kept-alive connection would keep the process running.
     const outgoing = request({
       createConnection: () => socket,
       method,
-      path: path + queryText(call.query ?? {}),
+      path,
       headers: {
         host: hostHeader,
         ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
@@ -532,7 +659,7 @@ function send(
       void sendBody(
         outgoing,
         body.read(),
-        (bytes) => bytes > 0 && call.onProgress?.('uploading', bytes),
+        (bytes) => bytes > 0 && onProgress?.('uploading', bytes),
       );
   });
 }

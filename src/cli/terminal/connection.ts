@@ -4,10 +4,13 @@
  * @module
  */
 export { CLIENT_HEADER } from '../../base/token-text.ts';
+export { hasSavedLogin } from '../../client/node/home.ts';
 export { readTokens } from '../../client/node/token-file.ts';
 export {
   endpointsFromEnv,
+  hasTokens,
   hasTokenVariables,
+  loginFromEnv,
   tokenFileFromEnv,
   tokensFromEnv,
 } from '../../client/node/token-variables.ts';
@@ -19,6 +22,7 @@ export {
   findSocket,
   hasIdentity,
   isNodeNamed,
+  SYSTEM,
 } from '../../node/control-socket/find-socket.ts';
 export { ControlClient } from './client.ts';
 export { userHeaders } from './identity.ts';

@@ -4,15 +4,19 @@
  * parse the results.
  * @module
  */
+
 import { BzzzError } from '../../base/errors.ts';
-import { TOKEN_VARIABLES } from '../../base/token-text.ts';
+import { isLoginText, TOKEN_VARIABLES } from '../../base/token-text.ts';
+import type { ConnectOptions as LibraryOptions } from '../../client/node/connect.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
-import type { HeaderObserver } from '../../client/node/token-warnings.ts';
+import type { Login } from '../../client/node/login.ts';
+import type { HeaderObserver, TokenWarning } from '../../client/node/token-warnings.ts';
 import type { EffectiveConfig, SettingKey } from '../../config/config.ts';
 import type { RawValue } from '../../config/values.ts';
 import { isClientPackage } from '../../system/version.ts';
 import type { ControlClient } from './client.ts';
 import { durationMs } from './duration.ts';
+import type { Failover } from './failover.ts';
 import { cutMiddle, visible, WIDTH, warningLines } from './text.ts';
 
 /** The global options, as parsed by commander. */
@@ -23,6 +27,8 @@ export interface SharedOptions {
   readonly socket?: string;
   readonly endpoint?: string;
   readonly tokenFile?: string;
+  /** True with `--login`. Commands set the other values: see `asUser` and `onThisHost`. */
+  readonly login?: boolean | 'preferred';
   readonly dataDir?: string;
   readonly config?: string;
   readonly timeout?: string;
@@ -49,6 +55,8 @@ interface ConnectOptions {
   readonly startHint?: string;
   /** The name under which the calls appear in the audit log. */
   readonly program?: 'mcp';
+  /** Enables failover between API tokens, to encrypt or decrypt. It reports each host that fails. */
+  readonly onTokenFailover?: (error: BzzzError) => unknown;
 }
 
 /** The hint for a host that has not been initialised, where starting a daemon would not help. */
@@ -56,7 +64,7 @@ const INIT_HINT =
   'run `bzzz init --cluster NAME` or `bzzz join INVITATION`, then start `bzzz daemon`';
 /** The client package cannot start a daemon. */
 const TOKEN_HINT =
-  'pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon';
+  'run `bzzz login LINK`, pass API tokens with --token-file FILE, or set BZZZ_TOKEN_FILE or BZZZ_TOKEN; this package (bzzz-client) includes no daemon';
 /** CI systems substitute an empty string for a secret that is missing or withheld from a job. */
 const EMPTY_TOKEN_HINT =
   'BZZZ_TOKEN is set but empty; set it to an API token, and in CI, check that the job can read that secret';
@@ -87,12 +95,19 @@ const RAW_IN_JSON = /[\u007f-\u009f\u202a-\u202e\u2066-\u2069]/g;
 /** A command may create many contexts and clients, but warns about each token only once. */
 const tokenObservers = new WeakMap<Io['err'], HeaderObserver>();
 
+/** The login and the current host, which all contexts and clients of one command share. */
+interface Shared {
+  readonly logins: Map<'saved' | 'file', Login | undefined>;
+  readonly failovers: Map<Login, Failover>;
+}
+
 export class Context {
   readonly options: SharedOptions;
   readonly signal: AbortSignal;
   readonly io: Io;
   /** Settings from flags other than the global ones. */
   readonly #flags: ReadonlyMap<SettingKey, RawValue>;
+  #shared: Shared = { logins: new Map(), failovers: new Map() };
 
   constructor(
     options: SharedOptions,
@@ -106,21 +121,37 @@ export class Context {
     this.io = io;
   }
 
+  #copy({ options = this.options, signal = this.signal, io = this.io }): Context {
+    const copy = new Context(options, this.#flags, signal, io);
+    copy.#shared = this.#shared;
+    return copy;
+  }
+
+  /** Returns a copy that prefers the saved login even if this user owns a daemon. */
+  asUser(): Context {
+    return this.#copy({ options: { login: 'preferred', ...this.options } });
+  }
+
+  /** Returns a copy for a command about this machine. Only a flag or an endpoint selects the login. */
+  onThisHost(): Context {
+    return this.#copy({ options: { login: false, ...this.options } });
+  }
+
   /** Returns a copy that writes its messages to `err`. */
   withErrors(err: Io['err']): Context {
-    return new Context(this.options, this.#flags, this.signal, { ...this.io, err });
+    return this.#copy({ io: { ...this.io, err } });
   }
 
   /** Returns a copy whose calls are aborted by `signal`. */
   withSignal(signal: AbortSignal): Context {
-    return new Context(this.options, this.#flags, signal, this.io);
+    return this.#copy({ signal });
   }
 
   /** Returns a copy that ignores `BZZZ_TOKEN` and its relatives, for setting up this host. */
   withoutTokenVariables(): Context {
     const env = { ...this.io.env };
     for (const name of TOKEN_VARIABLES) delete env[name];
-    return new Context(this.options, this.#flags, this.signal, { ...this.io, env });
+    return this.#copy({ io: { ...this.io, env } }).onThisHost();
   }
 
   get json(): boolean {
@@ -194,13 +225,36 @@ export class Context {
     return loadConfig({ flags, env, ...(fileText === undefined ? {} : { fileText }) });
   }
 
-  /** Creates a client for the local daemon, or for the first host in the token file. */
+  /**
+   * Creates a client for the local daemon, for the first host in the token file, or for any host of
+   * the login, with failover.
+   */
   async client(options: ConnectOptions): Promise<ControlClient> {
-    return (await this.clients(options))[0];
+    const { endpoints, clientOf } = await this.#connect(options);
+    const login = endpoints[0]?.login && (await this.login());
+    if (login !== undefined) {
+      const { LoginFailover } = await import('./remote.ts');
+      const selected = await this.endpoints();
+      const { failovers } = this.#shared;
+      if (!failovers.has(login)) failovers.set(login, new LoginFailover(login, selected));
+      return clientOf(undefined, failovers.get(login));
+    }
+    if (options.onTokenFailover === undefined || endpoints.length < 2)
+      return clientOf(endpoints[0]);
+    const { TokenFailover } = await import('./remote.ts');
+    return clientOf(undefined, new TokenFailover(endpoints, options.onTokenFailover));
   }
 
-  /** Like {@link client}, but creates a client for every host in the token file. */
+  /** Creates a client for each host in the token file or the login. They do not fail over. */
   async clients(options: ConnectOptions): Promise<readonly [ControlClient, ...ControlClient[]]> {
+    const { endpoints, clientOf } = await this.#connect(options);
+    const [first, ...others] = endpoints;
+    // A renewal may ask for a passphrase, which must not count toward a call's timeout.
+    if (first?.login) await (await this.login())?.loginKey();
+    return [clientOf(first), ...others.map((one) => clientOf(one))];
+  }
+
+  async #connect(options: ConnectOptions) {
     const {
       CLIENT_HEADER,
       ControlClient,
@@ -224,13 +278,14 @@ export class Context {
     tokenObservers.set(this.io.err, onRemoteHeaders);
     const setupHint = isClientPackage() ? TOKEN_HINT : INIT_HINT;
     const startHint = this.io.env.BZZZ_TOKEN?.trim() === '' ? EMPTY_TOKEN_HINT : setupHint;
-    const clientOf = (endpoint: Endpoint | undefined): ControlClient =>
+    const clientOf = (endpoint: Endpoint | undefined, failover?: Failover): ControlClient =>
       new ControlClient({
         ...(isNew ? { startHint } : {}),
         ...(options.startHint === undefined ? {} : { startHint: options.startHint }),
         endpoint,
+        failover,
         headers: {
-          ...(endpoint === undefined ? userHeaders(this.io.env) : {}),
+          ...((endpoint ?? failover) === undefined ? userHeaders(this.io.env) : {}),
           ...(options.program === undefined ? {} : { [CLIENT_HEADER]: options.program }),
         },
         socketPath: () => findSocket(effective),
@@ -242,12 +297,77 @@ export class Context {
         onWait: () => this.inform('waiting for the daemon to start...'),
         ...(options.uninterruptible === true ? {} : { signal: this.signal }),
       });
-    const [first, ...others] = await this.#remoteEndpoints(effective);
-    return [clientOf(first), ...others.map(clientOf)];
+    return {
+      endpoints: await this.#remoteEndpoints(effective, options.program === 'mcp'),
+      clientOf,
+    };
   }
 
   /**
-   * Whether the command goes to a remote host. The first rule that applies decides:
+   * Whether the command uses the login that `bzzz login` saved. Flags take precedence over variables,
+   * and tokens over the login. The owner of a daemon keeps its socket, so that owner-only commands
+   * work. The group socket gives way to the login.
+   */
+  async usesSavedLogin(effective?: EffectiveConfig): Promise<boolean> {
+    const { login, endpoint, tokenFile, socket, dataDir } = this.options;
+    if (tokenFile !== undefined) return false;
+    if (login === true) return true;
+    if (endpoint === undefined && (socket ?? dataDir) !== undefined) return false;
+    const { hasIdentity, hasSavedLogin, hasTokens, isNodeNamed, loginFromEnv, SYSTEM } =
+      await import('./connection.ts');
+    const { env } = this.io;
+    const hasEndpoint = (await this.endpoints()).length > 0;
+    if (hasTokens(env) || (login === false && !hasEndpoint)) return false;
+    const demanded = loginFromEnv(env);
+    if (demanded !== undefined || !hasSavedLogin(env)) return demanded === true;
+    const settings = effective ?? (await this.settings());
+    const { connectorTokenFile, dataDir: ownDir } = settings.config;
+    if (connectorTokenFile !== undefined && (hasEndpoint || isClientPackage())) return false;
+    if (hasEndpoint || login === 'preferred') return true;
+    const isOwner = (await hasIdentity(ownDir)) || (await hasIdentity(SYSTEM.dataDir));
+    return !(isOwner || isNodeNamed(settings));
+  }
+
+  /** Returns the saved login or the login file, if the command uses one. It contacts no host. */
+  login(): Promise<Login | undefined> {
+    return this.#login(undefined, false);
+  }
+
+  async #login(effective: EffectiveConfig | undefined, isBackground: boolean) {
+    const { logins } = this.#shared;
+    const { env, err } = this.io;
+    const print = (text: string): void => void err.write(`${visible(text)}\n`);
+    const onWarning = ({ message }: TokenWarning): void => print(`warning: ${message}`);
+    if (await this.usesSavedLogin(effective)) {
+      const { readSavedLogin } = await import('./remote.ts');
+      const io = { env, isBackground, tell: err.isTTY ? print : undefined };
+      if (!logins.has('saved')) logins.set('saved', readSavedLogin(io, onWarning));
+      return logins.get('saved');
+    }
+    const tokens = (await this.isRemote(effective)) ? await this.tokens() : [];
+    if (!tokens.some(isLoginText)) return undefined;
+    const { loginFromTokens } = await import('./remote.ts');
+    if (!logins.has('file')) logins.set('file', loginFromTokens(tokens, env, { onWarning }));
+    return logins.get('file');
+  }
+
+  /**
+   * Returns the client library's options for the same remote hosts, for an agent.
+   * @throws BAD_USAGE without a login or tokens.
+   */
+  async connectOptions(): Promise<LibraryOptions> {
+    const login = await this.asUser().#login(undefined, true);
+    return {
+      login: login ?? false,
+      tokens: login ? [] : await this.tokens(),
+      endpoints: await this.endpoints(),
+      onTokenWarning: ({ message }) => void this.io.err.write(`warning: ${visible(message)}\n`),
+    };
+  }
+
+  /**
+   * Whether the command goes to a remote host. It does if it uses the saved login. Otherwise the
+   * first rule that applies decides:
    *
    * 1. `--endpoint` and `--token-file` select a remote host.
    * 2. `--socket` and `--data-dir` select a local daemon.
@@ -259,6 +379,7 @@ export class Context {
   async isRemote(effective?: EffectiveConfig): Promise<boolean> {
     const { endpoint, tokenFile, socket, dataDir } = this.options;
     if (endpoint !== undefined || tokenFile !== undefined) return true;
+    if (await this.usesSavedLogin(effective)) return true;
     if (socket !== undefined || dataDir !== undefined) return false;
     const { hasTokenVariables, isNodeNamed } = await import('./connection.ts');
     if (hasTokenVariables(this.io.env)) return true;
@@ -289,7 +410,7 @@ export class Context {
       ...(file === undefined
         ? {}
         : { why: `there is no token in ${file === '-' ? 'standard input' : file}` }),
-      hint: 'run `bzzz token create --name NAME --may read` on the remote host, then pass the token with --token-file FILE or BZZZ_TOKEN',
+      hint: 'run `bzzz login LINK`; or run `bzzz token create --name NAME --may read` on the remote host, then pass the token with --token-file FILE or BZZZ_TOKEN',
     });
   }
 
@@ -305,8 +426,13 @@ export class Context {
     return (await this.#remoteEndpoints(effective))[0];
   }
 
-  async #remoteEndpoints(effective?: EffectiveConfig): Promise<readonly Endpoint[]> {
+  async #remoteEndpoints(
+    effective?: EffectiveConfig,
+    isBackground = false,
+  ): Promise<readonly Endpoint[]> {
     if (!(await this.isRemote(effective))) return [];
+    const login = await this.#login(effective, isBackground);
+    if (login !== undefined) return login.endpoints(await this.endpoints());
     const { readEndpoints } = await import('../../client/node/endpoints.ts');
     return readEndpoints(await this.endpoints(), await this.tokens(), []);
   }

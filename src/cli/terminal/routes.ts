@@ -3,8 +3,10 @@
  * imports are type-only, so a command loads none of the daemon's code.
  * @module
  */
+import type { IncomingMessage } from 'node:http';
 import type { z } from 'zod';
 import type { Operations } from '../../api/routes.ts';
+import type { QueryValues } from '../../client/responses.ts';
 
 /** Method and path, such as `POST /v1/keys/:name/stop`. */
 export type RouteName = keyof Operations;
@@ -23,6 +25,19 @@ export interface Upload {
 
 export type OnProgress = (phase: 'uploading' | 'replicating', bytes: number) => void;
 
+/** The parameters of one call. `json` and `octets` are mutually exclusive. */
+export interface ClientCall {
+  readonly query?: QueryValues;
+  readonly json?: unknown;
+  readonly octets?: Uint8Array | Upload;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly timeoutMs?: number;
+  /** Receives the progress of a write. Each report restarts the timeout. */
+  readonly onProgress?: OnProgress;
+  /** Receives the headers of a streamed response, before its first byte. */
+  readonly onHeaders?: (headers: IncomingMessage['headers']) => void;
+}
+
 export type RouteInput<Name extends RouteName> = PathParams<ParamNames<Name>> & {
   readonly query?: {
     readonly [K in keyof InputOf<Operations[Name]['query']>]?:
@@ -34,6 +49,7 @@ export type RouteInput<Name extends RouteName> = PathParams<ParamNames<Name>> & 
   readonly json?: RouteBody<Name>;
   /** A binary body, in place of `json`. */
   readonly octets?: Uint8Array | Upload;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly onProgress?: OnProgress;
   readonly timeoutMs?: number;
 };

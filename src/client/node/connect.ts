@@ -3,18 +3,22 @@
  * queued writes in files.
  * @module
  */
+
 import { setMaxListeners } from 'node:events';
-import { existsSync } from 'node:fs';
-import { isAbsolute, join } from 'node:path';
+import { join } from 'node:path';
 import { Client } from '../client.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import { MockHost } from '../mock.ts';
+import { checkAnyHost, isHostRefusal, kindOfRequest } from '../retry-policy.ts';
 import type { Connector, ConnectorOptions } from '../types.ts';
 import { memoryWrites, type WriteStore } from '../write-store.ts';
 import { readEndpoints } from './endpoints.ts';
 import { firstConnected } from './first-connected.ts';
-import { homeDirectory } from './home.ts';
+import { stateFolder } from './home.ts';
 import { HttpHost } from './http-host.ts';
+import { localSockets } from './local-sockets.ts';
+import { Login } from './login.ts';
+import { loginFromTokens } from './login-file.ts';
 import { type TokenWarning, tokenWarnings } from './token-warnings.ts';
 import { noOutbox, WriteFiles } from './write-files.ts';
 
@@ -22,51 +26,52 @@ export type * from '../types.ts';
 export type { TokenWarning };
 
 export interface ConnectOptions extends ConnectorOptions {
-  /** Socket paths, `unix:PATH`, or `http://` and `https://` URLs. @default this host's daemon */
+  /**
+   * Socket paths, `unix:PATH`, or `http://` and `https://` URLs. A login takes host names and URLs.
+   * @default all hosts of the tokens or the login, or else this host's daemon
+   */
   readonly endpoints?: readonly string[] | undefined;
-  /** Tokens from `bzzz token create`. Each grants access to the host that issued it. */
+  /**
+   * Tokens from `bzzz token create`, each of which grants access to the host that issued it, or the
+   * text of one login file.
+   */
   readonly tokens?: readonly string[] | undefined;
+  /**
+   * Whether to use the login that `bzzz login` saved. The command line passes an open login instead.
+   * @default true if there is one, unless tokens or endpoints are given or this user owns a daemon
+   */
+  readonly login?: boolean | { readonly id: string } | undefined;
+  /** Makes `call` fail over between the hosts of the tokens as it does with a login. */
+  readonly anyHost?: boolean | undefined;
   /** The directory for queued writes. @default `$XDG_STATE_HOME/bzzz/outbox` */
   readonly outbox?: string | undefined;
-  /** Called once a day for each token in use that expires soon or was rotated. */
+  /** Called once a day for each token or user that expires soon, and each rotated token. */
   readonly onTokenWarning?: ((warning: TokenWarning) => void) | undefined;
-}
-
-/**
- * Returns the `bzzz` folder in an XDG base directory. The specification requires relative paths to
- * be ignored.
- * @returns undefined if the variable is not set and the user has no home directory.
- */
-function xdgFolder(variable: string, belowHome: string): string | undefined {
-  const given = process.env[variable] ?? '';
-  if (isAbsolute(given)) return join(given, 'bzzz');
-  const home = homeDirectory();
-  return home === undefined ? undefined : join(home, belowHome, 'bzzz');
 }
 
 function outboxStore(named: string | undefined): WriteStore {
   if (named !== undefined) return new WriteFiles(named);
-  const state = xdgFolder('XDG_STATE_HOME', '.local/state');
+  const state = stateFolder(process.env);
   if (state === undefined) return noOutbox();
   return new WriteFiles(join(state, 'outbox'), { isDefault: true });
 }
 
-/**
- * Returns the socket paths to try for this host's daemon. As in the CLI, a user who has configured
- * a socket or has their own node never falls back to the system's daemon.
- */
-function localSockets(): readonly string[] {
-  const { BZZZ_CONTROL_SOCKET: socket = '', BZZZ_DATA_DIR: dir = '' } = process.env;
-  if (socket !== '' || dir !== '') return [socket === '' ? join(dir, 'control.sock') : socket];
-  const own = xdgFolder('XDG_DATA_HOME', '.local/share');
-  if (own !== undefined && existsSync(join(own, 'identity.key')))
-    return [join(own, 'control.sock')];
-  return ['/var/lib/bzzz/control.sock', '/run/bzzz/control.sock'];
+/** Keeps `hosts` in step with the known hosts of a login. Indexes stay valid. */
+function followHosts(login: Login, hosts: HttpHost[], isFixed: boolean, closed: AbortSignal): void {
+  const stop = login.changes.add(() => {
+    const endpoints = new Map(login.endpoints().map((one) => [one.id, one]));
+    for (const host of hosts) {
+      if (!isFixed || endpoints.has(host.id)) host.update(endpoints.get(host.id));
+      endpoints.delete(host.id);
+    }
+    if (!isFixed) for (const one of endpoints.values()) hosts.push(new HttpHost(one));
+  });
+  closed.addEventListener('abort', stop);
 }
 
 /**
  * Creates a client, which connects on first use.
- * @throws BAD_REQUEST if an endpoint or token is malformed.
+ * @throws BAD_REQUEST if an endpoint or token is malformed; BAD_CONFIG if a login file is.
  */
 export function connect(options: ConnectOptions = {}): Connector {
   const { endpoints = [], tokens = [], backend, outbox, onTokenWarning } = options;
@@ -82,12 +87,21 @@ export function connect(options: ConnectOptions = {}): Connector {
     });
   }
   const observe = onTokenWarning && tokenWarnings(onTokenWarning);
-  const hosts = readEndpoints(endpoints, tokens, localSockets()).map(
-    (one) => new HttpHost(one, observe),
-  );
+  const login =
+    options.login instanceof Login
+      ? options.login
+      : loginFromTokens(tokens, process.env, { onWarning: onTokenWarning });
+  const hosts = (
+    login?.endpoints(endpoints) ?? readEndpoints(endpoints, tokens, localSockets())
+  ).map((one) => new HttpHost(one, observe));
+  if (login) followHosts(login, hosts, endpoints.length > 0, closed.signal);
+  const isAnyHost = options.anyHost === true || (login !== undefined && endpoints.length !== 1);
   return new Client(options, {
     ...platform,
     hosts,
+    anyHost: isAnyHost
+      ? { check: checkAnyHost, kindOf: kindOfRequest, isRefusal: isHostRefusal }
+      : undefined,
     race: (race) => firstConnected(hosts, race),
     store: outboxStore(outbox),
   });

@@ -21,6 +21,8 @@ export interface Connection {
   /** The value of the `Host` header. */
   readonly hostHeader: string;
   readonly bearer: string | undefined;
+  /** The pin that the host's key matched. */
+  readonly pin?: string;
 }
 
 export interface DialOptions {
@@ -189,11 +191,18 @@ async function dialAddress(
   const options = { host: address, port, ...servername, rejectUnauthorized: !isPinned };
   const socket = await opened(connectTls(options), 'secureConnect', destination, signal);
   if (!isPinned) return success(socket, hostHeader);
-  const bearer = bearers.get(pinOf(socket));
+  const pin = pinOf(socket);
   // The pin has identified the host, so send `Host: localhost`, which every daemon accepts. It
   // might reject the name that was dialed.
-  if (bearer !== undefined) return success(socket, 'localhost', bearer);
+  if (bearers.has(pin)) return { ...success(socket, 'localhost', bearers.get(pin)), pin };
   socket.destroy();
+  if ([...bearers.values()].includes(undefined)) {
+    throw new BzzzError('DAEMON_UNREACHABLE', `${hostHeader} is not the host in the link`, {
+      why: 'the host presented a different TLS key, so the request was not sent',
+      hint: 'if the host was replaced, ask an administrator for a new link, and run `bzzz login LINK`',
+      details: { sent: false, endpoint: hostHeader },
+    });
+  }
   throw new BzzzError('DAEMON_UNREACHABLE', `${hostHeader} is not the host that issued the token`, {
     why: 'the host presented a different TLS key, so the request was not sent',
     hint: `if the host was reinstalled, create a new token; if it has moved, ${SET_ENDPOINTS}`,

@@ -11,8 +11,12 @@
  * paired with tokens: the key that the host presents selects the token.
  * @module
  */
+import type { IncomingMessage } from 'node:http';
+import type { HostAddress } from '../../access/types.ts';
+import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { bearerOf, containsToken, parseToken } from '../../base/token-text.ts';
+import type { OutgoingRequest } from './evidence.ts';
 
 /** One address of a daemon. */
 export type Target =
@@ -33,8 +37,32 @@ export interface Endpoint {
   readonly id: string;
   readonly name: string;
   readonly targets: readonly Target[];
-  /** Bearer tokens, by the pin of the host's key. */
-  readonly bearers: ReadonlyMap<string, string>;
+  /** Bearer tokens, by the pin of the host's key. A login has pins, and adds its tokens later. */
+  readonly bearers: ReadonlyMap<string, string | undefined>;
+  readonly login?: Authenticator;
+  /** Known for a host of a login. */
+  readonly peerId?: PeerId;
+}
+
+export interface LoginRequest extends OutgoingRequest {
+  readonly signal: AbortSignal;
+  /** The same object for all attempts of one call. */
+  readonly call?: object | undefined;
+}
+
+/** The part of a login that a transport uses. */
+export interface Authenticator {
+  /**
+   * Sends a request as the user. If the host has forgotten the token, it logs in and resends once.
+   * @param pin the TLS key that the host at the endpoint presented.
+   * @param transmit must use only connections with that pin.
+   */
+  send<Request extends LoginRequest>(
+    endpoint: Endpoint,
+    pin: string | undefined,
+    request: Request,
+    transmit: (request: Request) => Promise<IncomingMessage>,
+  ): Promise<IncomingMessage>;
 }
 
 const HTTP_PORTS = { 'http:': 80, 'https:': 443 } as const;
@@ -96,4 +124,44 @@ export function readEndpoints(
     // Accept only the token's own host, even if another host has taken over one of its addresses.
     bearers: new Map([[token.pin, bearerOf(token)]]),
   }));
+}
+
+export const endpointOfHost = ({ peerId, name, pin, endpoints }: HostAddress): Endpoint => ({
+  id: peerId,
+  name,
+  peerId,
+  targets: endpoints.map((hostPort) => parseTarget(`http://${hostPort}`)),
+  bearers: new Map([[pin, undefined]]),
+});
+
+/** Restricts an endpoint that accepts several hosts to the one with this pin. */
+export const onlyPin = (endpoint: Endpoint, pin = ''): Endpoint =>
+  endpoint.bearers.size > 1
+    ? { ...endpoint, bearers: new Map([[pin, endpoint.bearers.get(pin)]]) }
+    : endpoint;
+
+/**
+ * @param text a host's name or peer ID, or a URL. Any of the hosts may answer at an unknown URL,
+ * such as that of a tunnel.
+ * @throws BAD_REQUEST.
+ */
+export function selectHost(hosts: readonly HostAddress[], text: string): Endpoint {
+  if (/^https?:\/\//i.test(text)) {
+    const targets = [parseTarget(text)];
+    const [host, other] = hosts.filter(({ endpoints }) => endpoints.includes(new URL(text).host));
+    if (host !== undefined && other === undefined) return { ...endpointOfHost(host), targets };
+    const bearers = new Map(hosts.map(({ pin }) => [pin, undefined]));
+    return { id: text, name: text, targets, bearers };
+  }
+  const byId = hosts.filter(({ peerId }) => peerId === text);
+  const found = byId.length > 0 ? byId : hosts.filter(({ name }) => name === text);
+  const [host, other] = found;
+  if (host !== undefined && other === undefined) return endpointOfHost(host);
+  if (containsToken(text)) throw badEndpoint(text);
+  throw new BzzzError('BAD_REQUEST', `${other ? 'ambiguous' : 'unknown'} host ${text}`, {
+    why: other
+      ? `the hosts with that name are ${found.map(({ peerId }) => peerId).join(', ')}`
+      : `the login knows ${hosts.map(({ name }) => name).join(', ')}`,
+    hint: "specify a host's name or peer ID, or a URL such as https://HOST:PORT",
+  });
 }

@@ -48,6 +48,7 @@ class DialAgent extends Agent {
  * address, so each token has its own pool and is never sent to a host that did not issue it.
  */
 class Pool {
+  readonly pin: string | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly #keepAlive: DialAgent;
   readonly #single: DialAgent;
@@ -57,7 +58,8 @@ class Pool {
   #spareTimer: NodeJS.Timeout | undefined;
 
   /** @param open opens another connection to the same host. */
-  constructor({ hostHeader, bearer }: Connection, open: () => Promise<Socket>) {
+  constructor({ hostHeader, bearer, pin }: Connection, open: () => Promise<Socket>) {
+    this.pin = pin;
     this.headers = {
       host: hostHeader,
       ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
@@ -96,9 +98,10 @@ export class HttpHost implements Host {
   readonly id: string;
   readonly name: string;
   readonly tokens: readonly string[];
-  readonly #endpoint: Endpoint;
+  isRemoved = false;
+  #endpoint: Endpoint;
   readonly #observe: HeaderObserver | undefined;
-  /** By bearer token. */
+  /** By pin. */
   readonly #pools = new Map<string | undefined, Pool>();
   /** The pool of the host that most recently answered at this endpoint. */
   #current: Pool | undefined;
@@ -114,7 +117,8 @@ export class HttpHost implements Host {
     this.id = endpoint.id;
     this.name = endpoint.name;
     const isRemote = endpoint.targets.some(({ kind }) => kind === 'tcp');
-    this.tokens = isRemote ? [...endpoint.bearers.values()].map(idOfBearer) : [];
+    const bearers = [...endpoint.bearers.values()].filter((bearer) => bearer !== undefined);
+    this.tokens = isRemote ? bearers.map(idOfBearer) : [];
     this.#endpoint = endpoint;
     setMaxListeners(0, this.#closed.signal);
   }
@@ -134,13 +138,21 @@ export class HttpHost implements Host {
   }
 
   async send(outgoingRequest: HostRequest): Promise<HostResponse> {
-    const response = await this.#exchange(
-      outgoingRequest,
-      this.#current ?? (await this.#identify()),
-    );
+    const pool = this.#current ?? (await this.#identify());
+    const transmit = (one: HostRequest) => this.#exchange(one, pool);
+    const { login } = this.#endpoint;
+    const response = await (login?.send(this.#endpoint, pool.pin, outgoingRequest, transmit) ??
+      transmit(outgoingRequest));
     this.#observe?.(this.name, response.headers);
     const [type = ''] = (response.headers['content-type'] ?? '').split(';');
     return { status: response.statusCode ?? 0, type, chunks: this.#read(response) };
+  }
+
+  /** Applies a new address or pin to later requests. Undefined means that the host was removed. */
+  update(endpoint: Endpoint | undefined): void {
+    this.isRemoved = endpoint === undefined;
+    this.#endpoint = endpoint ?? this.#endpoint;
+    this.#current = undefined;
   }
 
   close(): void {
@@ -153,10 +165,10 @@ export class HttpHost implements Host {
     this.#pendingSince ??= performance.now();
     this.#opening ??= this.#dial()
       .then((connection) => {
-        const { bearer, socket } = connection;
-        const pool = this.#pools.get(bearer) ?? new Pool(connection, () => this.#open(bearer));
+        const { pin, socket } = connection;
+        const pool = this.#pools.get(pin) ?? new Pool(connection, () => this.#open(pin));
         pool.add(socket);
-        this.#pools.set(bearer, pool);
+        this.#pools.set(pin, pool);
         this.#current = pool;
         this.#pendingSince = undefined;
         return pool;
@@ -181,9 +193,9 @@ export class HttpHost implements Host {
     this.#pendingSince = Number.NEGATIVE_INFINITY;
   }
 
-  async #open(bearer: string | undefined): Promise<Socket> {
+  async #open(pin: string | undefined): Promise<Socket> {
     const connection = await this.#dial();
-    if (connection.bearer === bearer) return connection.socket;
+    if (connection.pin === pin) return connection.socket;
     // Another host has taken over the address. The next call will select that host's token.
     this.#current = undefined;
     connection.socket.destroy();

@@ -6,7 +6,7 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { expandHome, unquoted } from '../../base/setting-values.ts';
-import { isToken, TOKEN_VARIABLES } from '../../base/token-text.ts';
+import { isLoginText, isToken, TOKEN_VARIABLES } from '../../base/token-text.ts';
 import { homeDirectory } from './home.ts';
 import { readTokens, tokenLines } from './token-file.ts';
 
@@ -18,7 +18,26 @@ const read = (env: Variables, name: (typeof TOKEN_VARIABLES)[number]): string =>
 
 /** Whether the environment selects a remote host. */
 export const hasTokenVariables = (env: Variables): boolean =>
-  TOKEN_VARIABLES.some((name) => read(env, name) !== '');
+  TOKEN_VARIABLES.some((name) => name !== 'BZZZ_LOGIN' && read(env, name) !== '');
+
+/**
+ * Whether `BZZZ_LOGIN` demands or forbids the saved login. Undefined if it is not set.
+ * @throws BAD_CONFIG, which does not quote the value, since it may be a login file.
+ */
+export function loginFromEnv(env: Variables): boolean | undefined {
+  const text = read(env, 'BZZZ_LOGIN').toLowerCase();
+  if (text === '') return undefined;
+  if (['1', 'true', 'yes', 'on'].includes(text)) return true;
+  if (['0', 'false', 'no', 'off'].includes(text)) return false;
+  throw new BzzzError('BAD_CONFIG', 'invalid value for BZZZ_LOGIN', {
+    why: 'it must be 1 to use the saved login, or 0 to ignore it',
+    hint: 'to use a login file, set BZZZ_TOKEN_FILE instead',
+  });
+}
+
+/** Whether the environment supplies tokens or a login file. */
+export const hasTokens = (env: Variables): boolean =>
+  read(env, 'BZZZ_TOKEN') !== '' || read(env, 'BZZZ_TOKEN_FILE') !== '';
 
 /** The addresses in `BZZZ_ENDPOINT`, which are separated by commas. */
 export const endpointsFromEnv = (env: Variables): readonly string[] =>
@@ -40,7 +59,7 @@ export async function tokensFromEnv(
   if (text === '') return readTokens(tokenFileFromEnv(env) ?? fallbackFile);
   // `$(cat FILE)` keeps the comments and line endings of a token file.
   const tokens = tokenLines(text).flatMap((line) => line.split(/\s+/));
-  if (tokens.length > 0 && tokens.every(isToken)) return tokens;
+  if (tokens.some(isLoginText) || (tokens.length > 0 && tokens.every(isToken))) return tokens;
   throw new BzzzError('BAD_CONFIG', 'BZZZ_TOKEN does not contain a complete API token', {
     why: 'it must contain the output of `bzzz token create`, or several tokens separated by whitespace',
     hint: 'copy the token again, or use BZZZ_TOKEN_FILE for the path of a token file',

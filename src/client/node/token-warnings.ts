@@ -11,7 +11,7 @@ import {
 } from '../../base/token-notice.ts';
 
 export interface TokenWarning extends TokenNotice {
-  /** The address of the host that issued the token. */
+  /** The address of the host that issued the token, or the cluster's name for a login. */
   readonly host: string;
   /** One sentence with the remedy, for a log. */
   readonly message: string;
@@ -28,19 +28,26 @@ const messageOf = ({ status, name, expiresAt }: TokenNotice, host: string): stri
     ? `the API token ${name} for ${host} was rotated, and this secret stops working at ${expiresAt}; switch to the new secret`
     : `the API token ${name} for ${host} expires at ${expiresAt}; run \`bzzz token rotate ${name}\` on that host`;
 
-export function tokenWarnings(warn: (warning: TokenWarning) => void): HeaderObserver {
+type Warn = (warning: TokenWarning) => void;
+
+export function warnDaily(warn: Warn): Warn {
   const warnedAt = new BoundedMap<string, number>(MAX_REMEMBERED);
-  return (host, { [TOKEN_NOTICE_HEADER]: header }) => {
-    const notice = typeof header === 'string' ? parseTokenNotice(header) : undefined;
-    if (notice === undefined) return;
-    const message = messageOf(notice, host);
+  return (warning) => {
     // The wall clock also advances while a laptop sleeps.
-    if (Date.now() - (warnedAt.get(message) ?? 0) < REPEAT_MS) return;
-    warnedAt.set(message, Date.now());
+    if (Date.now() - (warnedAt.get(warning.message) ?? 0) < REPEAT_MS) return;
+    warnedAt.set(warning.message, Date.now());
     try {
-      warn({ ...notice, host, message });
+      warn(warning);
     } catch {
       // A faulty hook must not fail a request that the daemon has already carried out.
     }
+  };
+}
+
+export function tokenWarnings(warn: Warn): HeaderObserver {
+  const warnOnce = warnDaily(warn);
+  return (host, { [TOKEN_NOTICE_HEADER]: header }) => {
+    const notice = typeof header === 'string' ? parseTokenNotice(header) : undefined;
+    if (notice !== undefined) warnOnce({ ...notice, host, message: messageOf(notice, host) });
   };
 }

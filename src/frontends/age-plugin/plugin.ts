@@ -9,8 +9,10 @@
  * age starts the plugin for every file, so it must not import the daemon's code or a curve library.
  * @module
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { parseAgeIdentity } from '../../mpc/formats/age-key.ts';
 import { type Channel, type Command, unpaddedBase64 } from './channel.ts';
 
@@ -20,12 +22,18 @@ interface Stanza {
   readonly body: string;
 }
 
-/** Asks one host for the file key. Returns undefined if no stanza is for the identity. */
-export type Unwrap = (identity: string, stanzas: Stanza[]) => Promise<Uint8Array | undefined>;
+/**
+ * Asks the cluster for the file key. Returns undefined if no stanza is for the identity.
+ * @param report receives the error of each host that is skipped.
+ */
+export type Unwrap = (
+  identity: string,
+  stanzas: Stanza[],
+  report: (error: BzzzError) => Promise<void>,
+) => Promise<Uint8Array | undefined>;
 
 export interface PluginDeps {
-  /** Returns the local daemon, or each host in the token file. */
-  hosts(): Promise<readonly Unwrap[]>;
+  readonly unwrap: Unwrap;
   /** Formats an error for the user's terminal. */
   describe(error: BzzzError): string;
 }
@@ -47,11 +55,6 @@ export const APPROVAL_MS = 600_000;
 const SLOW_MS = 2_000;
 const WAITING = "waiting for the key's holders; `bzzz session ls` on a holder shows the request";
 const ENCODED_32_BYTES = /^[A-Za-z0-9+/]{43}$/;
-/** Errors that depend on the host or its token. */
-const HOST_ERRORS: readonly ErrorCode[] = [
-  ...(['DRAINING', 'BUSY', 'NOT_INITIALISED', 'NOT_A_MEMBER'] as const),
-  ...(['NO_TOKEN', 'UNAUTHORISED', 'NOT_FOUND', 'REFUSED_BY_POLICY'] as const),
-];
 
 /** Unknown commands are ignored, as the protocol requires. */
 const ofType = (commands: readonly Command[], wanted: string): readonly Command[] =>
@@ -85,50 +88,26 @@ const x25519Stanzas = (commands: readonly Command[]): Stanza[] =>
     );
   });
 
-/** Waits for a request, and tells the user if it is slow. */
-async function withNotice<T>(channel: Channel, request: Promise<T>): Promise<T> {
-  const slow = sleep(SLOW_MS, true, { ref: false });
-  if (await Promise.race([request.then(() => false), slow])) await channel.tell(['msg'], WAITING);
-  return request;
-}
-
-/**
- * Whether a host failed before it asked the holders. Their verdict is final: the next host would wait
- * for them again, and its own request would count as its operator's approval.
- */
-export function mayFailOver({ code, details }: BzzzError): boolean {
-  // A connection can also break while the request waits for approval.
-  if (code === 'DAEMON_UNREACHABLE') return details.sent === false;
-  return (
-    HOST_ERRORS.includes(code) && details.waitingFor === undefined && details.rule !== 'retired'
-  );
-}
-
-/** Tries the hosts in order. Reports each failure to the user, and throws only if age has exited. */
+/** Tells the user if the request fails or is slow. Throws only if age has exited. */
 async function unwrapWith(
   channel: Channel,
   identity: string,
   stanzas: Stanza[],
-  { hosts, describe }: PluginDeps,
+  { unwrap, describe }: PluginDeps,
 ): Promise<Uint8Array | undefined> {
-  const report = (error: BzzzError): Promise<void> =>
-    channel.tell(['msg'], `cannot use this identity: ${describe(error)}`);
-  let unwraps: readonly Unwrap[] = [];
+  // age acknowledges one message at a time.
+  const messages = new SerialQueue();
+  const tell = (text: string): Promise<void> => messages.run(() => channel.tell(['msg'], text));
+  const report = (error: BzzzError) => tell(`cannot use this identity: ${describe(error)}`);
   try {
-    unwraps = await hosts();
+    const request = unwrap(identity, stanzas, report);
+    const slow = sleep(SLOW_MS, true, { ref: false });
+    if (await Promise.race([request.then(() => false), slow])) await tell(WAITING);
+    return await request;
   } catch (thrown) {
     await report(toBzzzError(thrown));
+    return undefined;
   }
-  for (const unwrap of unwraps) {
-    try {
-      return await withNotice(channel, unwrap(identity, stanzas));
-    } catch (thrown) {
-      const error = toBzzzError(thrown);
-      await report(error);
-      if (!mayFailOver(error)) break;
-    }
-  }
-  return undefined;
 }
 
 /** `identity-v1`. Stanzas do not name their recipient, so the holders get all of a file's. */

@@ -42,7 +42,7 @@ export interface SignAttempt {
 
 export type Decision =
   | { readonly action: 'list'; readonly keys: readonly OfferedKey[] }
-  | { readonly action: 'bind' }
+  | { readonly action: 'bind' | 'identify' }
   | ({ readonly action: 'sign'; readonly timeoutMs: number } & Required<SignAttempt>)
   | {
       readonly action: 'refuse';
@@ -62,7 +62,7 @@ export function decide(
   isBound: boolean,
   keys: readonly OfferedKey[],
 ): Decision {
-  if (request.type === 'bind') return { action: 'bind' };
+  if (request.type === 'bind' || request.type === 'identify') return { action: request.type };
   if (request.type === 'list')
     return { action: 'list', keys: isBound ? keys.filter(isLogin) : keys };
   if (request.type === 'sign') return decideSign(request, isBound, keys);

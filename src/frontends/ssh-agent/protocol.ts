@@ -3,6 +3,7 @@
  * session-bind extension (PROTOCOL.agent, section 1). Pure.
  * @module
  */
+import { IDENTIFY_EXTENSION } from '../../auth/credentials/agent-keys.ts';
 import type { AgentRequestType } from '../../base/budgets.ts';
 import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import {
@@ -47,6 +48,8 @@ export type AgentRequest =
    * server's host key.
    */
   | { readonly type: 'bind'; readonly server: string }
+  /** `bzzz login` asks whether this is an agent of bzzz, whose keys it must not use. */
+  | { readonly type: 'identify' }
   /** `description` is undefined for unknown and malformed requests. */
   | { readonly type: 'other'; readonly description: string | undefined };
 
@@ -69,9 +72,11 @@ export function decodeRequest(frame: Uint8Array): AgentRequest {
     // The flags only select a hash for RSA keys.
     if (reader.complete) return { type: 'sign', key, data: new Uint8Array(data) };
   }
+  const extension = type === TYPE.extension ? reader.text() : undefined;
+  if (extension === IDENTIFY_EXTENSION) return { type: 'identify' };
   // The server's signature need not be verified, because a false bind gains nothing. It only
   // restricts the connection and changes the order of the listed keys.
-  if (type === TYPE.extension && reader.text() === BIND) {
+  if (extension === BIND) {
     return { type: 'bind', server: sshFingerprint(reader.string()) };
   }
   return { type: 'other', description: CHANGES.get(type) };

@@ -7,8 +7,10 @@
  * their union. A signature is requested from the hosts that listed the key, one after another.
  * @module
  */
+
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
+import { toHex } from '../../client/hex.ts';
 import { isTransient } from '../../client/retry-policy.ts';
 import type { Connector } from '../../client/types.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
@@ -49,12 +51,21 @@ interface HostState extends RemoteHost {
 const withHint = (error: BzzzError): string => `${errorText(error)}; ${error.hint}`;
 
 export class RemoteAgent {
-  readonly #hosts: readonly HostState[];
+  #hosts: readonly HostState[] = [];
   readonly #deps: RemoteDeps;
 
   constructor(hosts: readonly RemoteHost[], deps: RemoteDeps) {
-    this.#hosts = hosts.map((one) => ({ ...one, keys: [], error: undefined, listing: undefined }));
     this.#deps = deps;
+    this.setHosts(hosts);
+  }
+
+  /** Follows a change of the cluster's hosts. */
+  setHosts(hosts: readonly RemoteHost[]): void {
+    const known = new Map(this.#hosts.map((host) => [host.connector, host]));
+    this.#hosts = hosts.map(
+      (one) =>
+        known.get(one.connector) ?? { ...one, keys: [], error: undefined, listing: undefined },
+    );
   }
 
   /**
@@ -154,7 +165,8 @@ export class RemoteAgent {
       const leftMs = Math.floor(end - clock.now());
       if (leftMs <= 0) break;
       try {
-        return (await connector.sign(key.keyId, message, { timeoutMs: leftMs, signal })).signature;
+        const options = { publicKey: toHex(key.publicKey), timeoutMs: leftMs, signal };
+        return (await connector.sign(key.keyId, message, options)).signature;
       } catch (thrown) {
         error = toBzzzError(thrown);
         if (!isTransient(error)) break;

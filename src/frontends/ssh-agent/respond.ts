@@ -27,6 +27,7 @@ export async function respond(
 ): Promise<Uint8Array> {
   switch (decision.action) {
     case 'bind':
+    case 'identify':
       return SUCCESS;
     case 'list':
       client.hasListed = true;

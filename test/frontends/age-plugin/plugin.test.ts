@@ -1,12 +1,13 @@
 /** The age plugin protocol, with inputs that age itself rarely or never sends. */
+
 import { readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { expect, it, vi } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
+import { TokenFailover } from '../../../src/cli/terminal/failover.ts';
 import { Channel, unpaddedBase64 } from '../../../src/frontends/age-plugin/channel.ts';
 import {
-  type PluginDeps,
   runPlugin,
   STATE_MACHINES,
   type Unwrap,
@@ -23,10 +24,16 @@ const DONE = '-> done\n\n';
 
 /** Plays age, which acknowledges every command. `output` resolves to what the plugin sent. */
 function start(machine: string, commands: string, ...unwraps: readonly Unwrap[]) {
-  return startWith(machine, commands, async () => unwraps);
+  const hosts = unwraps.map((_, i) => ({ id: `${i}`, name: '', targets: [], bearers: new Map() }));
+  const request = { method: 'POST', path: '/v1/decrypt/age', call: {}, limitMs: 0 };
+  return startWith(machine, commands, (text, stanzas, report) =>
+    new TokenFailover(hosts, report).run({ ...request, signal: undefined }, ({ endpoint }) =>
+      unwraps[Number(endpoint.id)]!(text, stanzas, report),
+    ),
+  );
 }
 
-function startWith(machine: string, commands: string, hosts: PluginDeps['hosts']) {
+function startWith(machine: string, commands: string, unwrap: Unwrap) {
   const input = new PassThrough();
   let sent = '';
   const channel = new Channel(input, (text) => {
@@ -34,7 +41,7 @@ function startWith(machine: string, commands: string, hosts: PluginDeps['hosts']
     if (!input.writableEnded) input.write('-> ok\n\n');
   });
   input.write(commands);
-  const deps = { hosts, describe: ({ message }: BzzzError) => message };
+  const deps = { unwrap, describe: ({ message }: BzzzError) => message };
   const ran = runPlugin(STATE_MACHINES.get(`--age-plugin=${machine}`)!, channel, deps);
   return { input, channel, output: ran.then(() => sent) };
 }
@@ -46,7 +53,7 @@ it('tries each identity on the X25519 stanzas of each file, and ignores everythi
   const commands = identity() + grease + identity(SECOND) + identity() + files + DONE;
   expect(await start('identity-v1', commands, unwrap).output).toBe(`-> file-key 1\na2V5\n${DONE}`);
   const stanzas = Array(2).fill({ share: FIELD, body: FIELD });
-  expect(unwrap.mock.calls).toEqual([
+  expect(unwrap.mock.calls.map((args) => args.slice(0, 2))).toEqual([
     [FIRST, stanzas],
     [SECOND, stanzas],
   ]);

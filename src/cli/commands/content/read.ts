@@ -9,8 +9,9 @@ import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { SIZE_HEADER, TYPE_HEADER } from '../../../frontends/http/body.ts';
 import type { RecordResponse } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
-import type { ClientCall, ControlClient } from '../../terminal/client.ts';
+import type { ControlClient } from '../../terminal/client.ts';
 import { withSelector } from '../../terminal/file-arguments.ts';
+import type { ClientCall } from '../../terminal/routes.ts';
 
 export interface ContentQuery {
   readonly address: string;

@@ -7,7 +7,7 @@ import { toBase64 } from '../../../base/base64.ts';
 import { counted } from '../../../base/counted.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { APPROVAL_MS, mayFailOver } from '../../../frontends/age-plugin/plugin.ts';
+import { APPROVAL_MS } from '../../../frontends/age-plugin/plugin.ts';
 import type { DecisionView, KeyView } from '../../../mpc/api/responses.ts';
 import { ageIdentity } from '../../../mpc/formats/age-key.ts';
 import {
@@ -25,7 +25,7 @@ import { whileSlow, whileWaiting } from '../../terminal/while-waiting.ts';
 import { GRACE_MS, signTimeouts, TERMINAL_APPROVAL_MS } from '../signing/request-signature.ts';
 import { retryAcrossRestarts } from '../signing/session-progress.ts';
 import { decisionText } from '../texts/sessions-text.ts';
-import { failOver, findDecryptionKey, type Hosts } from './hosts.ts';
+import { findDecryptionKey } from './hosts.ts';
 
 /** Prints who has approved or denied a request. */
 async function printDecisions(
@@ -55,31 +55,29 @@ function withNotice<T>(context: Context, key: KeyView, request: Promise<T>): Pro
  * Sends a decryption request, and waits for its approval if the key requires one.
  * @param send receives the daemon's timeout, and the longer one of the client.
  */
-function askHolders<T extends { readonly decisions?: readonly DecisionView[] | undefined }>(
+async function askHolders<T extends { readonly decisions?: readonly DecisionView[] | undefined }>(
   context: Context,
   key: KeyView,
-  hosts: Hosts,
-  send: (client: ControlClient, serverMs: number | undefined, clientMs: number) => Promise<T>,
+  client: ControlClient,
+  send: (serverMs: number | undefined, clientMs: number) => Promise<T>,
 ): Promise<T> {
   const times = signTimeouts(context);
   const approvalMs = context.showsProgress ? TERMINAL_APPROVAL_MS : APPROVAL_MS;
   const waitMs = times.server ?? (key.policy === 'approve' ? approvalMs : undefined);
-  return failOver(context, hosts, mayFailOver, async ([client]) => {
-    const request = retryAcrossRestarts(context, waitMs, (leftMs) =>
-      send(client, leftMs, leftMs === undefined ? times.client : leftMs + GRACE_MS),
-    );
-    try {
-      const response = await withNotice(context, key, request);
-      await printDecisions(context, client, response.decisions);
-      return response;
-    } catch (thrown) {
-      await printDecisions(context, client, toBzzzError(thrown).details.decisions);
-      throw thrown;
-    }
-  });
+  const request = retryAcrossRestarts(context, waitMs, (leftMs) =>
+    send(leftMs, leftMs === undefined ? times.client : leftMs + GRACE_MS),
+  );
+  try {
+    const response = await withNotice(context, key, request);
+    await printDecisions(context, client, response.decisions);
+    return response;
+  } catch (thrown) {
+    await printDecisions(context, client, toBzzzError(thrown).details.decisions);
+    throw thrown;
+  }
 }
 
-function remoteKey(context: Context, key: KeyView, hosts: Hosts): DecryptionKey {
+function remoteKey(context: Context, key: KeyView, client: ControlClient): DecryptionKey {
   const publicKey = Buffer.from(key.publicKey, 'hex');
   return {
     name: key.name,
@@ -92,7 +90,7 @@ function remoteKey(context: Context, key: KeyView, hosts: Hosts): DecryptionKey 
         const stanzas = all
           .slice(start, start + LIMITS.ageStanzas)
           .map(({ share, body }) => ({ share: toBase64(share), body: toBase64(body) }));
-        const { fileKey } = await askHolders(context, key, hosts, (client, serverMs, timeoutMs) =>
+        const { fileKey } = await askHolders(context, key, client, (serverMs, timeoutMs) =>
           client.invoke('POST /v1/decrypt/age', {
             json: { identity, stanzas, timeoutMs: serverMs },
             timeoutMs,
@@ -104,7 +102,7 @@ function remoteKey(context: Context, key: KeyView, hosts: Hosts): DecryptionKey 
     },
     async open({ bytes, header: { label }, associatedData }) {
       const json = { ciphertext: toBase64(bytes), label, associatedData: toBase64(associatedData) };
-      const { plaintext } = await askHolders(context, key, hosts, (client, serverMs, timeoutMs) =>
+      const { plaintext } = await askHolders(context, key, client, (serverMs, timeoutMs) =>
         client.invoke('POST /v1/decrypt', { json: { ...json, timeoutMs: serverMs }, timeoutMs }),
       );
       return Buffer.from(plaintext, 'base64');
@@ -120,9 +118,9 @@ export async function decrypt(
   const inputs = [options.file ?? '-'];
   const output = await prepareOutput(context, options.out, { inputs, secret: true });
   checkJsonOutput(context, output, 'plaintext');
-  const { key, hosts } = await findDecryptionKey(context, nameOrId, 'decrypt');
+  const { key, client } = await findDecryptionKey(context, nameOrId, 'decrypt');
   await using input = await EncryptedInput.open(context, options);
-  const bytes = await input.decrypt(remoteKey(context, key, hosts), output);
+  const bytes = await input.decrypt(remoteKey(context, key, client), output);
   const { path: file } = output;
   if (file === undefined) return;
   const { label } = input;

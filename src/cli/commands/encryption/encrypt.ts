@@ -113,7 +113,7 @@ export async function encrypt(
   const { file: source = '-' } = options;
   const output = await prepareOutput(context, options.out, { inputs: [source], secret: false });
   checkJsonOutput(context, output, 'ciphertext');
-  const { key, hosts } = await findDecryptionKey(context, nameOrId, 'encrypt');
+  const { key, client } = await findDecryptionKey(context, nameOrId, 'encrypt');
   checkUsable(key);
   const { path: file } = output;
   // The prompt would consume the input if that is stdin.
@@ -124,7 +124,7 @@ export async function encrypt(
     bytes = await output.write(
       key.suite === 'x25519'
         ? ageFile(key, input, output, options)
-        : [await transitCiphertext(hosts[0], key, input, options)],
+        : [await transitCiphertext(client, key, input, options)],
     );
   } finally {
     await input.close();

@@ -1,0 +1,264 @@
+/**
+ * Logs in and out. A login tries the user's credentials until the cluster accepts one, and saves
+ * nothing before that.
+ * @module
+ */
+
+import { type Link, parseLink } from '../../access/link.ts';
+import {
+  createProver,
+  deleteSavedLogin,
+  readSavedLogin,
+  saveLogin,
+} from '../../auth/credentials/saved-login.ts';
+import { findSshKeys, type SshKey, sshKeyAt } from '../../auth/credentials/ssh-keys.ts';
+import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import { hasSavedLogin } from '../../client/node/home.ts';
+import { isLink } from '../../client/node/known-hosts.ts';
+import { Login } from '../../client/node/login.ts';
+import { formatLoginFile } from '../../client/node/login-file.ts';
+import type { CredentialSource } from '../../client/node/login-keys.ts';
+import { idOf, LoginStore } from '../../client/node/login-store.ts';
+import { ControlClient } from '../terminal/client.ts';
+import type { Context } from '../terminal/context.ts';
+import { LoginFailover } from '../terminal/failover.ts';
+import { confirmOverwrite, writeOutput } from '../terminal/output-file.ts';
+import { readSecretText } from '../terminal/secret-input.ts';
+import { fields, visible } from '../terminal/text.ts';
+
+export interface LoginOptions {
+  readonly sshKey?: string;
+  readonly browser?: boolean;
+  readonly issuer?: string;
+  readonly client?: string;
+  readonly redirectUri?: string;
+  readonly clientSecretFile?: string;
+  readonly tokenCommand?: string;
+  readonly out?: string;
+}
+
+interface Accepted {
+  readonly login: Login;
+  readonly store: LoginStore;
+  readonly user: string;
+}
+
+/** Hosts limit failed logins. */
+const KEYS_TRIED = 10;
+
+const sourceOf = ({ type, fingerprint, file, agent }: SshKey): CredentialSource => ({
+  type,
+  fingerprint,
+  file,
+  agent,
+});
+
+const nameOf = ({ file, fingerprint }: SshKey): string => file ?? fingerprint;
+
+/** Returns undefined if there is none. A damaged login is about to be replaced or deleted. */
+function previousLogin({ io: { env } }: Context): Login | undefined {
+  try {
+    return readSavedLogin({ env });
+  } catch (thrown) {
+    if (thrown instanceof BzzzError) return undefined;
+    throw thrown;
+  }
+}
+
+async function authenticate(
+  context: Context,
+  link: Link,
+  credential: CredentialSource,
+): Promise<Accepted> {
+  const { io, signal } = context;
+  const tell = (text: string): void => void io.err.write(`${visible(text)}\n`);
+  const store = new LoginStore();
+  const login = new Login({ id: '', link, credential }, store, {
+    prover: createProver({ env: io.env, signal, tell }),
+    onWarning: ({ message }) => tell(`warning: ${message}`),
+  });
+  const failover = new LoginFailover(login, await context.endpoints());
+  const timeoutMs = context.callTimeoutMs(0);
+  await new ControlClient({ socketPath: '', failover, timeoutMs, signal }).invoke('GET /v1/whoami');
+  return { login, store, user: (await login.signer()).user };
+}
+
+function providerOf({ providers }: Link, { issuer, client }: LoginOptions) {
+  // The link may be older than the provider's first user.
+  if (issuer && client) return { type: 'browser', issuer, client } as const;
+  const [provider, other] = providers.filter(
+    (one) => one.issuer === (issuer ?? one.issuer) && one.client === (client ?? one.client),
+  );
+  if (provider !== undefined && other === undefined)
+    return { type: 'browser', ...provider } as const;
+  const problem = other ? 'several identity providers' : `no identity provider ${issuer ?? ''}`;
+  throw new BzzzError('BAD_USAGE', `the link has ${problem.trim()}`, {
+    why: `its providers are: ${providers.map((one) => `${one.issuer} (${one.client})`).join(', ') || 'none'}`,
+    hint: other
+      ? 'choose one with --issuer URL and --client ID'
+      : 'ask an administrator for a new link',
+  });
+}
+
+/**
+ * A host reveals whether it knows a key only after that key has signed. Keys that sign silently are
+ * therefore tried in turn, but one that prompts only if it is the last possibility.
+ */
+async function searchCredentials(
+  context: Context,
+  link: Link,
+  previous: CredentialSource | undefined,
+): Promise<Accepted> {
+  if (previous !== undefined && previous.type !== 'ssh')
+    return authenticate(context, link, previous);
+  const all = await findSshKeys(context.io.env, previous);
+  const known = all.filter(({ fingerprint }) => fingerprint === previous?.fingerprint);
+  const others = all.filter((key) => !known.includes(key));
+  const isChoice = others.filter(({ prompts }) => prompts).length + link.providers.length > 1;
+  const keys = [...known, ...others.filter(({ prompts }) => !(prompts && isChoice))];
+  const tried = keys.slice(0, KEYS_TRIED);
+  const reasons: string[] = [];
+  for (const key of tried) {
+    try {
+      return await authenticate(context, link, sourceOf(key));
+    } catch (thrown) {
+      const { code, details } = toBzzzError(thrown);
+      const isKeyProblem = code === 'UNAUTHORISED' && (details.login ?? 'unknown') === 'unknown';
+      if (!isKeyProblem || all.length + link.providers.length === 1) throw thrown;
+      reasons.push(details.login ? `no user has ${nameOf(key)}` : errorText(thrown));
+    }
+  }
+  const untried = all.filter((key) => !tried.includes(key)).map(nameOf);
+  const hasProvider = link.providers.length > 0;
+  if (untried.length > 0) {
+    throw new BzzzError('BAD_USAGE', 'cannot tell which credential to log in with', {
+      why: [...reasons, `not tried: ${untried.join(', ')}`].join('; '),
+      hint: `choose a key with --ssh-key FILE${hasProvider ? ', or sign in with --browser' : ''}`,
+    });
+  }
+  if (hasProvider) return authenticate(context, link, providerOf(link, {}));
+  throw new BzzzError('UNAUTHORISED', `you have no SSH key for cluster ${link.clusterName}`, {
+    why: reasons.join('; ') || 'there is no key in the ssh-agent or in ~/.ssh',
+    hint: 'specify the key with --ssh-key FILE, or send your public key to an administrator for `bzzz user add`',
+  });
+}
+
+async function chosenCredential(
+  context: Context,
+  link: Link,
+  options: LoginOptions,
+): Promise<CredentialSource | undefined> {
+  const { sshKey, tokenCommand, browser, issuer, client, redirectUri, clientSecretFile } = options;
+  if (sshKey !== undefined) return sourceOf(await sshKeyAt(context.io.env, sshKey));
+  if (tokenCommand !== undefined) return { type: 'command', command: tokenCommand };
+  if ((browser ?? issuer ?? client ?? redirectUri ?? clientSecretFile) === undefined)
+    return undefined;
+  return {
+    ...providerOf(link, options),
+    ...(redirectUri !== undefined && { redirectUri }),
+    ...(clientSecretFile !== undefined && {
+      clientSecret: await readClientSecret(clientSecretFile),
+    }),
+  };
+}
+
+async function readClientSecret(path: string): Promise<string> {
+  const hint = 'specify a file that contains only the client secret';
+  const options = { what: 'client secret file', maxBytes: 4_096, hint };
+  return (await readSecretText(path, options)).trim();
+}
+
+function printLogin(context: Context, { login, user }: Accepted, warnings: string[]): void {
+  const { clusterId, clusterName, hosts } = login.link;
+  const { credential } = login;
+  const sshKey = credential.type === 'ssh' ? (credential.file ?? credential.fingerprint) : null;
+  context.warn(warnings);
+  context.result(
+    { user, clusterId, clusterName, hosts, sshKey, warnings },
+    () =>
+      fields([
+        ['logged in as', user],
+        ['cluster', clusterName],
+        ['hosts', hosts.map(({ name }) => name).join(', ')],
+        ...(sshKey === null ? [] : [['SSH key', sshKey] as const]),
+      ]),
+    () => [user],
+  );
+}
+
+/** A workload that cannot keep state needs a new file before most of its hosts are replaced. */
+async function copyLoginFile(context: Context, link: Link | undefined, out: string | undefined) {
+  const old = await context.login();
+  if (old?.credential.type !== 'key' || out === undefined) {
+    throw new BzzzError('BAD_USAGE', '--out and a login file in --token-file require each other', {
+      why: 'a login file works without `bzzz login`, which only updates its list of hosts',
+      hint: 'run `bzzz whoami --token-file FILE` to check a login file',
+    });
+  }
+  const accepted = await authenticate(context, link ?? old.link, old.credential);
+  const { seed } = old.credential;
+  await confirmOverwrite(context, out, ({ head }) => Buffer.from(head).includes(seed));
+  const text = formatLoginFile(Buffer.from(seed, 'base64url'), accepted.login.link);
+  await writeOutput(context, out, Buffer.from(text), { secret: true });
+  printLogin(context, accepted, []);
+}
+
+export async function logIn(
+  context: Context,
+  text: string | undefined,
+  options: LoginOptions,
+): Promise<void> {
+  const given = text === undefined ? undefined : parseLink(text);
+  if (given !== undefined && !isLink(given)) {
+    const hint = 'ask an administrator for the output of `bzzz access link`';
+    throw new BzzzError('BAD_REQUEST', 'the link has no host with a valid address', { hint });
+  }
+  if ((options.out ?? context.options.tokenFile) !== undefined)
+    return copyLoginFile(context, given, options.out);
+  const { env } = context.io;
+  const previous = previousLogin(context);
+  const link = given ?? readSavedLogin({ env }).link;
+  const isSameCluster = previous?.link.clusterId === link.clusterId;
+  const chosen = await chosenCredential(context, link, options);
+  const accepted = await (chosen
+    ? authenticate(context, link, chosen)
+    : searchCredentials(context, link, isSameCluster ? previous.credential : undefined));
+  const { login, store, user } = accepted;
+  const { credential } = login;
+  // Running agents keep working if the same user logs in again in the same way.
+  const key = credential.type === 'ssh' ? credential.fingerprint : credential.type;
+  const id = idOf(`${link.clusterId} ${user} ${key}`);
+  // The same user's tokens stay valid, because ending one cancels its running requests.
+  if (previous?.id !== id) await previous?.endTokens();
+  await saveLogin(env, { id, link: login.link, credential }, store);
+
+  const warnings: string[] = [];
+  if (previous && !isSameCluster)
+    warnings.push(`this replaces your login to cluster ${previous.link.clusterName}`);
+  if (!(await context.usesSavedLogin())) {
+    warnings.push(
+      (await context.isRemote())
+        ? 'commands still use the configured token; add --login to act as this user'
+        : 'commands still use your local daemon; add --login or set BZZZ_LOGIN=1 to act as this user',
+    );
+  }
+  printLogin(context, accepted, warnings);
+}
+
+export async function logOut(context: Context): Promise<void> {
+  if (context.options.tokenFile !== undefined) {
+    throw new BzzzError('BAD_USAGE', 'cannot log out of a token file or login file', {
+      hint: 'withdraw it with `bzzz user remove NAME` or `bzzz token revoke NAME`',
+    });
+  }
+  const { env } = context.io;
+  const loggedOut = hasSavedLogin(env);
+  // This reads the tokens at once. The files go first, so that no program can log in again.
+  const ended = previousLogin(context)?.endTokens();
+  deleteSavedLogin(env);
+  const warnings = ((await ended) ?? []).map(
+    (name) => `${name} did not confirm the logout; its token expires within an hour`,
+  );
+  context.warn(warnings);
+  context.result({ loggedOut, warnings }, () => (loggedOut ? 'logged out\n' : 'not logged in\n'));
+}

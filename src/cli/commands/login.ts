@@ -1,0 +1,83 @@
+/**
+ * The commands `login`, `logout` and `whoami`.
+ * @module
+ */
+import { Option } from 'commander';
+import type { Act } from '../terminal/command.ts';
+import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
+import { fields } from '../terminal/text.ts';
+import type { LoginOptions } from './login-flow.ts';
+
+async function whoami(context: Context): Promise<void> {
+  const client = await context.client({ waitForStart: true });
+  const me = await client.invoke('GET /v1/whoami');
+  const { user, caller } = me;
+  const login = await context.login();
+  const rows: [string, string][] = [
+    user ? ['user', `${user.name}${user.admin ? ' (administrator)' : ''}`] : ['caller', caller],
+    ['may', user?.may.join(', ') ?? ''],
+    ...(user?.allow ?? []).map((rule): [string, string] => ['allow', rule]),
+    ['expires', user?.expiresAt ?? ''],
+    ['cluster', me.clusterName],
+    ['host', me.members.find(({ peerId }) => peerId === me.host)?.name || me.host],
+    ['known hosts', login?.link.hosts.map(({ name }) => name).join(', ') ?? ''],
+  ];
+  context.result(
+    me,
+    () => fields(rows.filter(([, value]) => value !== '')),
+    () => [user?.name ?? caller],
+  );
+  if (login === undefined && (await context.asUser().usesSavedLogin()))
+    context.inform('to act as the user who is logged in, add --login or set BZZZ_LOGIN=1');
+}
+
+export function addLogin(program: Command, act: Act): void {
+  const credential = (flags: string, description: string, conflicts: string | string[]): Option =>
+    new Option(flags, description).conflicts(conflicts);
+  program
+    .command('login')
+    .description('Log in to a cluster, for all its hosts')
+    .examples(
+      'bzzz login LINK',
+      'bzzz login LINK --ssh-key ~/.ssh/id_ed25519',
+      'bzzz login LINK --browser',
+      'bzzz login --token-file wiki.login --out wiki.login',
+    )
+    .argument('[link]', 'Output of `bzzz access link` (default: the link of the saved login)')
+    .option('--ssh-key <file>', 'Private or public SSH key (default: search ssh-agent and ~/.ssh)')
+    .addOption(credential('--browser', 'Sign in at the identity provider', 'sshKey'))
+    .addOption(credential('--issuer <url>', 'Sign in at this identity provider', 'sshKey'))
+    .addOption(credential('--client <id>', 'Client ID at the identity provider', 'sshKey'))
+    .option('--redirect-uri <url>', 'Loopback URL that is registered at the identity provider')
+    .option('--client-secret-file <file>', 'File with the client secret, if the provider needs one')
+    .addOption(
+      credential(
+        '--token-command <command>',
+        'Command that prints an ID token for an audience, in a CI job',
+        ['sshKey', 'browser', 'issuer', 'client'],
+      ),
+    )
+    .addOption(
+      credential(
+        '--out <file>',
+        'Copy the login file in --token-file, with the current hosts or those of the link',
+        ['sshKey', 'browser', 'issuer', 'client', 'tokenCommand'],
+      ),
+    )
+    .action(
+      act<LoginOptions>(async (context, options, [link]) =>
+        (await import('./login-flow.ts')).logIn(context, link, options),
+      ),
+    );
+  program
+    .command('logout')
+    .description('End the saved login')
+    .examples('bzzz logout')
+    .action(act(async (context) => (await import('./login-flow.ts')).logOut(context)));
+  program
+    .command('whoami')
+    .description('Show the user that commands act as, and their permissions')
+    .examples('bzzz whoami')
+    .action(act(whoami));
+}

@@ -1,0 +1,98 @@
+/**
+ * The hosts that a login knows, and the majority vote that changes them. Any one host may lie, so
+ * no host can add, remove or repin another by itself. Pure. The checks do not use schemas, which
+ * take longer to load than a command runs.
+ * @module
+ */
+import type { Link } from '../../access/link.ts';
+import type { HostAddress } from '../../access/types.ts';
+import { LIMITS } from '../../base/limits.ts';
+
+/** One host's view of the cluster. A member is missing from `hosts` if its address is unknown. */
+export interface HostReport {
+  readonly hosts: readonly HostAddress[];
+  readonly members: readonly { readonly peerId: string }[];
+}
+
+const ENDPOINTS_PER_HOST = 64;
+const NAME = /^\P{Cc}{1,256}$/u;
+
+export const fieldsOf = (value: unknown): Readonly<Record<string, unknown>> => Object(value);
+
+export const matches = (value: unknown, pattern: RegExp): value is string =>
+  typeof value === 'string' && pattern.test(value);
+
+const isList = (value: unknown, max: number, isItem: (item: unknown) => boolean): boolean =>
+  Array.isArray(value) && value.length <= max && value.every(isItem);
+
+const isAddress = (text: unknown): boolean =>
+  matches(text, /^[\w.:[\]-]{1,255}:\d{1,5}$/) && URL.canParse(`http://${text}`);
+
+const isMember = (value: unknown): boolean => matches(fieldsOf(value).peerId, /^\w{1,128}$/);
+
+function isHost(value: unknown): value is HostAddress {
+  const { name, pin, endpoints } = fieldsOf(value);
+  return (
+    isMember(value) &&
+    matches(name, NAME) &&
+    matches(pin, /^[A-Za-z0-9+/]{43}=$/) &&
+    isList(endpoints, ENDPOINTS_PER_HOST, isAddress)
+  );
+}
+
+/** Skips invalid entries, because honest hosts pass on what a faulty one announces about itself. */
+export const validHosts = (value: unknown): readonly HostAddress[] =>
+  Array.isArray(value) ? value.slice(0, LIMITS.rosterMembers).filter(isHost) : [];
+
+export function readReport(value: unknown): HostReport | undefined {
+  const { hosts, members } = fieldsOf(value);
+  if (!isList(members, LIMITS.rosterMembers, isMember)) return undefined;
+  return { hosts: validHosts(hosts), members: members as HostReport['members'] };
+}
+
+export function isLink(value: unknown): value is Link {
+  const { clusterId, clusterName, hosts, providers } = fieldsOf(value);
+  return (
+    matches(clusterId, /^[0-9a-f]{64}$/) &&
+    matches(clusterName, NAME) &&
+    validHosts(hosts).length > 0 &&
+    Array.isArray(providers)
+  );
+}
+
+/** Returns the values that more than half of `voters` name. Each ballot counts once per value. */
+export function majority<T>(voters: number, ballots: readonly (readonly T[])[]): T[] {
+  const counts = new Map<T, number>();
+  for (const value of ballots.flatMap((ballot) => [...new Set(ballot)]))
+    counts.set(value, (counts.get(value) ?? 0) + 1);
+  return [...counts].flatMap(([value, count]) => (count > voters / 2 ? [value] : []));
+}
+
+/**
+ * Applies the changes on which a majority of all known hosts agree, whether the others responded or
+ * not.
+ * @param reports at most one from each known host.
+ */
+export function agreedHosts(
+  known: readonly HostAddress[],
+  reports: readonly HostReport[],
+): readonly HostAddress[] {
+  const vote = <T>(ballot: (report: HostReport) => readonly T[]): T[] =>
+    majority(known.length, reports.map(ballot));
+  const hosts = new Map(known.map((host) => [host.peerId, host]));
+  for (const peerId of vote((report) => report.hosts.map((host) => host.peerId))) {
+    const voteOn = (field: 'name' | 'pin' | 'endpoints'): string[] =>
+      vote((report) => [report.hosts.find((one) => one.peerId === peerId)?.[field] ?? []].flat());
+    const old = hosts.get(peerId);
+    const [name = old?.name] = voteOn('name');
+    const [pin = old?.pin] = voteOn('pin');
+    const agreed = voteOn('endpoints');
+    const endpoints = agreed.length > 0 ? agreed : old?.endpoints;
+    if (name && pin && endpoints) hosts.set(peerId, { peerId, name, pin, endpoints });
+  }
+  const removed = vote(({ members }) =>
+    [...hosts.keys()].filter((peerId) => !members.some((member) => member.peerId === peerId)),
+  );
+  for (const peerId of removed) hosts.delete(peerId);
+  return hosts.size > 0 ? [...hosts.values()] : known;
+}

@@ -1,0 +1,399 @@
+/**
+ * A user's login to a cluster, for the client library and the command line. It obtains a separate
+ * token from each host, adds that token and the user's evidence to requests, and follows changes of
+ * the cluster's hosts.
+ *
+ * A command with a cached token loads no encoder and makes no additional request.
+ * @module
+ */
+
+import { randomBytes } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import { HOSTS_HEADER, hostsDigest } from '../../access/hosts-digest.ts';
+import type { Link } from '../../access/link.ts';
+import type { LoginKey } from '../../access/statements.ts';
+import { type HostAddress, LOGIN_NAME } from '../../access/types.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { isoTime } from '../../base/iso-time.ts';
+import { Listeners } from '../../base/listeners.ts';
+import { parseBearer } from '../../base/token-text.ts';
+import { isKeyOperation, mostTelling } from '../retry-policy.ts';
+import { onAbort } from '../signals.ts';
+import {
+  type Authenticator,
+  type Endpoint,
+  endpointOfHost,
+  type LoginRequest,
+  onlyPin,
+  selectHost,
+} from './endpoints.ts';
+import {
+  agreedHosts,
+  fieldsOf,
+  type HostReport,
+  majority,
+  matches,
+  readReport,
+  validHosts,
+} from './known-hosts.ts';
+import { type CredentialSource, LoginKeys, type Prover } from './login-keys.ts';
+import { idOf, type LoginStore } from './login-store.ts';
+import { callHost } from './pinned-call.ts';
+import { type TokenWarning, warnDaily } from './token-warnings.ts';
+
+export interface LoginProfile {
+  /** Identifies the user and the cluster on this machine. It is not secret. */
+  readonly id: string;
+  readonly link: Link;
+  readonly credential: CredentialSource;
+}
+
+export interface LoginDeps {
+  readonly prover?: Prover;
+  readonly onWarning?: ((warning: TokenWarning) => void) | undefined;
+  /** Called before the login key is used. It throws after a logout. */
+  readonly checkActive?: () => void;
+  /** @default Date.now */
+  readonly now?: () => number;
+}
+
+/** One host's token, with that host's view of the user. Times are Unix times in ms. */
+interface HostToken {
+  readonly bearer: string;
+  readonly expires: number;
+  readonly user: string;
+  readonly userExpires: number | null;
+}
+
+const MINUTE_MS = 60_000;
+const STATEMENT_MS = 5 * MINUTE_MS;
+const TOKEN_MS = 60 * MINUTE_MS;
+const EXPIRY_WARNING_MS = 14 * 24 * 60 * MINUTE_MS;
+/** All hosts are asked this often, because the one in use could conceal a change. */
+const POLL_INTERVAL_MS = 60 * MINUTE_MS;
+/** The interval while the host in use reports a change that the majority has not confirmed. */
+const UNCONFIRMED_INTERVAL_MS = 10_000;
+/** Limits the polls that a lying host can cause in one process. */
+const MIN_INTERVAL_MS = 1_000;
+const POLL_TIMEOUT_MS = 3_000;
+
+const nonces = new WeakMap<object, Uint8Array>();
+
+/** A token belongs to one TLS key, so it is not sent to a host that was repinned. */
+const tokenEntry = ({ peerId, pin }: HostAddress): string => `token-${idOf(`${peerId} ${pin}`)}`;
+
+export class Login implements Authenticator {
+  readonly id: string;
+  readonly credential: CredentialSource;
+  /** Notified when the known hosts have changed. */
+  readonly changes = new Listeners<void>();
+  readonly #store: LoginStore;
+  readonly #keys: LoginKeys;
+  readonly #deps: LoginDeps;
+  readonly #now: () => number;
+  readonly #warn: (warning: TokenWarning) => void;
+  readonly #tokens = new Map<string, HostToken>();
+  readonly #loggingIn = new Map<string, Promise<HostToken>>();
+  #link: Link;
+  #digest: string;
+  /** The time of the last poll by any program, and the digest that caused it. */
+  #polled: { readonly at: number; readonly digest: unknown } | undefined;
+  #polledHereAt = 0;
+  #polling: Promise<unknown> | undefined;
+
+  constructor({ id, link, credential }: LoginProfile, store: LoginStore, deps: LoginDeps) {
+    this.id = id;
+    this.credential = credential;
+    this.#store = store;
+    this.#deps = deps;
+    this.#now = deps.now ?? Date.now;
+    this.#warn = warnDaily((warning) => deps.onWarning?.(warning));
+    this.#keys = new LoginKeys(link.clusterId, credential, {
+      store,
+      prover: deps.prover,
+      now: this.#now,
+      warn: (message, expiresAt) => this.#warnOfExpiry(this.#user() ?? '', expiresAt, message),
+    });
+    this.#link = { ...link, hosts: validHosts(link.hosts) };
+    this.#digest = hostsDigest(this.#link.hosts);
+    this.#setHosts(validHosts(store.get('hosts')));
+    const { at, digest } = fieldsOf(store.get('polled'));
+    if (typeof at === 'number') this.#polled = { at, digest };
+  }
+
+  /** The link, with the hosts as they are known now. */
+  get link(): Link {
+    return this.#link;
+  }
+
+  /**
+   * Returns an endpoint for each known host, starting with the preferred one.
+   * @param selected host names, peer IDs or URLs to use instead.
+   * @throws BAD_REQUEST.
+   */
+  endpoints(selected: readonly string[] = []): readonly Endpoint[] {
+    const { hosts } = this.#link;
+    const preferred = this.#store.get('preferred');
+    const endpoints =
+      selected.length > 0
+        ? [...new Set(selected)].map((text) => selectHost(hosts, text))
+        : hosts
+            .toSorted((a, b) => Number(b.peerId === preferred) - Number(a.peerId === preferred))
+            .map(endpointOfHost);
+    // The id includes the login, so that no other user delivers this user's queued writes.
+    return endpoints.map((one) => ({ ...one, id: `${this.id}@${one.id}`, login: this }));
+  }
+
+  /** Makes later commands start with this host, which saves them the wait for one that is down. */
+  async prefer({ peerId }: Endpoint): Promise<void> {
+    if (peerId !== undefined) await this.#store.set('preferred', peerId);
+  }
+
+  /** Returns a login key that is valid until that Unix time in ms, or for as long as possible. */
+  async loginKey(untilMs?: number): Promise<LoginKey> {
+    this.#deps.checkActive?.();
+    return this.#keys.get(untilMs);
+  }
+
+  /** Like {@link loginKey}, with the user's name. */
+  async signer(untilMs?: number): Promise<LoginKey & { readonly user: string }> {
+    return { ...(await this.loginKey(untilMs)), user: this.#user() ?? (await this.refresh()) };
+  }
+
+  async send<Request extends LoginRequest>(
+    endpoint: Endpoint,
+    pin: string | undefined,
+    request: Request,
+    transmit: (request: Request) => Promise<IncomingMessage>,
+  ): Promise<IncomingMessage> {
+    // A liveness check must not wait for a login.
+    if (request.path === '/livez') return transmit(request);
+    const attempt = async (rejected?: HostToken): Promise<IncomingMessage> => {
+      const authorized = this.#authorize(onlyPin(endpoint, pin), request, rejected);
+      const { token, outgoing } = await unlessAborted(authorized, request.signal);
+      const response = await transmit(outgoing);
+      if (response.statusCode !== 401 || rejected !== undefined) return response;
+      response.destroy();
+      return attempt(token);
+    };
+    const response = await attempt();
+    this.#pollIfDue(response.headers[HOSTS_HEADER]);
+    return response;
+  }
+
+  /** Resolves when no poll of the hosts is running. */
+  async settled(): Promise<void> {
+    await this.#polling;
+  }
+
+  /**
+   * Asks all known hosts, and applies the changes that a majority of them report.
+   * @returns the user's name.
+   * @throws the most telling error, if no host accepts the login.
+   */
+  async refresh(timeoutMs?: number): Promise<string> {
+    await this.loginKey();
+    this.#setHosts(validHosts(this.#store.get('hosts')));
+    const { hosts } = this.#link;
+    const reports: HostReport[] = [];
+    const errors: BzzzError[] = [];
+    const decided = new AbortController();
+    setMaxListeners(0, decided.signal);
+    const ask = async (host: HostAddress): Promise<void> => {
+      const report = readReport(await this.#whoami(host, { signal: decided.signal, timeoutMs }));
+      if (report === undefined) throw invalidResponse(host);
+      reports.push(report);
+      // Once a majority report the same, the other hosts cannot change the result.
+      const views = reports.map((one) => [hostsDigest(one.hosts)]);
+      if (majority(hosts.length, views).length > 0) decided.abort();
+    };
+    await Promise.all(
+      hosts.map((host) => ask(host).catch((thrown) => errors.push(toBzzzError(thrown)))),
+    );
+    const user = this.#user();
+    if (reports.length === 0 || user === undefined) throw mostTelling(errors);
+    const agreed = agreedHosts(hosts, reports);
+    if (this.#setHosts(agreed)) await this.#store.set('hosts', agreed);
+    return user;
+  }
+
+  /** Ends the tokens. @returns the names of the hosts that did not confirm it. */
+  async endTokens(): Promise<readonly string[]> {
+    const end = async (host: HostAddress): Promise<string[]> => {
+      const bearer = this.#cachedToken(host)?.bearer;
+      if (bearer === undefined) return [];
+      return callHost(host, 'POST /v1/logout', { bearer, timeoutMs: POLL_TIMEOUT_MS }).then(
+        () => [],
+        (thrown) => (toBzzzError(thrown).code === 'NO_TOKEN' ? [] : [host.name]),
+      );
+    };
+    return (await Promise.all(this.#link.hosts.map(end))).flat();
+  }
+
+  async #authorize<Request extends LoginRequest>(
+    endpoint: Endpoint,
+    request: Request,
+    rejected: HostToken | undefined,
+  ): Promise<{ readonly token: HostToken; readonly outgoing: Request }> {
+    const host = this.#link.hosts.find(
+      ({ peerId, pin }) => endpoint.bearers.has(pin) && peerId === (endpoint.peerId ?? peerId),
+    );
+    if (host === undefined) {
+      throw new BzzzError('DAEMON_UNREACHABLE', `${endpoint.name} was removed or replaced`, {
+        hint: 'run `bzzz whoami` to list the hosts of the cluster',
+        details: { sent: false },
+      });
+    }
+    const token = this.#cachedToken(host, rejected) ?? (await this.#logInOnce(host, endpoint));
+    const { user, userExpires, bearer } = token;
+    if (userExpires !== null && userExpires - this.#now() <= EXPIRY_WARNING_MS) {
+      const at = isoTime(userExpires);
+      const remedy = `ask an administrator to run \`bzzz user edit ${user} --ttl DURATION\``;
+      this.#warnOfExpiry(user, at, `user ${user} expires at ${at}; ${remedy}`);
+    }
+    const headers = { ...request.headers, authorization: `Bearer ${bearer}` };
+    const outgoing = { ...request, headers };
+    if (!isKeyOperation(request.path)) return { token, outgoing };
+    const { call = request } = request;
+    const nonce = nonces.get(call) ?? randomBytes(16);
+    nonces.set(call, nonce);
+    const { withEvidence } = await import('./evidence.ts');
+    const loginKey = (untilMs: number) => this.loginKey(untilMs);
+    const requester = { user, via: host.peerId, nonce, loginKey };
+    return { token, outgoing: await withEvidence(outgoing, requester) };
+  }
+
+  #warnOfExpiry(name: string, expiresAt: string, message: string): void {
+    this.#warn({ status: 'expiring', name, expiresAt, host: this.#link.clusterName, message });
+  }
+
+  /** Returns the name that most hosts gave. With a false name, requests are merely refused. */
+  #user(): string | undefined {
+    const names = this.#link.hosts.flatMap((host) => this.#cachedToken(host)?.user ?? []);
+    const count = (name: string): number => names.filter((other) => other === name).length;
+    return names.toSorted((a, b) => count(b) - count(a))[0];
+  }
+
+  #cachedToken(host: HostAddress, rejected?: HostToken): HostToken | undefined {
+    const entry = tokenEntry(host);
+    const isUsable = (one: unknown): one is HostToken =>
+      isHostToken(one) && one.expires > this.#now() && one.bearer !== rejected?.bearer;
+    const known = this.#tokens.get(entry);
+    const token = isUsable(known) ? known : this.#store.get(entry);
+    if (!isUsable(token)) return undefined;
+    this.#tokens.set(entry, token);
+    return token;
+  }
+
+  /** Concurrent requests share one login. */
+  #logInOnce(host: HostAddress, endpoint: Endpoint): Promise<HostToken> {
+    const entry = tokenEntry(host);
+    const running =
+      this.#loggingIn.get(entry) ??
+      this.#logIn(host, endpoint, {})
+        .then(({ token }) => token)
+        .finally(() => this.#loggingIn.delete(entry));
+    this.#loggingIn.set(entry, running);
+    return running;
+  }
+
+  async #logIn(host: HostAddress, endpoint: Endpoint, limits: Limits) {
+    const key = await this.loginKey();
+    const { signStatement } = await import('../../access/statements.ts');
+    const statement = { peerId: host.peerId, pin: host.pin, expires: this.#now() + STATEMENT_MS };
+    const json = { login: Buffer.from(signStatement('login', statement, key)).toString('base64') };
+    const response = await callHost(endpoint, 'POST /v1/login', { ...limits, json }).catch(
+      (thrown: unknown) => {
+        // Whatever went wrong, the caller's own request has not been sent.
+        throw toBzzzError(thrown).withDetails({ sent: false });
+      },
+    );
+    const { token: bearer, expiresAt, user } = fieldsOf(response);
+    // The clocks may differ, so the token is used for at least a minute.
+    const leftMs = Math.min(TOKEN_MS, (timeOf(expiresAt) ?? 0) - this.#now()) - MINUTE_MS;
+    const token = {
+      bearer,
+      expires: this.#now() + Math.max(MINUTE_MS, leftMs),
+      user: fieldsOf(user).name,
+      userExpires: timeOf(fieldsOf(user).expiresAt),
+    };
+    if (!isHostToken(token)) throw invalidResponse(host);
+    this.#tokens.set(tokenEntry(host), token);
+    await this.#store.set(tokenEntry(host), token);
+    return { token: token as HostToken, response };
+  }
+
+  async #whoami(host: HostAddress, limits: Limits): Promise<unknown> {
+    const bearer = this.#cachedToken(host)?.bearer;
+    try {
+      if (bearer) return await callHost(host, 'GET /v1/whoami', { ...limits, bearer });
+    } catch (thrown) {
+      if (toBzzzError(thrown).code !== 'NO_TOKEN') throw thrown;
+    }
+    return (await this.#logIn(host, endpointOfHost(host), limits)).response;
+  }
+
+  #pollIfDue(digest: unknown = this.#digest): void {
+    const now = this.#now();
+    if (this.#polling !== undefined || Math.abs(now - this.#polledHereAt) < MIN_INTERVAL_MS) return;
+    const last = this.#polled;
+    const ageMs = Math.abs(now - (last?.at ?? now));
+    const isDue =
+      digest === this.#digest
+        ? ageMs >= POLL_INTERVAL_MS
+        : digest !== last?.digest || ageMs >= UNCONFIRMED_INTERVAL_MS;
+    // The first use only starts the interval, or a read-only client would poll for every command.
+    if (!isDue && last !== undefined) return;
+    this.#polled = { at: now, digest };
+    if (isDue) this.#polledHereAt = now;
+    // A failed poll changes nothing, and is repeated later.
+    this.#polling = Promise.allSettled([
+      this.#store.set('polled', this.#polled),
+      isDue && this.refresh(POLL_TIMEOUT_MS),
+    ]).finally(() => {
+      this.#polling = undefined;
+    });
+  }
+
+  /** @returns whether the hosts have changed. */
+  #setHosts(hosts: readonly HostAddress[]): boolean {
+    const digest = hostsDigest(hosts);
+    if (hosts.length === 0 || digest === this.#digest) return false;
+    this.#link = { ...this.#link, hosts };
+    this.#digest = digest;
+    this.changes.emit();
+    return true;
+  }
+}
+
+interface Limits {
+  readonly signal?: AbortSignal;
+  readonly timeoutMs?: number | undefined;
+}
+
+const timeOf = (text: unknown): number | null =>
+  (typeof text === 'string' && Date.parse(text)) || null;
+
+function isHostToken(value: unknown): value is HostToken {
+  const { bearer, expires, user, userExpires } = fieldsOf(value);
+  return (
+    typeof bearer === 'string' &&
+    parseBearer(bearer) !== undefined &&
+    typeof expires === 'number' &&
+    matches(user, LOGIN_NAME) &&
+    (userExpires === null || typeof userExpires === 'number')
+  );
+}
+
+const invalidResponse = ({ name }: HostAddress): BzzzError =>
+  new BzzzError('DAEMON_UNREACHABLE', `${name} sent an invalid response to the login`, {
+    hint: 'run `bzzz doctor` on that host',
+    details: { sent: false },
+  });
+
+/** Stops waiting for work that other requests may share. */
+const unlessAborted = <T>(work: Promise<T>, signal: AbortSignal): Promise<T> =>
+  new Promise((done, fail) => {
+    work.then(done, fail).finally(onAbort(() => fail(signal.reason), signal));
+  });
