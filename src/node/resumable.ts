@@ -5,8 +5,11 @@
  * @module
  */
 
+import { credentialText } from '../access/list-rules.ts';
+import type { User } from '../access/types.ts';
 import { permissionText } from '../auth/scope.ts';
 import { scopeLabel } from '../auth/scope-label.ts';
+import { counted } from '../base/counted.ts';
 import { isoTime } from '../base/iso-time.ts';
 import type { Node } from './node.ts';
 
@@ -16,6 +19,8 @@ export interface SuspendedItem {
   readonly name: string;
   /** What the owner needs in order to decide, in one line. */
   readonly detail: string;
+  /** One more line for each of its parts. */
+  readonly parts?: readonly string[];
 }
 
 export interface Resumable {
@@ -24,6 +29,8 @@ export interface Resumable {
   /** What may be out of date, and how to discard an item. Shown only while items are suspended. */
   readonly warnings: readonly string[];
   suspended(): readonly SuspendedItem[];
+  /** Whether an item is active, for a kind whose suspension can end without the owner. */
+  isActive?(id: string): boolean;
   /** Reactivates an item durably. Idempotent. */
   resume(id: string): Promise<void>;
 }
@@ -46,4 +53,33 @@ const apiTokens = ({ tokens, deps }: Node): Resumable => ({
   resume: (id) => tokens.resume(id),
 });
 
-export const resumablesOf = (node: Node): readonly Resumable[] => [apiTokens(node)];
+function userText({ name, admin, may, allow, credentials, expires }: User): string {
+  const rights = [
+    ...(admin ? ['administrator'] : []),
+    ...may,
+    ...allow.map((rule) => rule.join('=')),
+  ];
+  const expiry = expires === undefined ? '' : `; expires ${isoTime(expires)}`;
+  return `${name}: ${rights.join(', ') || 'no permissions'}; ${credentials.map(credentialText).join(', ')}${expiry}`;
+}
+
+const accessList = ({ accessLists: lists }: Node): Resumable => ({
+  kind: 'access',
+  warnings: [
+    'the access list may lack removals that followed the snapshot or backup; ask the administrators for the output of `bzzz access export --history`, and run `bzzz resume FILE...`',
+  ],
+  suspended() {
+    const { current, suspension } = lists.replica;
+    if (current === undefined || suspension?.cause !== 'restore') return [];
+    const { serial, users, quorum } = current.list;
+    const detail = `version ${serial}, ${counted(users.length, 'user')}, quorum ${quorum}`;
+    return [{ id: current.hash, name: 'list', detail, parts: users.map(userText) }];
+  },
+  isActive: (hash) => lists.mode !== 'suspended' && lists.current?.hash === hash,
+  resume: (hash) => lists.resume(hash),
+});
+
+export const resumablesOf = (node: Node): readonly Resumable[] => [
+  accessList(node),
+  apiTokens(node),
+];

@@ -14,8 +14,10 @@ import { shortNameOf } from '../net/members/reference.ts';
 import { keysWithoutBackup } from '../node/backup/last-backup.ts';
 import type { Node } from '../node/node.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
+import { ACCESS_PROBLEMS } from './access-facts.ts';
+import { dueUsers, EXPIRY_STATES, staleKeys } from './access-risks.ts';
 import { keysAtRisk } from './key-risks.ts';
-import { keysOf } from './risk-facts.ts';
+import { accessOf, keysOf, riskFacts } from './risk-facts.ts';
 import { differingSettings } from './settings-drift.ts';
 
 /** A single value, or a map from label values to values. Undefined omits the metric. */
@@ -373,6 +375,38 @@ export const METRICS: readonly MetricDefinition[] = [
     'snapshot_failing',
     "Whether this host's last automatic snapshot failed or was incomplete (1) or not (0)",
     ({ snapshotSchedule }) => Number(snapshotSchedule.failure !== undefined),
+  ),
+  // Users
+  gauge(
+    'access_list_version',
+    "Version of this host's access list (0 if it has none)",
+    ({ accessLists }) => accessLists.current?.list.serial ?? 0,
+  ),
+  gauge(
+    'access_hosts',
+    'Number of online hosts, including this one, that cannot serve the same users as the others, by problem',
+    (node) => {
+      const found = [...accessOf(node).problems.values()];
+      return new Map(
+        ACCESS_PROBLEMS.map((problem) => [problem, found.filter((one) => one === problem).length]),
+      );
+    },
+    'problem',
+  ),
+  gauge('access_stale_keys', "Number of retired or unknown keys in users' permissions", (node) =>
+    node.accessLists.current ? staleKeys(riskFacts(node)).length : 0,
+  ),
+  gauge(
+    'users_expiring',
+    'Number of users who expire within 14 days or have expired, by state',
+    ({ accessLists: { current }, deps }) =>
+      new Map(
+        EXPIRY_STATES.map((state) => [
+          state,
+          dueUsers(current?.list, state, deps.clock.wallMs()).length,
+        ]),
+      ),
+    'state',
   ),
   // Audit log
   counter(

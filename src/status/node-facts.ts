@@ -13,6 +13,7 @@ import type { PeerStatus } from '../net/peer-status.ts';
 import { addressesToDial } from '../net/peering/dial-order.ts';
 import type { Node } from '../node/node.ts';
 import { policyProgramWarnings } from '../system/policy-program-check.ts';
+import { accessNotes } from './access-risks.ts';
 import { restBlockers } from './rest-blockers.ts';
 import { riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';
@@ -38,6 +39,7 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
     Promise.all(peers.map((peer) => memberFacts(node, peer))),
     node.party.checkHolders(CHECK_MS),
   ]);
+  const facts = roster.status === 'member' ? riskFacts(node) : undefined;
   return {
     peerId: self,
     version: deps.version,
@@ -59,7 +61,8 @@ export async function nodeFacts(node: Node): Promise<NodeFacts> {
       .flatMap(({ name, ruleWarnings: warnings }) => (warnings ? { name, warnings } : [])),
     tokenNotes: tokenNotes(node.tokens.listAll(), deps.clock.wallMs()),
     members,
-    risks: roster.status === 'member' ? risksOf(riskFacts(node)) : [],
+    risks: facts ? risksOf(facts) : [],
+    accessNotes: facts ? accessNotes(facts) : [],
     warnings: [
       ...otherWarnings(node, node.liveSettings.current),
       ...(await policyProgramWarnings(node.liveSettings.current.policyProgram)),

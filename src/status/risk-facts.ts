@@ -16,6 +16,7 @@ import type { BackupGap } from '../node/backup/last-backup.ts';
 import { keysWithoutBackup, namesOfKeys } from '../node/backup/last-backup.ts';
 import type { KeyAvailability, OnlineMembers } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
+import { type AccessFacts, accessFacts } from './access-facts.ts';
 import type { BackupMethod } from './risk-text.ts';
 
 /** A member of the cluster, possibly this host. */
@@ -55,6 +56,7 @@ export interface RiskFacts extends Naming, BackupMethod {
   readonly snapshotAtMs?: number | undefined;
   /** Why this host's last automatic snapshot failed. */
   readonly snapshotFailure?: Advice | undefined;
+  readonly access?: AccessFacts;
   /** The setting `node.ignore_warnings`. */
   readonly ignored: readonly string[];
 }
@@ -74,6 +76,31 @@ const hasRefreshable = memoizeWeak((keys: readonly KeyAge[]): boolean =>
 /** Returns the same array until something changes. */
 export const keysOf = (node: Node, peers = node.network.peers()): readonly KeyAvailability[] =>
   node.keyAvailability(node.party.keySummaries(), node.roster.self, presentOf(node, peers)).keys;
+
+/** A starting host may wait ten seconds for the members before it adopts their access list. */
+const ACCESS_SETTLE_MS = 15_000;
+
+export function accessOf(node: Node, peers = node.network.peers()): AccessFacts {
+  const {
+    accessLists,
+    roster: { self },
+    network,
+    deps,
+    startedAt,
+  } = node;
+  const connected = new Set(peers.flatMap((peer) => (peer.connected ? peer.peerId : [])));
+  const onlineMs = (host: PeerId): number => {
+    if (host === self) return deps.clock.now() - startedAt;
+    return connected.has(host) ? network.presence.connectedMs(host) : 0;
+  };
+  return accessFacts({
+    self,
+    replica: accessLists.replica,
+    isSettled: (host) => onlineMs(host) >= ACCESS_SETTLE_MS,
+    hasAddress: (host) =>
+      (host === self ? accessLists.ownAddress : accessLists.addressOf(host)) !== undefined,
+  });
+}
 
 /** Returns the current facts. */
 export function riskFacts(node: Node): RiskFacts {
@@ -120,6 +147,7 @@ export function riskFacts(node: Node): RiskFacts {
     hasRecoveryList: party.protection.list.length > 0,
     snapshotAtMs: party.sealSets.newestSnapshotMs,
     snapshotFailure: node.snapshotSchedule.failure,
+    access: accessOf(node, peers),
     ignored: node.liveSettings.current.ignoreWarnings,
   };
 }

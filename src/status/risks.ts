@@ -10,6 +10,7 @@
 import { counted } from '../base/counted.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 import { majority } from '../roster/entry.ts';
+import { accessRisks } from './access-risks.ts';
 import { keyRisks, keysAtRisk } from './key-risks.ts';
 import type { RiskFacts } from './risk-facts.ts';
 import { backupRemedy, ignoreAdvice, listNames } from './risk-text.ts';
@@ -28,7 +29,7 @@ export function risksOf(facts: RiskFacts): readonly Risk[] {
   const [kept, redundant] =
     facts.snapshotAtMs === undefined ? [ofBackups, ofSnapshots] : [ofSnapshots, ofBackups];
   const distinct = shown.filter((risk) => kept.length === 0 || !redundant.includes(risk));
-  return [...distinct, ...refreshRisks(facts)];
+  return [...accessRisks(facts), ...distinct, ...refreshRisks(facts)];
 }
 
 /** Hosts that have yet to roll back appear offline, so the usual remedies would not help. */

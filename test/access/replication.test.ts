@@ -95,10 +95,10 @@ it('stays suspended after a site restore until owners resume', async () => {
   expect(() => a.lists!.serving()).toThrow('was restored');
   await expect(a.lists!.submit(later)).rejects.toThrow('was restored');
   await a.lists!.catchUp([first, later, signedBy(withUser(later, 'intruder'), 'dev1')]);
-  await a.lists!.resume();
+  await a.lists!.resume(a.lists!.current!.hash);
   await world.deliver();
   expect(stateOf(c)).toEqual(['suspended', later.hash]);
-  await b.lists!.resume();
+  await b.lists!.resume(b.lists!.current!.hash);
   await world.deliver();
   expect(stateOf(c)).toEqual(['serving', later.hash]);
 });

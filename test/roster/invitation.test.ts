@@ -1,6 +1,9 @@
 /** Tests the encoding and parsing of invitation strings. */
+import { decode } from '@ipld/dag-cbor';
+import { base32 } from 'multiformats/bases/base32';
 import { describe, expect, test } from 'vitest';
 import { sha256, toHex, utf8Bytes } from '../../src/base/bytes.ts';
+import { wireObject } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { encodeInvitation, parseInvitation } from '../../src/roster/invitation.ts';
 import { publicKeyOf, signToken } from '../../src/roster/invitation-token.ts';
@@ -53,6 +56,16 @@ describe('an invitation string', () => {
       further: [],
     });
     expect(text.length).toBeLessThan(2_000);
+  });
+
+  test('names the access list, and is then refused by a release that does not know the field', () => {
+    const accessList = 'ab'.repeat(32);
+    const withList = encodeInvitation({ ...parts, accessList });
+    expect(parseInvitation(withList).accessList).toBe(accessList);
+    const isReadable = (invitation: string): boolean =>
+      wireObject({}).safeParse(decode(base32.baseDecode(invitation.slice(5)).subarray(0, -4)))
+        .success;
+    expect([text, withList].map(isReadable)).toEqual([true, false]);
   });
 
   test('may contain line breaks, spaces and upper case', () => {

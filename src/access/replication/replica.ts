@@ -65,8 +65,8 @@ export type Input =
   | { readonly type: 'install'; readonly list: SignedList; readonly connected: readonly PeerId[] }
   /** The owner supplies an administrator's history, oldest first. Unusable lists are skipped. */
   | { readonly type: 'catch-up'; readonly lists: readonly SignedList[] }
-  /** The owner ends a suspension. */
-  | { readonly type: 'resume' };
+  /** The owner ends a suspension, after reviewing the list with this hash. */
+  | { readonly type: 'resume'; readonly hash: ListHash };
 
 /** The shell must store `adopted` and the suspension before it uses the new state. */
 export interface Step {
@@ -146,7 +146,7 @@ export function positionAfter(state: Replica, hash: ListHash): number {
   return merge < 0 ? log.length : merge;
 }
 
-/** @throws CONFLICT, UNAUTHORISED or BUSY for `submit`; CONFLICT for `install`. */
+/** @throws CONFLICT, UNAUTHORISED or BUSY for `submit`; CONFLICT for `install` and `resume`. */
 export function stepReplica(state: Replica, input: Input): Step {
   const first = apply(state, input);
   const second = chooseOffer(first.state);
@@ -180,7 +180,7 @@ function apply(state: Replica, input: Input): Step {
     case 'catch-up':
       return adopt(state, successors(state, state.current, input.lists));
     case 'resume':
-      return unchanged(state.current === undefined ? state : { ...state, suspension: undefined });
+      return resume(state, input.hash);
   }
 }
 
@@ -288,6 +288,13 @@ function install(state: Replica, list: SignedList, connected: readonly PeerId[])
   }
   const awaited = state.peers.filter((peer) => connected.includes(peer));
   return adopt({ ...state, suspension: undefined, awaited, reports: new Map() }, [list], true);
+}
+
+function resume(state: Replica, hash: ListHash): Step {
+  if (hash === state.current?.hash) return unchanged({ ...state, suspension: undefined });
+  throw new BzzzError('CONFLICT', 'the access list has changed since it was reviewed', {
+    hint: 'run `bzzz resume` again',
+  });
 }
 
 /** Explains why a host refuses users. The error's code makes clients try the next host. */

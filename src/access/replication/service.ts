@@ -54,7 +54,10 @@ export interface AccessListsDeps extends Pick<Env, 'clock' | 'log'> {
   readonly tags: Pick<TagSupport, 'support'>;
   /** The other members. */
   readonly peers: () => readonly PeerId[];
-  /** The list that this host's invitation names. It is ignored once the host has a list. */
+  /**
+   * The list that this host's invitation names. It is ignored once the host has a list: a host that
+   * rejoins may hold shares, which its inviter must not gain control of.
+   */
   readonly invitation?: { readonly hash: ListHash; readonly inviter: PeerId } | undefined;
   readonly ownAddress: () => ApiAddress | undefined;
   readonly announce: (digest: string) => void;
@@ -195,9 +198,9 @@ export class AccessLists {
     return this.#step({ type: 'catch-up', lists });
   }
 
-  /** For the owner only: ends a suspension. */
-  resume(): Promise<void> {
-    return this.#step({ type: 'resume' });
+  /** For the owner only: ends a suspension. @throws CONFLICT unless `hash` is the current list. */
+  resume(hash: ListHash): Promise<void> {
+    return this.#step({ type: 'resume', hash });
   }
 
   /**

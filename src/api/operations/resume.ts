@@ -3,6 +3,9 @@
  * @module
  */
 import { z } from 'zod';
+import { decodeSignedList } from '../../access/list.ts';
+import { hasAdopted } from '../../access/replication/replica.ts';
+import { PAGE_LISTS } from '../../access/replication/wire.ts';
 import { text } from '../../base/api-schemas.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -13,7 +16,16 @@ import { operation, type RouteTable } from '../core/operation.ts';
 const MAX_ITEMS = 4_096;
 
 const reference = z.strictObject({ kind: text(32), id: text(128) });
-const item = z.strictObject({ ...reference.shape, name: z.string(), detail: z.string() });
+const item = z.strictObject({
+  ...reference.shape,
+  name: z.string(),
+  detail: z.string(),
+  parts: z
+    .array(z.string())
+    .readonly()
+    .optional()
+    .meta({ description: 'The users of an access list' }),
+});
 
 const listSuspended = operation({
   summary: 'List what a restore left suspended, and the progress of the restore',
@@ -52,11 +64,12 @@ const resume = operation({
       for (const found of resumable.suspended())
         suspended.set(`${resumable.kind}:${found.id}`, { resumable, found });
     }
-    const chosen = body.items.map(({ kind, id }) => {
+    const chosen = body.items.flatMap(({ kind, id }) => {
       const match = suspended.get(`${kind}:${id}`);
       if (match !== undefined) return match;
+      if (resumablesOf(node).some((one) => one.kind === kind && one.isActive?.(id))) return [];
       throw new BzzzError('NOT_FOUND', `this host has no suspended ${kind} with ID ${id}`, {
-        why: 'nothing was resumed',
+        why: 'it may have changed since it was listed; nothing was resumed',
         hint: 'run `bzzz resume --list` to see what is suspended',
       });
     });
@@ -78,7 +91,31 @@ const resume = operation({
   },
 });
 
+const applyLists = operation({
+  summary: 'Apply later signed access lists, even while the list is suspended',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'access.catch-up',
+  body: z.strictObject({ lists: z.array(z.base64()).min(1).max(PAGE_LISTS) }),
+  response: z.strictObject({ hash: z.string() }),
+  run: async ({ node: { accessLists, accessChanges, roster } }, { body }) => {
+    const lists = body.lists.map((list) =>
+      decodeSignedList(new Uint8Array(Buffer.from(list, 'base64')), roster.view.clusterId),
+    );
+    await accessLists.catchUp(lists);
+    await accessChanges.apply();
+    const { current, replica } = accessLists;
+    if (current && lists.every(({ hash }) => hasAdopted(replica, hash)))
+      return { hash: current.hash };
+    throw new BzzzError('CONFLICT', "a list does not continue this host's access list", {
+      why: 'the host may have received other changes in the meantime',
+      hint: 'run `bzzz resume FILE` again',
+    });
+  },
+});
+
 export const resumeRoutes = {
   'GET /v1/resume': { operation: listSuspended },
   'POST /v1/resume': { operation: resume },
+  'POST /v1/resume/lists': { operation: applyLists },
 } satisfies RouteTable;

@@ -2,6 +2,7 @@
  * The `resume` command, which shows what a restore left suspended and reactivates it.
  * @module
  */
+import { existsSync } from 'node:fs';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Act } from '../terminal/command.ts';
@@ -15,24 +16,35 @@ interface Options {
   readonly yes?: boolean;
 }
 
-type Item = Readonly<Record<'kind' | 'id' | 'name' | 'detail', string>>;
+type Item = Readonly<Record<'kind' | 'id' | 'name' | 'detail', string>> & {
+  readonly parts?: readonly string[] | undefined;
+};
 
 /** The default timeout. Each item takes a synced write. */
 const RESUME_MS = 120_000;
+
+const UNREVIEWED =
+  'the access list may lack recent removals; check its users, and repeat any `bzzz user remove` that is missing';
 
 const labelOf = ({ kind, name }: Item): string => `${kind}:${name}`;
 
 /** Unlike a table, this never truncates the permissions that the owner is reviewing. */
 const itemsText = (state: string, items: readonly Item[]): string =>
-  items.map((item) => `${state} ${visible(`${labelOf(item)} (${item.detail})`)}\n`).join('');
+  items
+    .flatMap((item) => [
+      `${state} ${labelOf(item)} (${item.detail})`,
+      ...(item.parts ?? []).map((part) => `  ${part}`),
+    ])
+    .map((line) => `${visible(line)}\n`)
+    .join('');
 
 function select(all: readonly Item[], labels: readonly string[]): readonly Item[] {
   const known = new Set(all.map(labelOf));
   const unknown = labels.find((label) => !known.has(label));
   if (unknown !== undefined) {
-    throw new BzzzError('NOT_FOUND', `no suspended item is named ${unknown}`, {
+    throw new BzzzError('NOT_FOUND', `no file or suspended item is named ${unknown}`, {
       why: 'nothing was resumed',
-      hint: 'specify items as `bzzz resume --list` shows them, such as token:ci',
+      hint: 'specify history files, or items as `bzzz resume --list` shows them, such as token:ci',
     });
   }
   return labels.length === 0 ? all : all.filter((item) => labels.includes(labelOf(item)));
@@ -60,24 +72,39 @@ async function confirmAll(
 async function resume(
   context: Context,
   { list, yes }: Options,
-  labels: readonly string[],
+  args: readonly string[],
 ): Promise<void> {
-  if (list && (yes || labels.length > 0)) {
-    throw new BzzzError('BAD_USAGE', '--list cannot be combined with --yes or with items', {
-      hint: 'omit --list to resume items',
-    });
+  if (list && (yes || args.length > 0)) {
+    throw new BzzzError(
+      'BAD_USAGE',
+      '--list cannot be combined with --yes or with files or items',
+      {
+        hint: 'omit --list to resume items',
+      },
+    );
   }
   const client = await context.client({ waitForStart: true });
   let state = await client.invoke('GET /v1/resume');
-  const chosen = list ? [] : select(state.suspended, labels);
+  const known = new Set(state.suspended.map(labelOf));
+  const files = args.filter((arg) => !known.has(arg) && (arg === '-' || existsSync(arg)));
+  const labels = args.filter((arg) => !files.includes(arg));
+  let chosen = list ? [] : select(state.suspended, labels);
+  let applied = 0;
+  if (files.length > 0) {
+    applied = await (await import('./resume-history.ts')).applyHistories(context, client, files);
+    context.inform(`applied ${counted(applied, 'later version')} of the access list`);
+    state = await client.invoke('GET /v1/resume');
+    chosen = select(state.suspended, labels);
+  }
   if (chosen.length > 0) {
     if (!yes && labels.length === 0) await confirmAll(context, chosen, state.warnings);
+    else if (chosen.some(({ kind }) => kind === 'access')) context.warn([UNREVIEWED]);
     const json = { items: chosen.map(({ kind, id }) => ({ kind, id })) };
     await client.invoke('POST /v1/resume', { json, timeoutMs: context.timeoutMs ?? RESUME_MS });
     state = await client.invoke('GET /v1/resume');
   }
   context.result(
-    { resumed: chosen, ...state },
+    { resumed: chosen, applied, ...state },
     ({ resumed, suspended, warnings, restore }) =>
       itemsText('resumed', resumed) +
       (itemsText('suspended', suspended) || 'nothing is suspended\n') +
@@ -92,9 +119,17 @@ async function resume(
 export function addResume(program: Command, act: Act): void {
   program
     .command('resume')
-    .description('Review and reactivate the API tokens that a restore suspended')
-    .examples('bzzz resume', 'bzzz resume --list', 'bzzz resume token:vault token:ci')
-    .argument('[items...]', 'Items to resume, such as token:ci (default: all, after a prompt)')
+    .description('Review and reactivate the users and API tokens that a restore suspended')
+    .examples(
+      'bzzz resume',
+      'bzzz resume --list',
+      'bzzz resume team.history',
+      'bzzz resume token:vault token:ci',
+    )
+    .argument(
+      '[items...]',
+      'Items to resume, such as token:ci (default: all, after a prompt), and files from `access export --history` to apply first',
+    )
     .option('--list', 'Only show the suspended items and the progress of the restore')
     .option('--yes', 'Resume all items without a prompt')
     .action(

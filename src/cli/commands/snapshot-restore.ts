@@ -17,6 +17,7 @@ import { identityOnly, restoreWarnings, wipeHostState } from '../../node/backup/
 import { SILENT } from '../../node/backup/read-keys.ts';
 import { hostOfRecoveryKey, openSnapshot, type Snapshot } from '../../node/snapshot/read.ts';
 import { checkTarget, restoreSnapshot, type SnapshotRestore } from '../../node/snapshot/restore.ts';
+import { planAccess } from '../../node/snapshot/restore-access.ts';
 import { doubtAbout, listedKey, openHostSeal } from '../../node/snapshot/restore-host.ts';
 import { dataDirPaths, prepareDataDir } from '../../storage/datadir.ts';
 import { systemClock, systemRandom } from '../../system/system.ts';
@@ -129,7 +130,8 @@ async function prepare(
   // only causes a warning, because a genuine snapshot is in doubt while the recovery list changes.
   const isDisputed = snapshot.hostSeals.get(self)?.state === 'disputed';
   const trusted = isDisputed ? identityOnly(state) : state;
-  return { snapshot, state: trusted, isInDoubt, list, recoveryKeys: [own, ...keys], hosts };
+  const access = planAccess(snapshot, trusted);
+  return { snapshot, state: trusted, access, isInDoubt, list, recoveryKeys: [own, ...keys], hosts };
 }
 
 /** Unlike the tokens, which are suspended, the TLS key is in use as soon as the daemon starts. */
@@ -144,7 +146,13 @@ function tlsKeyWarning(pem: Uint8Array): string {
   return `the TLS key with pin ${pin} may be forged; unless you recognize the digest or the pin, delete http.key in the data directory before you start the daemon, and give each API client a new token and certificate`;
 }
 
-function warningsOf({ snapshot, state, isInDoubt, hosts }: SnapshotRestore): readonly string[] {
+function warningsOf({
+  snapshot,
+  state,
+  access,
+  isInDoubt,
+  hosts,
+}: SnapshotRestore): readonly string[] {
   const { voters } = snapshot.chain.view;
   const { state: proof, isOutdated = false } = snapshot.hostSeals.get(state.peerId) ?? {};
   const abstains = hosts === undefined && voters.length > 1 && voters.includes(state.peerId);
@@ -160,6 +168,10 @@ function warningsOf({ snapshot, state, isInDoubt, hosts }: SnapshotRestore): rea
       isOutdated &&
       'the host seal is outdated, so it may contain tokens that were revoked before the snapshot',
     isInDoubt && state.tlsKey !== null && tlsKeyWarning(state.tlsKey),
+    ...access.warnings,
+    (isInDoubt || proof === 'unproven') &&
+      access.chain.length > 0 &&
+      "the access list may be forged; check the administrators' SSH keys in `bzzz resume --list`",
     abstains &&
       `this host will not vote until you run \`bzzz roster demote ${snapshot.nameOf(state.peerId)}\` on another voter and restart this daemon`,
   ].filter((text) => text !== false);

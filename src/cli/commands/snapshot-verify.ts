@@ -3,6 +3,7 @@
  * their seals, which is the only way to detect a holder that encrypted something else.
  * @module
  */
+import type { SignedList } from '../../access/list.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { compareText } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
@@ -16,6 +17,7 @@ import {
   recipientsOf,
   type SnapshotContents,
 } from '../../node/snapshot/read.ts';
+import { planAccess } from '../../node/snapshot/restore-access.ts';
 import { type Identity, openSeals, readIdentities } from '../offline/sealed-shares.ts';
 import { withByteProgress } from '../terminal/byte-progress.ts';
 import type { Context } from '../terminal/context.ts';
@@ -23,12 +25,25 @@ import { checkOneStdin } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
 import { COMPLETE_IT, manifestJson, manifestRows } from './texts/snapshot-text.ts';
 
+interface ListReport {
+  readonly hash: string;
+  readonly serial: number;
+  readonly users: number;
+}
+
+const listReport = (signed: SignedList | undefined): ListReport | null =>
+  signed
+    ? { hash: signed.hash, serial: signed.list.serial, users: signed.list.users.length }
+    : null;
+
 /** The result of opening the seals of one recovery key. */
 interface OpenedSeals {
   readonly file: string;
   readonly peerId: PeerId;
   readonly shares: number;
   readonly hostSeal: boolean;
+  /** The list that this host would be restored with. */
+  readonly accessList: ListReport | null;
   readonly faults: readonly string[];
 }
 
@@ -58,17 +73,20 @@ async function tryRecoveryKey(
   const faults = [...opened.faults];
   const sealed = snapshot.hostSeals.get(peerId);
   let hostSeal = false;
+  let accessList: ListReport | null = null;
   if (sealed?.recipient === key.recipient) {
     try {
       const state = await openHostState(key, sealed.seal);
       wipeHostState(state);
       hostSeal = state.peerId === peerId;
       if (!hostSeal) faults.push('host seal: it has the identity of another host');
+      else if (sealed.state !== 'disputed')
+        accessList = listReport(planAccess(snapshot, state).chain.at(-1));
     } catch (thrown) {
       faults.push(`host seal: ${errorText(thrown)}`);
     }
   }
-  return { file, peerId, shares: opened.shares.length, hostSeal, faults };
+  return { file, peerId, shares: opened.shares.length, hostSeal, accessList, faults };
 }
 
 function keyReport(found: SnapshotKey): KeyReport {
@@ -97,13 +115,27 @@ function hostReports(snapshot: SnapshotContents): HostReport[] {
 
 function reportText(
   context: Context,
-  { manifest, nameOf }: SnapshotContents,
+  { manifest, nameOf, accessLists }: SnapshotContents,
   { hosts, keys, opened }: { hosts: HostReport[]; keys: KeyReport[]; opened: OpenedSeals[] },
 ): string {
   const openedRows = opened.map(({ file, peerId, shares, hostSeal }) => {
     const what = `${counted(shares, 'share')}${hostSeal ? ' and the host seal' : ''}`;
     return ['opened', `${what} of ${nameOf(peerId)}, with ${file}`] as const;
   });
+  const saved = listReport(accessLists.at(-1));
+  const listText = (list: ListReport | null): string =>
+    list
+      ? `version ${list.serial} (${context.id(list.hash)}), ${counted(list.users, 'user')}`
+      : 'none';
+  const listRows = [
+    ...(saved ? [['access list', listText(saved)] as const] : []),
+    ...opened
+      .filter(({ hostSeal, accessList }) => hostSeal && accessList?.hash !== saved?.hash)
+      .map(
+        ({ peerId, accessList }) =>
+          [`access list of ${nameOf(peerId)}`, listText(accessList)] as const,
+      ),
+  ];
   const hostRows = hosts.flatMap(({ name, peerId, hostSeal, recipients }) =>
     (recipients.length === 0 ? ['none'] : recipients).map((recipient) => [
       name,
@@ -128,7 +160,12 @@ function reportText(
   // Shortened recipients or lists of hosts would be useless.
   const width = Number.POSITIVE_INFINITY;
   return [
-    fields([...manifestRows(manifest), ['saved by', nameOf(manifest.savedBy)], ...openedRows]),
+    fields([
+      ...manifestRows(manifest),
+      ['saved by', nameOf(manifest.savedBy)],
+      ...openedRows,
+      ...listRows,
+    ]),
     table(['HOST', 'PEER ID', 'HOST SEAL', 'RECOVERY KEY'], hostRows, width),
     table(['KEY', 'KEY ID', 'SUITE', 'STATUS', 'RECOVERY KEYS NEEDED'], keyRows, width),
   ].join('\n');
@@ -165,8 +202,10 @@ export async function verifySnapshot(
   const keys = [...snapshot.keys.values()].map(keyReport).sort(byName);
   const failed = opened.find(({ faults }) => faults.length > 0);
   const valid = failed === undefined && manifest.problems.length === 0;
-  context.result({ valid, file, ...manifestJson(manifest), hosts, keys, opened }, (report) =>
-    reportText(context, snapshot, report),
+  const accessList = listReport(snapshot.accessLists.at(-1));
+  context.result(
+    { valid, file, ...manifestJson(manifest), accessList, hosts, keys, opened },
+    (report) => reportText(context, snapshot, report),
   );
   context.warn(manifest.warnings);
   if (failed !== undefined) {

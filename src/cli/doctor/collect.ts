@@ -74,6 +74,8 @@ const sessionOf = (session: SessionResponse): object => {
 async function eventsOf(client: ControlClient): Promise<string> {
   const lines: string[] = [];
   for await (const event of client.events({ after: '0.0', follow: false })) {
+    // These events list the users by name. The metrics have the version of the list.
+    if (event.event === 'access.changed') continue;
     lines.push(`${JSON.stringify(redactDocument(event), omitMessageText)}\n`);
   }
   return lines.join('');
@@ -108,7 +110,7 @@ async function logOf(): Promise<string> {
 
 /** Collects whatever is available, whether or not the daemon is running. */
 export async function collect(context: Context): Promise<Collected> {
-  const client = await context.client({ waitForStart: false });
+  const client = await context.onThisHost().client({ waitForStart: false });
   const get = async (
     route: `GET /v1/${'config' | 'status' | 'health' | 'peers' | 'roster'}`,
   ): Promise<unknown> => client.invoke(route, { timeoutMs: TIMEOUT_MS });

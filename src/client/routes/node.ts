@@ -561,14 +561,17 @@ export interface NodeRoutes {
   'DELETE /v1/tokens/{id}': { path: { id: string }; query: { undo?: Flag }; result: Token };
   'GET /v1/resume': {
     result: {
-      suspended: { kind: string; id: string; name: string; detail: string }[];
+      suspended: { kind: string; id: string; name: string; detail: string; parts?: string[] }[];
       warnings: string[];
       restore: { step: string; done: boolean; detail: string }[];
     };
   };
   'POST /v1/resume': {
     body: { items: { kind: string; id: string }[] };
-    result: { resumed: { kind: string; id: string; name: string; detail: string }[] };
+    result: {
+      resumed: { kind: string; id: string; name: string; detail: string; parts?: string[] }[];
+    };
   };
+  'POST /v1/resume/lists': { body: { lists: string[] }; result: { hash: string } };
   'POST /v1/notifications/test': { result: { id: string; format: string; status: number } };
 }

@@ -165,6 +165,7 @@ export interface NodeFacts {
   readonly riskyKeys?: readonly { readonly name: string; readonly warnings: readonly string[] }[];
   /** The notes about API tokens that expire soon or have expired. */
   readonly tokenNotes?: readonly Note[];
+  readonly accessNotes?: readonly Note[];
   readonly members: readonly MemberFacts[];
   readonly risks: readonly Risk[];
   /** The warnings of `bzzz status` that the other fields do not cover, each ending in a remedy. */
@@ -197,6 +198,9 @@ export interface Risk extends Advice {
     | 'key-no-spare'
     | 'key-retained'
     | 'restored'
+    | 'access-fork'
+    | 'access-missing'
+    | 'access-suspended'
     | 'snapshot-failed'
     | 'recovery-mismatch'
     | IgnorableWarning;

@@ -1,7 +1,7 @@
 /**
  * What a restore needs besides keys and the roster: the host's identity, its recovery list, and the
- * TLS key and tokens on which its API clients depend. The CA certificate and the pin derive from the
- * TLS key.
+ * TLS key, tokens and access list on which its API clients depend. The CA certificate and the pin
+ * derive from the TLS key.
  *
  * A host seal contains this state as one DAG-CBOR value. A backup contains it as extra rows, because
  * older releases accept unknown tables but no other additions.
@@ -12,6 +12,9 @@ import { hkdfSync, type KeyObject } from 'node:crypto';
 import { privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { z } from 'zod';
+import { encodeSignedList } from '../../access/list.ts';
+import { ACCESS_TABLE } from '../../access/replication/store.ts';
+import { ACCESS_LIMITS } from '../../access/types.ts';
 import { decodeToken, SUSPENDED_TOKENS, type TokenStore } from '../../auth/token-store.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
@@ -36,6 +39,7 @@ import {
   readHostKey,
 } from '../../storage/host-keys.ts';
 import { peerIdOf } from '../../storage/identity.ts';
+import { type ListSource, recentLists, suspendedRows } from './access-lists.ts';
 import {
   type BackupItem,
   type DecryptedBackup,
@@ -57,6 +61,7 @@ const listenerSchema = z.object({
   settings: z.record(z.string(), z.string()),
 });
 
+const signedList: z.ZodType<Uint8Array> = field.bytesUpTo(ACCESS_LIMITS.signedListBytes);
 const stateSchema = z.object({
   v: z.literal(1),
   identity: headFields.identity,
@@ -65,6 +70,8 @@ const stateSchema = z.object({
   tokens: z.array(rowSchema),
   /** The number of tokens that did not fit. */
   omittedTokens: field.uint,
+  /** The whole list and not just its hash, so that the writer of a snapshot cannot withhold it. */
+  accessList: signedList.exactOptional(),
 });
 
 type Row = z.infer<typeof rowSchema>;
@@ -76,6 +83,8 @@ export interface HostState extends Readonly<Omit<z.infer<typeof stateSchema>, 'v
   readonly peerId: PeerId;
   /** Set for a backup from 0.3 or earlier, which has no tokens and no TLS key. */
   readonly isLegacy?: boolean;
+  /** Set for a backup with access lists. They are among its rows, and `accessList` is absent. */
+  readonly hasListRows?: boolean;
 }
 
 export const wipeHostState = ({ identity, tlsKey }: HostState): void =>
@@ -117,6 +126,7 @@ export interface HostStateDeps extends Pick<Env, 'random' | 'log'> {
   readonly store: KeyValue;
   readonly files: Pick<NodeFiles, 'paths' | 'key' | 'source'>;
   readonly tokens: Pick<TokenStore, 'export'>;
+  readonly accessLists: ListSource;
   readonly config: ListenerConfig;
 }
 
@@ -139,7 +149,9 @@ export class HostStateReader {
     const recoveryList = await this.#recoveryRows();
     const listener = await this.#listener();
     const identity = new Uint8Array(privateKeyToProtobuf(this.#deps.files.key));
-    const state = { v: 1, identity, ...listener, recoveryList };
+    const { current } = this.#deps.accessLists.replica;
+    const access = current && { accessList: encodeSignedList(current) };
+    const state = { v: 1, identity, ...listener, recoveryList, ...access };
     const bare = encode({ ...state, tokens: [], omittedTokens: 0 });
     // The array's length and the count each take up to four more bytes.
     let room = LIMITS.hostStateBytes - bare.length - 8;
@@ -157,19 +169,21 @@ export class HostStateReader {
     return bytes;
   }
 
-  /** Yields the rows that a backup adds for the listener and for all tokens. */
+  /** Yields the rows that a backup adds for the listener, the access lists and all tokens. */
   async *backupItems(): AsyncGenerator<BackupItem> {
-    const { files, tokens, random } = this.#deps;
+    const { files, tokens, accessLists, random } = this.#deps;
     const listener = await this.#listener();
     const [plain, identity] = [encode(listener), privateKeyToProtobuf(files.key)];
     const value = encrypt(listenerKey(identity), plain, NO_DATA, random);
     wipe(plain, identity, listener.tlsKey ?? NO_DATA);
     yield { table: LISTENER.table, row: [LISTENER.key, value] };
+    const lists = await recentLists(accessLists);
+    for (const row of suspendedRows(lists)) yield { table: ACCESS_TABLE, row };
     for (const row of tokens.export()) yield { table: SUSPENDED_TOKENS, row };
-    // Releases 0.2 and 0.3 would ignore the recovery list. This row keeps their daemons from starting.
-    if (hasList(await this.#recoveryRows())) {
-      yield { table: 'node', row: ['format', encodeFormatRow(0, ['recovery'])] };
-    }
+    // Releases 0.2 and 0.3 would ignore these features. This row keeps their daemons from starting.
+    const features = hasList(await this.#recoveryRows()) ? ['recovery'] : [];
+    if (lists.length > 0) features.push('access');
+    if (features.length > 0) yield { table: 'node', row: ['format', encodeFormatRow(0, features)] };
   }
 
   async #recoveryRows(): Promise<Row[]> {
@@ -199,6 +213,9 @@ export class HostStateReader {
 }
 
 const hasList = (rows: readonly Row[]): boolean => readRecoveryList(rows).length > 0;
+
+const hasUsers = (state: HostState): boolean =>
+  state.accessList !== undefined || state.hasListRows === true;
 
 function parseIdentity(identity: Uint8Array): Ed25519PrivateKey {
   try {
@@ -241,12 +258,14 @@ export async function hostStateOfBackup({
 }: Pick<DecryptedBackup, 'head' | 'items'>): Promise<HostState> {
   const recoveryList: Row[] = [];
   const tokens: Row[] = [];
+  let hasListRows = false;
   let listener: z.infer<typeof listenerSchema> | undefined;
   for await (const item of items()) {
     if ('share' in item) continue;
     const [key, value] = item.row;
     if (item.table === RECOVERY_TABLE) recoveryList.push([key, value]);
     else if (item.table === SUSPENDED_TOKENS) tokens.push([key, value]);
+    else if (item.table === ACCESS_TABLE) hasListRows = true;
     else if (item.table === LISTENER.table && key === LISTENER.key) {
       const plain = decrypt(listenerKey(head.identity), value, NO_DATA);
       if (plain === undefined) throw unsupportedVersion();
@@ -260,6 +279,7 @@ export async function hostStateOfBackup({
     recoveryList,
     tokens,
     omittedTokens: 0,
+    hasListRows,
     ...(listener ?? { tlsKey: null, settings: {}, isLegacy: true }),
   };
 }
@@ -278,6 +298,7 @@ export async function restoreHostState(
 ): Promise<void> {
   const key = parseIdentity(state.identity);
   if (hasList(state.recoveryList)) await raiseFormat(root, formatFile(paths.db), 'recovery');
+  if (hasUsers(state)) await raiseFormat(root, formatFile(paths.db), 'access');
   for (const row of state.recoveryList) await root.sub(RECOVERY_TABLE).put(...row);
   for (const row of state.tokens) await root.sub(SUSPENDED_TOKENS).put(...row);
   // This synced write also makes the earlier rows durable.
@@ -298,6 +319,11 @@ export function restoreWarnings(state: HostState, config: ListenerConfig): strin
     ];
   }
   const out: string[] = [];
+  if (hasUsers(state)) {
+    out.push(
+      'users cannot log in until most of the other hosts confirm the access list, or you run `bzzz resume`',
+    );
+  }
   const unexpired = state.tokens.filter(([, token]) => decodeToken(token).expiresMs > Date.now());
   if (unexpired.length > 0) {
     out.push(

@@ -3,6 +3,7 @@
  * complete. The writer and the reader share both, so `save` and `verify` reach the same verdict.
  * @module
  */
+import { encodeSignedList, type SignedList } from '../../access/list.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { encode } from '../../base/codec.ts';
 import { counted, joinNames, truncatedList } from '../../base/counted.ts';
@@ -43,6 +44,9 @@ export const isOwnRow = (table: string, key: string): boolean =>
 
 export const rowEntries = (table: string, rows: readonly KeyValueRow[]): Entry[] =>
   rows.map((row, i) => ({ name: `${table}/${i}.cbor`, bytes: encode(row) }));
+
+export const accessEntries = (lists: readonly SignedList[]): Entry[] =>
+  lists.map((list, i) => ({ name: `access/${i}.cbor`, bytes: encodeSignedList(list) }));
 
 export const keyEntries = ({ entry, sets }: SnapshotKey): Entry[] => [
   { name: `keys/${entry.key.keyId}/state.cbor`, bytes: encodeState(entry) },

@@ -4,6 +4,7 @@
  * @module
  */
 import { setImmediate } from 'node:timers/promises';
+import { decodeSignedList, type SignedList } from '../../access/list.ts';
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { decode } from '../../base/codec.ts';
@@ -14,6 +15,7 @@ import { hostSealCodec, sealSetCodec, verifySealSet } from '../../mpc/redundancy
 import type { Chain } from '../../roster/chain.ts';
 import type { Genesis } from '../../roster/genesis.ts';
 import { loadRoster } from '../../roster/store.ts';
+import { SAVED_LISTS } from '../backup/access-lists.ts';
 import { rowSchema } from '../backup/contents.ts';
 import { fileSource } from '../backup/file-io.ts';
 import { scratchStore } from '../backup/scratch-store.ts';
@@ -46,6 +48,8 @@ export interface SnapshotContents {
   };
   readonly keys: ReadonlyMap<KeyId, SnapshotKey>;
   readonly hostSeals: ReadonlyMap<PeerId, CheckedHostSeal>;
+  /** The saving host's last access lists, oldest first. Only a host seal can vouch for them. */
+  readonly accessLists: readonly SignedList[];
   nameOf(peer: PeerId): string;
 }
 
@@ -201,6 +205,8 @@ async function parse(
     entries.takeCopy({ name: `hosts/${hostSeal.host}.age`, bytes: hostSeal.seal });
     hostSeals.set(hostSeal.host, completeness.addHost(hostSeal));
   }
+  const lists = entries.takeNumbered('access/');
+  ensure(lists.length <= SAVED_LISTS, `it has more than ${SAVED_LISTS} access lists`);
   const [unexpected] = entries.names(/^/);
   ensure(unexpected === undefined, `unexpected entry ${unexpected}`);
   return {
@@ -211,6 +217,7 @@ async function parse(
     rows,
     keys,
     hostSeals,
+    accessLists: lists.map((bytes) => decodeSignedList(bytes, clusterId)),
     nameOf: (peer) => hostName(view, peer),
   };
 }

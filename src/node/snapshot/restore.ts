@@ -2,6 +2,7 @@
  * Rebuilds one host's data directory from a verified snapshot.
  * @module
  */
+import { ACCESS_TABLE } from '../../access/replication/store.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyValue } from '../../base/ports.ts';
@@ -15,6 +16,7 @@ import { blockFiles } from '../../storage/block-files.ts';
 import type { DataDirPaths } from '../../storage/datadir.ts';
 import { formatFile, raiseFormat } from '../../storage/format.ts';
 import { markRestored } from '../backup/abstention.ts';
+import { suspendedRows } from '../backup/access-lists.ts';
 import type { HostState } from '../backup/host-state.ts';
 import {
   foreignData,
@@ -25,6 +27,7 @@ import {
 import { isOwnRow } from './contents.ts';
 import { importFiles } from './files-import.ts';
 import type { Snapshot } from './read.ts';
+import type { AccessRestore } from './restore-access.ts';
 import { type KeyDeps, restoreKeys } from './restore-keys.ts';
 
 /** What the owner has reviewed. */
@@ -33,7 +36,9 @@ export interface SnapshotRestore {
   readonly state: HostState;
   /** Whether `state` may be forged. */
   readonly isInDoubt: boolean;
-  /** Replaces the list in `state`. */
+  /** Replaces the access list in `state`. */
+  readonly access: AccessRestore;
+  /** Replaces the recovery list in `state`. */
   readonly list: readonly RecoveryEntry[];
   readonly recoveryKeys: readonly [RecoveryKey, ...RecoveryKey[]];
   /** The hosts that restart a lost cluster. Undefined if this host rejoins a living one. */
@@ -63,7 +68,7 @@ export async function restoreSnapshot(
   restore: SnapshotRestore,
   options: RestoreOptions & Pick<KeyDeps, 'clock' | 'log'>,
 ): Promise<{ replaced: string | undefined; unopened: ReadonlyMap<string, string> }> {
-  const { snapshot, state, list, recoveryKeys, hosts, isInDoubt } = restore;
+  const { snapshot, state, access, list, recoveryKeys, hosts, isInDoubt } = restore;
   const { clusterId, createdAtMs, digest } = snapshot.manifest;
   const self = state.peerId;
   let unopened: ReadonlyMap<string, string> = new Map();
@@ -78,6 +83,7 @@ export async function restoreSnapshot(
         await restoreHostSeal(root.sub(SEALS_TABLE), { host, recipient, seal });
     }
     for (const row of state.recoveryList) await root.sub(RECOVERY_TABLE).put(...row);
+    for (const row of suspendedRows(access.chain)) await root.sub(ACCESS_TABLE).put(...row);
     // The keys come last, because the lifetime of the pass begins with them.
     const keys = [...snapshot.keys.values()];
     const saved = { clusterId, self, createdAtMs, list, hosts, keys, isInDoubt };

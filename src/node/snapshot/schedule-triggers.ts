@@ -44,7 +44,7 @@ export function snapshotTriggers({
         [...roster.view.members.keys()].sort(),
         keys.map(({ key, configHash }) => key.keyId + configHash).sort(),
         protection.list,
-        // A host seal changes with its host's tokens.
+        // A host seal changes with its host's tokens and access list.
         protection.list.map(({ peerId }) => sealSets.hosts.get(peerId)?.seal ?? null),
       ]);
       return { state, uncovered: uncovered.length === 0 ? '' : hashOf(uncovered.sort()) };

@@ -11,9 +11,17 @@ import { verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Party } from '../../mpc/service/party.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { loadRoster } from '../../roster/store.ts';
+import { type ListSource, recentLists } from '../backup/access-lists.ts';
 import { scratchStore } from '../backup/scratch-store.ts';
 import type { Records } from '../records/records.ts';
-import { Completeness, hostEntries, isOwnRow, keyEntries, rowEntries } from './contents.ts';
+import {
+  accessEntries,
+  Completeness,
+  hostEntries,
+  isOwnRow,
+  keyEntries,
+  rowEntries,
+} from './contents.ts';
 import { exportFiles } from './files-export.ts';
 import { ArchiveWriter, type Entry } from './format.ts';
 import { type SavedSnapshot, storeSnapshot } from './save.ts';
@@ -23,6 +31,7 @@ export interface SnapshotDeps {
   readonly store: KeyValue;
   readonly roster: Pick<RosterService, 'view' | 'exclusive'>;
   readonly party: Pick<Party, 'protection' | 'sealSets' | 'redundancy'>;
+  readonly accessLists: ListSource;
   readonly records: Records;
   readonly signer: Signer;
   readonly clock: Clock;
@@ -126,6 +135,7 @@ export class SnapshotMaker {
       completeness.addHost(hostSeal);
       yield pack(hostEntries(hostSeal));
     }
+    yield pack(accessEntries(await recentLists(this.#deps.accessLists)));
 
     await using _closed = files;
     let next = await files.next();

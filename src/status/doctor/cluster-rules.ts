@@ -147,6 +147,9 @@ export const CLUSTER_RULES: readonly Rule[] = [
   risk('key-no-spare', 'warning'),
   risk('key-retained', 'warning'),
   risk('restored', 'warning'),
+  risk('access-fork', 'error'),
+  risk('access-missing', 'warning'),
+  risk('access-suspended', 'warning'),
   {
     id: 'slow-disk',
     level: 'warning',

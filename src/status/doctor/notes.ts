@@ -17,6 +17,7 @@ export const notesOf = (node: NodeFacts): readonly Note[] => [
   ...node.risks.filter(({ id }) => id === 'refresh-backups'),
   ...ruleNotes(node),
   ...(node.tokenNotes ?? []),
+  ...(node.accessNotes ?? []),
 ];
 
 const ruleNotes = ({ riskyKeys = [] }: NodeFacts): readonly Note[] =>

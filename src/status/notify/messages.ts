@@ -5,6 +5,7 @@
  * @module
  */
 
+import type { User } from '../../access/types.ts';
 import type { TokenInfo } from '../../auth/token-store.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
@@ -12,9 +13,10 @@ import { escapeText } from '../../base/escape.ts';
 import { unidentifiedWarning } from '../../base/named-token.ts';
 import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
-import type { Risk } from '../../net/diagnostics/types.ts';
+import type { Note, Risk } from '../../net/diagnostics/types.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
 import { redactText } from '../../system/log/redact.ts';
+import { type ExpiryState, userExpiryText } from '../access-risks.ts';
 import { badShareText, notRestorableRisk, retainedText } from '../key-risks.ts';
 import type { RiskHost } from '../risk-facts.ts';
 import { keysPhrase, listNames } from '../risk-text.ts';
@@ -31,14 +33,19 @@ const KEY_PROBLEMS = {
 } satisfies Record<string, (keys: readonly KeyAvailability[], naming: Naming) => string>;
 export type KeyEvent = keyof typeof KEY_PROBLEMS;
 
-/** The risks that are sent with the text that `bzzz status` shows. */
+/** The risks and notes that are sent with the text that `bzzz status` shows. */
 export const RISK_EVENTS = {
   'snapshot.missing': 'no-snapshot',
   'snapshot.old': 'snapshot-old',
   'snapshot.failed': 'snapshot-failed',
   'recovery.mismatch': 'recovery-mismatch',
   'recovery.unprotected': 'key-unprotected',
-} as const satisfies Record<string, Risk['id']>;
+  'access.fork': 'access-fork',
+  'access.missing': 'access-missing',
+  'access.suspended': 'access-suspended',
+  'access.no-listener': 'access-no-listener',
+  'access.stale-key': 'access-stale-key',
+} as const satisfies Record<string, Risk['id'] | `access-${string}`>;
 export type RiskEvent = keyof typeof RISK_EVENTS;
 
 export interface Notification {
@@ -49,15 +56,17 @@ export interface Notification {
     | 'test'
     | 'token.expiring'
     | 'token.expired'
+    | `user.${ExpiryState}`
     | KeyEvent
     | RiskEvent;
   readonly text: string;
-  /** The number of requests, hosts, keys or tokens. At most {@link MAX_LISTED} of them are listed. */
+  /** The number of requests, hosts, keys, tokens or users. At most {@link MAX_LISTED} are listed. */
   readonly count: number;
   readonly requests?: readonly object[];
   readonly hosts?: readonly object[];
   readonly keys?: readonly object[];
   readonly tokens?: readonly object[];
+  readonly users?: readonly object[];
 }
 
 export const MAX_LISTED = 20;
@@ -184,6 +193,15 @@ export function tokenNotification(
   };
 }
 
+export const userNotification = (state: ExpiryState, users: readonly User[]): Notification => ({
+  event: `user.${state}`,
+  text: `${userExpiryText(state, users.length)} (${inert(listNames(users))}). To renew a user, run \`bzzz user edit NAME --ttl DURATION\``,
+  count: users.length,
+  users: users
+    .slice(0, MAX_LISTED)
+    .map(({ name, expires = 0 }) => ({ name, expiresAt: new Date(expires).toISOString() })),
+});
+
 export const testNotification = (sender: string): Notification => ({
   event: 'test',
   text: inert(`This is a test notification from ${sender}`),
@@ -215,7 +233,7 @@ export function keyNotification(
 
 export function riskNotification(
   event: RiskEvent,
-  risks: readonly Risk[],
+  risks: readonly Note[],
   observer: string,
 ): Notification {
   // The cause of a failure can contain the names of stored files.

@@ -9,6 +9,7 @@
  * @module
  */
 
+import type { User } from '../../access/types.ts';
 import { dueTokens } from '../../auth/token-lifecycle.ts';
 import type { TokenInfo } from '../../auth/token-store.ts';
 import { compareText, sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
@@ -23,6 +24,7 @@ import { shortNameOf } from '../../net/members/reference.ts';
 import { BACKUP_GRACE_MS } from '../../node/backup/last-backup.ts';
 import type { KeyAvailability } from '../../node/key-availability.ts';
 import type { Node } from '../../node/node.ts';
+import { accessNotes, accessRisks, dueUsers, EXPIRY_STATES } from '../access-risks.ts';
 import { keysAtRisk } from '../key-risks.ts';
 import type { RiskFacts } from '../risk-facts.ts';
 import { riskFacts } from '../risk-facts.ts';
@@ -43,6 +45,7 @@ import {
   riskNotification,
   testNotification,
   tokenNotification,
+  userNotification,
 } from './messages.ts';
 import { failureCause, isDelivered, post, WEBHOOK_LIMITS, Webhook } from './webhook.ts';
 
@@ -62,6 +65,22 @@ const RISK_DELAYS: readonly (readonly [RiskEvent, ms: number])[] = [
   ['snapshot.failed', 600_000],
   ['recovery.mismatch', 0],
   ['recovery.unprotected', BACKUP_GRACE_MS],
+  ['access.fork', 0],
+  ['access.missing', 600_000],
+  ['access.suspended', 600_000],
+  ['access.no-listener', 600_000],
+  ['access.stale-key', 600_000],
+];
+
+/**
+ * Every host that notices one of these reports it, because the sender may not see it.
+ */
+const LOCAL_EVENTS: readonly RiskEvent[] = [
+  'snapshot.failed',
+  'recovery.mismatch',
+  'recovery.unprotected',
+  'access.fork',
+  'access.no-listener',
 ];
 
 const idsOf = memoizeWeak(
@@ -69,11 +88,12 @@ const idsOf = memoizeWeak(
     new Set(keys.map(({ keyId }) => keyId)),
 );
 
-/** Turns successive risk facts into notifications about hosts and keys. Pure. */
+/** Turns successive risk facts into notifications about hosts, keys and users. Pure. */
 export class OutageTracker {
   readonly #down = new Debouncer();
   readonly #keys = new Map<KeyEvent, Debouncer>();
   readonly #risks = new Map<RiskEvent, Debouncer>();
+  readonly #users = { expiring: new Debouncer(), expired: new Debouncer() };
 
   /**
    * @param isSender whether this host is the sender, if the hosts that match `isExcluded` are left out.
@@ -106,7 +126,11 @@ export class OutageTracker {
       return [keyNotification(event, due, facts)];
     };
     const self = hosts.find(({ isSelf }) => isSelf)?.name ?? '';
-    const risks = snapshotRisks(facts).filter(({ id }) => !isIgnored(id, facts));
+    const risks = [
+      ...snapshotRisks(facts).filter(({ id }) => !isIgnored(id, facts)),
+      ...accessRisks(facts),
+      ...accessNotes(facts),
+    ];
     const ofRisks = RISK_DELAYS.flatMap(([event, minDelayMs]) => {
       const found = risks.filter(({ id }) => id === RISK_EVENTS[event]);
       if (found.length === 0 && !this.#risks.has(event)) return [];
@@ -114,9 +138,18 @@ export class OutageTracker {
       this.#risks.set(event, debouncer);
       const holding = new Set(found.map(({ id }) => id));
       const { raised } = debouncer.observe(holding, nowMs, Math.max(delayMs, minDelayMs));
-      // The sender cannot see another host's failures or recovery list.
-      const isShared = event === 'snapshot.missing' || event === 'snapshot.old';
+      const isShared = !LOCAL_EVENTS.includes(event);
       return raised.size > 0 && (sends || !isShared) ? riskNotification(event, found, self) : [];
+    });
+    const ofUsers = EXPIRY_STATES.map((state) => {
+      const idOf = ({ name, expires }: User): string => `${name} ${expires}`;
+      // A starting host may have an old list, and does not know the other senders yet.
+      const due = facts.isStarting ? [] : dueUsers(facts.access?.list, state, facts.wallMs);
+      const { raised } = this.#users[state].observe(new Set(due.map(idOf)), nowMs, delayMs);
+      return userNotification(
+        state,
+        due.filter((user) => sends && raised.has(idOf(user))),
+      );
     });
     const among = (ids: ReadonlySet<string>) =>
       hosts.filter((host) => sends && ids.has(host.peerId));
@@ -133,6 +166,7 @@ export class OutageTracker {
       ),
       ...report('key.old-shares', retaining, RETAINED_MS),
       ...ofRisks,
+      ...ofUsers,
     ].filter(({ count }) => count > 0);
   }
 }

@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import { encodeSignedList } from '../../../src/access/list.ts';
 import { loadTlsIdentity } from '../../../src/auth/listener/tls-identity.ts';
 import type { Permission } from '../../../src/auth/scope.ts';
 import { SUSPENDED_TOKENS, TokenStore } from '../../../src/auth/token-store.ts';
@@ -20,12 +21,14 @@ import {
   restoreWarnings,
 } from '../../../src/node/backup/host-state.ts';
 import { prepareDataDir } from '../../../src/storage/datadir.ts';
-import { formatFile, readFormat } from '../../../src/storage/format.ts';
+import { encodeFormatRow, formatFile, readFormat } from '../../../src/storage/format.ts';
 import { loadPeerId } from '../../../src/storage/identity.ts';
 import { keySource } from '../../../src/storage/shares.ts';
 import { systemRandom as random } from '../../../src/system/system.ts';
+import { admin, firstList } from '../../access/support.ts';
 import { quietLogger as log, memoryKeyValue, testClock } from '../../support/world.ts';
 import { all, head, identity, items, keyId, stream } from './contents.ts';
+import { openLists } from './lists.ts';
 
 const config = { httpListen: ':8750', httpNames: [], httpCertificate: undefined };
 const READ: readonly Permission[] = [{ scope: 'read' }];
@@ -57,10 +60,11 @@ async function openHost(restored?: HostState) {
   const { pin } = await loadTlsIdentity({ dataDir: paths.dir });
   const tokens = await openTokens(store);
   const files = { paths, key: identity, source };
-  const reader = new HostStateReader({ store, files, tokens, config, random, log });
+  const accessLists = await openLists(store);
+  const reader = new HostStateReader({ store, files, tokens, accessLists, config, random, log });
   const create = async (name: string, may = READ) =>
     bearerOf(await tokens.create({ name, may, ttlMs: 86_400_000 }));
-  return { paths, store, pin, tokens, reader, create };
+  return { paths, store, pin, tokens, accessLists, reader, create };
 }
 
 const sealed = async () => decodeHostState(await host.reader.encoded());
@@ -157,4 +161,22 @@ it('rejects a host seal with a malformed identity or token', async () => {
 it('says what an old backup lacks', async () => {
   const state = await hostStateOfBackup({ head: head(), items: () => stream(items()) });
   expect(restoreWarnings(state, config).join()).toMatch(/tokens are lost.*TLS key/);
+});
+
+it('saves the access list, in a form that release 0.3 refuses to run', async () => {
+  const list = firstList([admin('lead')]);
+  await host.accessLists.install(list);
+  expect((await sealed()).accessList).toEqual(encodeSignedList(list));
+  // Every release restores a backup by copying its rows.
+  const copy = memoryKeyValue();
+  for await (const item of host.reader.backupItems())
+    if ('row' in item) await copy.sub(item.table).put(...item.row);
+  expect(await copy.sub('node').get('format')).toEqual(encodeFormatRow(0, ['access']));
+  expect(await openLists(copy)).toMatchObject({ mode: 'suspended', current: { hash: list.hash } });
+  for (const state of [await sealed(), await backedUp()]) {
+    expect(restoreWarnings(state, config)).toEqual([
+      expect.stringContaining('users cannot log in'),
+    ]);
+    expect(await readFormat(formatFile((await openHost(state)).paths.db))).toBe(3);
+  }
 });

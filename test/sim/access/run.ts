@@ -199,7 +199,7 @@ class Scenario {
     await world.deliver();
     for (const host of hosts.filter(needsOwner)) {
       await this.#install(host, merged);
-      await host.lists!.resume();
+      await host.lists!.resume(merged.hash);
     }
     await world.heal();
     for (const { name, lists } of hosts) {

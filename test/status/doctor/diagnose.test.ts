@@ -77,6 +77,7 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   ...(['key-cannot-sign', 'key-share', 'key-no-spare', 'key-retained', 'restored'] as const).map(
     atRisk,
   ),
+  ...(['access-fork', 'access-missing', 'access-suspended'] as const).map(atRisk),
   [running({ slowDisk: 'it is slow' }), 'slow-disk'],
   [running({ members: [member(2), member(3, { aheadMs: -60_000 })] }), 'clock-elsewhere'],
   [running({ members: [member(2), member(3, { givenName: 'n1' })] }), 'equal-names'],
