@@ -49,6 +49,8 @@ const GROUPS: HelpGroups = {
     'offline',
   ],
   'Manage the cluster': [
+    'user',
+    'access',
     'roster',
     'peers',
     'leader',

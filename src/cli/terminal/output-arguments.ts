@@ -23,6 +23,8 @@ const NEED_FILE: ReadonlyMap<string, string> = new Map([
   ['bundle', "standard output receives the list of the bundle's contents"],
   ['key share', 'the daemon erases its copy of the share, so the share must be on disk first'],
   ['session show', 'the message may be binary, and may come with a second file'],
+  ['user add', 'the private key must be on disk before the hosts accept it'],
+  ['user edit', 'the private key must be on disk before the hosts accept it'],
 ]);
 
 export const notToStdout = (subject: string, why: string): BzzzError =>

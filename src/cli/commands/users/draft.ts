@@ -1,0 +1,165 @@
+/**
+ * Turns the users that an administrator wants into a list. It resolves key names, and checks what
+ * the rules in src/access cannot: paths, signing rules, suites and the cluster's own keys.
+ * @module
+ */
+import { createList, type SignedList } from '../../../access/list.ts';
+import { credentialText } from '../../../access/list-rules.ts';
+import { findUser, keyNamesOf, permissionsOf } from '../../../access/permissions.ts';
+import type { AccessList, User } from '../../../access/types.ts';
+import { permissionPattern } from '../../../auth/permissions.ts';
+import type { KeyId } from '../../../base/brands.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { quoteIfOdd } from '../../../base/escape.ts';
+import { checkRules } from '../../../mpc/changes/rule-checks.ts';
+import { parseRule } from '../../../mpc/policy/formats/rule-text.ts';
+import { isDecryptionSuite } from '../../../mpc/types.ts';
+import { rulesOf } from './differences.ts';
+import { type AdminDeps, askAll, type ClusterKey, type ListHost, mainFailure } from './hosts.ts';
+
+/** `keys` may lack names that the users' permissions have. */
+export type Draft = Pick<AccessList, 'quorum' | 'keys' | 'users'>;
+
+type HostKeys = ReadonlyMap<ListHost, readonly ClusterKey[]>;
+
+const NO_ID = '0'.repeat(64);
+
+/**
+ * Checks the list's own rules and its size, without asking any host.
+ * @throws BAD_REQUEST, TOO_LARGE.
+ */
+export function checkDraft({ quorum, users }: Draft): void {
+  const keys = [...new Set(users.flatMap(keyNamesOf))].map(
+    (name, i) => [name, String(i).padStart(NO_ID.length, '0') as KeyId] as const,
+  );
+  const clusterId = NO_ID as AccessList['clusterId'];
+  createList({ clusterId, serial: 1, parents: [], quorum, keys, users });
+}
+
+/**
+ * Checks only what `draft` adds to `current`, so that a removal depends on no host's keys.
+ * @param hosts the hosts to ask for their keys.
+ * @throws BAD_REQUEST, BAD_USAGE, INVALID_ADDRESS, TOO_LARGE; NOT_FOUND or CONFLICT for a key.
+ */
+export async function resolveDraft(
+  deps: AdminDeps,
+  hosts: readonly ListHost[],
+  current: SignedList | undefined,
+  draft: Draft,
+): Promise<{ readonly resolved: Draft; readonly warnings: readonly string[] }> {
+  checkDraft(draft);
+  const before = new Map(current?.list.keys);
+  const ids = new Map([...before, ...draft.keys]);
+  const added = draft.users.map((user) =>
+    keyNamesOf(user).some((name) => before.has(name) && before.get(name) !== ids.get(name))
+      ? user
+      : additions(current && findUser(current.list, user.name), user),
+  );
+  const needsKeys = added.some((user) => user.credentials.length + keyNamesOf(user).length > 0);
+  const { answers, failures } = await askAll(deps, needsKeys ? hosts : [], (host, signal) =>
+    host.keys(signal),
+  );
+  if (needsKeys && answers.size === 0) throw mainFailure(failures);
+
+  const warnings: string[] = [];
+  const keys = new Map<string, ClusterKey>();
+  for (const name of new Set(added.flatMap(keyNamesOf))) {
+    const id = ids.get(name);
+    const key = findKey(answers, name, id);
+    if (key !== undefined) {
+      ids.set(name, key.keyId);
+      keys.set(name, key);
+    }
+    if (key?.name === name) continue;
+    warnings.push(
+      `in the access list, ${name} means the key with ID ${id}, which ${key ? `is named ${key.name}` : 'was not found'}; to change that, edit "keys" in the output of \`bzzz access export\``,
+    );
+  }
+  for (const user of added) {
+    checkNotClusterKey(user, answers);
+    checkPermissions(user, keys);
+  }
+  return { resolved: { quorum: draft.quorum, users: draft.users, keys: [...ids] }, warnings };
+}
+
+/** Returns the user with only the credentials and permissions that are new. */
+function additions(old: User | undefined, user: User): User {
+  if (old === undefined) return user;
+  const credentials = old.credentials.map(credentialText);
+  const rules = rulesOf(old);
+  return {
+    ...user,
+    credentials: user.credentials.filter((one) => !credentials.includes(credentialText(one))),
+    may: user.may.filter((text) => !old.may.includes(text)),
+    allow: user.allow.filter((pair) => !rules.includes(pair.join('='))),
+  };
+}
+
+/** Finds a key by its ID if the list or the file has one. Otherwise all hosts must agree on it. */
+function findKey(answers: HostKeys, name: string, id: KeyId | undefined): ClusterKey | undefined {
+  const views = [...answers].map(([host, keys]) => ({
+    host,
+    matches: keys.filter((key) => (id === undefined ? key.name === name : key.keyId === id)),
+  }));
+  const [key] = views.flatMap(({ matches }) => matches);
+  if (id !== undefined) return key;
+  if (key === undefined) {
+    throw new BzzzError('NOT_FOUND', `key ${quoteIfOdd(name)} not found`, {
+      why: 'a permission can name only an existing key',
+      hint: 'run `bzzz key ls` to list the keys',
+    });
+  }
+  if (views.every(({ matches }) => matches.length === 1 && matches[0]?.keyId === key.keyId))
+    return key;
+  throw new BzzzError('CONFLICT', `the hosts do not agree on one key named ${name}`, {
+    why: views
+      .map(
+        ({ host, matches }) =>
+          `${host.name} has ${matches.map((k) => k.keyId).join(' and ') || 'none'}`,
+      )
+      .join('; '),
+    hint: 'retry if the key is new; otherwise put its ID under "keys" in a file for `bzzz access apply`',
+  });
+}
+
+function checkNotClusterKey({ name, credentials }: User, answers: HostKeys): void {
+  const fingerprints = credentials.map(credentialText);
+  for (const [host, keys] of answers) {
+    const own = keys.find(({ fingerprint = '' }) => fingerprints.includes(fingerprint));
+    if (own === undefined) continue;
+    throw new BzzzError(
+      'BAD_REQUEST',
+      `an SSH key of user ${name} is one of the cluster's own keys`,
+      {
+        why: `${host.name} has ${own.fingerprint} as key ${own.name}, so a host could log in as this user`,
+        hint: 'use a key that only the user has; `ssh-keygen -t ed25519` creates one',
+      },
+    );
+  }
+}
+
+function checkPermissions(user: User, keys: ReadonlyMap<string, ClusterKey>): void {
+  const checkSuite = (name: string, isDecryption: boolean): void => {
+    const suite = keys.get(name)?.suite;
+    if (suite === undefined || isDecryptionSuite(suite) === isDecryption) return;
+    throw new BzzzError('BAD_REQUEST', `key ${name} cannot ${isDecryption ? 'decrypt' : 'sign'}`, {
+      why: `its suite is ${suite}`,
+      hint: `use the permission ${isDecryption ? 'sign' : 'decrypt'}:${name}, or another key`,
+    });
+  };
+  try {
+    for (const one of permissionsOf(user)) {
+      if ('path' in one) permissionPattern(one.path);
+      if ('key' in one && one.scope !== 'approve') checkSuite(one.key, one.scope === 'decrypt');
+    }
+    for (const [name, rule] of user.allow) {
+      checkSuite(name, false);
+      const suite = keys.get(name)?.suite;
+      if (suite === undefined) parseRule(rule);
+      else checkRules([rule], suite);
+    }
+  } catch (thrown) {
+    const { code, message, reason, hint } = toBzzzError(thrown);
+    throw new BzzzError(code, `user ${user.name}: ${message}`, { why: reason, hint });
+  }
+}

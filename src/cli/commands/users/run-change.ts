@@ -1,0 +1,156 @@
+/**
+ * The terminal's side of a change: it shows the differences, signs with the user's SSH key, and
+ * reports which hosts confirmed.
+ * @module
+ */
+import { formatChange } from '../../../access/history-file.ts';
+import { type Link, providersOf } from '../../../access/link.ts';
+import { type SignedList, signersOf } from '../../../access/list.ts';
+import { credentialText, maySignLists } from '../../../access/list-rules.ts';
+import { signAsUser } from '../../../auth/credentials/ssh-keys.ts';
+import { counted, joinNames } from '../../../base/counted.ts';
+import { BzzzError, ERRORS } from '../../../base/errors.ts';
+import type { Login } from '../../../client/node/login.ts';
+import type { Context } from '../../terminal/context.ts';
+import { readLine } from '../../terminal/input.ts';
+import { writeOutput } from '../../terminal/output-file.ts';
+import { visible } from '../../terminal/text.ts';
+import { changeList, checkConfirmed, type Edit, type Proposal, propose } from './change.ts';
+import { connectAll } from './connect.ts';
+import { differences } from './differences.ts';
+import { listName, survey } from './survey.ts';
+
+export interface ChangeOptions {
+  readonly dryRun?: boolean;
+}
+
+export const DRY_RUN = ['--dry-run', 'Show the change, but do not sign it'] as const;
+
+/** @throws NO_TOKEN. */
+export async function requireLogin(context: Context): Promise<Login> {
+  const login = await context.asUser().login();
+  if (login !== undefined) return login;
+  throw new BzzzError('NO_TOKEN', 'you must log in as an administrator to change users', {
+    why: "hosts accept only changes that an administrator's SSH key has signed",
+    hint: 'run `bzzz login LINK`; on a host, `bzzz access link` prints the link',
+  });
+}
+
+/** The link has the pins that this client has verified, not those that one host reports. */
+export const linkOf = ({ link }: Login, { list }: SignedList): Link => ({
+  ...link,
+  providers: providersOf(list),
+});
+
+export const linesText = (lines: readonly string[]): string =>
+  lines.map((line) => `${visible(line)}\n`).join('');
+
+/** Everything shown comes from the bytes that will be signed. */
+export function reviewLines({ next, parents }: Proposal): readonly string[] {
+  const signers = new Set(parents.flatMap(({ list }) => signersOf(list, next)));
+  return [
+    ...parents.flatMap((parent) => {
+      const lines = differences(parent.list, next.list);
+      return [
+        `changes to ${listName(parent)}:`,
+        ...(lines.length > 0 ? lines : ['none']).map((line) => `  ${line}`),
+      ];
+    }),
+    ...(signers.size > 0 ? [`already signed by ${joinNames([...signers])}`] : []),
+  ];
+}
+
+interface Hooks {
+  /** Whether to prompt on a terminal. */
+  readonly asks?: boolean;
+  /** Runs between signing and submitting. */
+  readonly onSigned?: () => Promise<void>;
+  /** Adds to the output. */
+  readonly describe?: (list: SignedList) => { fields: object; lines: readonly string[] };
+}
+
+/** @returns the exit code. A change that still needs signatures is not a success. */
+export async function runChange(
+  context: Context,
+  login: Login,
+  edit: Edit,
+  { dryRun, asks, onSigned, describe }: ChangeOptions & Hooks,
+): Promise<number> {
+  const deps = await connectAll(context.asUser(), login);
+  if (dryRun) {
+    const proposal = await propose(deps, await survey(deps), edit);
+    const [changes, warnings] = proposal ? [reviewLines(proposal), proposal.warnings] : [[], []];
+    context.result({ changes, warnings }, () => linesText(proposal ? changes : ['no changes']));
+    context.warn(warnings);
+    return 0;
+  }
+
+  let shown: Proposal | undefined;
+  const review = async (proposal: Proposal): Promise<void> => {
+    shown = proposal;
+    const prompts = asks && context.interactive && !context.json;
+    if (prompts || !(context.json || context.quiet))
+      context.io.err.write(linesText(reviewLines(proposal)));
+    context.warn(proposal.warnings);
+    if (prompts) await askToSign(context);
+  };
+  const sign = async (content: Uint8Array): Promise<Uint8Array> => {
+    const admins = (shown?.parents ?? []).flatMap(({ list }) => list.users.filter(maySignLists));
+    const fingerprints = admins.flatMap(({ credentials }) => credentials.map(credentialText));
+    const { signal, io } = context;
+    const options = { env: io.env, signal, credential: login.credential, fingerprints };
+    return signAsUser('list@bzzz', content, options);
+  };
+  const outcome = await changeList({ ...deps, review, sign, onSigned }, edit);
+  const { status, list, missingSignatures, confirmed, unconfirmed } = outcome;
+  context.warn(outcome.warnings);
+  const late = checkConfirmed(outcome);
+  context.warn(late);
+
+  const changeFile = status === 'pending' ? `access-${list.hash.slice(0, 8)}.change` : undefined;
+  if (changeFile !== undefined) {
+    const hint = 'run the command in a writable directory';
+    await writeOutput(context, changeFile, Buffer.from(formatChange(list)), {
+      mode: 0o666,
+      umask: true,
+      hint,
+    });
+  }
+  const summary =
+    changeFile === undefined
+      ? [
+          `${status === 'unchanged' ? 'no changes; ' : ''}${listName(list)} is in effect on ${joinNames(confirmed.map(({ name }) => name))}`,
+        ]
+      : [
+          `not in effect yet: the change needs ${counted(missingSignatures, 'more signature')}`,
+          `send ${changeFile} to another administrator, who runs:`,
+          `  bzzz access apply ${changeFile}`,
+        ];
+  const extra = describe?.(list);
+  const document = {
+    status,
+    hash: list.hash,
+    serial: list.list.serial,
+    changes: shown && status !== 'unchanged' ? reviewLines(shown) : [],
+    confirmed,
+    unconfirmed,
+    ...(changeFile !== undefined && { changeFile, missingSignatures }),
+    ...extra?.fields,
+    warnings: [...(shown?.warnings ?? []), ...outcome.warnings, ...late],
+  };
+  context.result(
+    document,
+    () => linesText([...summary, ...(extra?.lines ?? [])]),
+    () => [changeFile ?? list.hash],
+  );
+  return status === 'pending' ? ERRORS.NO_QUORUM.exit : 0;
+}
+
+async function askToSign({ io }: Context): Promise<void> {
+  io.err.write('Sign this change? [y/N] ');
+  if (/^y(?:es)?$/i.test(await readLine(io.stdin))) return;
+  throw new BzzzError('BAD_USAGE', 'the change was not confirmed', {
+    why: 'nothing was changed',
+    hint: 'repeat the command and answer y, or add --yes',
+  });
+}

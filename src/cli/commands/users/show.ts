@@ -1,0 +1,152 @@
+/**
+ * The commands that only read the access list: `user ls`, `access export` and `access link`. With a
+ * login they compare all hosts. A host's owner sees that host's own list.
+ * @module
+ */
+import { formatHistory } from '../../../access/history-file.ts';
+import { formatLink } from '../../../access/link.ts';
+import { credentialText } from '../../../access/list-rules.ts';
+import { isExpired } from '../../../access/permissions.ts';
+import type { User } from '../../../access/types.ts';
+import { MAX_NOTICE_MS } from '../../../auth/token-lifecycle.ts';
+import { joinNames } from '../../../base/counted.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { isoTime } from '../../../base/iso-time.ts';
+import type { AccessResponse } from '../../../node/schemas/access-schemas.ts';
+import type { Context } from '../../terminal/context.ts';
+import { fields, table } from '../../terminal/text.ts';
+import { connectAll, connectOne, listRequest, noList } from './connect.ts';
+import { rulesOf } from './differences.ts';
+import { noSuchUser } from './edits.ts';
+import { mainFailure } from './hosts.ts';
+import { formatYaml, listDocument } from './list-yaml.ts';
+import { linesText, linkOf } from './run-change.ts';
+import { forkWarnings, listName, type Survey, survey } from './survey.ts';
+
+/** @param isOfflineAllowed whether the client's own history suffices if no host responds. */
+async function read(
+  context: Context,
+  isOfflineAllowed = false,
+): Promise<Survey & { readonly warnings: readonly string[] }> {
+  const login = await context.login();
+  const found = await survey(await (login ? connectAll(context, login) : connectOne(context)));
+  const { heads, failures, isContested, base } = found;
+  if (heads.size === 0 && !isOfflineAllowed) throw mainFailure(failures);
+  const warnings = [
+    ...[...failures].map(
+      ([{ name }, { message }]) => `cannot read the list of ${name}: ${message}`,
+    ),
+    ...forkWarnings(found),
+    ...(isContested || heads.size === 0
+      ? [`using ${listName(base)}, the latest that this client has verified`]
+      : []),
+  ];
+  context.warn(warnings);
+  return { ...found, warnings };
+}
+
+export function statusOf(user: User, wallMs: number): 'active' | 'expiring' | 'expired' {
+  if (isExpired(user, wallMs)) return 'expired';
+  return isExpired(user, wallMs + MAX_NOTICE_MS) ? 'expiring' : 'active';
+}
+
+const viewOf = (user: User) => ({
+  name: user.name,
+  admin: user.admin,
+  status: statusOf(user, Date.now()),
+  expiresAt: user.expires === undefined ? null : isoTime(user.expires),
+  credentials: user.credentials.map(credentialText),
+  may: user.may,
+  allow: rulesOf(user),
+});
+
+const detailsText = (user: ReturnType<typeof viewOf>): string =>
+  fields([
+    ['name', user.name],
+    ['admin', user.admin ? 'yes' : 'no'],
+    ['status', user.status],
+    ['expires', user.expiresAt ?? 'never'],
+    ...user.credentials.map((text) => ['credential', text] as const),
+    ...user.may.map((text) => ['may', text] as const),
+    ...user.allow.map((text) => ['allow', text] as const),
+  ]);
+
+export async function listUsers(context: Context, only: string | undefined): Promise<void> {
+  const { base, warnings } = await read(context);
+  const { serial, quorum } = base.list;
+  const users = base.list.users.filter(({ name }) => name === (only ?? name)).map(viewOf);
+  if (only !== undefined && users.length === 0) throw noSuchUser(only);
+  const expiring = users
+    .filter(({ status }) => status === 'expiring')
+    .map(
+      ({ name, expiresAt }) =>
+        `user ${name} expires at ${expiresAt}; run \`bzzz user edit ${name} --ttl DURATION\``,
+    );
+  const rows = users.map((user) => [
+    user.name,
+    user.admin ? 'yes' : 'no',
+    user.expiresAt?.replace(/:\d\d\.\d+Z$/, 'Z') ?? 'never',
+    user.status,
+    [...user.may, ...user.allow].join(', '),
+  ]);
+  context.result(
+    { hash: base.hash, serial, quorum, users, warnings: [...warnings, ...expiring] },
+    () =>
+      only === undefined
+        ? table(['NAME', 'ADMIN', 'EXPIRES', 'STATUS', 'PERMISSIONS'], rows, context.tableWidth)
+        : users.map(detailsText).join(''),
+    () => users.map(({ name }) => name),
+  );
+  if (!context.quiet) context.warn(expiring);
+}
+
+/** A history is needed exactly when restored hosts refuse all logins, so it works offline. */
+export async function exportList(
+  context: Context,
+  { history }: { readonly history?: boolean },
+): Promise<void> {
+  const { base, past, warnings } = await read(context, history);
+  const text = history ? formatHistory(past) : formatYaml(base.list);
+  const document = history
+    ? { lists: past.map((one) => listRequest(one).list) }
+    : { list: listDocument(base.list) };
+  context.result(
+    { ...document, warnings },
+    () => text,
+    () => text.trimEnd().split('\n'),
+  );
+}
+
+export function omittedHosts({ members, hosts }: AccessResponse): readonly string[] {
+  const omitted = members.filter(({ peerId }) => !hosts.some((host) => host.peerId === peerId));
+  if (omitted.length === 0) return [];
+  const names = joinNames(omitted.map(({ name }) => name));
+  return [
+    `the link omits ${names}; run \`bzzz access link\` once every host has the list and accepts logins`,
+  ];
+}
+
+export async function printLink(context: Context): Promise<void> {
+  const login = await context.login();
+  const print = (link: string, warnings: readonly string[]): void =>
+    context.result(
+      { link, warnings },
+      () => linesText([link]),
+      () => [link],
+    );
+  if (login !== undefined) {
+    const { base, warnings } = await read(context);
+    return print(formatLink(linkOf(login, base)), warnings);
+  }
+  const { access } = await connectOne(context);
+  if (access.list === null) throw noList();
+  if (access.link === null) {
+    throw new BzzzError('NOT_FOUND', 'no host has an address for logins', {
+      why: access.warnings.join('; ') || 'no host has a network listener',
+      hint: 'check BZZZ_HTTP_LISTEN on each host',
+    });
+  }
+  const warnings = [...access.warnings, ...omittedHosts(access)];
+  context.warn(warnings);
+  print(access.link, warnings);
+}

@@ -1,0 +1,175 @@
+/**
+ * Finds the current access list without trusting any one host. A list is authentic if a majority of
+ * the hosts have it or a descendant, or if it descends from a list that this client has verified.
+ * The client never goes back behind its own latest list.
+ * @module
+ */
+import type { SignedList } from '../../../access/list.ts';
+import type { ListHash } from '../../../access/types.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { type AdminDeps, askAll, type ListHost, type Member, mainFailure } from './hosts.ts';
+import { ListGraph } from './list-graph.ts';
+
+/** Bounds the history that is read from one host. */
+const HISTORY = { lists: 4_096, bytes: 64 * 1_048_576 } as const;
+/** A merge continues from its highest parent, so a rogue branch could use up the serials. */
+const SERIAL_LEAD = 1_000_000;
+
+export interface Survey {
+  /** The list to show and to edit. */
+  readonly base: SignedList;
+  /** Whether rival lists leave it open how `base` continues. Only a merge is possible then. */
+  readonly isContested: boolean;
+  /** The authentic lists that have no successor. There are several after a fork. */
+  readonly branches: readonly SignedList[];
+  /** The authentic lists before `base`, including chains that an owner replaced, and then `base`. */
+  readonly past: readonly SignedList[];
+  readonly graph: ListGraph;
+  readonly heads: ReadonlyMap<ListHost, SignedList>;
+  readonly failures: ReadonlyMap<ListHost, BzzzError>;
+  /** The members for which this client has no address. */
+  readonly strangers: readonly (Member & { readonly reportedBy: string })[];
+}
+
+/**
+ * Asks every host, and adds the result to the client's history. If no host responds, the result is
+ * the latest list in that history.
+ * @throws NO_QUORUM, or a host's error, if no list can be verified.
+ */
+export async function survey(deps: AdminDeps): Promise<Survey> {
+  const { hosts, history } = deps;
+  const known = await history.read();
+  const { answers, failures } = await askAll(deps, hosts, (host, signal) => host.state(signal));
+  const heads = new Map([...answers].map(([host, { head }]) => [host, head]));
+  const reported = [...heads.values()];
+  const graph = new ListGraph(known, [...reported, ...(await fetchLists(deps, heads, known))]);
+
+  const support = (list: SignedList): number =>
+    reported.filter((head) => graph.descends(head, list)).length;
+  const agreed = graph.lists.findLast((list) => 2 * support(list) > hosts.length);
+  const isUnanimous = agreed !== undefined && support(agreed) === hosts.length;
+  const anchor = anchorOf(graph, known, agreed, isUnanimous);
+  if (anchor === undefined)
+    throw heads.size === 0 ? mainFailure(failures) : undecided(heads, failures);
+
+  const authentic = reported.filter(
+    (head) => graph.areRelated(head, anchor) && head.list.serial - anchor.list.serial < SERIAL_LEAD,
+  );
+  const branches = graph.tips([anchor, ...authentic]);
+  const [next = anchor, ...rivals] = branches.filter((one) => graph.descends(one, anchor));
+  const isOutvoted = agreed !== undefined && !graph.descends(next, agreed);
+  const isContested = rivals.length > 0 || isOutvoted;
+  const base = isContested ? anchor : next;
+  const lineage = graph.lineage(base);
+  if (base.hash !== known.at(-1)?.hash) await history.add(lineage);
+
+  const strangers = new Map<string, Survey['strangers'][number]>();
+  for (const [host, { members }] of answers) {
+    for (const member of members)
+      strangers.set(member.peerId, { ...member, reportedBy: host.name });
+  }
+  for (const { peerId } of hosts) strangers.delete(peerId);
+  const past = extendHistory(known, lineage);
+  return {
+    base,
+    isContested,
+    branches,
+    past,
+    graph,
+    heads,
+    failures,
+    strangers: [...strangers.values()],
+  };
+}
+
+/** Returns the latest list that is certainly part of the cluster's history. */
+function anchorOf(
+  graph: ListGraph,
+  known: readonly SignedList[],
+  agreed: SignedList | undefined,
+  isUnanimous: boolean,
+): SignedList | undefined {
+  const latest = known.at(-1);
+  if (latest === undefined || agreed === undefined) return latest ?? agreed;
+  if (graph.descends(agreed, latest)) return agreed;
+  // Owners start a new chain with `access init --from`. One host that missed this and one that lies
+  // could present an earlier chain as new, but with neither a higher serial nor every host's vote.
+  const isNewChain = !known.some((list) => graph.descends(agreed, list));
+  return isNewChain && (agreed.list.serial > latest.list.serial || isUnanimous) ? agreed : latest;
+}
+
+/** A history that already has the lineage's last list is at least as new, and stays unchanged. */
+export function extendHistory(
+  known: readonly SignedList[],
+  lineage: readonly SignedList[],
+): readonly SignedList[] {
+  if (known.some(({ hash }) => hash === lineage.at(-1)?.hash)) return known;
+  const added = new Set(lineage.map(({ hash }) => hash));
+  return [...known.filter(({ hash }) => !added.has(hash)), ...lineage];
+}
+
+/** Fetches the lists that lead to each unknown head. A failure only leaves that head unverified. */
+async function fetchLists(
+  deps: AdminDeps,
+  heads: Survey['heads'],
+  known: readonly SignedList[],
+): Promise<readonly SignedList[]> {
+  const lists: SignedList[] = [];
+  await askAll(deps, [...heads.keys()], async (host, signal) => {
+    const isHead = ({ hash }: SignedList): boolean => hash === heads.get(host)?.hash;
+    if (known.some(isHead)) return;
+    let [count, bytes] = [0, 0];
+    const readAfter = async (start: ListHash | undefined): Promise<boolean> => {
+      for (let after = start; ; ) {
+        const page = await host.history(after, signal);
+        for (const list of page) {
+          bytes += list.signatures.reduce((sum, one) => sum + one.length, list.content.length);
+          if (++count > HISTORY.lists || bytes > HISTORY.bytes) return false;
+          lists.push(list);
+          if (isHead(list)) return true;
+        }
+        after = page.at(-1)?.hash;
+        if (after === undefined) return false;
+      }
+    };
+    const latest = known.at(-1);
+    if (latest === undefined || !(await readAfter(latest.hash))) await readAfter(undefined);
+  });
+  return lists;
+}
+
+export const listName = ({ list, hash }: SignedList): string =>
+  `list ${list.serial} (${hash.slice(0, 8)})`;
+
+const headsText = (heads: Survey['heads']): readonly string[] =>
+  [...heads].map(([{ name }, head]) => `${name} has ${listName(head)}`);
+
+const undecided = (heads: Survey['heads'], failures: Survey['failures']): BzzzError =>
+  new BzzzError('NO_QUORUM', 'no majority of the hosts reports the same access list', {
+    why: [
+      ...headsText(heads),
+      ...[...failures].map(([{ name }, { message }]) => `${name}: ${message}`),
+    ].join('; '),
+    hint: 'start the other hosts, and check that `bzzz access init` had the same arguments on each',
+  });
+
+const MERGE_HINT =
+  'save the output of `bzzz access export`, edit it, and run `bzzz access apply --merge FILE`';
+const INSTALL_HINT =
+  'save the output of `bzzz access export --history`, and run `bzzz access init --from FILE` on each host that differs';
+
+export const contested = ({ heads, base, branches }: Survey): BzzzError =>
+  new BzzzError('CONFLICT', 'the hosts have conflicting access lists', {
+    why: [`this client has verified ${listName(base)}`, ...headsText(heads)].join('; '),
+    hint: branches.length > 1 ? MERGE_HINT : INSTALL_HINT,
+  });
+
+/** Describes the hosts whose list conflicts with the base. A host that only lags is not listed. */
+export const forkWarnings = ({ heads, base, branches, graph }: Survey): readonly string[] =>
+  [...heads]
+    .filter(([, head]) => !graph.descends(base, head))
+    .map(([{ name }, head]) =>
+      branches.some((branch) => graph.descends(branch, head))
+        ? `${name} has the conflicting ${listName(head)}; ${MERGE_HINT}`
+        : `${name} reports ${listName(head)}, which cannot be verified and was ignored; ${INSTALL_HINT}`,
+    );

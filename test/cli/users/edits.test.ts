@@ -1,0 +1,189 @@
+import { describe, expect, it } from 'vitest';
+import { formatHistory } from '../../../src/access/history-file.ts';
+import { type SignedList, whyNotSuccessor } from '../../../src/access/list.ts';
+import { findUser } from '../../../src/access/permissions.ts';
+import { fingerprintOfKey } from '../../../src/access/ssh-signature.ts';
+import type { User } from '../../../src/access/types.ts';
+import type { KeyId } from '../../../src/base/brands.ts';
+import { D } from '../../../src/base/setting.ts';
+import { differences, withdrawsRights } from '../../../src/cli/commands/users/differences.ts';
+import {
+  addUser,
+  applyFile,
+  editUser,
+  removeUsers,
+} from '../../../src/cli/commands/users/edits.ts';
+import { fileInstallation, firstInstallation } from '../../../src/cli/commands/users/install.ts';
+import { formatYaml } from '../../../src/cli/commands/users/list-yaml.ts';
+import { statusOf } from '../../../src/cli/commands/users/show.ts';
+import { admin, CLUSTER, firstList, keyOf, user } from '../../access/support.ts';
+import { exported, FIRST, lab, minus, plus, RELEASE } from './lab.ts';
+
+const OTHER = { ...RELEASE, keyId: 'ee'.repeat(32) as KeyId };
+const signer = (name: string) => user(name, { may: ['sign:release'] });
+
+describe('adding and editing users', () => {
+  it.each<[Partial<User>, string]>([
+    [{ may: ['owner'] }, 'invalid permission'],
+    [{ may: ['sign:relase'] }, 'key relase not found'],
+    [{ may: ['sign:backups'] }, 'key backups cannot sign'],
+    [{ may: ['decrypt:release'] }, 'key release cannot decrypt'],
+    [{ may: ['read:docs/*.md'] }, 'user cy: invalid'],
+    [{ may: ['write:ucxl://'] }, 'user cy: invalid'],
+    [{ allow: [['release', 'x509:dsn=a']] }, 'unknown limit'],
+    [{ allow: [['release', 'eth-tx']] }, 'do not support the eth-tx format'],
+    [{ allow: [['release', 'x509']], may: ['sign:release'] }, 'both a limited and an unlimited'],
+    [{ credentials: user('bob').credentials }, 'already belongs to user bob'],
+    [{ name: 'bob' }, 'user bob already exists'],
+  ])('refuses an invalid user before signing: %j', async (fields, message) => {
+    const { ada } = lab();
+    await expect(ada.run(addUser(user('cy', fields)))).rejects.toThrow(message);
+    expect(ada.reviewed).toEqual([]);
+  });
+
+  it("refuses the cluster's own key, even if only one host reports it", async () => {
+    const { ada, cellar } = lab();
+    cellar.clusterKeys = [{ ...RELEASE, fingerprint: fingerprintOfKey(keyOf('cy')) }];
+    for (const edit of [addUser(user('cy')), editUser('bob', { add: user('cy') })])
+      await expect(ada.run(edit)).rejects.toThrow("cluster's own keys");
+  });
+
+  it('does not let a lie about keys block a removal', async () => {
+    const { ada, cellar, users } = lab();
+    cellar.clusterKeys = [{ ...RELEASE, fingerprint: fingerprintOfKey(keyOf('max')) }];
+    await ada.run(removeUsers(['bob']));
+    expect(users()).toBe('ada,max');
+  });
+
+  it.each([[[OTHER]], [[RELEASE, OTHER]], [[]]])(
+    'refuses a key name on which the hosts disagree (%#)',
+    async (keys) => {
+      const { ada, shed } = lab();
+      shed.clusterKeys = keys;
+      await expect(ada.run(addUser(signer('cy')))).rejects.toThrow('do not agree');
+    },
+  );
+
+  it('keeps the key ID when another key takes the name', async () => {
+    const { ada, attic, hosts } = lab();
+    await ada.run(addUser(signer('cy')));
+    for (const host of hosts) host.clusterKeys = [OTHER];
+    await ada.run(addUser(signer('di')));
+    expect(attic.head.list.keys).toEqual([['release', RELEASE.keyId]]);
+    expect(ada.reviewed[1]?.warnings.join()).toContain('was not found');
+  });
+
+  it('rotates a credential, replaces rules and keeps an expiry until it is removed', async () => {
+    const { ada, attic } = lab();
+    const bob = () => findUser(attic.head.list, 'bob');
+    const { credentials } = user('new');
+    await ada.run(
+      editUser('bob', { add: { credentials, allow: [['release', 'x509']] }, expires: 9 }),
+    );
+    expect(bob()?.credentials).toHaveLength(2);
+    const remove = { credentials: [fingerprintOfKey(keyOf('bob'))], allow: ['release'] };
+    await ada.run(editUser('bob', { remove, add: { allow: [['release', 'jws']] } }));
+    expect(bob()).toMatchObject({ credentials, allow: [['release', 'jws']], expires: 9 });
+    await ada.run(editUser('bob', { expires: null }));
+    expect(bob()).not.toHaveProperty('expires');
+  });
+
+  it('does not report success for a misspelled withdrawal', async () => {
+    const { ada } = lab();
+    for (const edit of [
+      removeUsers(['bob', 'bbo']),
+      editUser('bob', { remove: { may: ['write:a/'] } }),
+    ])
+      await expect(ada.run(edit)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(ada.run(removeUsers(['ada', 'max']))).rejects.toThrow('must keep at least');
+  });
+
+  it('reports an expiry 14 days ahead', () => {
+    const statuses = [0, 6 * D, 20 * D].map((now) =>
+      statusOf(user('cy', { expires: 20 * D }), now),
+    );
+    expect(statuses).toEqual(['active', 'expiring', 'expired']);
+  });
+
+  it('shows a change of key ID, and escapes invisible characters', () => {
+    const { list } = firstList([admin('ada'), signer('cy')], {
+      keys: [['release', RELEASE.keyId]],
+    });
+    const users = [admin('ada', { may: ['read:a\u202eb'] }), signer('cy')];
+    const next = firstList(users, { keys: [['release', OTHER.keyId]] }).list;
+    expect(differences(list, next)).toEqual([
+      `change key release from ID ${RELEASE.keyId} to ${OTHER.keyId}`,
+      'change user ada',
+      '  + may read:a\\u202eb',
+    ]);
+    expect(withdrawsRights(list, next)).toBe(true);
+  });
+});
+
+describe('applying a file', () => {
+  it.each([
+    ['a removal', removeUsers(['bob'])],
+    ['a withdrawn permission', editUser('bob', { remove: { may: ['write'] } })],
+    ['an expiry', editUser('bob', { expires: 9 })],
+  ])('a stale export undoes %s only with --restore', async (_, edit) => {
+    const { ada, client, attic } = lab();
+    const file = await exported(FIRST);
+    await client('max').run(edit);
+    for (const serial of [1, 0, 99])
+      await expect(ada.run(applyFile({ ...file, serial }))).rejects.toThrow('withdrawn from bob');
+    await ada.run(applyFile(file, { restore: ['bob'] }));
+    expect(attic.head.list.users).toEqual(FIRST.list.users);
+  });
+
+  it('distrusts a file that is older than all known lists', async () => {
+    const { ada } = lab(minus(FIRST, 'bob'));
+    await expect(ada.run(applyFile(await exported(FIRST)))).rejects.toThrow('withdrawn from bob');
+  });
+
+  it('applies one file repeatedly, and warns about users that it lacks', async () => {
+    const { ada, users } = lab();
+    const file = { ...(await exported(plus(FIRST, user('cy')))), serial: 1 };
+    await ada.run(addUser(user('di')));
+    await ada.run(applyFile(file));
+    expect(ada.reviewed[1]?.warnings.join()).toContain('user di was added after');
+    expect([(await ada.run(applyFile(file))).status, users()]).toEqual([
+      'unchanged',
+      'ada,bob,cy,max',
+    ]);
+  });
+});
+
+describe('access init', () => {
+  const host = (...past: SignedList[]) => ({ deps: lab().ada, clusterId: CLUSTER, past });
+  const second = minus(FIRST, 'bob');
+
+  it('is harmless when repeated, and refuses another first list', async () => {
+    const { list } = await firstInstallation(host(), admin('ada'));
+    expect(list).toEqual(firstList([admin('ada')]));
+    const later = plus(list, user('cy'), 'ada');
+    expect((await firstInstallation(host(list, later), admin('ada'))).list).toEqual(later);
+    await expect(firstInstallation(host(list), admin('eve'))).rejects.toThrow(
+      'already has a different',
+    );
+  });
+
+  it('starts the same new chain on every host, to which old changes do not apply', async () => {
+    const install = async (...past: SignedList[]) =>
+      (await fileInstallation(host(...past), formatYaml(FIRST.list), 'f')).list;
+    const list = await install();
+    expect(list.list).toMatchObject({ parents: [], serial: 2 });
+    expect(await install(FIRST, plus(FIRST, admin('eve')))).toEqual(list);
+    expect(whyNotSuccessor(list, plus(FIRST, admin('eve')))?.code).toBe('CONFLICT');
+    await expect(install(FIRST, second)).rejects.toThrow('withdrawn from bob');
+  });
+
+  it("installs a history's last list exactly", async () => {
+    const { list } = await fileInstallation(host(), formatHistory([FIRST, second]), 'f');
+    expect([list.hash, whyNotSuccessor(FIRST, list)]).toEqual([second.hash, undefined]);
+  });
+
+  it("refuses another cluster's file", async () => {
+    const text = formatYaml(FIRST.list).replace(CLUSTER, OTHER.keyId);
+    await expect(fileInstallation(host(), text, 'f')).rejects.toThrow('another cluster');
+  });
+});
