@@ -66,6 +66,7 @@ export const CI: readonly string[] = [
   'mpc/protocols/sign/ecdsa/sessions',
   'mpc/protocols/sign/ecdsa/setups',
   'auth/authorization',
+  'auth/user-permissions',
   'node/backup/format-v2',
   'cli/cert',
   'cli/daemonless',

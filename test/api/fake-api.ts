@@ -16,7 +16,7 @@ import type { HostUsage } from '../../src/node/key-usage.ts';
 import type { InviteRequest, JobRequest } from '../../src/node/schemas/schemas.ts';
 import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
 import { systemClock } from '../../src/system/system.ts';
-import { type FakeNode, PEER_A, PEER_B } from './fake-node.ts';
+import { type FakeNode, KEY, PEER_A, PEER_B } from './fake-node.ts';
 
 /** Any subset of T. The compiler checks the names of the members, but not their signatures. */
 type Fake<T> = T extends (...args: never[]) => unknown
@@ -60,6 +60,8 @@ function contextOf(fake: FakeNode, channels: Channels): NodeContext {
     shutdown: fake.shutdown,
     settings: { set: fake.changeSetting },
     node: {
+      accessLists: {},
+      pendingRequests: { isWaiting: () => false },
       // A test may replace `party` by a real one.
       party: fake.party === fake ? { ...fake, keysHeldBy: () => ['release'] } : fake.party,
       backends: fake.backends,
@@ -125,6 +127,20 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     unlockedUntil: null,
     warnings: [],
   };
+  const cluster = { host: PEER_A, clusterId: 'ab', hosts: [], members: [] };
+  const whoami = { ...cluster, caller: 'owner', user: null, clusterName: 'lab', providers: [] };
+  const noList = { mode: 'none', hash: null, list: null, link: null, serial: 0, quorum: 0 };
+  const access = { ...cluster, ...noList, users: [], warnings: [] };
+  const pending = {
+    id: 'ab',
+    request: 'AA==',
+    key: { name: KEY.name, keyId: KEY.keyId, suite: KEY.suite, groupKey: KEY.publicKey },
+    state: 'waiting',
+    needs: 1,
+    waitingFor: ['ann'],
+    createdAt: KEY.createdAt,
+    deadline: KEY.createdAt,
+  };
   const byRoute: { [Name in keyof Operations]?: Stub } = {
     'GET /v1/status': () => fake.status(),
     'GET /v1/records/under-replicated': () => UNDER_REPLICATED,
@@ -182,6 +198,17 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
       return { ...created, overlapEndsAt: created.createdAt };
     },
     'GET /v1/certificate': () => fake.tokens.certificate(),
+    'GET /v1/access': () => access,
+    'POST /v1/access': () => ({ hash: 'ab' }),
+    'GET /v1/access/history': () => ({ lists: [] }),
+    'POST /v1/access/init': () => access,
+    'GET /v1/approvals': () => [],
+    'GET /v1/approvals/:id/message': () => ({}),
+    'POST /v1/approvals/:id/approve': () => pending,
+    'POST /v1/approvals/:id/deny': () => pending,
+    'POST /v1/login': () => ({ ...whoami, token: 'a.b', expiresAt: '2026-01-01T01:00:00.000Z' }),
+    'POST /v1/logout': () => ({ loggedOut: false }),
+    'GET /v1/whoami': () => whoami,
     'GET /v1/resume': () => ({ suspended: [], warnings: [], restore: [] }),
     'POST /v1/resume': () => ({ resumed: [] }),
     'GET /v1/tokens': () => fake.tokens.list(),

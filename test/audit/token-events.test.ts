@@ -7,8 +7,8 @@ import { BzzzError } from '../../src/base/errors.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 
 const READ_ROUTES = Object.fromEntries(
-  ALL_ROUTES.flatMap(({ name, operation: { auditRead } }) =>
-    auditRead ? [[name, auditRead]] : [],
+  ALL_ROUTES.flatMap(({ name, operation: { auditRead, scope } }) =>
+    auditRead && scope !== 'authenticated' ? [[name, auditRead]] : [],
   ),
 );
 const ADDRESS = 'ucxl://shared:notes@lab:page/a.md';

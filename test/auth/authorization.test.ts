@@ -64,7 +64,9 @@ describe('over the network, every route refuses', () => {
     }
   });
 
-  it.each(closed)('%s with a token that lacks only the scope %s', async (route, scope) => {
+  const scoped = closed.filter(([, scope]) => scope !== 'authenticated');
+
+  it.each(scoped)('%s with a token that lacks only the scope %s', async (route, scope) => {
     const bearer = await h.token(`but ${route}`.replaceAll(/\W+/g, '-'), allBut(scope));
     const { status, code } = await h.call(lineOf(route), bearer);
     expect([status, code?.replace(/^UCXL-403-/, '')]).toEqual([403, 'UNAUTHORISED']);
@@ -198,7 +200,9 @@ describe('unauthenticated clients', () => {
       'utf8',
     );
     const [sentence = ''] = /Without a token, a client can request.*?\)/s.exec(manual) ?? [];
-    const listed = [...sentence.matchAll(/`(\/[^`]*)`/g)].map(([, path]) => `GET ${path}`);
+    const listed = [...sentence.matchAll(/`(POST )?(\/[^`]*)`/g)].map(
+      ([, method = 'GET ', path]) => method + path,
+    );
     const others = [...PAGE_PATHS, ...SYSTEM_ROUTES.keys()].map((path) => `GET ${path}`);
     const routes = [...ALL.map(([route]) => route), ...others];
     const open: string[] = [];

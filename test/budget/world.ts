@@ -2,6 +2,7 @@
  * Three real nodes in this process, on loopback and on one virtual clock. `target` is the leader and
  * receives the floods, `honest` is a bystander, and `mallory` is a member that holds a share.
  */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { Agent, type RequestOptions, request } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -10,6 +11,7 @@ import { Api } from '../../src/api/api.ts';
 import { createNodeContext } from '../../src/api/core/context.ts';
 import { Recorder } from '../../src/audit/recorder.ts';
 import type { AuditEvent } from '../../src/audit/row.ts';
+import { authenticate } from '../../src/auth/authenticate.ts';
 import { openNetworkAccess } from '../../src/auth/listener/network-access.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Topic } from '../../src/base/budgets.ts';
@@ -115,7 +117,7 @@ export async function startHost(
     clock,
     log,
     limits: MANY,
-    check: async (bearer) => node.tokens.check(bearer),
+    check: async (bearer, queuedBy) => authenticate(node, bearer, queuedBy),
   });
   const version = '0.0.0';
   const deps = { effective, version, clock, random: systemRandom, log, events, recorder, access };

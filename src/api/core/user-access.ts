@@ -3,7 +3,14 @@
  * them in `users` refuses those users.
  * @module
  */
-import { checkPath, coversPath, type Grant, limitedReader, maySeeKey, userLacks } from '../../auth/scope.ts';
+import {
+  checkPath,
+  coversPath,
+  type Grant,
+  limitedReader,
+  maySeeKey,
+  userLacks,
+} from '../../auth/scope.ts';
 import { addressOf } from '../../node/records/content.ts';
 import { type Address, series } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
@@ -21,7 +28,11 @@ export const NAMED_KEY = {
 } as const;
 
 /** @throws UNAUTHORISED unless the caller may read the file at this address; INVALID_ADDRESS. */
-export async function checkReadable({ node }: NodeContext, grant: Grant, text: string): Promise<void> {
+export async function checkReadable(
+  { node }: NodeContext,
+  grant: Grant,
+  text: string,
+): Promise<void> {
   const login = limitedReader(grant);
   if (login === undefined) return;
   const { resolver, versions } = node.records;
@@ -42,8 +53,10 @@ export async function checkReadable({ node }: NodeContext, grant: Grant, text: s
 /** For operations that read the one file in the query parameter `address`. */
 export const NAMED_FILE = {
   with: 'path',
-  check: (context: NodeContext, { grant, query }: Call<{ readonly address?: string | undefined }>) =>
-    checkReadable(context, grant, query.address ?? ''),
+  check: (
+    context: NodeContext,
+    { grant, query }: Call<{ readonly address?: string | undefined }>,
+  ) => checkReadable(context, grant, query.address ?? ''),
 } as const;
 
 /** Returns the filter for listings of files, or undefined if the caller may see all. */

@@ -2,13 +2,14 @@
  * Operations on application channels: publishing a message, and streaming a channel's messages.
  * @module
  */
-import { checkReadable } from '../core/user-access.ts';
+
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { channelEvents, checkChannelName } from '../../base/channel-message.ts';
 import { checkMember } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
+import { checkReadable } from '../core/user-access.ts';
 
 /** `checkChannelName` has the better error. This limit keeps long names out of the audit log. */
 const channel = z.string().max(256);
@@ -56,7 +57,10 @@ const publish = operation({
 /** Streams a channel's messages from now on. */
 export const subscribeToChannel = operation({
   scope: 'read',
-  users: { with: 'path', check: (context, { grant, query }) => checkReadable(context, grant, addressOf(query.channel)) },
+  users: {
+    with: 'path',
+    check: (context, { grant, query }) => checkReadable(context, grant, addressOf(query.channel)),
+  },
   budget: API_BUDGETS.read,
   auditRead: 'channel.subscribe',
   query: z.strictObject({ channel }),

@@ -7,7 +7,6 @@
  * @module
  */
 
-import { NAMED_KEY } from '../core/user-access.ts';
 import { z } from 'zod';
 import { coveredKeys } from '../../auth/scope.ts';
 import { hex, text } from '../../base/api-schemas.ts';
@@ -24,6 +23,7 @@ import { approversOf } from '../../mpc/sessions/approver.ts';
 import { memberParty } from '../core/context.ts';
 import { decodeField } from '../core/input.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
+import { NAMED_KEY } from '../core/user-access.ts';
 import { evidenceField, useEvidence } from './approvals.ts';
 
 const base64 = z.string().meta({ description: 'Base64' });

@@ -3,7 +3,6 @@
  * @module
  */
 
-import { NAMED_KEY } from '../core/user-access.ts';
 import { z } from 'zod';
 import { checkScope, maySeeKey, maySign } from '../../auth/scope.ts';
 import { reference } from '../../base/api-schemas.ts';
@@ -22,6 +21,7 @@ import type { Node } from '../../node/node.ts';
 import { memberParty, resolvePeerIfKnown } from '../core/context.ts';
 import { countParam, decodeField, flagParam } from '../core/input.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
+import { NAMED_KEY } from '../core/user-access.ts';
 import { evidenceField, useEvidence } from './approvals.ts';
 
 /** If the body is the raw message, the other fields of a sign request are query parameters. */

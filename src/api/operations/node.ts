@@ -4,7 +4,7 @@
  */
 
 import { z } from 'zod';
-import { limitedReader, actorOf } from '../../auth/scope.ts';
+import { actorOf, limitedReader } from '../../auth/scope.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';

@@ -4,9 +4,9 @@
  * between records that document decisions.
  * @module
  */
-import { NAMED_FILE } from '../core/user-access.ts';
-import { limitedReader } from '../../auth/scope.ts';
+
 import { z } from 'zod';
+import { limitedReader } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
 import * as o from '../../node/schemas/record-link-schemas.ts';
@@ -16,6 +16,7 @@ import { parseConcrete } from '../../ucxl/parse.ts';
 import { type BaseVersion, parseBase } from '../../ucxl/temporal.ts';
 import { countParam, flagParam } from '../core/input.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
+import { NAMED_FILE } from '../core/user-access.ts';
 
 const MAX_STEPS = 1_000;
 /** The longest chain of links to follow. A query visits at most 100,000 addresses. */
@@ -114,7 +115,7 @@ const queryLinks = operation({
   run: ({ addresses }, { query: { address: start, type, after, ...query }, grant }) =>
     addresses.query(start, {
       ...query,
- within: limitedReader(grant)?.paths.map(({ pattern }) => pattern),
+      within: limitedReader(grant)?.paths.map(({ pattern }) => pattern),
       ...(type === undefined ? {} : { type }),
       ...(after === undefined ? {} : { after }),
     }),

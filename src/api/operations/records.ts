@@ -5,9 +5,6 @@
  * @module
  */
 
-import { checkReadable, fileFilter, NAMED_FILE } from '../core/user-access.ts';
-import { readPreamble } from '../../ucxl/encrypted/preamble.ts';
-import { parseSeries } from '../../ucxl/parse.ts';
 import { z } from 'zod';
 import { loginNameOf } from '../../access/types.ts';
 import { allows, checkPath, loginOf } from '../../auth/scope.ts';
@@ -20,8 +17,11 @@ import { writeRequestId } from '../../node/schemas/idempotency-key.ts';
 import { type PurgeResponse, purged, purgeRequest } from '../../node/schemas/purge-schemas.ts';
 import * as s from '../../node/schemas/schemas.ts';
 import type { PutRequest } from '../../node/schemas/services.ts';
+import { readPreamble } from '../../ucxl/encrypted/preamble.ts';
+import { parseSeries } from '../../ucxl/parse.ts';
 import { countParam, decodeField, flagParam, validate } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
+import { checkReadable, fileFilter, NAMED_FILE } from '../core/user-access.ts';
 
 /** The largest version number that an address can hold. */
 const MAX_VERSION = 999_999_999;
@@ -275,7 +275,7 @@ const discover = operation({
     return addresses.discover(address, {
       removed,
       withUsers,
- isVisible: fileFilter(grant),
+      isVisible: fileFilter(grant),
       ...(after === undefined ? {} : { after }),
     });
   },

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { loginOf } from '../../auth/scope.ts';
 import { z } from 'zod';
+import { loginOf } from '../../auth/scope.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';

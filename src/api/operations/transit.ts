@@ -3,8 +3,15 @@
  * scopes, budgets and audit events of the operations that they wrap.
  * @module
  */
-import { NAMED_KEY } from '../core/user-access.ts';
-import { allows, checkTarget, type Grant, loginOf, maySign, permissionText } from '../../auth/scope.ts';
+
+import {
+  allows,
+  checkTarget,
+  type Grant,
+  loginOf,
+  maySign,
+  permissionText,
+} from '../../auth/scope.ts';
 import { tokenOfGrant } from '../../auth/token-store.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -12,6 +19,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { isDecryptionSuite } from '../../mpc/types.ts';
 import type { NodeContext } from '../core/context.ts';
 import { type Call, type Operation, operation } from '../core/operation.ts';
+import { NAMED_KEY } from '../core/user-access.ts';
 import { decrypt, encrypt } from './decryption.ts';
 import { getKey, sign, verify } from './keys.ts';
 

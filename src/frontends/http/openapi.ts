@@ -49,7 +49,7 @@ const SECURITY_SCHEMES = {
     scheme: 'bearer',
     description:
       'An API token from `bzzz token create`, or a login token from `POST /v1/login`. ' +
-'The `x-scope` field of each operation gives the ' +
+      'The `x-scope` field of each operation gives the ' +
       'required scope. The Unix control socket does not use tokens. Operations with the ' +
       '`owner` scope are available only on the control socket.',
   },

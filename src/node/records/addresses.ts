@@ -132,7 +132,8 @@ export function addressServices(
     async discover(pattern, page) {
       const wanted = resolver.expand(parseSearchPattern(pattern));
       const { entries: heads, next } = await versions.discover(wanted, page);
-      const announced = page.after === undefined && !page.isVisible ? announcements.find(wanted) : [];
+      const announced =
+        page.after === undefined && !page.isVisible ? announcements.find(wanted) : [];
       const written = heads.map(({ at, seq, pin, timeMs, author, by }) => ({
         address: at,
         version: seq,

@@ -4,8 +4,9 @@
  * is the hash of a version's content.
  * @module
  */
-import type { SearchOptions } from '../../ucxl/versions/search.ts';
+
 import type { LinkQuery } from '../../ucxl/decisions/follow-links.ts';
+import type { SearchOptions } from '../../ucxl/versions/search.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 import type { PurgeResponse } from './purge-schemas.ts';
 import type {

@@ -7,12 +7,13 @@
  * resume it. A request that comes later, or to another host, repeats the search up to its page.
  * @module
  */
-import type { Address } from '../address.ts';
-import { parseSeries } from '../parse.ts';
-import { matchesPattern } from '../pattern.ts';
+
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
+import type { Address } from '../address.ts';
+import { parseSeries } from '../parse.ts';
+import { matchesPattern } from '../pattern.ts';
 import type { DecisionSummary, Link, LinkIndex } from './link-index.ts';
 import type { LinkType } from './names.ts';
 

@@ -1,0 +1,42 @@
+export default [
+  {
+    rule: 'a change cancels requests at once',
+    file: 'src/auth/logins.ts',
+    snippet: 'deps.lists.onChange(() => this.review());',
+    replacement: '',
+    test: 'test/auth/logins.test.ts',
+    title: 'canceled by a removal',
+  },
+  {
+    rule: 'a lost permission cancels requests',
+    file: 'src/auth/logins.ts',
+    snippet: 'isNarrowed(entry.rights, rights)',
+    replacement: 'false',
+    test: 'test/auth/logins.test.ts',
+    title: 'a lost permission',
+  },
+  {
+    rule: 'a removal revokes host tokens',
+    file: 'src/node/users/changes.ts',
+    snippet: 'tokens.revokeNamed(users)',
+    replacement: '[]',
+    test: 'test/node/access-changes.test.ts',
+    title: 'after a crash',
+  },
+  {
+    rule: 'a revocation survives a crash',
+    file: 'src/node/users/changes.ts',
+    snippet: 'await changes.#applyOrRetry();',
+    replacement: '',
+    test: 'test/node/access-changes.test.ts',
+    title: 'after a crash',
+  },
+  {
+    rule: 'a removal revokes invitations',
+    file: 'src/node/users/changes.ts',
+    snippet: 'await invitations.revoke(id);',
+    replacement: '',
+    test: 'test/auth/user-permissions.test.ts',
+    title: 'a synced removal',
+  },
+];

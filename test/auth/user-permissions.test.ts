@@ -1,0 +1,288 @@
+/** Users' permissions on every route, against three real nodes in this process. */
+import { once } from 'node:events';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { ALL_ROUTES } from '../../scripts/generate/all-routes.ts';
+import { nextList, type SignedList } from '../../src/access/list.ts';
+import type { User } from '../../src/access/types.ts';
+import type { KeyId } from '../../src/base/brands.ts';
+import { toHex } from '../../src/base/bytes.ts';
+import { bearerOf, QUEUED_BY_HEADER } from '../../src/base/token-text.ts';
+import { sshFingerprint, sshKeyBlob } from '../../src/mpc/formats/ssh-key.ts';
+import { DECISION_TYPE } from '../../src/ucxl/decisions/names.ts';
+import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
+import { FILE_ROOT } from '../../src/ucxl/file-paths.ts';
+import { admin, firstList, signedBy, user } from '../access/support.ts';
+import { ROUTE_ROWS } from '../budget/clients.ts';
+import { World } from '../budget/world.ts';
+import { until } from '../net/support.ts';
+import { type ApiHost, clientOf, listBody, logIn } from './user-client.ts';
+
+const DECISION = { id: 'why', kind: 'design', status: 'accepted', reasons: [], refs: [] };
+
+const world = new World();
+let host: ApiHost;
+let list: SignedList;
+/** The errors of `access/init` while a member's support for users was missing or unknown. */
+const initErrors: string[] = [];
+
+const at = (path: string) => `${FILE_ROOT}/${path}`;
+const as = (name: string) => logIn(host, name);
+const get = (verb: string, address: string) =>
+  `GET /v1/records/${verb}?${new URLSearchParams({ address })}`;
+const file = (path: string, bytes = path) => ({ address: at(path), bytes, encoding: 'utf8' });
+const addressesIn = (data: { found: { address: string }[] }) =>
+  data.found.map((one) => one.address);
+
+async function put(body: object) {
+  type Written = { response: { data: { pin: string } } };
+  return (await world.target.call<Written>('POST', '/v1/records/put', body)).response.data;
+}
+
+async function submit(users: readonly User[], to = world.target) {
+  list = signedBy(nextList([list], { users }), 'ann');
+  expect((await clientOf(to).call('POST /v1/access', listBody(list))).json).toEqual({
+    hash: list.hash,
+  });
+}
+
+beforeAll(async () => {
+  await world.start();
+  const { node, peerId, port, call } = world.target;
+  const { clusterId } = node.roster.view;
+  host = { clusterId, peerId, port, pin: node.accessLists.ownAddress?.pin ?? '' };
+  await call('POST', '/v1/keys', { name: 'vault', suite: 'tdh2', threshold: 2, parties: 3 });
+  const keys = node.party.keys().map(({ name, keyId }) => [name, keyId as KeyId] as const);
+  const everything = ['read', 'write', 'unseal:/', 'sign:release', 'approve:release', 'audit'];
+  const users = [
+    admin('ann'),
+    admin('leaver'),
+    admin('everything', { may: everything }),
+    user('nobody'),
+    user('reader', { may: ['read:docs/'] }),
+    user('writer', { may: ['write:*.md', 'write:docs/'] }),
+    user('any-writer', { may: ['write'] }),
+    user('opener', { may: ['unseal:docs/', 'read:private/'] }),
+    user('auditor', { may: ['audit'] }),
+    user('signer', { may: ['sign:release'] }),
+    user('limited', { allow: [['release', 'raw']] }),
+    user('approver', { may: ['approve:release'] }),
+    user('labeled', { may: ['decrypt:vault/db'] }),
+  ];
+  list = firstList(users, { clusterId, keys });
+  for (const answer of ['no', 'unknown'] as const) {
+    const support = vi.spyOn(node.network.tags, 'support');
+    support.mockImplementation((peer) => (peer === world.honest.peerId ? answer : 'yes'));
+    initErrors.push(await call('POST', '/v1/access/init', listBody(list)).then(() => '', String));
+    support.mockRestore();
+  }
+  for (const one of [world.target, world.honest, world.mallory])
+    await one.call('POST', '/v1/access/init', listBody(list));
+  await put(file('docs/a'));
+  await put(file('private/b'));
+}, 240_000);
+afterAll(() => world.stop());
+
+describe('access/init', () => {
+  it('needs the tag of every member, also of an offline one', () => {
+    expect(initErrors[0]).toContain('the release on honest does not support users');
+    expect(initErrors[1]).toContain('cannot check the release of honest');
+  });
+
+  it("refuses the cluster's own key as a credential", async () => {
+    const { publicKey } = world.target.node.party.key('release');
+    const fingerprint = sshFingerprint(sshKeyBlob(Buffer.from(publicKey, 'hex')));
+    const users = [admin('eve', { credentials: [{ type: 'ssh', fingerprint }] })];
+    const body = listBody(firstList(users, { clusterId: list.list.clusterId }));
+    await expect(world.target.call('POST', '/v1/access/init', body)).rejects.toThrow(
+      'own key release',
+    );
+  });
+});
+
+describe('on every route', () => {
+  /** Returns the routes that do not refuse the user. No request is about a file in `docs/`. */
+  async function admitted(name: string, isWanted = (scope: string) => scope !== 'open') {
+    const client = await as(name);
+    const routes: string[] = [];
+    for (const { name: route, operation } of ALL_ROUTES) {
+      if (!isWanted(operation.scope) || route === 'POST /v1/logout') continue;
+      const { query = {}, body, param = 'release' } = ROUTE_ROWS[route]?.request(0) ?? {};
+      const line = `${route.replace(/:\w+/, param)}?${new URLSearchParams(query)}`;
+      if ((await client.status(line, body)) !== 403) routes.push(route);
+    }
+    return routes.sort();
+  }
+
+  /** Each of these shows a user only the hosts, or what concerns that user. */
+  const FOR_ALL = [
+    'GET /v1/approvals',
+    'GET /v1/approvals/:id/message',
+    'POST /v1/approvals/:id/approve',
+    'POST /v1/approvals/:id/deny',
+    'GET /v1/roster',
+    'GET /v1/status',
+    'GET /v1/whoami',
+  ];
+  const KEY_READS = [
+    'GET /v1/keys',
+    'GET /v1/keys/:name',
+    'GET /v1/keys/:name/export',
+    'POST /v1/keys/:name/verify',
+    'POST /v1/keys/:name/encrypt',
+  ];
+
+  it.each([
+    ['nobody', []],
+    ['reader', ['GET /v1/records/discover', 'GET /v1/records/watch']],
+    ['auditor', ['GET /v1/audit', 'GET /v1/audit/score', 'GET /v1/audit/verify']],
+    ['approver', KEY_READS],
+    ['signer', [...KEY_READS, 'POST /v1/sign']],
+    ['labeled', ['GET /v1/keys', 'POST /v1/decrypt', 'POST /v1/decrypt/age']],
+  ])('%s is refused by default', async (name, more) => {
+    expect(await admitted(name)).toEqual([...FOR_ALL, ...more].sort());
+  });
+
+  it('no user can act for a host', async () => {
+    const isHostScope = (scope: string) => ['owner', 'replace', 'approve'].includes(scope);
+    expect(await admitted('everything', isHostScope)).toEqual([]);
+  });
+
+  it('the status hides warnings from a user without read', async () => {
+    expect((await (await as('ann')).call('GET /v1/status')).json.warnings).not.toEqual([]);
+    expect((await (await as('nobody')).call('GET /v1/status')).json.warnings).toEqual([]);
+  });
+});
+
+describe('a path permission', () => {
+  it.each(['reader', 'writer'])('lets %s read only its files', async (name) => {
+    const client = await as(name);
+    for (const verb of ['get', 'content', 'resolve', 'history', 'navigate', 'query']) {
+      expect([verb, await client.status(get(verb, at('docs/a')))]).toEqual([verb, 200]);
+      const { text } = await client.call(get(verb, at('private/b')));
+      expect(text).toContain(`bzzz user edit ${name} --add read:private/b`);
+    }
+    const { json } = await client.call(get('discover', 'ucxl://any:any@any:any/**'));
+    expect(addressesIn(json.response.data)).toEqual([at('docs/a')]);
+    const exact = await client.call(get('discover', at('private/b')));
+    expect(exact.json.response.data.found).toEqual([]);
+  });
+
+  it('does not read other content by its hash', async () => {
+    const client = await as('reader');
+    const [own, other] = [await put(file('docs/a')), await put(file('private/b'))];
+    expect(await client.status(get('get', at(`*=${own.pin}/docs/a`)))).toBe(200);
+    expect(await client.status(get('get', at(`*=${other.pin}/docs/a`)))).toBe(403);
+    expect(await client.status(get('get', other.pin))).toBe(403);
+  });
+
+  it("does not read the cluster's records, even if it covers every address", async () => {
+    const client = await as('any-writer');
+    expect(await client.status(get('get', at('private/b')))).toBe(200);
+    expect(await client.status(get('get', world.target.node.party.key('release').address))).toBe(
+      403,
+    );
+  });
+
+  it('filters a watch', async () => {
+    const stream = await (await as('reader')).open(get('watch', at('**')));
+    await put(file('private/watched'));
+    await put(file('docs/watched'));
+    let text = '';
+    for await (const chunk of stream) {
+      text += chunk;
+      if (text.includes('docs/watched')) break;
+    }
+    expect(text).toContain('docs/watched');
+    expect(text).not.toContain('private');
+  });
+
+  it('does not follow links to hidden files', async () => {
+    const links = [{ to: at('docs/a'), type: 'depends-on' }];
+    for (const path of ['docs/why', 'private/why'])
+      await put({ ...file(path, JSON.stringify({ ...DECISION, links })), type: DECISION_TYPE });
+    const { json } = await (await as('reader')).call(`${get('query', at('docs/a'))}&back=1`);
+    expect(addressesIn(json.response.data)).toEqual([at('docs/why')]);
+  });
+
+  it('is needed to unseal, even by an administrator', async () => {
+    const unseal = async (name: string, path: string) => {
+      const { preamble } = newEncryptionKey(list.list.clusterId, at(path), [world.target.peerId]);
+      const body = { address: at(path), preamble: toHex(preamble) };
+      return (await as(name)).status('POST /v1/records/unseal', body);
+    };
+    expect(await unseal('opener', 'docs/a')).toBe(200);
+    expect(await unseal('opener', 'private/b')).toBe(403);
+    expect(await unseal('ann', 'docs/a')).toBe(403);
+  });
+
+  it('must also be held by the user who queued a write', async () => {
+    const deliver = async (name: string, author: string, path: string) =>
+      (await as(name)).status('POST /v1/records/put', file(path), {
+        [QUEUED_BY_HEADER]: `user:${author}`,
+      });
+    expect(await deliver('any-writer', 'writer', 'docs/queued')).toBe(201);
+    expect(await deliver('any-writer', 'writer', 'private/queued')).toBe(403);
+    expect(await deliver('any-writer', 'removed', 'docs/queued')).toBe(403);
+    expect(await deliver('writer', 'any-writer', 'private/queued')).toBe(403);
+  });
+});
+
+describe('a key permission', () => {
+  it.each(['signer', 'limited'])('shows %s only its key', async (name) => {
+    const client = await as(name);
+    for (const route of ['GET /v1/keys', 'GET /v1/keys?signable=1'])
+      expect((await client.call(route)).json).toMatchObject([{ name: 'release' }]);
+    expect(await client.status('GET /v1/keys/release/export?format=ssh')).toBe(200);
+    expect(await client.status('GET /v1/transit/keys/release')).toBe(200);
+    expect(await client.status('GET /v1/transit/keys/vault')).toBe(403);
+    expect(await client.status('POST /v1/sign', { key: 'release', message: 'ab' })).toBe(200);
+  });
+
+  it('with a label decrypts only that label', async () => {
+    const client = await as('labeled');
+    const roundTrip = async (label: string) => {
+      const { json } = await client.call('POST /v1/keys/vault/encrypt', {
+        plaintext: 'AQ==',
+        label,
+      });
+      return client.call('POST /v1/decrypt', { ciphertext: json.ciphertext, label });
+    };
+    expect((await roundTrip('db')).json).toMatchObject({ plaintext: 'AQ==' });
+    const { error } = (await roundTrip('mail')).json;
+    expect(error.code).toBe('UNAUTHORISED');
+    expect(JSON.stringify(error)).toContain('--add decrypt:vault/mail');
+  });
+});
+
+it("a synced removal ends the user's streams, host tokens and invitations, and no others", async () => {
+  const { node, auditEvents } = world.target;
+  const [leaver, ann] = [await as('leaver'), await as('ann')];
+  const token = await node.tokens.create({ name: 'leaver', may: [{ scope: 'read' }], ttlMs: 1e6 });
+  const invited = [
+    await leaver.call('POST /v1/invitations', {}),
+    await ann.call('POST /v1/invitations', {}),
+  ];
+  const ended = once((await leaver.open('GET /v1/events')).resume(), 'close');
+  const events = await ann.open('GET /v1/events?kind=access.');
+  let text = '';
+  events.on('data', (chunk) => (text += chunk));
+  await submit(
+    list.list.users.filter(({ name }) => name !== 'leaver'),
+    world.honest,
+  );
+  await ended;
+  await until('the event', () => text.includes('"removed":["leaver"]'));
+  events.destroy();
+  expect(await leaver.status('GET /v1/whoami')).toBe(401);
+  expect(await clientOf(host, bearerOf(token)).status('GET /v1/whoami')).toBe(401);
+  const all = await node.invitations.list();
+  expect(invited.map(({ json }) => all.find(({ id }) => id === json.id)?.state)).toEqual([
+    'revoked',
+    'open',
+  ]);
+  expect(auditEvents.filter(({ action }) => action === 'user.removed')).toMatchObject([
+    { details: { name: 'leaver', signedBy: ['ann'] } },
+  ]);
+  expect((await ann.call('GET /v1/access/history')).json.lists).toHaveLength(2);
+  expect((await ann.call(`GET /v1/access/history?after=${list.hash}`)).json.lists).toEqual([]);
+});
