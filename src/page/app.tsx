@@ -2,6 +2,7 @@
  * The root component of the web UI: the navigation, the headline, and the view that the URL selects.
  * @module
  */
+
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { counted } from '../base/counted.ts';
@@ -20,7 +21,9 @@ import { type LoadState, OverviewPoller, type Snapshot } from './overview-poller
 import { ReplacementCard } from './replacement.tsx';
 import { href, parseRoute, type Route } from './route.ts';
 import { SignatureList, ThisHost, Warnings } from './state.tsx';
+import { isLocalLogin } from './token.ts';
 import { TokensView } from './tokens.tsx';
+import { UserApprovals } from './user-approvals.tsx';
 
 interface Props {
   readonly connector: Connector;
@@ -189,6 +192,7 @@ function View(props: {
       return (
         <>
           <Title text={overview.cluster} />
+          {isLocalLogin() && <UserApprovals announce={announce} />}
           <PendingApprovals
             questions={overview.questions}
             now={overview.at}

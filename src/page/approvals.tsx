@@ -31,13 +31,17 @@ interface Props {
 /** How long decided requests stay visible after the last pending one is gone. */
 const LINGER_MS = 5_000;
 
+const NOT_PENDING = 'This request is no longer pending.';
+
 /**
- * Lists the pending approvals. Signing requests can be approved here, but key changes must be
- * approved on the host's command line. New requests are appended, and decided ones stay while
- * others are pending, so that no button moves under the pointer.
+ * Returns the requests to display. New ones are appended, and decided ones stay while others are
+ * pending, so that no button moves under the pointer.
  */
-export function PendingApprovals({ questions, ...props }: Props): JSX.Element | null {
-  const [shown, setShown] = useState<readonly Approval[]>([]);
+export function useStableRows<Question extends Pick<Approval, 'sessionId' | 'key'>>(
+  questions: readonly Question[],
+  announce: Props['announce'],
+): readonly { readonly question: Question; readonly isOver: boolean }[] {
+  const [shown, setShown] = useState<readonly Question[]>([]);
   const waiting = questions.map(({ sessionId }) => sessionId);
   const newest = new Map(questions.map((question) => [question.sessionId, question]));
   const known = new Set(shown.map(({ sessionId }) => sessionId));
@@ -45,7 +49,7 @@ export function PendingApprovals({ questions, ...props }: Props): JSX.Element | 
   useEffect(() => {
     if (added.length > 0) {
       setShown([...shown, ...added]);
-      props.announce(
+      announce(
         `${counted(added.length, 'new approval request')}: ${added.map((one) => one.key).join(', ')}`,
       );
     }
@@ -53,18 +57,26 @@ export function PendingApprovals({ questions, ...props }: Props): JSX.Element | 
     const timer = setTimeout(() => setShown([]), LINGER_MS);
     return () => clearTimeout(timer);
   }, [waiting.join()]);
-  const all = [...shown, ...added];
+  return [...shown, ...added].map((listed) => ({
+    question: newest.get(listed.sessionId) ?? listed,
+    isOver: !newest.has(listed.sessionId),
+  }));
+}
+
+/**
+ * Lists the pending approvals. Signing requests can be approved here, but key changes must be
+ * approved on the host's command line.
+ */
+export function PendingApprovals({ questions, ...props }: Props): JSX.Element | null {
+  const all = useStableRows(questions, props.announce);
   if (all.length === 0) return null;
   return (
     <section aria-labelledby="questions" class="urgent">
       <h2 id="questions">Pending approvals</h2>
       <ul>
-        {all.map((listed) => {
-          const { sessionId } = listed;
-          const question = newest.get(sessionId) ?? listed;
-          const isOver = !waiting.includes(sessionId);
+        {all.map(({ question, isOver }) => {
           // A decryption that is requested again has the same ID, but needs a new decision.
-          const key = `${sessionId} ${question.since}`;
+          const key = `${question.sessionId} ${question.since}`;
           return <Row key={key} question={question} isOver={isOver} {...props} />;
         })}
       </ul>
@@ -95,10 +107,8 @@ function Row({
   const { sessionId, key, purpose, asker, message, command, needs, since, until } = question;
   const warning = message === null ? undefined : unidentifiedWarning(question.requestedBy, key);
   const isDecryption = message?.form === 'decrypt';
-  const [state, setState] = useState<{ readonly text: string; readonly isOver: boolean }>();
   const [details, setDetails] = useState<DetailRows | undefined>(question.details);
   const [failure, setFailure] = useState<unknown>();
-  const [reason, setReason] = useState('');
   const loadDetails = (): void => {
     setFailure(undefined);
     connector
@@ -108,31 +118,11 @@ function Row({
   useEffect(() => {
     if (message !== null) loadDetails();
   }, [sessionId]);
-  const answer = async (decision: 'approve' | 'deny'): Promise<void> => {
-    setState({ text: 'Sending…', isOver: true });
-    const input = { path: { id: sessionId } };
-    try {
-      if (decision === 'approve') {
-        const query = { reason, distinct: '1' } as const;
-        await connector.call('POST /v1/sessions/{id}/approve', { ...input, query });
-      } else await connector.call('POST /v1/sessions/{id}/deny', { ...input, body: { reason } });
-      const text = decision === 'approve' ? 'Approved.' : 'Denied.';
-      setState({ text, isOver: true });
-      announce(`${text} Key: ${key}`);
-    } catch (thrown) {
-      const text = errorText(thrown);
-      setState({ text, isOver: false });
-      announce(text);
-    }
-  };
-  // Gives each button a distinct accessible name, because screen readers list buttons without
-  // context.
-  const buttonContext = (
-    <span class="out">
-      {' '}
-      request from {nameOf(asker)} for key {key}
-    </span>
-  );
+  const path = { id: sessionId };
+  const send: AnswerProps['send'] = (decision, reason) =>
+    decision === 'approve'
+      ? connector.call('POST /v1/sessions/{id}/approve', { path, query: { reason, distinct: '1' } })
+      : connector.call('POST /v1/sessions/{id}/deny', { path, body: { reason } });
   return (
     <li>
       <p>
@@ -169,11 +159,7 @@ function Row({
           Message: {counted(message.size, 'byte')}, SHA-256 <code>{message.hash}</code>
         </p>
       )}
-      {question.meta !== undefined && (
-        <p class="soft">
-          Note from the requester (not verified): “<bdi>{escapeText(question.meta)}</bdi>”
-        </p>
-      )}
+      <Note text={question.meta} />
       {details !== undefined && <Details rows={details} />}
       {message === null && purpose === 'permanent retirement' && (
         <KeyUsage connector={connector} of={{ sessionId }} />
@@ -192,41 +178,100 @@ function Row({
         <>
           <Command text={command} />
           <Command text={command.replace('approve', 'deny')} />
+          {isOver && <p class="soft">{NOT_PENDING}</p>}
         </>
       ) : (
-        <div class="answer">
-          <label>
-            Reason (optional){buttonContext}
-            <input
-              type="text"
-              value={reason}
-              maxLength={LIMITS.policyReasonBytes}
-              disabled={isOver || state?.isOver === true}
-              onInput={(event) => setReason(event.currentTarget.value)}
-            />
-          </label>
-          <button
-            type="button"
-            class="main"
-            disabled={details === undefined || isOver || state?.isOver === true}
-            onClick={() => void answer('approve')}
-          >
-            Approve{buttonContext}
-          </button>
-          <button
-            type="button"
-            disabled={isOver || state?.isOver === true}
-            onClick={() => void answer('deny')}
-          >
-            Deny{buttonContext}
-          </button>
-        </div>
-      )}
-      {(isOver || state !== undefined) && (
-        <p class="soft">
-          <Text of={state?.text ?? 'This request is no longer pending.'} />
-        </p>
+        <Answer
+          from={nameOf(asker)}
+          keyName={key}
+          mayApprove={details !== undefined}
+          isOver={isOver}
+          send={send}
+          announce={announce}
+        />
       )}
     </li>
+  );
+}
+
+export function Note({ text }: { readonly text: string | undefined }): JSX.Element | null {
+  if (text === undefined) return null;
+  return (
+    <p class="soft">
+      Note from the requester (not verified): “<bdi>{escapeText(text)}</bdi>”
+    </p>
+  );
+}
+
+interface AnswerProps extends Pick<Props, 'announce'> {
+  readonly from: string;
+  readonly keyName: string;
+  /** False until the message is displayed. */
+  readonly mayApprove: boolean;
+  readonly isOver: boolean;
+  readonly send: (decision: 'approve' | 'deny', reason: string) => Promise<unknown>;
+}
+
+/** The buttons that approve and deny a request, and the outcome. */
+export function Answer(props: AnswerProps): JSX.Element {
+  const { from, keyName, mayApprove, isOver, send, announce } = props;
+  const [state, setState] = useState<{ readonly text: string; readonly isOver: boolean }>();
+  const [reason, setReason] = useState('');
+  const answer = async (decision: 'approve' | 'deny'): Promise<void> => {
+    setState({ text: 'Sending…', isOver: true });
+    try {
+      await send(decision, reason);
+      const text = decision === 'approve' ? 'Approved.' : 'Denied.';
+      setState({ text, isOver: true });
+      announce(`${text} Key: ${keyName}`);
+    } catch (thrown) {
+      const text = errorText(thrown);
+      setState({ text, isOver: false });
+      announce(text);
+    }
+  };
+  // Gives each button a distinct accessible name, because screen readers list buttons without
+  // context.
+  const buttonContext = (
+    <span class="out">
+      {' '}
+      request from {from} for key {keyName}
+    </span>
+  );
+  return (
+    <>
+      <div class="answer">
+        <label>
+          Reason (optional){buttonContext}
+          <input
+            type="text"
+            value={reason}
+            maxLength={LIMITS.policyReasonBytes}
+            disabled={isOver || state?.isOver === true}
+            onInput={(event) => setReason(event.currentTarget.value)}
+          />
+        </label>
+        <button
+          type="button"
+          class="main"
+          disabled={!mayApprove || isOver || state?.isOver === true}
+          onClick={() => void answer('approve')}
+        >
+          Approve{buttonContext}
+        </button>
+        <button
+          type="button"
+          disabled={isOver || state?.isOver === true}
+          onClick={() => void answer('deny')}
+        >
+          Deny{buttonContext}
+        </button>
+      </div>
+      {(isOver || state !== undefined) && (
+        <p class="soft">
+          <Text of={state?.text ?? NOT_PENDING} />
+        </p>
+      )}
+    </>
   );
 }

@@ -4,7 +4,9 @@
  * daemon serves the page itself, the user enters a token.
  * @module
  */
-import { parseToken } from '../base/token-text.ts';
+
+import { bearerOf, parseToken } from '../base/token-text.ts';
+import { LOGIN_HEADER } from '../client/local-approvals.ts';
 import { isRoute } from './route.ts';
 
 const KEY = 'token';
@@ -20,7 +22,10 @@ export async function loadToken(): Promise<string | undefined> {
   // Remove the code from the browser history.
   history.replaceState(null, '', location.pathname);
   const answer = await fetch('/session', { method: 'POST', body: code });
-  if (answer.ok) return saveToken(await answer.text());
+  if (answer.ok) {
+    sessionStorage.setItem(LOGIN_HEADER, String(answer.headers.has(LOGIN_HEADER)));
+    return saveToken(await answer.text());
+  }
   // A daemon has no `/session`, and responds with another status.
   if (stored !== undefined || answer.status !== 403) return stored;
   throw new Error(
@@ -37,6 +42,11 @@ export function saveToken(token: string): string {
   sessionStorage.setItem(KEY, token.trim());
   return token.trim();
 }
+
+/** Whether `bzzz ui` serves this page for a user who is logged in. */
+export const isLocalLogin = (): boolean => sessionStorage.getItem(LOGIN_HEADER) === 'true';
+
+export const storedBearer = (): string => bearerOf(parseToken(sessionStorage.getItem(KEY) ?? ''));
 
 /** Deletes the stored token. */
 export const clearToken = (): void => sessionStorage.removeItem(KEY);

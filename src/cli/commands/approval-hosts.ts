@@ -44,6 +44,10 @@ async function askEach<T>(
   return { responses, failures };
 }
 
+export function warnSkipped(context: Context, host: string, error: unknown): void {
+  context.io.err.write(`warning: skipped ${visible(`${host}: ${errorText(error)}`)}\n`);
+}
+
 /**
  * Sends a request to all hosts at once, and warns about those that fail.
  * @returns the responses, in the order of the token file.
@@ -59,8 +63,7 @@ export async function askAll<T>(
   if (first === undefined) throw failures[0]?.value;
   for (const { client, value } of failures) {
     // A host that has no part in a request may not know it.
-    if (value.code === 'NOT_FOUND') continue;
-    context.io.err.write(`warning: skipped ${visible(`${client.name}: ${errorText(value)}`)}\n`);
+    if (value.code !== 'NOT_FOUND') warnSkipped(context, client.name, value);
   }
   return [first, ...rest];
 }

@@ -3,6 +3,7 @@
  * change and asks the operator to confirm.
  * @module
  */
+
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -10,11 +11,33 @@ import { confirmLoss, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fetchNames } from '../terminal/host-names.ts';
 import { readLine } from '../terminal/input.ts';
+import { writeOutput } from '../terminal/output-file.ts';
 import { visible } from '../terminal/text.ts';
 import { approvePrompt } from './prompts.ts';
 import { detailsText, fetchDetails, fetchReview } from './texts/details-text.ts';
-import { changeText } from './texts/key-changes.ts';
+import { changeText, shortId } from './texts/key-changes.ts';
 import { signingText } from './texts/sessions-text.ts';
+
+export interface ApproveOptions {
+  readonly yes?: string | true;
+  readonly reason?: string;
+  readonly file?: string;
+}
+
+/** Saves a message for review in `out`, and any attached content in `out.shown`. */
+export async function writeMessage(
+  context: Context,
+  out: string,
+  message: Uint8Array,
+  shown: Uint8Array | undefined,
+): Promise<void> {
+  const options = { secret: true, create: true };
+  await writeOutput(context, out, message, options);
+  context.inform(`wrote the message to ${visible(out)}`);
+  if (shown === undefined) return;
+  await writeOutput(context, `${out}.shown`, shown, options);
+  context.inform(`wrote the data that was hashed for the message to ${visible(out)}.shown`);
+}
 
 const getSession = (client: ControlClient, id: string): Promise<SessionResponse> =>
   client.invoke('GET /v1/sessions/:id', { params: { id } });
@@ -83,23 +106,27 @@ export async function confirmApproval(
     return id;
   }
   const session = await currentSession(client, id);
-  const { sessionId, approval, change } = session;
+  const { sessionId, change } = session;
   // Other operators were quicker, so nothing is left to confirm.
   if (change?.state === 'done') return sessionId;
-  const key = (approval ?? change)?.key ?? '';
   const loss = await approvePrompt(client, sessionId);
   if (yes === true && loss === undefined) return sessionId;
   context.io.err.write(`${await requestText(context, client, session)}\n`);
-  if (loss !== undefined) {
-    await requireName(context, undefined, loss);
-    return sessionId;
-  }
+  if (loss === undefined) await askToApprove(context, session);
+  else await requireName(context, undefined, loss);
+  return sessionId;
+}
+
+/** Asks about a request that has just been displayed. @throws BAD_USAGE if the user declines. */
+export async function askToApprove(context: Context, session: SessionResponse): Promise<void> {
+  const { sessionId, approval, change } = session;
+  const key = (approval ?? change)?.key ?? '';
   const use = session.kind === 'decrypt' ? 'Allow this decryption with' : 'Sign this with';
   const action = change === undefined ? use : 'Approve this change to';
   context.io.err.write(`${action} key ${visible(key)}? [y/N] `);
-  if (/^y(es)?$/i.test(await readLine(context.io.stdin))) return sessionId;
+  if (/^y(es)?$/i.test(await readLine(context.io.stdin))) return;
   throw new BzzzError('BAD_USAGE', 'the request was not approved', {
     why: 'the request is still pending',
-    hint: `to deny the request, run: bzzz session deny ${sessionId.slice(0, 16)}`,
+    hint: `to deny the request, run: bzzz session deny ${shortId(context, sessionId)}`,
   });
 }

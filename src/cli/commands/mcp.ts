@@ -3,6 +3,7 @@
  * which an AI assistant can read, write and sign.
  * @module
  */
+
 import { once } from 'node:events';
 import { BzzzError } from '../../base/errors.ts';
 import { programVersion } from '../../system/version.ts';
@@ -12,6 +13,7 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { checkOneStdin, commaList } from '../terminal/input.ts';
+import { isSigning, ownRequest } from './signing/session-progress.ts';
 
 const KINDS: readonly string[] = ['read', 'sign', 'write'] satisfies readonly ToolKind[];
 
@@ -40,7 +42,12 @@ async function serve(context: Context, given: readonly string[] | undefined): Pr
   ]);
   const { systemClock } = await import('../../system/system.ts');
   const client = await context.client({ waitForStart: true, program: 'mcp' });
-  const signing = new SignRequests(client, systemClock, context.timeoutMs ?? SIGN_WAIT_MS);
+  const signing = new SignRequests(
+    client,
+    systemClock,
+    context.timeoutMs ?? SIGN_WAIT_MS,
+    (key, hash) => ownRequest(context, isSigning(key, hash), context.signal),
+  );
   const send = (line: string): void => context.data(`${line}\n`);
   const server = new McpServer({
     version: programVersion(),

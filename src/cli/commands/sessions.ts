@@ -4,7 +4,7 @@
  * @module
  */
 
-import { toBzzzError } from '../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { DecisionView, SessionResponse } from '../../mpc/api/responses.ts';
 import type { Detail } from '../../mpc/review/detail.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -13,9 +13,7 @@ import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
 import { type Command, pathOf } from '../terminal/examples.ts';
 import { fetchNames, type NameLookup, streamNames } from '../terminal/host-names.ts';
-import { writeOutput } from '../terminal/output-file.ts';
-import { visible } from '../terminal/text.ts';
-import { confirmApproval } from './approval.ts';
+import { type ApproveOptions, confirmApproval, writeMessage } from './approval.ts';
 import {
   allHosts,
   askAll,
@@ -29,8 +27,47 @@ import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 import { pendingReplacementsText } from './replace.ts';
 import { fetchDetails } from './texts/details-text.ts';
 import { sessionsText, sessionText } from './texts/sessions-text.ts';
+import type { UserApprovals } from './user-approvals.ts';
+
+/** Returns undefined unless a user is logged in. */
+async function userApprovals(context: Context): Promise<UserApprovals | undefined> {
+  const login = await context.login();
+  // Import lazily, because the message decoders are slow to load.
+  return login && new (await import('./user-approvals.ts')).UserApprovals(context, login);
+}
+
+/**
+ * Users cannot approve for a host. Its unverified description of a message is dropped, so that it
+ * cannot pass for a request that this client has decoded.
+ */
+function forUser({ approval: _unverified, ...session }: SessionResponse): SessionResponse {
+  if (/^[\da-f]{64}$/.test(session.sessionId)) return session;
+  throw new BzzzError('BAD_MESSAGE', 'the host sent a session with an invalid ID');
+}
+
+async function listForUser(context: Context, user: UserApprovals): Promise<void> {
+  const details = new Map<string, readonly Detail[]>();
+  const { sessions: requests, skipped } = await user.list(details);
+  const lists = await askAll(context, await allHosts(context), async (client) => {
+    try {
+      if (skipped.includes(client.name)) return [];
+      return (await client.invoke('GET /v1/sessions')).map(forUser);
+    } catch (thrown) {
+      // An approver needs no permission to read.
+      if (toBzzzError(thrown).code === 'UNAUTHORISED') return [];
+      throw thrown;
+    }
+  });
+  context.result(
+    [...requests, ...mergeSessions(lists).map(({ value }) => value)],
+    (sessions) => sessionsText(context, sessions, user.nameOf, Date.now(), details),
+    (sessions) => sessions.map(({ sessionId }) => sessionId),
+  );
+}
 
 async function list(context: Context): Promise<void> {
+  const user = await userApprovals(context);
+  if (user !== undefined) return listForUser(context, user);
   const hosts = await allHosts(context);
   const lists = await askAll(context, hosts, (client) => client.invoke('GET /v1/sessions'));
   const all = mergeSessions(lists);
@@ -66,28 +103,30 @@ async function show(
   context.result(session, (s) => sessionText(context, s, nameOf, details));
 }
 
-/**
- * Writes the message of a signing request to `out`. If the message contains a hash and the
- * requester supplied the hashed data, writes that data to `out.shown`.
- */
-async function writeMessage(
-  context: Context,
-  client: ControlClient,
-  { sessionId }: SessionResponse,
-  out: string,
-): Promise<void> {
-  const { message, shown } = await client.invoke('GET /v1/sessions/:id/message', {
-    params: { id: sessionId },
-  });
-  const options = { secret: true, create: true };
-  await writeOutput(context, out, Buffer.from(message, 'hex'), options);
-  context.inform(`wrote the message to ${visible(out)}`);
-  if (shown === null) return;
-  await writeOutput(context, `${out}.shown`, Buffer.from(shown, 'hex'), options);
-  context.inform(`wrote the data that was hashed for the message to ${visible(out)}.shown`);
+async function inspect(context: Context, id: string, out: string | undefined): Promise<void> {
+  const user = await userApprovals(context);
+  const pending = await user?.find(id);
+  if (user && pending) return user.show(pending, out);
+  if (user && out !== undefined) {
+    throw new BzzzError('NOT_FOUND', `no request that you may approve has the ID ${id}`, {
+      hint: 'run `bzzz session ls` to list pending approvals',
+    });
+  }
+  const client = await hostToApprove(context, id);
+  const session = await client.invoke('GET /v1/sessions/:id', { params: { id } });
+  if (out !== undefined) {
+    const params = { id: session.sessionId };
+    const { message, shown } = await client.invoke('GET /v1/sessions/:id/message', { params });
+    const attached = shown === null ? undefined : Buffer.from(shown, 'hex');
+    await writeMessage(context, out, Buffer.from(message, 'hex'), attached);
+  }
+  await show(context, client, user ? forUser(session) : session);
 }
 
 async function cancel(context: Context, id: string): Promise<void> {
+  const user = await userApprovals(context);
+  const pending = await user?.find(id);
+  if (user && pending) return user.deny(pending, id, 'canceled');
   const client = await hostToCancel(context, id);
   const session = await client.invoke('POST /v1/sessions/:id/cancel', { params: { id } });
   if (session.state !== 'cancelled' && !context.json) {
@@ -100,6 +139,9 @@ async function cancel(context: Context, id: string): Promise<void> {
 }
 
 async function deny(context: Context, id: string, reason: string): Promise<void> {
+  const user = await userApprovals(context);
+  const pending = await user?.find(id);
+  if (user && pending) return user.deny(pending, id, reason);
   const [first, ...others] = await denySession(context, id, reason);
   // Each host responds before it hears of the other denials.
   const decisions = [first, ...others].flatMap(({ value }) => value.decisions ?? []);
@@ -111,12 +153,15 @@ async function deny(context: Context, id: string, reason: string): Promise<void>
 const deniedLast = (a: DecisionView, b: DecisionView): number =>
   Number(a.state === 'denied') - Number(b.state === 'denied');
 
-interface ApproveOptions {
-  readonly yes?: string | true;
-  readonly reason?: string;
-}
-
 async function approve(context: Context, id: string, options: ApproveOptions): Promise<void> {
+  const user = await userApprovals(context);
+  const pending = await user?.find(id);
+  if (user && pending) return user.approve(pending, id, options);
+  if (options.file !== undefined) {
+    throw new BzzzError('BAD_USAGE', '--file applies only to requests for keys with --approvals', {
+      hint: 'omit --file, and compare the hash in `bzzz session show ID` with your copy',
+    });
+  }
   const client = await hostToApprove(context, id);
   const params = { id: await confirmApproval(context, client, id, options.yes) };
   const send = (distinct: 1 | undefined): Promise<SessionResponse> =>
@@ -158,6 +203,7 @@ function addApproveAndDeny(parent: Command, act: Act): void {
       'Skip the prompt; specify the key name if the change retires the key or removes your share',
     )
     .option('--reason <text>', 'Reason to show to the requester')
+    .option('--file <file>', 'Approve only if the message is this file (keys with --approvals)')
     .action(act<ApproveOptions>((context, options, [id = '']) => approve(context, id, options)));
   parent
     .command('deny')
@@ -187,14 +233,7 @@ export function addSessions(program: Command, act: Act): void {
     )
     .argument('<id>', 'Session ID or a unique prefix')
     .option('--out <file>', 'Write the message to be signed to a new file')
-    .action(
-      act<{ out?: string }>(async (context, { out }, [id = '']) => {
-        const client = await hostToApprove(context, id);
-        const session = await client.invoke('GET /v1/sessions/:id', { params: { id } });
-        if (out !== undefined) await writeMessage(context, client, session, out);
-        await show(context, client, session);
-      }),
-    );
+    .action(act<{ out?: string }>((context, { out }, [id = '']) => inspect(context, id, out)));
   addEventFilter(
     session
       .command('watch')

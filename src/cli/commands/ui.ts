@@ -3,6 +3,7 @@
  * one-time link.
  * @module
  */
+
 import { once } from 'node:events';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
@@ -11,6 +12,8 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { openInBrowser } from '../ui/browser.ts';
+import type { Upstream, UserUpstream } from '../ui/server.ts';
+import { allHosts } from './approval-hosts.ts';
 
 interface UiOptions {
   readonly port?: string;
@@ -30,11 +33,12 @@ function portOf(text = '0'): number {
   });
 }
 
-async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
-  // Import lazily, because no other command needs an HTTP server.
-  const { serveUi } = await import('../ui/server.ts');
-  // Fail early if the daemon is not running.
-  await (await context.client({ waitForStart: true })).invoke('GET /livez');
+async function upstreamOf(context: Context): Promise<Upstream | UserUpstream> {
+  const login = await context.login();
+  if (login !== undefined) {
+    const client = await context.client({ waitForStart: true });
+    return { login, client, hosts: () => allHosts(context) };
+  }
   const effective = await context.settings();
   const socketPath = async (): Promise<string> => (await findSocket(effective)).path;
   const upstream = (await context.remoteEndpoint(effective)) ?? socketPath;
@@ -44,6 +48,15 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
       `warning: the web UI decides only on ${first.name}; to deny a request on all hosts of the token file, use \`bzzz session deny\`\n`,
     );
   }
+  return upstream;
+}
+
+async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
+  // Import lazily, because no other command needs an HTTP server.
+  const { serveUi } = await import('../ui/server.ts');
+  // Fail early if the daemon is not running.
+  await (await context.client({ waitForStart: true })).invoke('GET /livez');
+  const upstream = await upstreamOf(context);
   let deleteRedirect: (() => void) | undefined;
   const server = await serveUi(upstream, portOf(port), {
     used: () => deleteRedirect?.(),

@@ -53,7 +53,7 @@ export interface PendingSignature {
   readonly reason: string;
   readonly next: string;
   readonly sessionId?: string;
-  /** Hosts whose operators have not decided yet. */
+  /** The users or hosts that have not decided yet. */
   readonly waitingFor?: readonly string[];
 }
 
@@ -64,7 +64,11 @@ const tooMany = (): BzzzError =>
     hint: 'ask an operator to approve or deny the requests listed by `bzzz session ls`',
   });
 
+/** Finds a request that waits for approval by users, and so has no session on a host yet. */
+type FindPending = (key: string, messageHash: string) => Promise<SessionResponse | undefined>;
+
 export class SignRequests {
+  readonly #findPending: FindPending | undefined;
   readonly #client: ControlClient;
   readonly #clock: Clock;
   readonly #waitMs: number;
@@ -72,7 +76,8 @@ export class SignRequests {
   readonly #requests = new Map<string, Request>();
   readonly #connections = new Semaphore(MAX_PENDING, MAX_QUEUED);
 
-  constructor(client: ControlClient, clock: Clock, waitMs: number) {
+  constructor(client: ControlClient, clock: Clock, waitMs: number, findPending?: FindPending) {
+    this.#findPending = findPending;
     this.#client = client;
     this.#clock = clock;
     this.#waitMs = waitMs;
@@ -162,6 +167,12 @@ export class SignRequests {
   ): Promise<Omit<PendingSignature, 'status' | 'next'>> {
     let sessions: readonly SessionResponse[];
     try {
+      const pending = await this.#findPending?.(key, messageHash);
+      if (pending !== undefined) {
+        const { sessionId, waitingFor = [] } = pending;
+        const reason = `pending approval: approvers must run \`bzzz session approve ${sessionId}\``;
+        return { reason, sessionId, waitingFor };
+      }
       sessions = await this.#client.invoke('GET /v1/sessions', { timeoutMs: LOOKUP_MS });
     } catch (thrown) {
       // For example, a token may have the scope `sign` without `read`.

@@ -4,9 +4,11 @@
  * port too, so requests need a token, which the page obtains in exchange for a one-time code.
  * @module
  */
+
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { pipeline } from 'node:stream/promises';
 import { parseAuthorization } from '../../auth/listener/authorization.ts';
 import { checkHostAndOrigin } from '../../auth/listener/host-names.ts';
 import { isLingering, lingerIfUnread } from '../../auth/listener/lingering-close.ts';
@@ -14,13 +16,17 @@ import { sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { bearerOf, formatToken, type TokenText } from '../../base/token-text.ts';
+import { LOGIN_HEADER } from '../../client/local-approvals.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import { dial } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
+import type { Login } from '../../client/node/login.ts';
 import { readBody } from '../../frontends/http/body.ts';
 import { errorHeaders } from '../../frontends/http/envelopes.ts';
 import { PAGE_PATHS, pageFile } from '../../frontends/http/page-files.ts';
+import type { ControlClient } from '../terminal/client.ts';
 import { userHeaders } from '../terminal/identity.ts';
+import { serveApprovals } from './approvals.ts';
 
 export interface UiServer {
   /** The page's URL, with the one-time code in its fragment. */
@@ -37,7 +43,16 @@ export interface CodeListener {
 }
 
 /** A remote host with its API token, or a function that locates the local daemon's socket. */
-type Upstream = Endpoint | (() => Promise<string>);
+export type Upstream = Endpoint | (() => Promise<string>);
+
+/** The cluster, as a user who is logged in reaches it. */
+export interface UserUpstream {
+  readonly login: Login;
+  /** Fails over between the hosts. */
+  readonly client: ControlClient;
+  /** Returns a client for each current host. */
+  readonly hosts: () => Promise<readonly ControlClient[]>;
+}
 
 const NAMES = ['127.0.0.1', 'localhost'];
 /**
@@ -52,10 +67,10 @@ const SCOPES = 'read,approve,replace';
 const REMOTE_REQUEST =
   /^(?:GET |HEAD |POST \/v1\/(?:sessions|replacements)\/[\da-f]+\/(?:approve|deny)(?:\?|$))/;
 /**
- * Reading the audit log needs the scope `operate`, which also allows changes. Only this request gets
- * it. The pattern is matched against the raw target, which is forwarded unchanged.
+ * Reading the audit log or the users needs the scope `operate`, which also allows changes. Only
+ * these requests get it. The pattern is matched against the raw target, which is forwarded unchanged.
  */
-const AUDIT_REQUEST = /^GET \/v1\/audit(?:\?|$)/;
+const OPERATE_REQUEST = /^GET \/v1\/(?:audit|access)(?:\?|$)/;
 /**
  * The reads that list API tokens. Only the owner may list them, and no list of scopes includes that
  * right, so these requests are forwarded with all the rights of the socket.
@@ -69,7 +84,7 @@ const isSame = (a: string, b: string): boolean =>
 
 /** @param port 0 selects a free port. */
 export async function serveUi(
-  upstream: Upstream,
+  upstream: Upstream | UserUpstream,
   port: number,
   listener: CodeListener,
 ): Promise<UiServer> {
@@ -85,7 +100,7 @@ export async function serveUi(
     lingerIfUnread(incoming, outgoing);
     response(incoming, outgoing).catch((thrown: unknown) => {
       const failure = toBzzzError(thrown);
-      const { http, message, code: error } = failure;
+      const { http, message, code: error, details } = failure;
       if (outgoing.headersSent) return outgoing.destroy();
       // The rest of the body may be unread, so the connection is not reused.
       outgoing.writeHead(http, {
@@ -93,7 +108,7 @@ export async function serveUi(
         connection: 'close',
         ...errorHeaders(failure, incoming.headers.authorization),
       });
-      outgoing.end(JSON.stringify({ error: { code: error, message } }));
+      outgoing.end(JSON.stringify({ error: { code: error, message, details } }));
     });
   });
 
@@ -109,7 +124,8 @@ export async function serveUi(
       authorization !== undefined &&
       isSame(parseAuthorization(authorization), bearerOf(own))
     ) {
-      await forward(incoming, outgoing, upstream);
+      if ('hosts' in upstream) await serveUser(incoming, outgoing, upstream);
+      else await forward(incoming, outgoing, upstream);
     } else throw new BzzzError('NO_TOKEN', 'open the most recent link printed by `bzzz ui`');
   }
 
@@ -119,7 +135,11 @@ export async function serveUi(
     if (use !== 1) return void outgoing.writeHead(403).end();
     listener.used();
     const token = formatToken({ ...own, endpoints: [`127.0.0.1:${portOf()}`] });
-    outgoing.writeHead(200, { 'content-type': 'text/plain', 'cache-control': 'no-store' });
+    outgoing.writeHead(200, {
+      'content-type': 'text/plain',
+      'cache-control': 'no-store',
+      ...('hosts' in upstream && { [LOGIN_HEADER]: '1' }),
+    });
     outgoing.end(token);
   }
 
@@ -154,6 +174,46 @@ async function readCode(incoming: IncomingMessage): Promise<string> {
   return text;
 }
 
+function copyHead(response: IncomingMessage, outgoing: ServerResponse): void {
+  for (const name of RESPONSE_HEADERS) {
+    const value = response.headers[name];
+    if (value !== undefined) outgoing.setHeader(name, value);
+  }
+  outgoing.writeHead(response.statusCode ?? 502);
+}
+
+/**
+ * Serves the page of a user who is logged in. Only reads are forwarded, because the client would add
+ * the user's signature to a signing request.
+ */
+async function serveUser(
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+  { login, client, hosts }: UserUpstream,
+): Promise<void> {
+  const { method, url: path = '', headers } = incoming;
+  const closed = new AbortController();
+  outgoing.once('close', () => closed.abort());
+  if (path.startsWith('/local/')) {
+    const reason = new TextDecoder().decode(await readBody(incoming, LIMITS.controlBodyBytes));
+    const clients = (await hosts()).map((host) => host.until(closed.signal));
+    const result = await serveApprovals(login, clients, `${method} ${path}`, reason);
+    outgoing.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-store' });
+    return void outgoing.end(JSON.stringify(result));
+  }
+  if (method !== 'GET') {
+    throw new BzzzError(
+      'UNAUTHORISED',
+      'with a login, the web UI can only read, and decide requests for keys with --approvals',
+    );
+  }
+  const after = headers['last-event-id'];
+  const resume = typeof after === 'string' ? { 'last-event-id': after } : {};
+  const response = await client.until(closed.signal).open('GET', path, {}, resume);
+  copyHead(response, outgoing);
+  await pipeline(response, outgoing);
+}
+
 /**
  * Forwards a request and streams the response, so that events arrive as they happen.
  *
@@ -182,7 +242,7 @@ async function forward(
     host: remote?.hostHeader ?? 'bzzz',
     ...(remote?.bearer && { authorization: `Bearer ${remote.bearer}` }),
     ...(!TOKENS_REQUEST.test(`${method} ${path}`) && {
-      'x-bzzz-may': AUDIT_REQUEST.test(`${method} ${path}`) ? 'operate' : SCOPES,
+      'x-bzzz-may': OPERATE_REQUEST.test(`${method} ${path}`) ? 'operate' : SCOPES,
     }),
     ...(remote ? {} : userHeaders(process.env)),
     'content-length': body.length,
@@ -191,11 +251,7 @@ async function forward(
   };
   await new Promise<void>((done, fail) => {
     const forwarded = request({ ...route, method, path, headers }, (response) => {
-      for (const name of RESPONSE_HEADERS) {
-        const value = response.headers[name];
-        if (value !== undefined) outgoing.setHeader(name, value);
-      }
-      outgoing.writeHead(response.statusCode ?? 502);
+      copyHead(response, outgoing);
       response.pipe(outgoing);
       response.once('error', () => outgoing.destroy());
       response.once('end', done);

@@ -45,7 +45,8 @@ export async function findCaKey(context: Context, key: string, meta?: string): P
     publicKey: publicKeyInfo(signingKey),
     client,
     async sign(body) {
-      const { signature } = await requestSignature(context, client, request, body);
+      const pinned = { ...request, publicKey: view.publicKey };
+      const { signature } = await requestSignature(context, client, pinned, body);
       return encodeSigned(signingKey, body, Buffer.from(signature, 'hex'));
     },
   };

@@ -3,10 +3,11 @@
  * key, with which this process decrypts the rest. A `tdh2` ciphertext is sent whole.
  * @module
  */
+import type { Subject } from '../../../access/statements.ts';
 import { toBase64 } from '../../../base/base64.ts';
 import { counted } from '../../../base/counted.ts';
-import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { KEY_NAME_HEADER } from '../../../client/key-selection.ts';
 import { APPROVAL_MS } from '../../../frontends/age-plugin/plugin.ts';
 import type { DecisionView, KeyView } from '../../../mpc/api/responses.ts';
 import { ageIdentity } from '../../../mpc/formats/age-key.ts';
@@ -18,28 +19,16 @@ import {
 } from '../../ciphertext/encrypted-input.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { fetchNames } from '../../terminal/host-names.ts';
 import { prepareOutput } from '../../terminal/stream-files.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow, whileWaiting } from '../../terminal/while-waiting.ts';
 import { GRACE_MS, signTimeouts, TERMINAL_APPROVAL_MS } from '../signing/request-signature.ts';
-import { retryAcrossRestarts } from '../signing/session-progress.ts';
-import { decisionText } from '../texts/sessions-text.ts';
+import { retryAcrossRestarts, whileDeciding } from '../signing/session-progress.ts';
 import { findDecryptionKey } from './hosts.ts';
-
-/** Prints who has approved or denied a request. */
-async function printDecisions(
-  context: Context,
-  client: ControlClient,
-  decisions: unknown,
-): Promise<void> {
-  if (!Array.isArray(decisions) || context.json) return;
-  const nameOf = await fetchNames(context, client);
-  for (const one of decisions) context.io.err.write(`${decisionText(one, nameOf)}\n`);
-}
 
 /** Instructions for approvers are printed even without a terminal, as in `sign`. */
 function withNotice<T>(context: Context, key: KeyView, request: Promise<T>): Promise<T> {
+  if (key.guard?.approvals) return request;
   if (key.policy !== 'approve') {
     return whileSlow(context, request, () => `waiting for the holders of key ${key.name}...`);
   }
@@ -51,6 +40,12 @@ function withNotice<T>(context: Context, key: KeyView, request: Promise<T>): Pro
   });
 }
 
+function isDecrypting(points: readonly Uint8Array[], subject: Subject): boolean {
+  if (subject.action === 'sign') return false;
+  const requested = subject.action === 'decrypt' ? [subject.point] : subject.shares;
+  return Buffer.concat(requested).equals(Buffer.concat(points));
+}
+
 /**
  * Sends a decryption request, and waits for its approval if the key requires one.
  * @param send receives the daemon's timeout, and the longer one of the client.
@@ -59,25 +54,28 @@ async function askHolders<T extends { readonly decisions?: readonly DecisionView
   context: Context,
   key: KeyView,
   client: ControlClient,
+  points: readonly Uint8Array[],
   send: (serverMs: number | undefined, clientMs: number) => Promise<T>,
 ): Promise<T> {
   const times = signTimeouts(context);
   const approvalMs = context.showsProgress ? TERMINAL_APPROVAL_MS : APPROVAL_MS;
-  const waitMs = times.server ?? (key.policy === 'approve' ? approvalMs : undefined);
+  const waitMs =
+    times.server ?? (key.policy === 'approve' || key.guard?.approvals ? approvalMs : undefined);
   const request = retryAcrossRestarts(context, waitMs, (leftMs) =>
     send(leftMs, leftMs === undefined ? times.client : leftMs + GRACE_MS),
   );
-  try {
-    const response = await withNotice(context, key, request);
-    await printDecisions(context, client, response.decisions);
-    return response;
-  } catch (thrown) {
-    await printDecisions(context, client, toBzzzError(thrown).details.decisions);
-    throw thrown;
-  }
+  const isOwn = (subject: Subject): boolean => isDecrypting(points, subject);
+  return whileDeciding(context, client, withNotice(context, key, request), isOwn);
 }
 
-function remoteKey(context: Context, key: KeyView, client: ControlClient): DecryptionKey {
+/** @param nameOrId as the user typed it. `key` is only a host's claim. */
+function remoteKey(
+  context: Context,
+  key: KeyView,
+  client: ControlClient,
+  nameOrId: string,
+): DecryptionKey {
+  const headers = { [KEY_NAME_HEADER]: encodeURIComponent(nameOrId) };
   const publicKey = Buffer.from(key.publicKey, 'hex');
   return {
     name: key.name,
@@ -87,12 +85,16 @@ function remoteKey(context: Context, key: KeyView, client: ControlClient): Decry
     async unwrap(all) {
       const identity = ageIdentity(publicKey);
       for (let start = 0; start < all.length; start += LIMITS.ageStanzas) {
-        const stanzas = all
-          .slice(start, start + LIMITS.ageStanzas)
-          .map(({ share, body }) => ({ share: toBase64(share), body: toBase64(body) }));
-        const { fileKey } = await askHolders(context, key, client, (serverMs, timeoutMs) =>
+        const batch = all.slice(start, start + LIMITS.ageStanzas);
+        const shares = batch.map(({ share }) => share);
+        const stanzas = batch.map(({ share, body }) => ({
+          share: toBase64(share),
+          body: toBase64(body),
+        }));
+        const { fileKey } = await askHolders(context, key, client, shares, (serverMs, timeoutMs) =>
           client.invoke('POST /v1/decrypt/age', {
             json: { identity, stanzas, timeoutMs: serverMs },
+            headers,
             timeoutMs,
           }),
         );
@@ -100,10 +102,14 @@ function remoteKey(context: Context, key: KeyView, client: ControlClient): Decry
       }
       return undefined;
     },
-    async open({ bytes, header: { label }, associatedData }) {
+    async open({ bytes, header: { label, U }, associatedData }) {
       const json = { ciphertext: toBase64(bytes), label, associatedData: toBase64(associatedData) };
-      const { plaintext } = await askHolders(context, key, client, (serverMs, timeoutMs) =>
-        client.invoke('POST /v1/decrypt', { json: { ...json, timeoutMs: serverMs }, timeoutMs }),
+      const { plaintext } = await askHolders(context, key, client, [U], (serverMs, timeoutMs) =>
+        client.invoke('POST /v1/decrypt', {
+          json: { ...json, timeoutMs: serverMs },
+          headers,
+          timeoutMs,
+        }),
       );
       return Buffer.from(plaintext, 'base64');
     },
@@ -120,7 +126,7 @@ export async function decrypt(
   checkJsonOutput(context, output, 'plaintext');
   const { key, client } = await findDecryptionKey(context, nameOrId, 'decrypt');
   await using input = await EncryptedInput.open(context, options);
-  const bytes = await input.decrypt(remoteKey(context, key, client), output);
+  const bytes = await input.decrypt(remoteKey(context, key, client, nameOrId), output);
   const { path: file } = output;
   if (file === undefined) return;
   const { label } = input;

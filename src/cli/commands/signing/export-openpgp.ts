@@ -36,7 +36,7 @@ export async function openPgpExport(
   const { signature } = await requestSignature(
     context,
     client,
-    { key: key.keyId },
+    { key: name, publicKey: key.publicKey },
     digest,
     preimage,
   );

@@ -14,6 +14,7 @@ import { toHex } from '../../../base/bytes.ts';
 import { type ErrorCode, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { encodeSshSig } from '../../../base/ssh-signature.ts';
+import { PUBLIC_KEY_HEADER } from '../../../client/key-selection.ts';
 import { isUsable, withoutFakes } from '../../../frontends/ssh-agent/offered-keys.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { readSshKey, sshSignatureText } from '../../../mpc/formats/files/ssh.ts';
@@ -148,9 +149,16 @@ export async function gitSign(context: Context, argv: readonly string[]): Promis
       timeoutMs: SIGN_MS,
       ...(text.length > LIMITS.signMessageBytes ? {} : { shown: toBase64(text) }),
     },
+    // `findClusterKey` compared it with the user's file. The ID is only the host's claim.
+    headers: { [PUBLIC_KEY_HEADER]: key.publicKey },
     timeoutMs: SIGN_MS + GRACE_MS,
   });
-  const { signature } = await whileApproving(atTerminal(context), client, message, request);
+  const { signature } = await whileApproving(
+    atTerminal(context),
+    client,
+    { key: key.keyId, message },
+    request,
+  );
   const publicKey = Buffer.from(key.publicKey, 'hex');
   const bytes = Buffer.from(signature, 'hex');
   const armored = Buffer.from(sshSignatureText(publicKey, namespace, bytes));

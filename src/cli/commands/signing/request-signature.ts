@@ -3,9 +3,11 @@
  * use it.
  * @module
  */
+
 import { toBase64 } from '../../../base/base64.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { PUBLIC_KEY_HEADER } from '../../../client/key-selection.ts';
 import type { SignResponse } from '../../../mpc/api/responses.ts';
 import type { EcdsaFields } from '../../../mpc/policy/ecdsa-request.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -38,6 +40,11 @@ const transferMs = ({ length }: Uint8Array): number =>
 /** The key and options of a signing request. */
 export interface SignRequest extends EcdsaFields {
   readonly key: string;
+  /**
+   * The public key in hex, if the message was built from a host's view of the key. A lying host could
+   * otherwise have a guarded key certify a public key of its own.
+   */
+  readonly publicKey?: string;
   /** The path of a file with this host's share, if the user keeps the share outside the daemon. */
   readonly share?: string | undefined;
   readonly fresh?: boolean | undefined;
@@ -56,12 +63,21 @@ export function signTimeouts(context: Context): ReturnType<Context['sessionTimeo
   });
 }
 
-/** Whether the key may require approval. A token without the scope `read` cannot find out. */
-async function mayNeedApproval(client: ControlClient, name: string): Promise<boolean> {
+/** Returns the timeout to use without `--timeout`, or undefined for the daemon's default. */
+async function defaultWaitMs(
+  context: Context,
+  client: ControlClient,
+  name: string,
+): Promise<number | undefined> {
+  if (!context.showsProgress && (await context.login()) === undefined) return undefined;
+  const terminalMs = context.showsProgress ? TERMINAL_APPROVAL_MS : undefined;
   try {
-    return (await client.invoke('GET /v1/keys/:name', { params: { name } })).policy === 'approve';
+    const { policy, guard } = await client.invoke('GET /v1/keys/:name', { params: { name } });
+    if (guard?.approvals) return terminalMs ?? LIMITS.sessionTtlMs;
+    return policy === 'approve' ? terminalMs : undefined;
   } catch (thrown) {
-    if (toBzzzError(thrown).code === 'UNAUTHORISED') return true;
+    // A token without the scope `read` cannot find out whether the key requires approval.
+    if (toBzzzError(thrown).code === 'UNAUTHORISED') return terminalMs;
     throw thrown;
   }
 }
@@ -74,14 +90,13 @@ async function mayNeedApproval(client: ControlClient, name: string): Promise<boo
 export async function requestSignature(
   context: Context,
   client: ControlClient,
-  { key, share: file, fresh = false, meta, hash, path }: SignRequest,
+  { key, publicKey, share: file, fresh = false, meta, hash, path }: SignRequest,
   octets: Uint8Array,
   preimage?: Uint8Array,
 ): Promise<SignResponse> {
   const times = signTimeouts(context);
-  const waitsLonger =
-    times.server === undefined && context.showsProgress && (await mayNeedApproval(client, key));
-  const waitMs = waitsLonger ? TERMINAL_APPROVAL_MS : times.server;
+  const waitMs = times.server ?? (await defaultWaitMs(context, client, key));
+  const headers = publicKey === undefined ? {} : { [PUBLIC_KEY_HEADER]: publicKey };
   const query = { key, fresh: fresh ? 1 : undefined, meta, hash, path };
   const body =
     file === undefined && preimage === undefined
@@ -100,9 +115,9 @@ export async function requestSignature(
     const call = body
       ? { json: { ...body, meta, hash, path, timeoutMs: server } }
       : { query: { ...query, timeoutMs: server }, octets };
-    return client.invoke('POST /v1/sign', { ...call, timeoutMs });
+    return client.invoke('POST /v1/sign', { ...call, headers, timeoutMs });
   });
-  return whileApproving(context, client, octets, request);
+  return whileApproving(context, client, { key, message: octets }, request);
 }
 
 /**

@@ -7,13 +7,14 @@
 
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Subject } from '../../../access/statements.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { systemCode, toBzzzError } from '../../../base/errors.ts';
 import type { DecisionView, SessionResponse, SignResponse } from '../../../mpc/api/responses.ts';
 import type { StatusResponse } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
-import { fetchNames, type NameLookup } from '../../terminal/host-names.ts';
+import { fetchNames, type NameLookup, nameLookup } from '../../terminal/host-names.ts';
 import { SLOW_MS, whileWaiting } from '../../terminal/while-waiting.ts';
 import { approversText, shortId } from '../texts/key-changes.ts';
 import { decisionText, isWaiting, refusalTexts } from '../texts/sessions-text.ts';
@@ -23,6 +24,8 @@ const isOpen = ({ endedAt, state }: SessionResponse): boolean =>
 
 /** The delay before retrying after the daemon has exited. */
 const RETRY_MS = 2_000;
+/** How long a host that does not respond can delay a progress report. */
+const LOOKUP_MS = 5_000;
 
 /**
  * Makes a request that may wait for hours, and repeats it if the daemon restarts. Approvals that
@@ -87,29 +90,82 @@ class ApprovalPrinter {
 
 const DEADLINE_JITTER_MS = 5_000;
 
-/** Waits for a signature, and prints who has approved or denied it and who still has to. */
-export async function whileApproving<T extends Pick<SignResponse, 'decisions'>>(
+/** Recognizes the subject of a signing request. @param messageHash SHA-256, in hex. */
+export const isSigning =
+  (key: string, messageHash: string) =>
+  (subject: Subject): boolean =>
+    subject.action === 'sign' &&
+    subject.key === key &&
+    Buffer.from(subject.messageHash).toString('hex') === messageHash;
+
+/** Returns the logged-in user's request that waits for approval by other users, if there is one. */
+export async function ownRequest(
+  context: Context,
+  isOwn: (subject: Subject) => boolean,
+  signal: AbortSignal,
+): Promise<SessionResponse | undefined> {
+  const login = await context.login();
+  if (login === undefined) return undefined;
+  const { findOwnRequest } = await import('../../approver/own-request.ts');
+  const hosts = await context.clients({ waitForStart: false, timeoutMs: LOOKUP_MS });
+  return findOwnRequest(
+    login,
+    hosts.map((host) => host.until(signal)),
+    isOwn,
+  );
+}
+
+/**
+ * Waits for a request, and prints the decisions on it. If it needs approval by users, this also
+ * prints its ID and who can still approve it.
+ */
+export async function whileDeciding<T extends Pick<SignResponse, 'decisions'>>(
   context: Context,
   client: ControlClient,
-  message: Uint8Array,
   request: Promise<T>,
+  isOwn: (subject: Subject) => boolean,
+  printer = new ApprovalPrinter(context),
 ): Promise<T> {
-  const messageHash = createHash('sha256').update(message).digest('hex');
-  const isOwn = (session: SessionResponse): boolean => session.messageHash === messageHash;
-  const printer = new ApprovalPrinter(context);
+  let lastText = '';
+  const check = async (over: AbortSignal): Promise<boolean> => {
+    const login = await context.login();
+    if (login === undefined) return true;
+    const session = await ownRequest(context, isOwn, over);
+    if (session === undefined || over.aborted) return false;
+    printer.decisions(session.decisions ?? [], nameLookup(login.link.hosts));
+    const text = waitingLine(session, (user) => user, session.sessionId);
+    if (text !== lastText) context.io.err.write(`${text}\n`);
+    lastText = text;
+    printer.deadline(session);
+    return false;
+  };
   // The last decision usually ends the request before the next poll.
   const printLast = async (decisions: unknown): Promise<void> => {
     if (!Array.isArray(decisions) || context.json) return;
     printer.decisions(decisions, await fetchNames(context, client));
   };
   try {
-    const response = await whileRunning(context, client, 'the signature', request, isOwn, printer);
+    const response = await whileWaiting(context, 'the request', request, check);
     await printLast(response.decisions);
     return response;
   } catch (thrown) {
     await printLast(toBzzzError(thrown).details.decisions);
     throw thrown;
   }
+}
+
+/** Waits for a signature, and prints who has approved or denied it and who still has to. */
+export function whileApproving<T extends Pick<SignResponse, 'decisions'>>(
+  context: Context,
+  client: ControlClient,
+  { key, message }: { readonly key: string; readonly message: Uint8Array },
+  request: Promise<T>,
+): Promise<T> {
+  const messageHash = createHash('sha256').update(message).digest('hex');
+  const isOwn = (session: SessionResponse): boolean => session.messageHash === messageHash;
+  const printer = new ApprovalPrinter(context);
+  const running = whileRunning(context, client, 'the signature', request, isOwn, printer);
+  return whileDeciding(context, client, running, isSigning(key, messageHash), printer);
 }
 
 /**
@@ -129,7 +185,12 @@ export function whileRunning<T>(
   let lastText = '';
   let self: string | undefined;
   return whileWaiting(context, what, request, async (over) => {
-    const sessions = await client.invoke('GET /v1/sessions');
+    const sessions = await client.invoke('GET /v1/sessions').catch(async (thrown: unknown) => {
+      // Most users may sign without the permission to read.
+      if (toBzzzError(thrown).code === 'UNAUTHORISED' && (await context.login())) return undefined;
+      throw thrown;
+    });
+    if (sessions === undefined) return true;
     const session = sessions.find((one) => isOpen(one) && isOwn(one));
     if (session === undefined) return false;
     const needsApproval = isWaiting(session);

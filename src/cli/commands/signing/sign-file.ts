@@ -222,7 +222,13 @@ export async function signFile(
   const key = await client.invoke('GET /v1/keys/:name', { params: { name: signer.key } });
   const responses: SignResponse[] = [];
   const sign = async (message: Uint8Array, preimage?: Uint8Array): Promise<Uint8Array> => {
-    const response = await requestSignature(context, client, signer, message, preimage);
+    const response = await requestSignature(
+      context,
+      client,
+      { ...signer, publicKey: key.publicKey },
+      message,
+      preimage,
+    );
     responses.push(response);
     return Buffer.from(response.signature, 'hex');
   };

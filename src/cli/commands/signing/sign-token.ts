@@ -140,7 +140,12 @@ export async function signToken(
   const key = await client.invoke('GET /v1/keys/:name', { params: { name: signer.key } });
   let response: SignResponse | undefined;
   const line = await create(key, async (message) => {
-    response = await requestSignature(context, client, signer, message);
+    response = await requestSignature(
+      context,
+      client,
+      { ...signer, publicKey: key.publicKey },
+      message,
+    );
     return Buffer.from(response.signature, 'hex');
   });
   const token = line.toString().trimEnd();

@@ -1,0 +1,55 @@
+/**
+ * Presents a request that needs approval by users as a session, for the `session` commands.
+ * @module
+ */
+import { loginCaller } from '../../access/types.ts';
+import { toHex } from '../../base/bytes.ts';
+import type { ApprovalView, SessionResponse } from '../../mpc/api/responses.ts';
+import type { Pending } from './requests.ts';
+import type { Review } from './review.ts';
+
+export function sessionOf({ view, request }: Pending): SessionResponse {
+  const { subject, via, user } = request;
+  const { state, needs, decisions, createdAt, deadline } = view;
+  return {
+    sessionId: view.id,
+    ...(subject.action === 'sign'
+      ? { kind: 'sign', messageHash: toHex(subject.messageHash), meta: subject.note }
+      : { kind: 'decrypt' }),
+    state,
+    key: view.key.name,
+    keyId: view.key.keyId,
+    initiator: via,
+    requester: via,
+    requestedBy: loginCaller(user),
+    waitingFor: view.waitingFor,
+    needs,
+    decisions,
+    parties: [],
+    attempt: 0,
+    createdAt,
+    expiresAt: deadline,
+    deadline,
+    events: [],
+  };
+}
+
+/** Adds the summary for an approver. It has no purpose, because an approval does not cover that. */
+export function reviewedSession(
+  review: Review,
+): SessionResponse & { readonly approval: ApprovalView } {
+  const session = sessionOf(review);
+  const { sessionId, initiator: requester, messageHash = sessionId, meta, requestedBy } = session;
+  const approval = {
+    state: 'waiting',
+    key: review.view.key.name,
+    purpose: '',
+    requester,
+    requestedBy,
+    messageHash,
+    messageSize: review.message?.length ?? 0,
+    what: review.what,
+    meta,
+  } as const;
+  return { ...session, approval };
+}

@@ -1,0 +1,140 @@
+/**
+ * The `session` commands for requests that need approval by users. sessions.ts loads this file only
+ * for a user who is logged in.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { Login } from '../../client/node/login.ts';
+import type { SessionResponse } from '../../mpc/api/responses.ts';
+import type { Detail } from '../../mpc/review/detail.ts';
+import { PENDING_ID_DIGITS } from '../../node/schemas/approval-schemas.ts';
+import {
+  approveRequest,
+  checkApprovable,
+  checkFullId,
+  denyRequest,
+  findRequest,
+  type Listing,
+  listRequests,
+  missingRequest,
+  type Pending,
+} from '../approver/requests.ts';
+import { reviewRequest } from '../approver/review.ts';
+import { reviewedSession, sessionOf } from '../approver/session-view.ts';
+import type { Context } from '../terminal/context.ts';
+import { type NameLookup, nameLookup } from '../terminal/host-names.ts';
+import { readInput, tooLargeToSign } from '../terminal/input.ts';
+import { type ApproveOptions, askToApprove, writeMessage } from './approval.ts';
+import { allHosts, warnSkipped } from './approval-hosts.ts';
+import { detailsText } from './texts/details-text.ts';
+import { sessionText, signingText } from './texts/sessions-text.ts';
+
+export class UserApprovals {
+  readonly nameOf: NameLookup;
+  readonly #context: Context;
+  readonly #login: Login;
+
+  constructor(context: Context, login: Login) {
+    this.#context = context;
+    this.#login = login;
+    this.nameOf = nameLookup(login.link.hosts, true);
+  }
+
+  /**
+   * Returns the requests of all hosts, and the names of the hosts that failed.
+   * @param details receives the decoded messages of those that wait for this user.
+   * @throws the error of a host, if all fail.
+   */
+  async list(
+    details: Map<string, readonly Detail[]>,
+  ): Promise<{ readonly sessions: SessionResponse[]; readonly skipped: string[] }> {
+    const context = this.#context;
+    const { requests, failures } = await this.#listing();
+    for (const { name, error } of failures) warnSkipped(context, name, error);
+    const skipped = failures.map(({ name }) => name);
+    const { user } = await this.#login.signer();
+    const sessions: SessionResponse[] = [];
+    for (const pending of requests) {
+      const { view, host } = pending;
+      if (skipped.includes(host.name)) continue;
+      try {
+        const isForUser = view.waitingFor.includes(user) && !context.quiet;
+        const review = isForUser ? await reviewRequest(pending) : undefined;
+        sessions.push(review ? reviewedSession(review) : sessionOf(pending));
+        if (review) details.set(view.id, review.details);
+      } catch (thrown) {
+        context.signal.throwIfAborted();
+        warnSkipped(context, host.name, thrown);
+        skipped.push(host.name);
+      }
+    }
+    return { sessions, skipped };
+  }
+
+  /**
+   * @returns undefined if the ID may be that of an ordinary session. A request's full ID never is,
+   * or else a host could show a harmless session under it.
+   */
+  async find(id: string): Promise<Pending | undefined> {
+    if (id.length > PENDING_ID_DIGITS) return undefined;
+    const listing = await this.#listing(id);
+    const found = findRequest(listing, id);
+    if (found === undefined && id.length === PENDING_ID_DIGITS) throw missingRequest(listing, id);
+    return found;
+  }
+
+  async show(pending: Pending, out: string | undefined): Promise<void> {
+    const review = pending.view.state === 'waiting' ? await reviewRequest(pending) : undefined;
+    if (out !== undefined) {
+      if (review?.message === undefined) {
+        throw new BzzzError('NOT_FOUND', `request ${pending.view.id} has no message to save`, {
+          why: 'only pending signing requests of up to 1 MiB have one',
+          hint: 'run the command without --out',
+        });
+      }
+      await writeMessage(this.#context, out, review.message, review.shown);
+    }
+    this.#print(review ? reviewedSession(review) : sessionOf(pending), review?.details);
+  }
+
+  async approve(pending: Pending, id: string, options: ApproveOptions): Promise<void> {
+    const context = this.#context;
+    const { yes, file, reason = '' } = options;
+    const isPrompted = yes === undefined && context.interactive && !context.json;
+    if (!isPrompted) checkFullId(pending, id);
+    const max = LIMITS.largeMessageBytes;
+    const copy = file === undefined ? undefined : await readInput(file, max, tooLargeToSign(max));
+    const review = await reviewRequest(pending, copy);
+    checkApprovable(review);
+    if (isPrompted) {
+      const session = reviewedSession(review);
+      const summary = signingText(session.approval, this.nameOf);
+      context.io.err.write(`${summary}${detailsText(review.details, context.columns)}\n`);
+      await askToApprove(context, session);
+    }
+    const approved = await approveRequest(review, (until) => this.#login.signer(until), reason);
+    this.#print(sessionOf(approved), isPrompted ? [] : review.details);
+  }
+
+  async deny(pending: Pending, id: string, reason: string): Promise<void> {
+    checkFullId(pending, id);
+    this.#print(sessionOf(await denyRequest(pending, reason)));
+  }
+
+  /** @throws the error of a host, if all fail. */
+  async #listing(id?: string): Promise<Listing> {
+    const hosts = await allHosts(this.#context);
+    const listing = await listRequests(
+      this.#login.link.clusterId,
+      hosts,
+      ({ view }) => view.id === id,
+    );
+    if (listing.failures.length === hosts.length) throw listing.failures[0]?.error;
+    return listing;
+  }
+
+  #print(session: SessionResponse, details: readonly Detail[] = []): void {
+    this.#context.result(session, () => sessionText(this.#context, session, this.nameOf, details));
+  }
+}

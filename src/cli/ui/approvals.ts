@@ -1,0 +1,73 @@
+/**
+ * The routes under `/local/approvals`, with which the page of `bzzz ui` shows and decides requests
+ * that need approval by users. Decoding and signing happen here, on the approver's machine. Hosts
+ * do not have these routes, so a page that a host serves cannot approve.
+ * @module
+ */
+import { loginCaller } from '../../access/types.ts';
+import { validate } from '../../api/core/input.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
+import type { LocalRequest, LocalRequests, LocalReview } from '../../client/local-approvals.ts';
+import type { Login } from '../../client/node/login.ts';
+import { reasonSchema } from '../../mpc/sessions/approver.ts';
+import {
+  type ApprovalHost,
+  approveRequest,
+  checkFullId,
+  denyRequest,
+  findRequest,
+  listRequests,
+  missingRequest,
+  type Pending,
+} from '../approver/requests.ts';
+import { reviewRequest } from '../approver/review.ts';
+
+const LIST = 'GET /local/approvals';
+const REQUEST =
+  /^(?:GET \/local\/approvals\/([\da-f]+)|POST \/local\/approvals\/([\da-f]+)\/(approve|deny))$/;
+
+const rowOf = ({ view, request: { via, user, subject } }: Pending): LocalRequest => ({
+  sessionId: view.id,
+  key: view.key.name,
+  asker: via,
+  requestedBy: loginCaller(user),
+  needs: view.needs,
+  since: view.createdAt,
+  until: view.deadline,
+  isDecryption: subject.action !== 'sign',
+  ...(subject.action === 'sign' && subject.note !== undefined && { meta: subject.note }),
+});
+
+/**
+ * @param target the method and the path.
+ * @param reason the request's body.
+ */
+export async function serveApprovals(
+  login: Login,
+  hosts: readonly ApprovalHost[],
+  target: string,
+  reason: string,
+): Promise<LocalRequests | LocalReview | LocalRequest> {
+  const { clusterId } = login.link;
+  if (target === LIST) {
+    const { requests, failures } = await listRequests(clusterId, hosts);
+    const { user } = await login.signer();
+    return {
+      requests: requests.filter(({ view }) => view.waitingFor.includes(user)).map(rowOf),
+      hosts: login.link.hosts.map(({ peerId, name }) => ({ peerId, name })),
+      failures: failures.map(({ name, error }) => `${name}: ${errorText(error)}`).sort(),
+    };
+  }
+  const [, shownId, id = shownId, decision] = REQUEST.exec(target) ?? [];
+  if (id === undefined) throw new BzzzError('NOT_FOUND', 'no such route');
+  validate('reason', reasonSchema, reason);
+  const listing = await listRequests(clusterId, hosts, ({ view }) => view.id === id);
+  const pending = findRequest(listing, id);
+  if (pending === undefined) throw missingRequest(listing, id);
+  checkFullId(pending, id);
+  if (decision === 'deny') return rowOf(await denyRequest(pending, reason));
+  const review = await reviewRequest(pending);
+  if (decision === 'approve')
+    return rowOf(await approveRequest(review, (until) => login.signer(until), reason));
+  return { text: review.what.text, details: review.details, needsFile: !review.isComplete };
+}
