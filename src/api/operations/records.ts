@@ -16,7 +16,7 @@ import { unsealed, unsealRequest } from '../../node/schemas/encryption-schemas.t
 import { writeRequestId } from '../../node/schemas/idempotency-key.ts';
 import { type PurgeResponse, purged, purgeRequest } from '../../node/schemas/purge-schemas.ts';
 import * as s from '../../node/schemas/schemas.ts';
-import type { PutRequest } from '../../node/schemas/services.ts';
+import type { AddressServices, PutRequest } from '../../node/schemas/services.ts';
 import { readPreamble } from '../../ucxl/encrypted/preamble.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
 import { countParam, decodeField, flagParam, validate } from '../core/input.ts';
@@ -362,7 +362,7 @@ export const watchRecords = operation({
   budget: API_BUDGETS.read,
   auditRead: 'record.watch',
   query: z.strictObject({ address: s.address, from: z.string().max(64).optional() }),
-  run: ({ addresses }, { query, params, signal, grant }): ReturnType<typeof addresses.watch> => {
+  run: ({ addresses }, { query, params, signal, grant }): ReturnType<AddressServices['watch']> => {
     const watch = addresses.watch(query.address, signal, params.cursor ?? query.from);
     const isVisible = fileFilter(grant);
     if (isVisible === undefined) return watch;

@@ -9,6 +9,7 @@ it('the cursor of a long search never names a hidden address', async () => {
   const pattern = parseSearchPattern(`${FILE_ROOT}/**`);
   const paths = [...Array.from({ length: 26_000 }, (_, i) => `hidden/${i}`), 'open/a', 'open/b'];
   const store: Parameters<typeof searchLatest>[0] = {
+    version: async () => undefined,
     latest: async () => undefined,
     async *scanAddresses() {
       for (const path of paths)
