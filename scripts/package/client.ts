@@ -172,6 +172,7 @@ function addManifest(stage: Stage): void {
   };
   stage.write('package.json', `${JSON.stringify(own, undefined, 2)}\n`);
   stage.copy(join(root, 'packaging/client/README.md'), 'README.md');
+  stage.copy(join(root, 'packaging/bzzz-agent.service'), 'bzzz-agent.service');
   for (const name of ['LICENSE-APACHE', 'LICENSE-MIT']) stage.copy(join(root, name), name);
 }
 

@@ -166,7 +166,9 @@ async function build(architecture: string, cpu: string, scratch: string): Promis
   addProgram(stage, cpu, scratch);
   await addGenerated(stage);
   addDocuments(stage);
-  stage.copy(join(root, 'packaging/bzzz.service'), 'usr/lib/systemd/system/bzzz.service');
+  for (const unit of ['bzzz.service', 'bzzz-agent.service']) {
+    stage.copy(join(root, 'packaging', unit), `usr/lib/systemd/system/${unit}`);
+  }
   stage.copy(join(root, 'packaging/sysusers.conf'), 'usr/lib/sysusers.d/bzzz.conf');
   stage.write('DEBIAN/control', control(architecture, stage.bytes()));
   stage.write('DEBIAN/conffiles', '/etc/bzzz/config.yaml\n');

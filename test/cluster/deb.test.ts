@@ -59,6 +59,7 @@ describe.skipIf(!hasDpkg)('the packages', () => {
       names.filter((name) => !/linux-|\.node$/.test(name));
     expect(common(arm64.names)).toEqual(common(amd64.names));
     expect(amd64.names).toContain('usr/lib/systemd/system/bzzz.service');
+    expect(amd64.names).toContain('usr/lib/systemd/system/bzzz-agent.service');
   });
 
   it('follow Debian policy on dependencies, documents and scripts', () => {
@@ -95,8 +96,8 @@ describe.skipIf(!hasDpkg)('the packages', () => {
   });
 });
 
-it('contain a hardened systemd unit', async ({ skip }) => {
-  const args = ['security', '--offline=true', '--no-pager', 'packaging/bzzz.service'];
+it.for(['bzzz', 'bzzz-agent'])('contain the hardened systemd unit %s', async (unit, { skip }) => {
+  const args = ['security', '--offline=true', '--no-pager', `packaging/${unit}.service`];
   const ran = await run('systemd-analyze', args).catch(() => undefined);
   const found = /exposure level for \S+ (\d+\.\d+)/.exec(ran?.stdout ?? '');
   if (found === null) skip('systemd-analyze is not there, or too old for --offline');

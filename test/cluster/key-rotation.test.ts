@@ -15,14 +15,16 @@ import { freePort } from '../support/free-port.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 import { retire } from '../support/retire.ts';
+import { type TestUser, Users } from '../support/users.ts';
 
 let cluster: Cluster;
-/** The host that the tools use. Keys are retired from the other two. */
+/** The host that age and the tokens use. Keys are retired from the other two. */
 let a: TestNode;
 let b: TestNode;
 let c: TestNode;
 /** Replaces the address of the HTTP listener in the guides. */
 let attic: Record<string, string>;
+let ada: TestUser;
 let env: NodeJS.ProcessEnv;
 
 beforeAll(async () => {
@@ -32,6 +34,7 @@ beforeAll(async () => {
   attic = { 'attic:8750': listener };
   a = await cluster.add('persistent', { BZZZ_HTTP_LISTEN: listener });
   await cluster.meshed();
+  ada = (await Users.init(cluster, { ada: { admin: true } })).get('ada');
   // The developer's own settings must not direct a tool to a real server.
   const inherited = Object.keys(process.env).filter((name) =>
     /^(?:VAULT|BAO|SOPS|TF|COSIGN|SIGSTORE|TRANSIT|XDG)_|_proxy$/i.test(name),
@@ -39,7 +42,6 @@ beforeAll(async () => {
   const nowhere = `http://127.0.0.1:${await freePort()}`;
   env = {
     ...Object.fromEntries(inherited.map((name) => [name, undefined])),
-    ...a.env,
     PATH: `${dirname(bzzzPath)}:${process.env.PATH}`,
     HTTP_PROXY: nowhere,
     HTTPS_PROXY: nowhere,
@@ -53,11 +55,14 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 /** Returns a shell in a tool's directory. It throws with the output if a line fails. */
-function shellOf(tool: string) {
+function shellOf(tool: string, machine: TestNode | TestUser = a) {
   const cwd = join(cluster.home, tool);
   mkdirSync(cwd, { recursive: true });
   const sh = async (...lines: readonly string[]): Promise<string> => {
-    const { code, stdout, stderr } = await run('bash', ['-ec', lines.join('\n')], { env, cwd });
+    const { code, stdout, stderr } = await run('bash', ['-ec', lines.join('\n')], {
+      env: { ...env, ...machine.env },
+      cwd,
+    });
     if (code !== 0) throw new Error(`${tool} exited with ${code}\n${stdout}${stderr}`);
     return stdout + stderr;
   };
@@ -71,7 +76,11 @@ it.skipIf(lacks('age') || lacks('sops'))('age, and SOPS with an age key', async 
   const configure = `printf 'creation_rules:\\n  - age: %s\\n' "$(head -n 1 recipients.txt)" > .sops.yaml`;
   await sh(steps('age:key'), steps('age:recovery-key'));
   await sh('mkdir documents; echo minutes > documents/a', steps('age:encrypt'));
-  await sh(configure, steps('sops:encrypt'), 'cp backup.tar.gz.age missed');
+  await sh(
+    configure,
+    `echo '${SECRET}' > db.yaml; sops encrypt --in-place db.yaml`,
+    'cp backup.tar.gz.age missed',
+  );
 
   await sh(steps('age:new-key'));
   await sh('age -e -i identity.txt -i identity-2.txt -o both documents/a');
@@ -92,31 +101,37 @@ it.skipIf(lacks('age') || lacks('sops'))('age, and SOPS with an age key', async 
 });
 
 it.skipIf(lacks('age') || lacks('sops'))('SOPS with the transit API', async () => {
-  const { sh } = shellOf('sops');
-  const environment = steps('sops:environment');
-  await sh(steps('sops:key'), steps('sops:configure', attic), environment, steps('sops:encrypt'));
-  await sh('cp db.yaml earlier.yaml', environment, steps('sops:decrypt'));
+  const { sh } = shellOf('sops', ada);
+  const { sh: onHost } = shellOf('sops');
+  await sh(steps('sops:key'), steps('sops:configure'), steps('sops:encrypt'));
+  await onHost(
+    'cp db.yaml earlier.yaml',
+    steps('transit:token'),
+    steps('transit:environment', attic),
+    'sops decrypt db.yaml',
+  );
 
-  await sh(steps('sops:new-key'), environment, steps('sops:rotate'));
+  await sh(steps('sops:new-key'), steps('sops:rotate'));
   expect(await sh('grep key_name db.yaml')).toMatch(/^ +key_name: secrets-2\n$/);
 
   // The use and the tokens are on a third host, and the proposer and the approver both see them.
   const usage =
-    /used by +n3 \(token sops-2, token sops\): \d+ decryptions[\s\S]*sops on n3[\s\S]*rare use proves nothing/;
+    /used by [\s\S]*n3 \(.*token sops.*\): \d+ decryption[\s\S]*sops on n3[\s\S]*rare use proves nothing/;
   expect(await type(b, 'bzzz key retire secrets')).toMatch(usage);
   const approve = 'bzzz session ls | sed -n "s/^pending approval: //p" | sh';
   await until('the approver sees the report', async () => usage.test(await type(c, approve)));
   await until('the key is retired', async () =>
-    /^secrets .*retired/m.test(await sh('bzzz key ls')),
+    /^secrets .*retired/m.test(await onHost('bzzz key ls')),
   );
 
-  const current = environment.replace('sops.token', 'sops-2.token');
-  expect(await sh(current, steps('sops:decrypt'))).toContain(SECRET);
-  await expect(sh(current, 'sops decrypt earlier.yaml')).rejects.toThrow('was retired');
+  expect(await sh(steps('sops:decrypt'))).toContain(SECRET);
+  await expect(sh(steps('sops:decrypt', { 'db.yaml': 'earlier.yaml' }))).rejects.toThrow(
+    'was retired',
+  );
   const recover = steps('sops:recover', { 'db.yaml': 'earlier.yaml' });
-  expect(await sh(current, recover)).toContain(SECRET);
+  expect(await sh(recover)).toContain(SECRET);
 
-  await sh('bzzz token create --may read --name reader --out reader.token');
+  await onHost('bzzz token create --may read --name reader --out reader.token');
   expect(await sh('bzzz --token-file reader.token key retire secrets-2 --dry-run')).toMatch(
     /last used +unknown\n +not checked +audit logs: .*operate\n +API tokens: /,
   );
@@ -131,40 +146,40 @@ it.skipIf(lacks('tofu'))('OpenTofu with a remote backend', async () => {
   await once(backend.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void backend.close());
   const address = `http://127.0.0.1:${(backend.address() as AddressInfo).port}`;
-  const { sh, file } = shellOf('tofu');
+  const { sh, file } = shellOf('tofu', ada);
   const configure = (hcl: string): void => writeFileSync(file('encryption.tf'), hcl);
-  const environment = steps('tofu:environment');
-  configure(steps('tofu:configuration', attic));
+  configure(steps('tofu:configuration'));
   writeFileSync(file('backend.tf'), `terraform {\n backend "http" { address = "${address}" }\n}\n`);
   writeFileSync(file('main.tf'), 'output "password" { value = "hunter2" }\n');
-  await sh(steps('tofu:key'), environment, 'tofu init', 'tofu apply -auto-approve');
+  await sh(
+    steps('tofu:key'),
+    "bzzz agent --transit -- sh -ec 'tofu init; tofu apply -auto-approve'",
+  );
   await sh(steps('tofu:new-key'));
 
   // The guide's warning: a new key name alone does not rewrite the state.
   const before = state;
-  configure(steps('tofu:configuration', attic).replace('= "state"', '= "state-2"'));
-  await sh(environment, steps('tofu:rotate'));
+  configure(steps('tofu:configuration').replace('= "state"', '= "state-2"'));
+  await sh(steps('tofu:rotate'));
   expect(state).toBe(before);
 
-  const both = steps('tofu:both-keys', attic);
+  const both = steps('tofu:both-keys');
   configure(both);
-  await sh(environment, steps('tofu:rotate'));
+  await sh(steps('tofu:rotate'));
   configure(both.replaceAll(/^.*\{ # old\n[^}]*\}\n/gm, ''));
   await retire('state', b, a);
-  const current = environment.replace('tofu.token', 'tofu-2.token');
-  expect(await sh(current, steps('tofu:read'))).toContain('hunter2');
+  expect(await sh(steps('tofu:read'))).toContain('hunter2');
 });
 
 it.skipIf(lacks('cosign'))('cosign', async () => {
-  const { sh } = shellOf('cosign');
-  const environment = steps('cosign:environment', attic);
-  await sh(steps('cosign:key'), 'echo 1 > app.tar.gz', environment, steps('cosign:sign'));
-  await sh(steps('cosign:new-key'), environment, steps('cosign:rotate'));
+  const { sh } = shellOf('cosign', ada);
+  await sh(steps('cosign:key'), 'echo 1 > app.tar.gz', steps('cosign:sign'));
+  await sh(steps('cosign:new-key'), steps('cosign:rotate'));
   await retire('artifacts', b, a);
   expect(await sh(steps('cosign:verify'))).toContain('Verified OK');
 
   const sign = steps('cosign:sign', { artifacts: 'artifacts-2', 'cosign.pub': '/dev/null' });
-  await sh(environment, steps('cosign:rotate'), sign);
+  await sh(steps('cosign:rotate'), sign);
   expect(await sh(steps('cosign:verify', { 'cosign.pub': 'cosign-2.pub' }))).toContain(
     'Verified OK',
   );

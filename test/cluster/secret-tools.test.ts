@@ -13,9 +13,12 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { freePort } from '../support/free-port.ts';
-import { steps } from '../support/pages.ts';
+import { readPage, steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
+import { type RunningAgent, startAgent } from '../support/transit-agent.ts';
+import { type TestUser, Users } from '../support/users.ts';
 
 const WAIT_MS = 60_000;
 const NO_QUORUM = /INSUFFICIENT_PARTIES/;
@@ -27,6 +30,8 @@ let c: TestNode;
 /** Replaces the address of the HTTP listener in the guides. */
 let attic: Record<string, string>;
 let port: number;
+let ada: TestUser;
+let agent: RunningAgent | undefined;
 let env: NodeJS.ProcessEnv;
 
 /** The tools' proxy for everything but loopback. It records each request and forwards nothing. */
@@ -43,7 +48,9 @@ const file = (tool: string, name = ''): string => join(cluster.home, tool, name)
 /** Runs shell lines in a tool's directory. @throws with the output if a line fails. */
 async function sh(tool: string, ...lines: readonly string[]): Promise<string> {
   const script = lines.join('\n');
-  const { code, stdout, stderr } = await run('sh', ['-ec', script], { env, cwd: file(tool) });
+  // age runs on a host, and the other tools on a user's machine.
+  const options = { env: { ...env, ...(tool === 'age' ? a : ada).env }, cwd: file(tool) };
+  const { code, stdout, stderr } = await run('sh', ['-ec', script], options);
   if (code !== 0) throw new Error(`${tool} exited with ${code}\n${stdout}${stderr}`);
   return stdout + stderr;
 }
@@ -86,16 +93,16 @@ const sops: Tool = {
   programs: ['sops', 'age'],
   key: 'secrets',
   async setUp() {
-    await sh('sops', steps('sops:key'), steps('sops:configure', attic));
-    await sh('sops', steps('sops:environment'), steps('sops:encrypt'));
+    await sh('sops', steps('sops:key'), steps('sops:configure'));
+    await sh('sops', steps('sops:encrypt'));
     expect(readFileSync(file('sops', 'db.yaml'), 'utf8')).not.toContain('hunter2');
   },
   async use() {
-    const printed = await sh('sops', steps('sops:environment'), steps('sops:decrypt'));
+    const printed = await sh('sops', steps('sops:decrypt'));
     expect(printed).toContain('password: hunter2');
   },
   async useWithoutQuorum() {
-    const failed = sh('sops', steps('sops:environment'), steps('sops:decrypt'));
+    const failed = sh('sops', steps('sops:decrypt'));
     await expect(failed).rejects.toThrow(NO_QUORUM);
     expect(await sh('sops', steps('sops:recover'))).toContain('password: hunter2');
   },
@@ -106,17 +113,17 @@ const tofu: Tool = {
   programs: ['tofu'],
   key: 'state',
   async setUp() {
-    writeFileSync(file('tofu', 'encryption.tf'), steps('tofu:configuration', attic));
+    writeFileSync(file('tofu', 'encryption.tf'), steps('tofu:configuration'));
     writeFileSync(file('tofu', 'main.tf'), 'output "password" { value = "hunter2" }\n');
-    await sh('tofu', steps('tofu:key'), steps('tofu:environment'), 'tofu apply -auto-approve');
+    await sh('tofu', steps('tofu:key'), 'bzzz agent --transit -- tofu apply -auto-approve');
     expect(readFileSync(file('tofu', 'terraform.tfstate'), 'utf8')).not.toContain('hunter2');
   },
   async use() {
-    expect(await sh('tofu', steps('tofu:environment'), steps('tofu:read'))).toContain('hunter2');
+    expect(await sh('tofu', steps('tofu:read'))).toContain('hunter2');
   },
   async useWithoutQuorum() {
     const state = readFileSync(file('tofu', 'terraform.tfstate'));
-    const failed = sh('tofu', steps('tofu:environment'), 'tofu apply -auto-approve');
+    const failed = sh('tofu', 'bzzz agent --transit -- tofu apply -auto-approve');
     await expect(failed).rejects.toThrow(NO_QUORUM);
     expect(readFileSync(file('tofu', 'terraform.tfstate'))).toEqual(state);
   },
@@ -125,12 +132,7 @@ const tofu: Tool = {
 let release = 0;
 /** Each file is different, because the daemon caches signatures. */
 const signNewFile = (): Promise<string> =>
-  sh(
-    'cosign',
-    `echo ${release++} > app.tar.gz`,
-    steps('cosign:environment', attic),
-    steps('cosign:sign'),
-  );
+  sh('cosign', `echo ${release++} > app.tar.gz`, steps('cosign:sign'));
 
 const cosign: Tool = {
   name: 'cosign',
@@ -204,7 +206,23 @@ const vault: Tool = {
         tls_disable = true
       }`;
     writeFileSync(file('vault', 'vault.hcl'), configuration);
-    await sh('vault', steps('vault:key'), steps('vault:seal', { 8750: String(port) }));
+    const [state, agentPort] = [file('vault', 'agent'), `${await freePort()}`];
+    const install = steps('vault:agent', { '/etc/bzzz/agent.login': 'credentials/login' });
+    await sh('vault', steps('vault:key'), 'sudo() { "$@"; }; systemctl() { :; }', install);
+    const [, start = ''] = /^ExecStart=(.*)/m.exec(readPage('packaging/bzzz-agent.service')) ?? [];
+    agent = await startAgent(
+      `${start.replace('/var/lib/bzzz-agent', state)} --listen 127.0.0.1:${agentPort}`,
+      { ...env, HOME: state, CREDENTIALS_DIRECTORY: 'credentials' },
+      file('vault'),
+    );
+    await sh(
+      'vault',
+      steps('vault:seal', {
+        8751: agentPort,
+        '/var/lib/bzzz-agent': state,
+        'chown vault': 'chown "$(id -u)"',
+      }),
+    );
     await restartVault();
     await askVault(steps('vault:init'));
     await vaultLogs(/unsealed with stored key/);
@@ -253,6 +271,7 @@ beforeAll(async () => {
   attic = { 'attic:8750': `127.0.0.1:${port}` };
   a = await cluster.add('persistent', { BZZZ_HTTP_LISTEN: `127.0.0.1:${port}` });
   await cluster.meshed();
+  ada = (await Users.init(cluster, { ada: { admin: true } })).get('ada');
   for (const { name } of installed) mkdirSync(file(name));
   // The developer's own settings must not direct a tool to a real server.
   const inherited = Object.keys(process.env).filter((name) =>
@@ -260,7 +279,7 @@ beforeAll(async () => {
   );
   env = {
     ...Object.fromEntries(inherited.map((name) => [name, undefined])),
-    ...a.env,
+    HOME: ada.home,
     PATH: `${dirname(bzzzPath)}:${process.env.PATH}`,
     HTTP_PROXY: proxyUrl,
     HTTPS_PROXY: proxyUrl,
@@ -273,6 +292,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await stopVault();
+  await agent?.stop();
   await cluster?.stop();
   proxy.close();
 });
@@ -283,6 +303,31 @@ describe('with all hosts', () => {
   forEachTool('works', (tool) => tool.use());
 });
 
+describe('without the agent', () => {
+  const uses = [
+    [sops, 'decrypt:secrets', 'sops decrypt db.yaml', 'hunter2'],
+    [tofu, 'decrypt:state', 'tofu output', 'hunter2'],
+    [
+      cosign,
+      'sign:artifacts',
+      steps('cosign:sign').replaceAll('bzzz agent --transit --', ''),
+      'Wrote bundle',
+    ],
+  ] as const;
+  for (const [tool, may, command, output] of uses) {
+    it.runIf(installed.includes(tool))(`${tool.name} works with a host token`, async () => {
+      const named = { sops: tool.name };
+      await type(
+        a,
+        `cd ${file(tool.name)}\n${steps('transit:token', { ...named, 'decrypt:secrets': may })}`,
+      );
+      expect(
+        await sh(tool.name, steps('transit:environment', { ...named, ...attic }), command),
+      ).toContain(output);
+    });
+  }
+});
+
 it.runIf(installed.includes(vault))('Vault moves to a new seal key', async () => {
   expect(await sh('vault', steps('vault:new-key'))).toMatch(/transitVersion": ?\d{6}/);
   await sh('vault', steps('vault:new-seal'));
@@ -291,7 +336,7 @@ it.runIf(installed.includes(vault))('Vault moves to a new seal key', async () =>
   await expectUnsealed();
   await sh('vault', steps('vault:stop-key'));
   await vault.use();
-  await sh('vault', steps('vault:retire'));
+  await type(a, steps('vault:retire'));
   await b.post('/v1/keys/unseal/retire', {});
   await until('the old key is retired', async () => {
     const key = await a.get<{ status: string; waitingFor?: unknown }>('/v1/keys/unseal');

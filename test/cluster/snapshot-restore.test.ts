@@ -27,6 +27,8 @@ let cellar: TestNode;
 let office: TestNode;
 let shed: TestNode;
 let vaultAddress: string;
+/** Replaces the address of the HTTP listener in the manual. */
+let listener: Record<string, string>;
 let before: unknown;
 
 /** The developer's own settings must not direct a tool to a real server. */
@@ -130,7 +132,15 @@ beforeAll(async () => {
   attic.peerId = (await attic.get<{ peerId: string }>('/v1/status')).peerId;
   await cluster.meshed();
   await protect(cluster);
-  await sh(attic, steps('sops:key'), steps('vault:key'), steps('vault:seal', { 8750: `${port}` }));
+  listener = { 'attic:8750': `127.0.0.1:${port}` };
+  for (const [key, tool] of [
+    ['secrets', 'sops'],
+    ['unseal', 'vault'],
+  ] as const) {
+    await attic.post('/v1/keys', { name: key, suite: 'tdh2', threshold: 2, parties: 3 });
+    await sh(attic, 'rm -f attic.pem', steps('transit:token', { secrets: key, sops: tool }));
+  }
+  await sh(attic, steps('transit:seal', listener));
   await sh(attic, 'bzzz key create wallet --suite ecdsa-secp256k1 --threshold 2 --parties 3');
   const rules = 'bzzz key rules wallet --policy approve';
   await Promise.all([sh(attic, rules), sh(cellar, rules)]);
@@ -139,8 +149,14 @@ beforeAll(async () => {
     await sh(office, `bzzz put ${ADDRESS} --file plan`);
   }
   if (hasSops) {
-    const configure = steps('sops:configure', { 'attic:8750': `127.0.0.1:${port}` });
-    await sh(attic, configure, 'rm recovery.key', steps('sops:environment'), steps('sops:encrypt'));
+    const encrypt = steps('sops:encrypt', { 'bzzz agent --transit --': '' });
+    await sh(
+      attic,
+      steps('sops:configure'),
+      'rm recovery.key',
+      steps('transit:environment', listener),
+      encrypt,
+    );
   }
   vaultAddress = `127.0.0.1:${await freePort()}`;
   writeFileSync(
@@ -219,7 +235,9 @@ it('reads back every file version', async () => {
 it.runIf(hasVault)('unseals Vault with its unchanged configuration', () => unsealVault());
 
 it.runIf(hasSops)('decrypts with the unchanged configuration of SOPS', async () => {
-  expect(await sh(attic, steps('sops:environment'), steps('sops:decrypt'))).toContain('hunter2');
+  expect(await sh(attic, steps('transit:environment', listener), 'sops decrypt db.yaml')).toContain(
+    'hunter2',
+  );
 });
 
 it('does not let a second restore vote in the recovered cluster', async () => {

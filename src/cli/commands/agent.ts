@@ -1,7 +1,8 @@
 /**
  * The `agent` command. Like `ssh-agent`, it prints a shell command that sets `SSH_AUTH_SOCK`, so
  * that ssh and git can use the cluster's keys. The socket is the local daemon's, or with `--listen`
- * one that this command serves with API tokens.
+ * one that this command serves with a login or API tokens. With `--transit`, it serves Vault's
+ * clients instead (agent-transit.ts).
  * @module
  */
 import { basename, resolve } from 'node:path';
@@ -13,7 +14,9 @@ import { exists } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
+import { warnIgnored } from '../terminal/ignored-options.ts';
 import { oneOf } from '../terminal/input.ts';
+import { programWords } from '../terminal/user-program.ts';
 
 const exportLine = (word: string): string => `SSH_AUTH_SOCK=${word}; export SSH_AUTH_SOCK;`;
 
@@ -37,6 +40,8 @@ function shellOf(path = ''): Shell {
 interface AgentOptions {
   readonly shell?: Shell;
   readonly listen?: string;
+  readonly transit?: boolean;
+  readonly state?: string;
 }
 
 /** Prints the command that selects the socket. With `--json` it lists the keys too. */
@@ -61,16 +66,20 @@ async function printSocket(
   );
 }
 
-async function agent(context: Context, { shell, listen }: AgentOptions): Promise<void> {
+async function sshAgent(context: Context, { shell, listen }: AgentOptions): Promise<void> {
   if (listen !== undefined) {
     const { serveAgent } = await import('./agent-server.ts');
     const socket = resolve(listen);
     return serveAgent(context, socket, (keys) => printSocket(context, socket, keys, shell));
   }
   if (await context.isRemote()) {
-    throw new BzzzError('BAD_USAGE', 'an ssh-agent that uses API tokens needs its own socket', {
-      hint: 'add --listen SOCKET, such as --listen ~/.ssh/bzzz.sock',
-    });
+    throw new BzzzError(
+      'BAD_USAGE',
+      'an ssh-agent that uses a login or API tokens needs its own socket',
+      {
+        hint: 'add --listen SOCKET, such as --listen ~/.ssh/bzzz.sock',
+      },
+    );
   }
   const { agentPath } = await import('../../frontends/ssh-agent/sockets.ts');
   // This often runs from a shell profile, so it must not block while the daemon is starting.
@@ -91,20 +100,52 @@ async function agent(context: Context, { shell, listen }: AgentOptions): Promise
     context.inform('to use the agent in this shell, run: eval "$(bzzz agent)"');
 }
 
+async function agent(
+  context: Context,
+  options: AgentOptions,
+  program: readonly string[],
+): Promise<unknown> {
+  if (options.transit) {
+    warnIgnored(context, { shell: options.shell }, 'with --transit');
+    const { serveTransit } = await import('./agent-transit.ts');
+    return serveTransit(context, options, program);
+  }
+  if (options.state === undefined && program.length === 0) return sshAgent(context, options);
+  throw new BzzzError(
+    'BAD_USAGE',
+    `${program.length > 0 ? 'running a program' : '--state'} requires --transit`,
+    {
+      hint: 'add --transit for clients of Vault, such as SOPS; for ssh and git, see `bzzz help agent`',
+    },
+  );
+}
+
 export function addAgent(program: Command, act: Act): void {
   program
     .command('agent')
-    .description('Let ssh and git use cluster keys through an ssh-agent')
+    .description("Let ssh, git and Vault's clients use cluster keys through an agent")
+    .argument('[program...]', 'With --transit, a program to run, and its arguments (after --)')
     .examples(
       'bzzz agent',
       'bzzz agent --json',
-      'bzzz agent --token-file ada.tokens --listen ~/.ssh/bzzz.sock',
+      'bzzz agent --listen ~/.ssh/bzzz.sock',
+      'bzzz agent --transit -- sops decrypt db.yaml',
+      'bzzz agent --transit --token-file vault.login --state /var/lib/bzzz-agent',
     )
-    .option('--listen <socket>', 'Run an agent on this socket that signs with API tokens')
+    .option(
+      '--listen <address>',
+      'Run an ssh-agent on this socket; with --transit, HOST:PORT (default: 127.0.0.1:8751, or a free port for a program)',
+    )
+    .option('--transit', "Serve Vault's transit API, for SOPS, Vault, OpenTofu and cosign")
+    .option('--state <dir>', "Keep the transit agent's token and certificate in this directory")
     .option(
       '--shell <shell>',
       'Shell syntax: sh, bash, zsh, csh or fish (default: detected from $SHELL)',
       oneOf('--shell', SHELLS),
     )
-    .action(act<AgentOptions>(agent));
+    .action(
+      act<AgentOptions>((context, options, args) =>
+        agent(context, options, programWords(program, 'agent --transit', args)),
+      ),
+    );
 }

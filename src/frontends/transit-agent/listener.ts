@@ -1,0 +1,113 @@
+/**
+ * The transit agent's HTTPS listener. It uses TLS even on loopback, because another local user could
+ * take the port while the agent is down, and would receive the token and plaintexts.
+ * @module
+ */
+import { type KeyObject, randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import type { IncomingMessage, RequestListener } from 'node:http';
+import { createServer } from 'node:https';
+import { type AddressInfo, isIPv6, type Socket } from 'node:net';
+import { hostname, networkInterfaces } from 'node:os';
+import { hostCertificate } from '../../auth/listener/certificate.ts';
+import { isLingering, lingerIfUnread } from '../../auth/listener/lingering-close.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { Clock } from '../../base/ports.ts';
+import { every } from '../../base/task.ts';
+
+interface ListenerOptions {
+  /** Empty means all interfaces. */
+  readonly host: string;
+  readonly port: number;
+  readonly key: KeyObject;
+  readonly maxConnections?: number;
+}
+
+interface ListenerDeps {
+  readonly clock: Clock;
+  readonly serve: RequestListener;
+  readonly hasToken: (incoming: IncomingMessage) => boolean;
+  readonly report: (text: string) => void;
+}
+
+export interface AgentListener {
+  readonly url: string;
+  close(): void;
+}
+
+const MAX_CONNECTIONS = 256;
+/** The certificate follows changes of the clock and the addresses, which are common after boot. */
+const REISSUE_MS = 60_000;
+
+function namesOf(host: string): readonly string[] {
+  if (host !== '') return [host, 'localhost'];
+  const interfaces = Object.values(networkInterfaces()).flatMap((one) => one ?? []);
+  return [hostname(), 'localhost', ...interfaces.map(({ address }) => address)];
+}
+
+/** A TCP socket and its TLS socket are different objects with the same peer. */
+const peerOf = (socket: Socket): string =>
+  `${socket.localAddress} ${socket.remoteAddress} ${socket.remotePort}`;
+
+/** @throws BAD_CONFIG if the address is unavailable. */
+export async function listen(
+  { host, port, key, maxConnections = MAX_CONNECTIONS }: ListenerOptions,
+  { clock, serve, hasToken, report }: ListenerDeps,
+): Promise<AgentListener> {
+  const identity = () => ({
+    key: key.export({ type: 'pkcs8', format: 'pem' }),
+    cert: hostCertificate({
+      key,
+      names: namesOf(host),
+      serial: randomBytes(16),
+      nowMs: clock.wallMs(),
+    }),
+  });
+  const server = createServer({
+    ...identity(),
+    handshakeTimeout: LIMITS.controlBodyMs,
+    headersTimeout: LIMITS.controlHeaderMs,
+    requestTimeout: LIMITS.controlBodyMs,
+    connectionsCheckingInterval: LIMITS.controlHeaderMs,
+  });
+  const open = new Set<Socket>();
+  /** The connections that have not sent the token. At the limit, the oldest one is closed. */
+  const anonymous = new Map<string, Socket>();
+  const drop = (peer: string, socket: Socket): void => {
+    if (open.delete(socket)) anonymous.delete(peer);
+    socket.destroy();
+  };
+  server.on('connection', (socket: Socket) => {
+    const peer = peerOf(socket);
+    open.add(socket);
+    anonymous.set(peer, socket);
+    socket.once('close', () => drop(peer, socket));
+    const [oldest] = anonymous;
+    if (open.size > maxConnections && oldest !== undefined) drop(...oldest);
+  });
+  server.on('request', (incoming, outgoing) => {
+    if (isLingering(incoming.socket)) return;
+    if (hasToken(incoming)) anonymous.delete(peerOf(incoming.socket));
+    else outgoing.shouldKeepAlive = false;
+    lingerIfUnread(incoming, outgoing);
+    serve(incoming, outgoing);
+  });
+  const name = isIPv6(host) ? `[${host}]` : host;
+  await once(server.listen(port, host || undefined), 'listening').catch((cause: unknown) => {
+    throw new BzzzError('BAD_CONFIG', `cannot listen on ${name}:${port}`, {
+      hint: 'check whether another agent is running, or choose an address with --listen HOST:PORT',
+      cause,
+    });
+  });
+  server.on('error', (error) => report(`cannot accept a connection: ${errorText(error)}`));
+  const stopReissuing = every(clock, REISSUE_MS, () => server.setSecureContext(identity()));
+  return {
+    url: `https://${name || '127.0.0.1'}:${(server.address() as AddressInfo).port}`,
+    close() {
+      stopReissuing();
+      server.close();
+      for (const socket of open) socket.destroy();
+    },
+  };
+}
