@@ -159,7 +159,7 @@ export class Api {
       onProgress: request.onProgress,
       idempotencyKey: operation.isIdempotent ? request.idempotencyKey : undefined,
       ...(REQUESTED.includes(operation.audit?.action ?? '') && {
-        operationId: operationIdOf(value, request.query),
+        operationId: operationIdOf(value, request.query, request.identity?.operationId),
       }),
       signal,
       target: undefined,

@@ -3,16 +3,13 @@
  * events are audited, and which of their fields are recorded.
  * @module
  */
+import type { Attribution as UserAttribution } from '../mpc/policy/guard.ts';
 import type { AuditEvent, Detail, Outcome } from './row.ts';
 
 type Data = Readonly<Record<string, unknown>>;
 
 /** The user behind a request. The detail `user` is taken: it names a Unix user. */
-export interface Attribution {
-  /** From the requester's signed origin or the user's evidence, never from `claimedClient`. */
-  readonly login?: string | undefined;
-  readonly attribution?: 'reported' | 'verified' | undefined;
-  readonly approvedBy?: readonly string[] | undefined;
+export interface Attribution extends Partial<UserAttribution> {
   /** The same in all entries of one client request, on every host. */
   readonly operationId?: string | undefined;
 }
@@ -167,6 +164,8 @@ const summaryOf = ({ what }: Data): Record<string, Detail> =>
 /** The audit outcome for each event that ends a session. */
 const SESSION_OUTCOMES: Readonly<Record<string, Outcome>> = {
   'session.completed': 'ok',
+  // This holder received only the result of a user's request.
+  'audit.result': 'ok',
   'session.refused': 'refused',
   'session.failed': 'failed',
   'session.expired': 'failed',
@@ -184,11 +183,6 @@ export function toAuditEvent(
 ): AuditEvent | undefined {
   const end = SESSION_OUTCOMES[kind];
   if (end !== undefined) return sessionEndEvent(end, data, lookup);
-  if (kind === 'audit.result') {
-    // This holder received only the result. It audits that if a user made the request.
-    const event = sessionEndEvent('ok', data, lookup);
-    return event?.details?.login === undefined ? undefined : event;
-  }
   if (kind === 'session.approval') {
     return approvalEvent({ keyId: lookup(String(data.sessionId))?.keyId, ...data });
   }

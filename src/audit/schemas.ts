@@ -8,7 +8,7 @@ import { fault } from './chain.ts';
 import { auditRow, hash, head, OUTCOMES } from './row.ts';
 
 /** Maximum rows per response. */
-const MAX_PAGE_SIZE = 1_000;
+export const MAX_PAGE_SIZE = 1_000;
 
 const number = z
   .string()

@@ -4,13 +4,20 @@
  * them. They never give a client any rights.
  * @module
  */
-import { CLIENT_HEADER, USER_HEADER, USER_NAME } from '../base/token-text.ts';
+import {
+  CLIENT_HEADER,
+  OPERATION_HEADER,
+  OPERATION_ID,
+  USER_HEADER,
+  USER_NAME,
+} from '../base/token-text.ts';
 import { loginName } from '../system/login-name.ts';
 import { actorOf, type Grant } from './scope.ts';
 
 export interface ClientIdentity {
   readonly user?: string | undefined;
   readonly isMcp?: boolean;
+  readonly operationId?: string | undefined;
 }
 
 const isLocal = (grant: Grant): boolean => ['owner', 'group'].includes(actorOf(grant));
@@ -24,6 +31,7 @@ export function clientIdentity(
   return {
     user: isLocal(grant) && USER_NAME.test(user) ? user : undefined,
     isMcp: header(CLIENT_HEADER) === 'mcp',
+    operationId: header(OPERATION_HEADER)?.match(OPERATION_ID)?.[0],
   };
 }
 

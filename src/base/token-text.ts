@@ -79,6 +79,10 @@ export const USER_HEADER = 'x-bzzz-user';
 export const CLIENT_HEADER = 'x-bzzz-client';
 export const USER_NAME = /^[\w.@$-]{1,64}$/;
 
+/** A request header that is equal in all attempts of one signature, for the audit log. */
+export const OPERATION_HEADER = 'x-bzzz-operation';
+export const OPERATION_ID = /^[0-9a-f]{32}$/;
+
 /** Returns undefined if `text` is not a well-formed bearer credential. */
 export function parseBearer(text: string): Pick<TokenText, 'id' | 'secret'> | undefined {
   const [, id, secret] = BEARER.exec(text) ?? [];

@@ -6,7 +6,9 @@
  */
 
 import { BoundedMap } from '../base/bounded-map.ts';
+import { OPERATION_HEADER } from '../base/token-text.ts';
 import type { Call } from './dispatcher.ts';
+import { toHex } from './hex.ts';
 import { PUBLIC_KEY_HEADER } from './key-selection.ts';
 import type { RunCall } from './records.ts';
 import { queryText, readJson } from './responses.ts';
@@ -70,6 +72,7 @@ function signCall(key: string, message: Uint8Array, options: SignOptions): Call<
   };
   const query = isJson ? { timeoutMs } : { key, timeoutMs, ...(fresh ? { fresh } : {}) };
   const type = `application/${isJson ? 'json' : 'octet-stream'}`;
+  const operationId = toHex(crypto.getRandomValues(new Uint8Array(16)));
   return {
     // Retrying a request for a fresh signature would create a second signature.
     kind: fresh ? 'other' : 'sign',
@@ -77,7 +80,11 @@ function signCall(key: string, message: Uint8Array, options: SignOptions): Call<
     isLong: true,
     signal,
     path: `/v1/sign${queryText({ ...query, meta, hash, path })}`,
-    headers: () => ({ 'content-type': type, ...(publicKey && { [PUBLIC_KEY_HEADER]: publicKey }) }),
+    headers: () => ({
+      'content-type': type,
+      [OPERATION_HEADER]: operationId,
+      ...(publicKey && { [PUBLIC_KEY_HEADER]: publicKey }),
+    }),
     body: isJson ? new TextEncoder().encode(JSON.stringify(json)) : message,
     timeoutMs: timeoutMs === undefined ? MAX_TIMEOUT_MS : timeoutMs + GRACE_MS,
     read: async (response) => (await readJson(response)) as Signature,

@@ -15,15 +15,26 @@ import { HostView } from './host-view.tsx';
 import { Hosts } from './hosts.tsx';
 import { KeyView } from './key-view.tsx';
 import { Keys } from './keys.tsx';
-import { headline, type Label, nameLookup, signedInText, type Tone, title } from './labels.ts';
+import {
+  headline,
+  isLimited,
+  type Label,
+  mayOpen,
+  nameLookup,
+  signedInText,
+  type Tone,
+  title,
+} from './labels.ts';
 import { Badge, Card, Title } from './layout.tsx';
 import { type LoadState, OverviewPoller, type Snapshot } from './overview-poller.ts';
 import { ReplacementCard } from './replacement.tsx';
 import { href, parseRoute, type Route } from './route.ts';
 import { SignatureList, ThisHost, Warnings } from './state.tsx';
+import { Text } from './text.tsx';
 import { isLocalLogin } from './token.ts';
 import { TokensView } from './tokens.tsx';
 import { UserApprovals } from './user-approvals.tsx';
+import { OwnPermissions, UsersView } from './users.tsx';
 
 interface Props {
   readonly connector: Connector;
@@ -37,6 +48,7 @@ const NAVIGATION = {
   hosts: 'Hosts',
   files: 'Files',
   audit: 'Audit log',
+  users: 'Users',
   tokens: 'Tokens',
 };
 
@@ -95,8 +107,8 @@ export function App({ connector, refused }: Props): JSX.Element {
   useEffect(() => {
     if (overview !== undefined) showInTab(title(overview, pending, load.state === 'lost'));
   }, [overview, load.state]);
-  const views = Object.entries(NAVIGATION).filter(
-    ([view]) => view !== 'tokens' || overview?.caller?.isOwner,
+  const views = Object.entries(NAVIGATION).filter(([view]) =>
+    view === 'tokens' ? overview?.caller?.isOwner : mayOpen(overview?.user ?? null, view),
   );
   return (
     <>
@@ -110,7 +122,15 @@ export function App({ connector, refused }: Props): JSX.Element {
             `${cluster.overview.cluster}, viewed from ${cluster.nameOf(cluster.overview.self)}`}
           {load.state === 'loading' && 'Loading…'}
         </span>
-        {overview?.caller && <span class="soft">{signedInText(overview.caller.name)}</span>}
+        {overview?.caller && (
+          <span class="soft">
+            {overview.user ? (
+              <Text of={`Signed in as ${overview.user.name}`} />
+            ) : (
+              signedInText(overview.caller.name)
+            )}
+          </span>
+        )}
         {load.state === 'lost' ? (
           <span class="state bad" role="alert">
             Connection lost: {load.why}. Retrying…
@@ -207,13 +227,16 @@ function View(props: {
           <div class="columns">
             <div>
               {keys}
-              <Card title="Recent signatures">
-                <SignatureList signatures={overview.signatures} />
-              </Card>
+              {!isLimited(overview.user) && (
+                <Card title="Recent signatures">
+                  <SignatureList signatures={overview.signatures} />
+                </Card>
+              )}
             </div>
             <div>
+              {overview.user && <OwnPermissions user={overview.user} />}
               <Hosts title="Hosts" {...hosts} />
-              <ThisHost overview={overview} nameOf={nameOf} />
+              {!isLimited(overview.user) && <ThisHost overview={overview} nameOf={nameOf} />}
             </div>
           </div>
         </>
@@ -239,6 +262,8 @@ function View(props: {
       return <FilesView {...route} />;
     case 'audit':
       return <AuditView {...route} />;
+    case 'users':
+      return <UsersView />;
     case 'tokens':
       return <TokensView />;
     default:

@@ -9,7 +9,7 @@ import { actionMeaning, explainedDetails } from '../audit/labels.ts';
 import type { Connector, Routes } from '../client/types.ts';
 import { pathOfAddress } from '../ucxl/file-paths.ts';
 import { HostLink, Loaded, missingScope, useCluster, useQuery } from './cluster.tsx';
-import { type Overview, withNames } from './labels.ts';
+import { isLimited, type Overview, withNames } from './labels.ts';
 import { Badge, Card, Properties, Time, Title } from './layout.tsx';
 import { href, type Route } from './route.ts';
 import { SignatureList } from './state.tsx';
@@ -38,6 +38,7 @@ async function fetchRows(connector: Connector, query: Filter): Promise<readonly 
 
 const TEXT_FILTERS = [
   { name: 'action', label: 'Action', placeholder: 'key.sign' },
+  { name: 'user', label: 'User', placeholder: 'alice' },
   { name: 'actor', label: 'Actor', placeholder: 'token alice' },
   { name: 'key', label: 'Key', placeholder: 'Name or ID' },
   { name: 'peer', label: 'Host', placeholder: 'Name or peer ID' },
@@ -154,7 +155,7 @@ export function RecentEvents(props: {
   readonly title: string;
   readonly filter: { readonly key: string } | { readonly peer: string } | Record<string, never>;
   readonly signatures: Overview['signatures'];
-}): JSX.Element {
+}): JSX.Element | null {
   const { connector, overview } = useCluster();
   const url = href('audit', '', props.filter);
   const since = new Date(Date.parse(overview.at) - EXCERPT.days * DAY_MS).toISOString();
@@ -162,12 +163,16 @@ export function RecentEvents(props: {
   // Searching the log is expensive, so only a new signature repeats it.
   const events = useQuery(url, () => fetchRows(connector, query), props.signatures[0]?.time);
   if (missingScope(events.error) !== undefined) {
+    if (isLimited(overview.user)) return null;
     return (
       <Card title={props.title}>
         <SignatureList signatures={props.signatures} />
         <p class="soft">
-          Only this host's latest signatures are searched. To see all events, use an API token with
-          the operate scope.
+          Only this host's latest signatures are searched. To see all events,{' '}
+          {overview.user
+            ? 'ask for the audit permission'
+            : 'use an API token with the operate scope'}
+          .
         </p>
       </Card>
     );
@@ -235,6 +240,11 @@ function EventRows({ row }: { readonly row: Row }): JSX.Element {
         </td>
         <td class="actor">
           {PEER_ID.test(actor) ? <HostLink peerId={actor} /> : <Text of={actor} />}
+          {details.login && (
+            <p class="soft">
+              <Text of={`for ${details.login} (${details.attribution})`} />
+            </p>
+          )}
         </td>
         <td class="subject">
           {key && (

@@ -8,13 +8,13 @@ import { useContext, useEffect, useState } from 'preact/hooks';
 import { BzzzError } from '../base/errors.ts';
 import type { Connector } from '../client/types.ts';
 import { Command } from './command.tsx';
-import { errorText, type NameLookup, type Overview } from './labels.ts';
+import { errorText, type NameLookup, type Overview, type User } from './labels.ts';
 import { href } from './route.ts';
 import { Text } from './text.tsx';
 
 export interface Cluster {
   readonly connector: Connector;
-  readonly overview: Overview;
+  readonly overview: Overview & { readonly user: User | null };
   readonly nameOf: NameLookup;
 }
 
@@ -70,11 +70,20 @@ export const missingScope = (error: unknown): string | undefined =>
 export function Failure({ error }: { readonly error: unknown }): JSX.Element {
   const scope = missingScope(error);
   const { why, hint = '' } = error instanceof BzzzError ? error : {};
-  const command = /`(bzzz token create [^`]+)`/.exec(hint)?.[1];
+  const user = useContext(ClusterContext)?.overview.user;
+  const command = /`(bzzz (?:token create|user edit) [^`]+)`/.exec(hint)?.[1];
   return (
     <div class="notice" role="alert">
       <p class="name sentence">
-        {scope ? `Your API token lacks the ${scope} scope` : <Text of={errorText(error)} />}
+        {scope ? (
+          user ? (
+            'You have no permission for this'
+          ) : (
+            `Your API token lacks the ${scope} scope`
+          )
+        ) : (
+          <Text of={errorText(error)} />
+        )}
       </p>
       {why && (
         <p class="soft sentence">
@@ -83,7 +92,11 @@ export function Failure({ error }: { readonly error: unknown }): JSX.Element {
       )}
       {command && (
         <>
-          <p class="soft">Create another token on the host, and use it in a new tab:</p>
+          <p class="soft">
+            {user
+              ? 'Ask an administrator to run:'
+              : 'Create another token on the host, and use it in a new tab:'}
+          </p>
           <Command text={command} />
         </>
       )}

@@ -236,7 +236,8 @@ function File({ id, query }: Route): JSX.Element {
                         <small>{one.deleted ? 'Deleted' : counted(one.size, 'byte')}</small>
                       </div>
                       <p class="soft">
-                        <Time of={one.time} /> · <HostLink peerId={one.author} />
+                        <Time of={one.time} /> · {one.by && <Text of={`${one.by} via `} />}
+                        <HostLink peerId={one.author} />
                       </p>
                     </li>
                   );

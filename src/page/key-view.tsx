@@ -14,6 +14,7 @@ import {
   PROTECTION_TEXTS,
   SHARE_CONDITIONS,
 } from '../mpc/redundancy/health-labels.ts';
+import { guardText } from '../mpc/review/guard.ts';
 import { type KeyExportFormat, verbOf } from '../mpc/types.ts';
 import { RecentEvents } from './audit.tsx';
 import { HostLink, Loaded, useCluster, useQuery } from './cluster.tsx';
@@ -23,6 +24,7 @@ import { useKeySearch } from './keys.tsx';
 import {
   availabilityLabel,
   byName,
+  isLimited,
   type KeyRow,
   type Label,
   type NameLookup,
@@ -85,7 +87,7 @@ export function KeyView({ id, query }: Route): JSX.Element {
               <div>
                 <Holders of={value} row={row} />
                 <Rules of={value} />
-                <Dependents key={value.keyId} of={value} />
+                {!isLimited(overview.user) && <Dependents key={value.keyId} of={value} />}
               </div>
             </div>
             <RecentEvents
@@ -134,6 +136,7 @@ function PublicKey(props: {
 function Rules({ of: key }: { readonly of: Key }): JSX.Element {
   const { nameOf } = useCluster();
   const { policy, allow, limits, requesters, suite } = key;
+  const warnings = [...(key.guardWarnings ?? []), ...(key.ruleWarnings ?? [])];
   const rules = allow?.map((rule) => (
     <code key={rule} class="rule">
       <Text of={rule} />
@@ -147,16 +150,22 @@ function Rules({ of: key }: { readonly of: Key }): JSX.Element {
     <Card title="Rules">
       <Properties
         of={{
-          Approval: policy === 'approve' ? 'Required for each request' : 'Not required',
+          Guard: key.guard && <div class="sentence">{guardText(key.guard)}</div>,
+          Approval:
+            policy === 'approve' || key.guard?.approvals
+              ? 'Required for each request'
+              : 'Not required',
           Requesters: hosts.length > 0 ? hosts : 'None',
           Clients: limits.namedTokens ? 'Only named tokens' : undefined,
           'May sign':
             verbOf(suite) === 'sign' ? (rules ?? 'Any message') : 'Nothing; it only decrypts',
-          Warnings: key.ruleWarnings?.map((warning) => (
-            <div key={warning} class="warn">
-              <Text of={warning} />
-            </div>
-          )),
+          Warnings:
+            warnings.length > 0 &&
+            warnings.map((warning) => (
+              <div key={warning} class="warn">
+                <Text of={warning} />
+              </div>
+            )),
           'Size limit': limits.messageBytes && counted(limits.messageBytes, 'byte'),
           'Rate limit': limits.perMinute
             ? `${limits.perMinute} per minute for each requester`

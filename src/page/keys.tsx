@@ -10,6 +10,7 @@ import { holderProblem } from '../mpc/keys/key-labels.ts';
 import { Loaded, type Query, useCluster, useQuery } from './cluster.tsx';
 import {
   availabilityLabel,
+  isLimited,
   type KeyRow,
   keySummary,
   missingHostsText,
@@ -76,7 +77,10 @@ export function Keys(props: {
   const title = route.view === 'keys' ? counted(total, 'key') : 'Keys';
   return (
     <Card title={names ? `${title} (preview without ${names})` : title} action={searchBox}>
-      {total === 0 && (
+      {total === 0 && isLimited(overview.user) && (
+        <p class="empty">You have no permission for any key.</p>
+      )}
+      {total === 0 && !isLimited(overview.user) && (
         <p class="empty">
           No keys yet. To create a key, run{' '}
           <code>bzzz key create NAME --threshold 2 --parties 3</code>

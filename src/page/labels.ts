@@ -16,6 +16,7 @@ import {
 export type Overview = Routes['GET /v1/overview']['result'];
 
 export type Replacement = Routes['GET /v1/replacements']['result'][number];
+export type User = NonNullable<Routes['GET /v1/whoami']['result']['user']>;
 export type KeyRow = Overview['keys']['rows'][number];
 export type Tone = 'good' | 'warn' | 'bad';
 
@@ -51,6 +52,19 @@ export function signedInText(caller: string): string {
   if (caller === 'owner') return "Signed in as the daemon's owner";
   if (caller === 'group') return "Signed in as a member of the daemon's group";
   return `Signed in ${caller.startsWith('token ') ? 'with' : 'as'} ${caller}`;
+}
+
+/** Whether a user sees only some keys and files. */
+export const isLimited = (user: User | null): boolean =>
+  user !== null && !mayOperate(user) && !user.may.includes('read');
+
+const mayOperate = ({ admin, may }: User): boolean => admin || may.includes('operate');
+
+/** Whether a view has anything to show to a user. Other callers learn that from the view's error. */
+export function mayOpen(user: User | null, view: string): boolean {
+  if (user === null || mayOperate(user)) return true;
+  if (view === 'files') return user.may.some((one) => /^(?:read|write|unseal)\b/.test(one));
+  return view === 'audit' ? user.may.includes('audit') : view !== 'users';
 }
 
 type Token = Routes['GET /v1/tokens']['result'][number];
@@ -126,8 +140,9 @@ export function summary({ keys }: Overview): Label | undefined {
 }
 
 /** Summarizes the state of the cluster. It is green only if there are no warnings. */
-export function headline(overview: Overview): Label {
-  const { tone, text } = summary(overview) ?? { tone: 'good', text: 'No keys yet' };
+export function headline(overview: Overview & { readonly user?: User | null }): Label {
+  const none = isLimited(overview.user ?? null) ? 'Connected' : 'No keys yet';
+  const { tone, text } = summary(overview) ?? { tone: 'good', text: none };
   const { length } = overview.warnings;
   if (length === 0) return { tone, text };
   return { tone: tone === 'bad' ? 'bad' : 'warn', text: `${text}, ${counted(length, 'warning')}` };

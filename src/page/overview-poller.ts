@@ -5,11 +5,17 @@
  * title and icon.
  * @module
  */
+
 import type { Connector } from '../client/types.ts';
-import { errorText, type Overview, type Replacement } from './labels.ts';
+import { missingScope } from './cluster.tsx';
+import { errorText, isLimited, type Overview, type Replacement, type User } from './labels.ts';
 
 /** The overview and the host replacements, whose key changes it does not list separately. */
-export type Snapshot = Overview & { readonly replacements: readonly Replacement[] };
+export type Snapshot = Overview & {
+  readonly replacements: readonly Replacement[];
+  /** Null unless the client has a login. */
+  readonly user: User | null;
+};
 
 export type LoadState =
   | { readonly state: 'loading' }
@@ -80,7 +86,9 @@ export class OverviewPoller {
   async #follow(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {
-        for await (const _event of this.#connector.events({ signal })) this.refresh();
+        // A user without `read` gets no events, and relies on polling.
+        if (!isLimited(this.#last?.user ?? null))
+          for await (const _event of this.#connector.events({ signal })) this.refresh();
       } catch {
         // The next fetch detects the failure and displays it.
       }
@@ -102,7 +110,7 @@ export class OverviewPoller {
       if (codeOf(thrown) === 'NO_TOKEN') return this.#onChange({ state: 'refused', why });
       if (codeOf(thrown) === 'UNAUTHORISED') {
         const lacksRead = 'This API token lacks the read scope, which the web UI needs.';
-        return this.#onChange({ state: 'refused', why: lacksRead });
+        return this.#onChange({ state: 'refused', why: missingScope(thrown) ? lacksRead : why });
       }
       this.#onChange({ state: 'lost', overview: this.#last, why });
       next = RETRY_MS;
@@ -115,16 +123,28 @@ export class OverviewPoller {
   }
 
   async #snapshot(): Promise<Snapshot> {
-    const [overview, replacements] = await Promise.all([
+    const [overview, replacements, user] = await Promise.all([
       this.#connector.call('GET /v1/overview'),
       this.#connector.call('GET /v1/replacements').catch((thrown: unknown) => {
         // `bzzz ui` may be connected to an older release, which lacks the route.
-        if (codeOf(thrown) === 'NOT_FOUND') return [];
+        if (codeOf(thrown) === 'NOT_FOUND' || missingScope(thrown)) return [];
         throw thrown;
       }),
+      this.#user(),
     ]);
     const grouped = new Set(replacements.flatMap(({ keys }) => keys.flatMap((key) => key.changes)));
     const questions = overview.questions.filter(({ sessionId }) => !grouped.has(sessionId));
-    return { ...overview, questions, replacements };
+    return { ...overview, questions, replacements, user };
+  }
+
+  /** A user's permissions can change at any time, but no other caller becomes a user. */
+  async #user(): Promise<User | null> {
+    if (this.#last?.user === null) return null;
+    try {
+      return (await this.#connector.call('GET /v1/whoami')).user;
+    } catch (thrown) {
+      if (codeOf(thrown) === 'NOT_FOUND') return null; // an older release
+      throw thrown;
+    }
   }
 }

@@ -55,10 +55,18 @@ export function SignatureList({ signatures }: Pick<Overview, 'signatures'>): JSX
   return (
     <>
       <ul>
-        {shown.map(({ time, key, asker, purpose, what, outcome, reason }) => (
+        {shown.map(({ time, key, asker, user, purpose, what, outcome, reason }) => (
           <li key={time + key}>
             <div class="row">
               <span>
+                {user && (
+                  <>
+                    <span class="name">
+                      <Text of={user} />
+                    </span>{' '}
+                    via{' '}
+                  </>
+                )}
                 <span class="name">{nameOf(asker)}</span> requested a signature with key{' '}
                 <span class="name">
                   <Text of={key} />

@@ -14,7 +14,7 @@ import type { OverviewResponse } from '../node/schemas/overview-schemas.ts';
 import type { LeaderResponse } from '../node/schemas/schemas.ts';
 import { healthOf } from './health.ts';
 import { leaderOf, peersOf, rosterOf } from './member-views.ts';
-import { type OverviewInput, overviewOf } from './overview/overview.ts';
+import { limitedOverview, type OverviewInput, overviewOf } from './overview/overview.ts';
 import { RecentAuditEvents } from './overview/recent-events.ts';
 import { warningsOf } from './warnings.ts';
 
@@ -22,7 +22,7 @@ import { warningsOf } from './warnings.ts';
 export function overviewProvider(
   node: Node,
   config: () => Config,
-): (find?: string) => Promise<OverviewResponse> {
+): (find?: string, maySeeKey?: (keyId: string) => boolean) => Promise<OverviewResponse> {
   const { party, roster, network, backends, deps } = node;
   const events = new RecentAuditEvents(
     (query) => node.audit.reader.page(query),
@@ -30,7 +30,7 @@ export function overviewProvider(
     ['key.signed', 'backend.switched'],
   );
   const availability = memoizedAvailability();
-  return async (find) => {
+  return async (find, maySeeKey) => {
     const peers = network.peers();
     const silent = new Map(peers.map(({ peerId, silentMs }) => [peerId, silentMs]));
     const sessions = party.sessions.waiting();
@@ -62,7 +62,7 @@ export function overviewProvider(
       health: healthOf(node),
       metrics: backends.metrics(),
     };
-    return overviewOf(input, availability);
+    return maySeeKey ? limitedOverview(input, maySeeKey) : overviewOf(input, availability);
   };
 }
 

@@ -31,6 +31,8 @@ it('records the client of a decryption', () => {
 
 it.each([
   [{ actor: 'token ada' }, true],
+  [{ actor: 'login ada' }, true],
+  [{ actor: ben.peerId, details: { login: 'ada' } }, true],
   [{ actor: 'owner', details: { user: 'ada' } }, true],
   [{ actor: ben.peerId, details: { claimedClient: 'token ada' } }, true],
   [{ actor: ben.peerId, details: { claimedClient: 'user ada' } }, true],
@@ -38,3 +40,23 @@ it.each([
 ])('whether %j is by the client ada: %s', (row, expected) => {
   expect(matches(row as unknown as AuditRow, { client: 'ada' })).toBe(expected);
 });
+
+it.each([
+  [{ actor: 'login ada' }, true],
+  [{ actor: ben.peerId, details: { login: 'ada' } }, true],
+  [{ actor: ben.peerId, details: { claimedClient: 'login ada' } }, false],
+  [{ actor: 'owner', details: { user: 'ada' } }, false],
+  [{ actor: 'token ada' }, false],
+])('whether %j is by the user ada: %s', (row, expected) => {
+  for (const filter of [{ user: 'ada' }, { actor: ada.peerId, orUser: 'ada' }])
+    expect(matches(row as unknown as AuditRow, filter)).toBe(expected);
+});
+
+it.each(['session.completed', 'session.refused', 'audit.result', 'key.decrypted'])(
+  'records the user and the approvers of %s',
+  (kind) => {
+    const user = { login: 'ada', attribution: 'verified', approvedBy: ['login ben'] } as const;
+    const lookup = () => ({ action: 'key.signed', requester: ada.peerId, ...user });
+    expect(toAuditEvent(kind, { sessionId: 'ab', ...user }, lookup)?.details).toMatchObject(user);
+  },
+);

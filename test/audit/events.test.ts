@@ -98,6 +98,14 @@ describe('the recorder', () => {
     events.release(queue);
   });
 
+  it("records all of a user's successful calls", () => {
+    const { recorder, audited, attach } = world();
+    attach();
+    for (let i = 0; i < 500; i++)
+      recorder.record({ actor: 'login ada', action: 'key.decrypt', outcome: 'ok' });
+    expect(audited).toHaveLength(500);
+  });
+
   it("limits the rows for a token's refused calls, which are free to cause", () => {
     const { recorder, audited, attach } = world();
     attach();

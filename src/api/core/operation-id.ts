@@ -21,6 +21,7 @@ function nonceIn(input: unknown): string | undefined {
 /**
  * Returns 32 hex digits. A user's signed request keeps its nonce when it is retried on another
  * host, so that nonce is the ID.
+ * @param claimed the ID in the request's header, which does the same for a token.
  */
-export const operationIdOf = (body: unknown, query: unknown): string =>
-  nonceIn(body) ?? nonceIn(query) ?? randomUUID().replaceAll('-', '');
+export const operationIdOf = (body: unknown, query: unknown, claimed: string | undefined): string =>
+  nonceIn(body) ?? nonceIn(query) ?? claimed ?? randomUUID().replaceAll('-', '');

@@ -45,11 +45,13 @@ const clientOf = ({
   grant,
   caller,
   users,
+  operationId,
   signal,
   body,
 }: Call<unknown, Pick<Caller, 'timeoutMs'> & { readonly label?: string }>): Caller => ({
   permit: (candidates) => coveredKeys(grant, candidates, body.label),
   requestedBy: caller,
+  operationId,
   users,
   timeoutMs: body.timeoutMs,
   signal,

@@ -303,6 +303,7 @@ export const sign = operation({
       timeoutMs: body?.timeoutMs ?? query.timeoutMs,
       requestedBy: call.caller,
       users: call.users,
+      operationId: call.operationId,
     };
     return useEvidence(node, body?.evidence ?? query.evidence, (guarded) =>
       memberParty(node).sign({ ...request, ...guarded }, signal),

@@ -4,7 +4,7 @@
  */
 
 import { z } from 'zod';
-import { actorOf, limitedReader } from '../../auth/scope.ts';
+import { actorOf, limitedReader, maySeeKey } from '../../auth/scope.ts';
 import { text } from '../../base/api-schemas.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
@@ -172,10 +172,11 @@ const getOverview = operation({
   summary: 'Get the cluster overview for the web UI (`find` filters the keys by name or ID)',
   scope: 'read',
   budget: API_BUDGETS.read,
+  users: { with: 'any' },
   query: overviewQuery,
   response: overview,
   run: async ({ overview }, { query, caller, grant }) => ({
-    ...(await overview(query.find)),
+    ...(await overview(query.find, limitedReader(grant) && ((keyId) => maySeeKey(grant, keyId)))),
     caller: { name: caller, isOwner: actorOf(grant) === 'owner' },
   }),
 });

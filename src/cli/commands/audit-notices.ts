@@ -14,7 +14,7 @@ import type { ControlClient } from '../terminal/client.ts';
 export const DEFAULT_LIMIT = 50;
 const MAX_LIMIT = 1_000;
 
-export interface Filters {
+interface Filters {
   readonly actor?: string;
   readonly user?: string;
   readonly action?: string;
@@ -22,6 +22,16 @@ export interface Filters {
   readonly peer?: string;
   readonly limit?: string;
   readonly after?: string;
+}
+
+export interface AuditOptions extends Filters {
+  readonly since?: string;
+  readonly until?: string;
+  readonly address?: string;
+  readonly outcome?: string;
+  readonly contains?: string;
+  readonly follow?: boolean;
+  readonly cluster?: boolean;
 }
 
 type Query = Readonly<Record<string, string | number | undefined>>;

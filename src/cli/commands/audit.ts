@@ -24,16 +24,7 @@ import {
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
 import { fields, table, visible } from '../terminal/text.ts';
-import { auditNotices, DEFAULT_LIMIT, type Filters } from './audit-notices.ts';
-
-interface AuditOptions extends Filters {
-  readonly since?: string;
-  readonly until?: string;
-  readonly address?: string;
-  readonly outcome?: string;
-  readonly contains?: string;
-  readonly follow?: boolean;
-}
+import { type AuditOptions, auditNotices, DEFAULT_LIMIT } from './audit-notices.ts';
 
 const FOLLOW_MS = 1_000;
 /** The default timeout. It is long because the log may be large, and `--timeout` overrides it. */
@@ -41,7 +32,8 @@ const VERIFY_MS = 600_000;
 const PAGE = 1_000;
 
 async function list(context: Context, options: AuditOptions): Promise<void> {
-  const { follow = false, since, until, ...query } = options;
+  const { follow = false, cluster, since, until, ...query } = options;
+  if (cluster) return (await import('./audit-cluster.ts')).listCluster(context, options);
   const times = {
     since: parseOptionalTime('--since', since),
     until: parseOptionalTime('--until', until),
@@ -267,12 +259,14 @@ async function score(context: Context): Promise<void> {
 export function addAudit(program: Command, act: Act): void {
   const command = program
     .command('audit')
-    .description('Show the audit log of this host')
+    .description('Show the audit log of this host, or who used the keys of the cluster')
     .examples(
       'bzzz audit --since 2h',
+      'bzzz audit --cluster --user ada',
       'bzzz audit --key release --follow',
       'bzzz audit --key tls --action key.contributed --actor attic --full',
     )
+    .option('--cluster', 'Merge the logs of all hosts into one row per signature or decryption')
     .option(
       '--since <time>',
       'Show entries since this time, such as 2h, 7d or 2026-01-31T08:00:00Z',

@@ -62,9 +62,9 @@ const sign = operation({
   isExpensive: true,
   body: z.custom<SignDecision>(),
   target: (_context, { body }) => ({ key: body.key.keyId as KeyId, name: body.key.name }),
-  run: ({ node }, { body: { key, message, timeoutMs }, signal, caller, users }) =>
+  run: ({ node }, { body: { key, message, timeoutMs }, signal, caller, users, operationId }) =>
     memberParty(node).sign(
-      { key: key.keyId, message, fresh: false, timeoutMs, requestedBy: caller, users },
+      { key: key.keyId, message, fresh: false, timeoutMs, requestedBy: caller, users, operationId },
       signal,
     ),
   audit: {

@@ -232,6 +232,8 @@ export type SignRequest = Omit<ViewOf<typeof signRequest>, 'message' | 'encoding
     readonly requestedBy?: string | undefined;
     /** The Unix users who may be behind a local caller. */
     readonly users?: readonly string[] | undefined;
+    /** Correlates the hosts' audit entries. */
+    readonly operationId?: string | undefined;
   };
 
 export const verifyRequest = z.strictObject({

@@ -29,18 +29,22 @@ const FORMAT_NAMES: Readonly<Record<string, string>> = {
 interface Rules {
   readonly decrypts?: boolean | undefined;
   readonly policy?: string | undefined;
+  readonly guard?: { readonly approvals: number } | undefined;
   /** The message formats that the rules name. Undefined if the key has no rules. */
   readonly formats?: readonly string[] | undefined;
 }
 
 /** Such as `signs only SSH certificates, with approval`. */
-export function rulesSummary({ decrypts, policy, formats }: Rules): string {
+export function rulesSummary({ decrypts, policy, guard, formats }: Rules): string {
   const names = formats?.map(
     (one) => (Object.hasOwn(FORMAT_NAMES, one) && FORMAT_NAMES[one]) || one,
   );
   const signs = names === undefined ? 'any message' : `only ${joinNames(names)}`;
   const use = decrypts ? 'decrypts any ciphertext' : `signs ${signs}`;
-  return policy === 'approve' ? `${use}, with approval` : use;
+  const approval = guard?.approvals
+    ? `with ${counted(guard.approvals, 'approval')}`
+    : policy === 'approve' && 'with approval';
+  return [use, guard && 'only for users', approval].filter(Boolean).join(', ');
 }
 
 /** The verb for a group of `total` keys, of which `decrypting` are decryption keys. */

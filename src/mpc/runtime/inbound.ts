@@ -252,9 +252,10 @@ export class Inbound {
       if (from === signed.proposal.proposer || followsFromProposal(error)) {
         const meta = openMeta(body.meta, signed, this.#context.deps.log);
         const origin = openOrigin(body.origin, signed, this.#context.deps.log);
+        const claim = clientClaim(body.client, from, signed, origin);
         await this.#recordRefusal(signed, error, {
           meta,
-          client: clientClaim(body.client, from, signed, origin),
+          client: claim && { ...claim, operationId: body.operationId },
         });
       } else if (isBadMessage(error)) {
         throw new ForgedProposal(error.code, error.message, { cause: error });

@@ -11,7 +11,7 @@ import type { KeyServices } from '../changes/services.ts';
 import { type KeyAge, keyAge } from '../keys/key-age.ts';
 import type { ShareStatus } from '../keys/share-store.ts';
 import type { Assessment } from '../redundancy/assessment.ts';
-import type { FormatRule, PolicyMode } from '../types.ts';
+import type { FormatRule, Guard, PolicyMode } from '../types.ts';
 import { assess, referenceOf } from './key-health.ts';
 
 /** The basic facts of a key, and the status of this host's share. */
@@ -19,6 +19,7 @@ export interface KeySummary {
   readonly key: Pick<KeyView, 'name' | 'keyId' | 'suite' | 'threshold'> & {
     readonly parties: readonly { readonly peerId: string }[];
     readonly policy?: PolicyMode;
+    readonly guard?: Guard | undefined;
     /** A pending key has its rules as text. */
     readonly allow?: readonly (FormatRule | string)[] | undefined;
   };

@@ -15,7 +15,7 @@ import { openEnvelope } from '../../base/envelope.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Logger, Signer } from '../../base/ports.ts';
-import { USER_NAME } from '../../base/token-text.ts';
+import { OPERATION_ID, USER_NAME } from '../../base/token-text.ts';
 import { type Attribution, reportedUser } from '../policy/guard.ts';
 import type { Origin, SignedProposal } from '../types.ts';
 import { callerSchema, DEFAULT_CALLER, type RequestCaller } from './approver.ts';
@@ -28,6 +28,8 @@ export const originFields = {
   users: z.array(z.string().regex(USER_NAME)).max(2).readonly().exactOptional(),
   remainingMs: z.int().min(0).max(LIMITS.signRequestMs),
 };
+
+export const operationIdSchema = z.string().regex(OPERATION_ID).exactOptional();
 
 const payloadSchema = wireObject({ sid: field.hash<SessionId>(), ...originFields });
 
@@ -46,6 +48,8 @@ export interface ClientClaim extends Partial<Attribution> {
   readonly claimedClient: string;
   /** The host that passed the claim on and could have altered it, if it was not the requester. */
   readonly relayedBy?: PeerId;
+  /** Correlates the hosts' audit entries. */
+  readonly operationId?: string | undefined;
 }
 
 /**

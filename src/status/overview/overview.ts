@@ -78,9 +78,9 @@ const formatOf = (rule: FormatRule | string): string =>
 const keyFacts = memoizeWeak((summaries: readonly KeySummary[]) => ({
   decrypting: summaries.filter(({ key }) => isDecryptionSuite(key.suite)).length,
   rules: new Map(
-    summaries.map(({ key: { keyId, suite, policy, allow } }) => {
+    summaries.map(({ key: { keyId, suite, policy, allow, guard } }) => {
       const formats = allow && [...new Set(allow.map(formatOf))];
-      return [keyId, { suite, policy, formats }];
+      return [keyId, { suite, policy, formats, guard }];
     }),
   ),
 }));
@@ -138,6 +138,16 @@ export function overviewOf(
     })),
     changes: input.auditEvents.filter(({ action }) => action === 'backend.switched').map(changeOf),
   };
+}
+
+/** The overview for a user without `read`: the hosts, and only that user's keys. */
+export function limitedOverview(
+  input: OverviewInput,
+  maySeeKey: (keyId: string) => boolean,
+): OverviewResponse {
+  const keys = input.keys.filter(({ key }) => maySeeKey(key.keyId));
+  const hidden = { sessions: [], warnings: [], auditEvents: [], health: [], metrics: [] };
+  return overviewOf({ ...input, keys, ...hidden });
 }
 
 const pick = ({ peerId, term, since }: LeaderResponse): OverviewResponse['leader'] => ({

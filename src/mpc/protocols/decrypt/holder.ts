@@ -78,7 +78,7 @@ export class Holder {
   async #serve<Result>(
     from: PeerId,
     key: KeyInfo,
-    { epoch, link, input, origin, evidence: encoded }: DecryptMessage,
+    { epoch, link, input, origin, operationId, evidence: encoded }: DecryptMessage,
     compute: Compute<Result>,
   ): Promise<Result | typeof WAITING> {
     const { clusterId, deps } = this.#services;
@@ -87,6 +87,7 @@ export class Holder {
       requester: from,
       requestedBy: origin.by,
       users: origin.users,
+      operationId,
       deadlineMs: deps.clock.wallMs() + origin.remainingMs,
     });
     this.#approvals.repeatDecision(request);
@@ -158,12 +159,23 @@ function eventOf({
   key,
   requester,
   requestedBy: claimedClient,
+  operationId,
   requestId,
   points,
   label,
 }: DecryptionRequest) {
   const { keyId, name, epoch } = key;
-  return { keyId, name, epoch, requester, claimedClient, requestId, count: points.length, label };
+  return {
+    keyId,
+    name,
+    epoch,
+    requester,
+    claimedClient,
+    operationId,
+    requestId,
+    count: points.length,
+    label,
+  };
 }
 
 /** A decryption has no session and no message, so the request id stands in for both hashes. */

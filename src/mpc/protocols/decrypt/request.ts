@@ -37,6 +37,8 @@ export interface Client {
   readonly requestedBy: string;
   /** The Unix users who may be behind a local caller. */
   readonly users?: readonly string[] | undefined;
+  /** Correlates the hosts' audit entries. */
+  readonly operationId?: string | undefined;
   /** When the caller stops waiting, by this host's wall clock. It is only displayed. */
   readonly deadlineMs: number;
   /** Set if the key is guarded. */

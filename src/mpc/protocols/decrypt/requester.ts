@@ -37,6 +37,8 @@ export interface Job {
   readonly requestedBy: string;
   /** The Unix users who may be behind a local caller. */
   readonly users?: readonly string[] | undefined;
+  /** Correlates the hosts' audit entries. */
+  readonly operationId?: string | undefined;
   /** On the monotonic clock. */
   readonly deadline: number;
   readonly signal: AbortSignal;
@@ -139,6 +141,7 @@ export class Requester {
       link,
       input,
       ...caller,
+      ...(job.operationId && { operationId: job.operationId }),
     });
     const isStale = 'code' in response && response.code === 'STALE_EPOCH';
     if (isStale && peer !== self) await certificates.pull(peer);

@@ -52,6 +52,8 @@ export interface Caller extends GuardedCall {
   readonly requestedBy?: string;
   /** The Unix users who may be behind a local client. */
   readonly users?: readonly string[];
+  /** Correlates the hosts' audit entries. */
+  readonly operationId?: string | undefined;
   /** @default the setting `sessions.timeout` */
   readonly timeoutMs?: number | undefined;
   readonly signal: AbortSignal;
@@ -201,12 +203,18 @@ export class Decryption {
     attempts: readonly Attempt[],
     caller: Caller,
   ): Promise<Decrypted | undefined> {
-    const { requestedBy = DEFAULT_CALLER, users, signal } = caller;
+    const { requestedBy = DEFAULT_CALLER, users, operationId, signal } = caller;
     const timeoutMs = caller.timeoutMs ?? keys.map(approvalTimeoutMs).find(Boolean);
     const { deps, options } = this.#services;
     const deadline = deps.clock.now() + timeoutOf(timeoutMs, options, LIMITS.signRequestMs);
     const race = new AbortController();
-    const job = { requestedBy, users, deadline, signal: AbortSignal.any([signal, race.signal]) };
+    const job = {
+      requestedBy,
+      users,
+      operationId,
+      deadline,
+      signal: AbortSignal.any([signal, race.signal]),
+    };
     const winner = Promise.withResolvers<Decrypted>();
     const errors: BzzzError[] = [];
     const runs = keys.map(async (key) => {

@@ -16,7 +16,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import { messageCodec, rpc } from '../../../base/rpc.ts';
 import type { Evidence } from '../../policy/guard.ts';
 import { evidenceSchema } from '../../runtime/users.ts';
-import { originFields } from '../../sessions/origin.ts';
+import { operationIdSchema, originFields } from '../../sessions/origin.ts';
 import type { Origin } from '../../types.ts';
 import { PROOF_BYTES } from './dleq.ts';
 import { HASH_BYTES, POINT_BYTES } from './groups.ts';
@@ -32,6 +32,8 @@ export interface DecryptMessage {
   readonly input: Input;
   /** Who made the request, and how much longer that client waits. Approvers see both. */
   readonly origin: Origin;
+  /** Correlates the hosts' audit entries. */
+  readonly operationId?: string;
   /** Only for a guarded key. */
   readonly evidence?: Evidence;
 }
@@ -68,6 +70,7 @@ const request = z.discriminatedUnion('type', [
     link: field.hash<SessionId>(),
     input,
     origin: wireObject(originFields),
+    operationId: operationIdSchema,
     evidence: evidenceSchema.exactOptional(),
   }),
   wireObject({ type: z.literal('finished'), requestId: field.hash<RequestId>() }),

@@ -3,7 +3,9 @@
  * that starts one signing session. A client's request can need several sessions, one after another.
  * @module
  */
+
 import { type Millis, millis } from '../../../base/brands.ts';
+import { toHex } from '../../../base/bytes.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { checkMeta } from '../../api/meta-text.ts';
 import type { SignRequest } from '../../api/requests.ts';
@@ -34,7 +36,7 @@ import type { PayloadDistribution } from './payload-distribution.ts';
 /** A client's request that has been hashed and checked against the key's rules. */
 export interface CheckedRequest
   extends SigningRequest,
-    Pick<SignRequest, 'fresh' | 'share' | 'requestedBy' | 'users'> {
+    Pick<SignRequest, 'fresh' | 'share' | 'requestedBy' | 'users' | 'operationId'> {
   /** The client's timeout. `until` is the resulting deadline on the monotonic clock. */
   readonly timeoutMs: number;
   readonly until: Millis;
@@ -69,6 +71,7 @@ export function checkSignRequest(
     share,
     requestedBy,
     users,
+    operationId,
     timeoutMs: requestedMs,
   }: SignRequest,
   key: KeyInfo,
@@ -79,9 +82,12 @@ export function checkSignRequest(
   const until = millis(deps.clock.now() + timeoutMs);
   const ecdsa = parseEcdsaOptions(key, { hash, path });
   const hashed = hashRequest(key, { message, shown, ecdsa }, clusterId);
+  // A cached or refused request has no session that could describe its message.
+  const messageHash = toHex(hashed.messageHash);
+  deps.emit('audit.requested', { messageHash, hash: ecdsa?.hash, what: hashed.parsed() });
   const meta = checkMeta(note);
   return withNewEpoch(
-    { ...hashed, meta, fresh, share, requestedBy, users, timeoutMs, until },
+    { ...hashed, meta, fresh, share, requestedBy, users, operationId, timeoutMs, until },
     key,
     context,
   );
@@ -161,6 +167,7 @@ export function planSignature(
       : undefined;
   const extras = {
     client: callerOfRequest(request).by,
+    ...(request.operationId && { operationId: request.operationId }),
     ...(shown && { shown }),
     ...(request.evidence && { evidence: request.evidence.encoded }),
     ...(distribution && { pieces: distribution.pieces }),

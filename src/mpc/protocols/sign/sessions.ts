@@ -85,7 +85,7 @@ export class SigningSessions {
     const start = checkStart(given, this.#context);
     const session = new SigningSession(this.#context, start, body, informed);
     const claim = clientClaim(body.client, informed[0] ?? self, start.signed, start.origin);
-    const client = claim && { ...claim, ...start.user };
+    const client = claim && { ...claim, ...start.user, operationId: body.operationId };
     const options = { participating: true, sync: false, meta: start.meta, client };
     const written = registry.register(session, start.key.threshold, options);
     registry.begin(session);
@@ -159,9 +159,17 @@ export class SigningSessions {
       hasFlag(proposal, 'user') || key.guard
         ? await this.#userOf(signed, body, request)
         : undefined;
-    const options = { participating: false, sync: false, evidence: true, client };
+    const isNew = deps.sessions.get(sid) === undefined;
+    const options = {
+      participating: false,
+      sync: false,
+      evidence: true,
+      client: client && { ...client, operationId: body.operationId },
+    };
     // Do not wait for the disk, so that consecutive results can share one write.
     background('store a session', deps.sessions.register(signed, parties, key.threshold, options));
+    if (isNew && client?.login !== undefined)
+      deps.emit('audit.result', { sessionId: sid, what: request.parsed() });
     return true;
   }
 

@@ -1,0 +1,155 @@
+/**
+ * Users in the web UI: the read-only access list, and the permissions of the signed-in user.
+ * @module
+ */
+import type { ComponentChildren, JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { counted, joinNames } from '../base/counted.ts';
+import type { Routes } from '../client/types.ts';
+import { Loaded, useCluster, useQuery } from './cluster.tsx';
+import { Command } from './command.tsx';
+import { ago, mayOpen, span, type User } from './labels.ts';
+import { Badge, Card, Properties, Title } from './layout.tsx';
+import { href } from './route.ts';
+import { Text } from './text.tsx';
+import { useTruncatedList } from './truncated-list.tsx';
+
+type Access = Routes['GET /v1/access']['result'];
+
+export function UsersView(): JSX.Element {
+  const { connector, overview } = useCluster();
+  const access = useQuery('access', () => connector.call('GET /v1/access'), overview.at);
+  return (
+    <>
+      <Title text="Users">
+        <p class="soft">
+          Administrators manage users with <code>bzzz user</code>.
+        </p>
+      </Title>
+      <Loaded query={access}>
+        {(value) =>
+          value.hash === null ? (
+            <Card title="No users yet">
+              <p class="empty">
+                To add the first administrator, run{' '}
+                <code>bzzz access init NAME --ssh-key FILE</code> on each host.
+              </p>
+            </Card>
+          ) : (
+            <div class="columns">
+              <Users all={value.users} />
+              <ListState of={value} />
+            </div>
+          )
+        }
+      </Loaded>
+    </>
+  );
+}
+
+function Users({ all }: { readonly all: Access['users'] }): JSX.Element {
+  const [find, setFind] = useState('');
+  const wanted = find.trim().toLowerCase();
+  const found = all.filter(({ name, may, allow, credentials }) =>
+    [name, ...may, ...allow, ...credentials].some((text) => text.toLowerCase().includes(wanted)),
+  );
+  const { shown, button } = useTruncatedList(found, 50);
+  const search = (
+    <input
+      type="search"
+      aria-label="Search users"
+      placeholder="Name or permission"
+      value={find}
+      onInput={(event) => setFind(event.currentTarget.value)}
+    />
+  );
+  return (
+    <Card title={counted(all.length, 'user')} action={search}>
+      {found.length === 0 && <p class="empty">No users match your search.</p>}
+      <ul>
+        {shown.map((user) => (
+          <UserItem key={user.name} of={user}>
+            {user.credentials.map((credential) => (
+              <p key={credential} class="soft">
+                <Text of={credential} />
+              </p>
+            ))}
+          </UserItem>
+        ))}
+      </ul>
+      {button}
+    </Card>
+  );
+}
+
+function UserItem(props: {
+  readonly of: User;
+  readonly children?: ComponentChildren;
+}): JSX.Element {
+  const { at, user: viewer } = useCluster().overview;
+  const { name, admin, may, allow, expiresAt } = props.of;
+  const permissions = [...may, ...allow];
+  return (
+    <li>
+      <div class="row">
+        <span class="name">
+          {mayOpen(viewer, 'audit') ? (
+            <a href={href('audit', '', { user: name })} title="Show in audit log">
+              <Text of={name} />
+            </a>
+          ) : (
+            <Text of={name} />
+          )}
+        </span>
+        {admin && <Badge tone="good" text="Administrator" />}
+        {expiresAt !== null &&
+          (expiresAt <= at ? (
+            <Badge tone="bad" text={`Expired ${ago(expiresAt, at)}`} />
+          ) : (
+            <small>Expires in {span(at, expiresAt)}</small>
+          ))}
+      </div>
+      {permissions.length > 0 ? (
+        <p>
+          <code>
+            <Text of={permissions.join(', ')} />
+          </code>
+        </p>
+      ) : (
+        !admin && <p>No permissions</p>
+      )}
+      {props.children}
+    </li>
+  );
+}
+
+function ListState({ of }: { readonly of: Access }): JSX.Element {
+  const { nameOf } = useCluster();
+  const others = of.members.filter(({ hash }) => hash !== of.hash);
+  return (
+    <Card title="Access list">
+      {of.warnings.map((warning) => (
+        <p key={warning} class="notice sentence">
+          <Text of={warning} />
+        </p>
+      ))}
+      <Properties
+        of={{
+          Version: String(of.serial),
+          'Changes need': counted(of.quorum, 'administrator'),
+          Status: of.mode !== 'serving' && `This host is ${of.mode}, and refuses users`,
+          'Not confirmed by': joinNames(others.map(({ peerId }) => nameOf(peerId))),
+        }}
+      />
+      {of.link && <Command text={`bzzz login ${of.link}`} label="login command" />}
+    </Card>
+  );
+}
+
+export const OwnPermissions = ({ user }: { readonly user: User }): JSX.Element => (
+  <Card title="Your permissions">
+    <ul>
+      <UserItem of={user} />
+    </ul>
+  </Card>
+);
