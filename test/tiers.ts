@@ -23,6 +23,7 @@ export const QUICK: readonly string[] = ['daemons/main-job'];
 /** Files without daemons that are too slow for `npm test`: about eight seconds or more. */
 export const CI: readonly string[] = [
   'client/browser',
+  'client/login',
   'client/service-account',
   'dht/attack',
   'dht/blocks',

@@ -178,7 +178,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
   it('runs commands with the tokens, and asks for tokens if there are none', async () => {
     expect(await sh(steps('laptop:other'))).toMatch(/ada.*valid/s);
     const { output } = await attempt('(unset BZZZ_TOKEN_FILE; bzzz key ls)');
-    expect(output).toContain('try: pass API tokens with --token-file');
+    expect(output).toContain('try: run `bzzz login LINK`, pass API tokens with --token-file');
   });
 
   it.skipIf(lacks('age'))('includes the age plugin, which decrypts with a token', async () => {

@@ -8,6 +8,7 @@
 import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { HostAddress } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import type { ChannelEvent } from '../../base/channel-message.ts';
 import { durationText } from '../../base/duration-text.ts';
@@ -119,6 +120,11 @@ export class ControlClient {
   /** The peer ID of the current host. Only a login knows it. */
   get peerId(): PeerId | undefined {
     return this.#endpoint?.peerId;
+  }
+
+  /** With a login: the hosts that its link or a majority of them has confirmed. */
+  get knownHosts(): readonly HostAddress[] | undefined {
+    return this.#endpoint?.login?.link.hosts;
   }
 
   get #endpoint(): Endpoint | undefined {

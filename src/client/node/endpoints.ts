@@ -52,6 +52,7 @@ export interface LoginRequest extends OutgoingRequest {
 
 /** The part of a login that a transport uses. */
 export interface Authenticator {
+  readonly link: { readonly hosts: readonly HostAddress[] };
   /**
    * Sends a request as the user. If the host has forgotten the token, it logs in and resends once.
    * @param pin the TLS key that the host at the endpoint presented.

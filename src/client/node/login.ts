@@ -72,7 +72,7 @@ const TOKEN_MS = 60 * MINUTE_MS;
 const EXPIRY_WARNING_MS = 14 * 24 * 60 * MINUTE_MS;
 /** All hosts are asked this often, because the one in use could conceal a change. */
 const POLL_INTERVAL_MS = 60 * MINUTE_MS;
-/** The interval while the host in use reports a change that the majority has not confirmed. */
+/** While the majority does not confirm a reported change, the interval doubles from this. */
 const UNCONFIRMED_INTERVAL_MS = 10_000;
 /** Limits the polls that a lying host can cause in one process. */
 const MIN_INTERVAL_MS = 1_000;
@@ -81,7 +81,7 @@ const POLL_TIMEOUT_MS = 3_000;
 const nonces = new WeakMap<object, Uint8Array>();
 
 /** A token belongs to one TLS key, so it is not sent to a host that was repinned. */
-const tokenEntry = ({ peerId, pin }: HostAddress): string => `token-${idOf(`${peerId} ${pin}`)}`;
+const tokenEntry = ({ peerId, pin }: HostAddress): string => `token-${idOf([peerId, pin].join())}`;
 
 export class Login implements Authenticator {
   readonly id: string;
@@ -97,8 +97,8 @@ export class Login implements Authenticator {
   readonly #loggingIn = new Map<string, Promise<HostToken>>();
   #link: Link;
   #digest: string;
-  /** The time of the last poll by any program, and the digest that caused it. */
-  #polled: { readonly at: number; readonly digest: unknown } | undefined;
+  /** The last poll by any program, the digest that caused it, and the polls for it before. */
+  #polled: { readonly at: number; readonly repeats: number; readonly digest: unknown } | undefined;
   #polledHereAt = 0;
   #polling: Promise<unknown> | undefined;
 
@@ -118,8 +118,8 @@ export class Login implements Authenticator {
     this.#link = { ...link, hosts: validHosts(link.hosts) };
     this.#digest = hostsDigest(this.#link.hosts);
     this.#setHosts(validHosts(store.get('hosts')));
-    const { at, digest } = fieldsOf(store.get('polled'));
-    if (typeof at === 'number') this.#polled = { at, digest };
+    const { at, repeats, digest } = fieldsOf(store.get('polled'));
+    if (typeof at === 'number') this.#polled = { at, repeats: Number(repeats) || 0, digest };
   }
 
   /** The link, with the hosts as they are known now. */
@@ -339,13 +339,18 @@ export class Login implements Authenticator {
     if (this.#polling !== undefined || Math.abs(now - this.#polledHereAt) < MIN_INTERVAL_MS) return;
     const last = this.#polled;
     const ageMs = Math.abs(now - (last?.at ?? now));
+    const retryMs = Math.min(POLL_INTERVAL_MS, UNCONFIRMED_INTERVAL_MS * 2 ** (last?.repeats ?? 0));
     const isDue =
       digest === this.#digest
         ? ageMs >= POLL_INTERVAL_MS
-        : digest !== last?.digest || ageMs >= UNCONFIRMED_INTERVAL_MS;
+        : digest !== last?.digest || ageMs >= retryMs;
     // The first use only starts the interval, or a read-only client would poll for every command.
     if (!isDue && last !== undefined) return;
-    this.#polled = { at: now, digest };
+    this.#polled = {
+      at: now,
+      repeats: last && last.digest === digest ? last.repeats + 1 : 0,
+      digest,
+    };
     if (isDue) this.#polledHereAt = now;
     // A failed poll changes nothing, and is repeated later.
     this.#polling = Promise.allSettled([

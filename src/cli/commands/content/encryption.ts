@@ -29,7 +29,6 @@ import type { Encoding } from './upload.ts';
 
 /**
  * @param self this host's peer id, which replaces the word `self` in the address.
- * @param readers must include this host.
  * @throws INVALID_ADDRESS, or BAD_MESSAGE for a peer id that does not contain a valid key.
  */
 export function encryptionFor(

@@ -2,6 +2,7 @@
  * Parses the `--for` option of `put`, which names the members that can decrypt the content.
  * @module
  */
+import type { HostAddress } from '../../../access/types.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { matchesMember, resolveMember } from '../../../net/members/reference.ts';
@@ -22,7 +23,7 @@ const ALL = 'all';
  */
 export function resolveReaders(
   members: Members,
-  self: string,
+  self: string | undefined,
   words: readonly string[],
 ): 'all' | readonly PeerId[] {
   if (words.length === 0) {
@@ -39,13 +40,31 @@ export function resolveReaders(
     });
   }
   const readers = words.flatMap((word) => resolveWord(members, self, word));
-  return [...new Set([self, ...readers])].sort() as PeerId[];
+  return [...new Set([self ?? [], readers].flat())].sort() as PeerId[];
 }
 
-function resolveWord(members: Members, self: string, word: string): readonly string[] {
+/**
+ * Like {@link resolveReaders}, for a login. Its serving host is arbitrary, so that host neither
+ * becomes a reader nor decides which host has a name.
+ */
+export function resolveUserReaders(
+  members: Members,
+  known: readonly HostAddress[],
+  words: readonly string[],
+): 'all' | readonly PeerId[] {
+  const names = new Map<string, string>(known.map(({ peerId, name }) => [peerId, name]));
+  const named = members.map((member) => ({ ...member, name: names.get(member.peerId) ?? '' }));
+  return resolveReaders(named, undefined, words);
+}
+
+function resolveWord(members: Members, self: string | undefined, word: string): readonly string[] {
   if (word === SELF) {
     requireUnambiguous(members, word, 'this host');
-    return [self];
+    if (self !== undefined) return [self];
+    throw new BzzzError('BAD_USAGE', '--for self does not work with a login', {
+      why: 'a login uses any host of the cluster',
+      hint: 'name the hosts; run `bzzz roster` to list them',
+    });
   }
   if (isRole(word)) {
     requireUnambiguous(members, word, 'all hosts with that role');
