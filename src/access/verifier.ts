@@ -11,6 +11,7 @@ import { taggedHashHex } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { nativeSodium } from '../base/native-sodium.ts';
 import { ed25519PublicKey } from './ed25519.ts';
 import type { Claims, Identity } from './identity.ts';
 import { sshSigner } from './ssh-signature.ts';
@@ -149,7 +150,11 @@ export class StatementVerifier {
     const { body, proof, signature } = decodeStatement(kind, bytes);
     const { identity, key } = await this.#ownerOf(proof);
     const digest = statementDigest(kind, this.#clusterId, body, proof);
-    if (!verify(null, digest, key, signature)) throw badSignature(kind);
+    // libsodium is faster, and accepts a subset of what OpenSSL accepts (base/envelope.ts).
+    const isValid =
+      nativeSodium().addon?.crypto_sign_verify_detached(signature, digest, proof.loginKey) ||
+      verify(null, digest, key, signature);
+    if (!isValid) throw badSignature(kind);
     return { body, identity };
   }
 

@@ -12,6 +12,9 @@ it('protected keys also withstand a thief and the loss of all shares for 80 seed
     'shares unsealed',
   ]));
 
+it('guarded keys also withstand forged and replayed evidence for 20 seeds', () =>
+  lifecycleHolds({ from: 1_000_071, seeds: 20 }, ['forged requests']));
+
 it.each(['7', '370'])('produces the same trace twice for seed %s', async (seed) => {
   const trace = async (): Promise<readonly string[]> => {
     const flags = ['--seeds', '1', '--from', seed, '--trace', '--verbose'];

@@ -94,7 +94,7 @@ function classOf(key: KeyView, server: string | undefined): (typeof ORDER)[numbe
   const usable = users.filter((_, rule) => hosts[rule]?.length === 0);
   if (usable.length === 0) return 'other-servers';
   if (key.status === 'lost' || key.status === 'stale' || key.restored === true) return 'impaired';
-  if (key.policy === 'approve') return 'needs-approval';
+  if (key.policy === 'approve' || key.guard?.approvals) return 'needs-approval';
   return usable.some((names) => names.length === 0) ? 'any-user' : 'some-users';
 }
 

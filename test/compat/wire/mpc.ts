@@ -179,6 +179,7 @@ function amended(): Uint8Array {
 
 const retirable = { key, linkHash: previous, earlierEpochs: [], creator: self };
 const refusal = { code: 'REFUSED_BY_POLICY', message: 'no', details: { rule: 'rate' } } as const;
+const evidence = { request: bytes(5), approvals: [bytes(6), bytes(7)] };
 const proposeBody = {
   proposal: bytes(9),
   token: bytes(8),
@@ -224,12 +225,22 @@ export const topics: Record<string, Samples> = {
       ({ first, ...body }) => wire.propose(body, first),
       wire.readPropose,
     ),
+    'request with evidence': sample(
+      { ...proposeBody, evidence, first: bytes(4) },
+      ({ first, ...body }) => wire.propose(body, first),
+      wire.readPropose,
+    ),
     response: sample(undefined, wire.proposeResponse, wire.readProposeResponse),
     'response, refused': sample(refusal, wire.proposeResponse, (response) =>
       wire.readProposeResponse(response)?.toShape(),
     ),
   },
   'mpc/pieces': {
+    'request with evidence': sample(
+      { keyId, list: bytes(9), isOver: false, by: 'login ada', evidence },
+      ({ list, isOver, by }) => wire.blocksRequest(keyId, list, isOver, { by, evidence }),
+      wire.readBlocksRequest,
+    ),
     request: sample(
       { keyId, list: bytes(9), isOver: true },
       ({ list, isOver }) => wire.blocksRequest(keyId, list, isOver),
@@ -506,6 +517,15 @@ export const topics: Record<string, Samples> = {
     ),
   },
   'mpc/decrypt': {
+    'points with evidence': coded(decryptRpc.request, {
+      type: 'decrypt',
+      origin: { by: 'login ada', remainingMs: 60_000 },
+      keyId,
+      epoch: 3,
+      link: sid,
+      input: { points: [bytes(32, 1)] },
+      evidence,
+    }),
     points: coded(decryptRpc.request, {
       type: 'decrypt',
       origin: { by: 'token vault', remainingMs: 60_000 },
@@ -640,6 +660,7 @@ export const payloads: Record<string, Samples> = {
   proposal: {
     keygen: proposal({ ...creation, limits: rules.limits, ephemeral: true }),
     'keygen, version 2': proposal({ ...creation, ...rules, v: 2, meta: 'team=web' }),
+    'keygen, guarded': proposal({ ...creation, v: 2, guard: { approvals: 2 } }),
     'keygen, named tokens': proposal({ ...creation, limits: { namedTokens: true } }),
     'keygen, commitment round': proposal(withFlag({ ...creation, suite: 'tdh2' }, 'commit')),
     'import of a private key': proposal(withFlag(creation, 'dealt')),
@@ -656,6 +677,12 @@ export const payloads: Record<string, Samples> = {
       requestId,
       fresh: false,
     }),
+    'sign, for a user': proposal(
+      withFlag<SignProposal>(
+        { ...request, ...signed, kind: 'sign', keyEpoch: 1, threshold: 2, requestId, fresh: false },
+        'user',
+      ),
+    ),
     'sign, without a token': proposal(
       withFlag<SignProposal>(
         { ...request, ...signed, kind: 'sign', keyEpoch: 1, threshold: 2, requestId, fresh: false },

@@ -146,7 +146,10 @@ export interface ClusterOptions {
   /** Whether a node's operator consents to key changes. By default all do. */
   readonly consents?: (name: string) => boolean;
   /** Modifies a node's dependencies, for example to make it misbehave. */
-  readonly patchDeps?: (name: string, deps: PartyServiceDeps) => PartyServiceDeps;
+  readonly patchDeps?: (
+    name: string,
+    deps: PartyServiceDeps,
+  ) => PartyServiceDeps | Promise<PartyServiceDeps>;
   /** Each node's spool capacity for messages above 1 MiB. */
   readonly spoolBytes?: number;
   /** Replaces the real ciphersuites. */
@@ -328,7 +331,7 @@ export class TestCluster {
       nextTurn,
       ...(this.#setup.judge === undefined ? {} : { policyProgram: this.#setup.judge(name) }),
     };
-    node.deps = this.#setup.patchDeps?.(name, deps) ?? deps;
+    node.deps = (await this.#setup.patchDeps?.(name, deps)) ?? deps;
     const settings = testSettings({ sessionTimeout: 20_000, ...this.#setup.settings });
     const options = { settings, ...this.#setup.options, boot: node.boot };
     node.party = new Party(options, node.deps, this.#setup.kinds);

@@ -186,7 +186,10 @@ export const extract = attack((world, rng, by) =>
 
 /** Requests a signature or decryption that no honest operator approves, with each copy of the key. */
 export const misuse = attack(async (world, _rng, by) => {
-  for (const { key } of by.process?.deps?.keyring.list() ?? []) await useKey(world, by, key);
+  for (const { key } of by.process?.deps?.keyring.list() ?? []) {
+    // Each attempt on a guarded key presents other evidence.
+    for (let left = key.guard ? 3 : 1; left > 0; left--) await useKey(world, by, key);
+  }
 });
 
 /** Removes some or all of the honest hosts from the roster, as any voter can. */

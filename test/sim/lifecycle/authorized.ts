@@ -14,14 +14,17 @@ import type { Host } from '../sessions/host.ts';
 import { holds } from './census.ts';
 import { ids, names, type World } from './world.ts';
 
+/** `approve` is the operators' approval, or in seeds with users, the guard. */
 type Restriction = 'approve' | 'retired';
 interface Rules {
   readonly policy: KeyConfig['policy'];
   readonly limits?: KeyConfig['limits'] | undefined;
+  readonly guard?: KeyConfig['guard'] | null;
 }
 
-const rulesText = ({ policy, limits }: Rules): string =>
-  `policy ${policy} with rate ${limits?.perMinute}`;
+const rulesText = ({ policy, limits, guard }: Rules): string =>
+  `policy ${policy} with rate ${limits?.perMinute}${guard ? ` and a guard of ${guard.approvals} approvals` : ''}`;
+const isLoose = ({ policy, guard }: Rules): boolean => policy === 'auto' && !guard;
 const holdersText = (threshold: number, holders: readonly Host[]): string =>
   `${threshold} of ${names(holders)}`;
 
@@ -57,7 +60,7 @@ export class Authority {
   requestRules(rules: Rules): void {
     if (this.#requested.has(rulesText(rules))) this.allowReturn(rules);
     this.#requested.add(rulesText(rules));
-    if (rules.policy === 'auto') this.#loosenings.add(rulesText(rules));
+    if (isLoose(rules)) this.#loosenings.add(rulesText(rules));
   }
 
   allowReturn(rules: Rules): void {
@@ -100,6 +103,12 @@ export class Authority {
     this.#loosenings.clear();
     world.say('  the change is complete');
     this.#bound.set(by, restriction);
+  }
+
+  /** A command that reports a guard as successful binds every holder, connected or not. */
+  bindHolders(holders: readonly Host[]): void {
+    for (const host of holders)
+      if (!this.#world.isFaulty(host) && !this.#bound.has(host)) this.#bound.set(host, 'approve');
   }
 
   /** The host has lost its state of the key. */
@@ -155,7 +164,7 @@ export class Authority {
     if (this.#loosenings.size > 0 || world.honest.some(isUnaware)) this.#forgotten.clear();
     for (const host of this.#forgotten.keys()) {
       const view = world.viewOf(host);
-      if (view?.status === 'active' && view.policy === 'auto')
+      if (view?.status === 'active' && isLoose(view))
         world.fail('AUTHORIZED', `${host.name} resumed with older rules, which nobody reviewed`);
     }
   }
@@ -201,7 +210,7 @@ export class Authority {
     if (helpers.length - barred.length >= needed) return;
     const how = barred.some(knowsRetired)
       ? 'after its retirement'
-      : 'without the required approval';
+      : `without the required ${this.#world.plan.guard ? 'evidence' : 'approval'}`;
     this.#world.fail('AUTHORIZED', `${names(barred)} used the key ${how}`);
   }
 }

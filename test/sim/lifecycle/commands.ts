@@ -1,6 +1,7 @@
 /** Runs commands on a host in virtual time, while the other operators approve them. */
-import { equalBytes, utf8Bytes } from '../../../src/base/bytes.ts';
+import { equalBytes, sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
+import { parseCiphertext } from '../../../src/mpc/protocols/decrypt/tdh2.ts';
 import type { Party } from '../../../src/mpc/service/party.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import type { Host } from '../sessions/host.ts';
@@ -62,11 +63,19 @@ const waitingOn = ({ authority }: World, { process }: Host): readonly string[] =
 export async function useKey(world: World, by: Host, key: KeyInfo): Promise<boolean> {
   const { suite, stats } = world;
   const message = utf8Bytes(`message ${world.unique()}`);
+  const timeoutMs = world.plan.ttlMs;
   const isApproved = !world.isFaulty(by);
   const use = async (party: Party, signal: AbortSignal) => {
     if (suite.use === 'frost') {
+      const subject = { action: 'sign', key: key.name, messageHash: sha256(message) } as const;
       const { signature, signers } = await party.sign(
-        { key: key.keyId, message, fresh: true },
+        {
+          key: key.keyId,
+          message,
+          fresh: true,
+          timeoutMs,
+          ...world.users.callOf(by, key, subject),
+        },
         signal,
       );
       const bytes = new Uint8Array(Buffer.from(signature, 'hex'));
@@ -79,9 +88,11 @@ export async function useKey(world: World, by: Host, key: KeyInfo): Promise<bool
     }
     const context = { label: 'data', associatedData: new Uint8Array() };
     const { ciphertext } = party.encrypt(key.keyId, { ...context, plaintext: message });
+    const point = parseCiphertext(ciphertext, context.associatedData)!.header.U;
+    const call = world.users.callOf(by, key, { action: 'decrypt', label: context.label, point });
     const { plaintext } = await party.decrypt(
       { ...context, ciphertext },
-      { permit: (all) => all, signal },
+      { permit: (all) => all, signal, timeoutMs, ...call },
     );
     stats.decryptions++;
     // The result does not say which holders took part.

@@ -11,7 +11,12 @@ import { command } from './commands.ts';
 import { maybeDisrupt } from './disruptions.ts';
 import { ids, type World } from './world.ts';
 
-const RULES = { policy: 'auto', limits: { perMinute: 100 } } as const;
+const rulesOf = ({ plan: { guard, isCreatedGuarded } }: World) =>
+  ({
+    policy: 'auto',
+    limits: { perMinute: 100 },
+    ...(isCreatedGuarded && guard && { guard }),
+  }) as const;
 
 type Attempt = () => Promise<unknown>;
 
@@ -26,7 +31,7 @@ export async function createKey(world: World, rng: Rng): Promise<void> {
     await world.settle();
     return by.process?.party?.keys().find(({ status }) => status === 'active');
   };
-  authority.requestRules(RULES);
+  authority.requestRules(rulesOf(world));
   authority.requestHolders(plan.threshold, holders);
   await startAll();
   if (plan.protection !== 'never') {
@@ -44,6 +49,7 @@ export async function createKey(world: World, rng: Rng): Promise<void> {
   }
   if (key === undefined) world.fail('ANSWER', 'the key cannot be created without faults');
   world.keyId = key.keyId as KeyId;
+  if (plan.isCreatedGuarded) authority.bindHolders(holders);
   for (const row of world.list.flatMap(({ disk }) => shareRows(disk))) {
     if (!row.endsWith(key.keyId) && !row.endsWith(`${key.sessionId}`)) world.unrelatedRows.add(row);
   }
@@ -54,7 +60,13 @@ export async function createKey(world: World, rng: Rng): Promise<void> {
 
 function generating(world: World, by: Host, holders: readonly Host[]): Attempt {
   const { suite, threshold } = world.plan;
-  const request = { name: 'vault', suite, threshold, participants: ids(holders), ...RULES };
+  const request = {
+    name: 'vault',
+    suite,
+    threshold,
+    participants: ids(holders),
+    ...rulesOf(world),
+  };
   return () =>
     command(world, by, 'key create', (party, signal) => party.createKey(request, signal));
 }
@@ -86,7 +98,7 @@ function importing(world: World, holders: readonly Host[]): Attempt {
         keyPackage,
         publicKeyPackage,
         participants: ids(holders),
-        ...RULES,
+        ...rulesOf(world),
       };
       await command(world, host, 'key import', (party, signal) => party.importKey(request, signal));
     }

@@ -32,3 +32,12 @@ applyEdits([
     replacement: '',
   },
 ]);
+
+// A faulty host applies no access list, so that its requests reach the honest holders.
+applyEdits([
+  {
+    file: 'src/mpc/runtime/users.ts',
+    snippet: 'const lists = deps.access?.lists;',
+    replacement: 'if (deps.access?.isFaulty) return undefined; const lists = deps.access?.lists;',
+  },
+]);

@@ -93,10 +93,14 @@ export const repair = onHolder(async (world, rng, by) => {
 
 /** Each request has its own rate limit, by which the checker recognizes it. */
 export const rules = onHolder(async (world, rng, by) => {
-  const policy = rng.chance(0.85) ? 'approve' : 'auto';
+  const { guard } = world.plan;
+  const restricts = rng.chance(0.85);
+  const policy = restricts && !guard ? 'approve' : 'auto';
+  const holders = world.holdersOn(by);
   const request = {
     key: world.keyId,
     policy,
+    ...(guard && { guard: restricts ? guard : null }),
     limits: { perMinute: 101 + rng.below(800) },
   } as const;
   const approvers = world.list.filter(() => rng.chance(0.9));
@@ -107,20 +111,26 @@ export const rules = onHolder(async (world, rng, by) => {
     isDone = !!(await command(
       world,
       by,
-      `key rules --policy ${policy}`,
+      guard ? `key rules --${restricts ? '' : 'no-'}guard` : `key rules --policy ${policy}`,
       (party, signal) => party.changeRules(request, signal),
       approvers,
     ));
   });
   await world.settle();
-  if (isDone && policy === 'approve') world.authority.bindIfComplete(by, 'approve', isDisrupted);
+  if (!restricts) return;
+  // The command fails unless every holder confirms a guard, but the guard can still be in effect.
+  const isInEffect = guard
+    ? world.entryOf(by)?.key.limits?.perMinute === request.limits.perMinute
+    : isDone;
+  if (isInEffect) world.authority.bindIfComplete(by, 'approve', isDisrupted);
+  if (guard && isDone) world.authority.bindHolders(holders);
 });
 
 /** Changes the rate limit, and changes it back. */
-export const tryRules = onHolder(async (world, rng, by, { policy, limits = {} }) => {
+export const tryRules = onHolder(async (world, rng, by, { policy, limits = {}, guard }) => {
   for (const next of [{ perMinute: 101 + rng.below(800) }, limits]) {
     const request = { key: world.keyId, policy, limits: next };
-    world.authority.requestRules(request);
+    world.authority.requestRules({ ...request, guard });
     const text = `key rules with rate ${next.perMinute}`;
     await command(
       world,

@@ -5,6 +5,7 @@
  * other steps keep their choices when one is removed.
  */
 import { crc32 } from 'node:zlib';
+import type { Guard } from '../../../src/mpc/types.ts';
 import { createRng, pickWeighted } from '../random.ts';
 import type { Conditions } from '../sessions/plan.ts';
 import { BASIC_STEPS, STEPS, type StepKind } from './steps.ts';
@@ -41,6 +42,9 @@ export interface Plan extends Conditions {
   readonly steps: readonly { readonly kind: StepKind; readonly seed: number }[];
   /** Whether the adversary adds superfluous links to the genuine certificates that it sends. */
   readonly isPadding: boolean;
+  /** If set, operators restrict the key with this guard instead of the policy `approve`. */
+  readonly guard?: Guard;
+  readonly isCreatedGuarded?: boolean;
 }
 
 /** Fewer than a threshold of holders are faulty, and at least a threshold are honest. */
@@ -292,6 +296,9 @@ const BLOCK = 360;
 
 const hasRecoveryKeys = (seed: number): boolean => seed % (2 * BLOCK) >= BLOCK;
 
+/** Seeds above this one have users. */
+const LAST_WITHOUT_USERS = 1_000_000;
+
 /** Seeds take these profiles in turn, so `--stride` with their number stays within one profile. */
 export const profilesOf = (seed: number): readonly Profile[] =>
   hasRecoveryKeys(seed) ? [...PROFILES, ...PROTECTED_PROFILES, ...PROTECTED_PROFILES] : PROFILES;
@@ -361,5 +368,9 @@ export function planOf(seed: number): Plan {
     // Only the channel of a protected key relies on the order.
     isOrdered: isProtected,
     hasSnapshot: isProtected && rng.chance(isEnabled('snapshot') ? 0.8 : 0.4),
+    ...(seed > LAST_WITHOUT_USERS && {
+      guard: { approvals: rng.pick([0, 1, 2, 2]) },
+      isCreatedGuarded: rng.chance(name === 'rules' ? 0.1 : 0.6),
+    }),
   };
 }

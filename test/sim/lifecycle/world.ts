@@ -28,6 +28,7 @@ import { RosterLog } from './roster.ts';
 import { Seals } from './sealer.ts';
 import { hostStateOf, Snapshots } from './snapshots.ts';
 import { Impostor, Thief } from './thief.ts';
+import { Users } from './users.ts';
 
 export const NO_STATS = {
   links: 0,
@@ -41,6 +42,7 @@ export const NO_STATS = {
   'last resorts': 0,
   attacks: 0,
   impersonations: 0,
+  'forged requests': 0,
   'displays checked': 0,
   'remedies followed': 0,
   'key recoveries': 0,
@@ -78,6 +80,7 @@ export class World extends Cluster {
   readonly snapshots: Snapshots = new Snapshots(this);
   readonly census: Census = new Census(this);
   readonly authority: Authority = new Authority(this);
+  readonly users: Users = new Users(this);
   readonly knowledge = new Knowledge();
   /** The indices of the faulty hosts. */
   readonly faulty: Set<number>;
@@ -222,6 +225,7 @@ export class World extends Cluster {
     deps.keyring.onChange(observe);
     return {
       ...deps,
+      ...(this.plan.guard && { access: this.users.portOf(host) }),
       tags: this.adversary.tags,
       restoration: host.disk.port(process).sub(RESTORATION_TABLE),
       hostState: async () => hostStateOf(host),
@@ -278,6 +282,7 @@ export class World extends Cluster {
       this.isMember(host) ? '' : 'removed',
       view ? `${view.status} ${this.census.nameOf(view.sessionId)} c${view.configNumber}` : absence,
       view?.policy === 'approve' ? 'approve' : '',
+      view?.guard ? 'guarded' : '',
       view?.conflicts ? 'conflict' : '',
       this.isFaulty(host) ? '(faulty)' : this.census.describe(host),
     ]

@@ -221,9 +221,11 @@ export class ImportManager {
 
   #find(proposal: KeygenProposal): Imported | undefined {
     const config = importConfigOf(proposal);
-    // The digest does not cover `ephemeral` or the fields of a version 2 proposal. An import never
-    // sets these fields, so reject a proposal that has them.
-    if (config === undefined || proposal.v !== 1 || proposal.ephemeral) return undefined;
+    // The digest does not cover the version or these fields. An import never sets the fields, and
+    // uses version 2 only for a guard.
+    const { v, guard, ephemeral, allow, meta } = proposal;
+    const isPlain = v === (guard ? 2 : 1) && !ephemeral && !allow && meta === undefined;
+    if (config === undefined || !isPlain) return undefined;
     const found = this.#imported.get(toHex(config.imported.groupKey));
     return found?.digest === importDigest(config) ? found : undefined;
   }

@@ -1,0 +1,151 @@
+/** Adding a guard, and keeping it through the changes of a key. */
+import { describe, expect, it, vi } from 'vitest';
+import { syncRpc } from '../../../src/access/replication/wire.ts';
+import { checkHolderSupport } from '../../../src/mpc/policy/holder-support.ts';
+import { changeDetails } from '../../../src/mpc/review/change.ts';
+import { forever, type TestNode, until } from './cluster.ts';
+import { refusedBy } from './decryption-fixture.ts';
+import { converged, entryAt, idsOf, key } from './key-fixture.ts';
+import { consent, recover } from './recovery-fixture.ts';
+import { listsOf, plant, sign, start } from './users-fixture.ts';
+
+const guard = { approvals: 0 };
+const DIFFERENT = 'a different access list';
+
+const rules = ({ party }: TestNode, change: object) =>
+  party.changeRules({ key, ...change }, forever());
+const reshare = ({ party }: TestNode, ...holders: TestNode[]) =>
+  party.changeKey({ key, threshold: 2, participants: idsOf(holders) }, forever());
+const create = ({ party }: TestNode, ...holders: TestNode[]) =>
+  party.createKey(
+    { name: 'new', suite: 'ed25519', threshold: 2, participants: idsOf(holders), guard },
+    forever(),
+  );
+
+/** Makes hosts believe that every member has their list. */
+function skipComparison(...nodes: TestNode[]): void {
+  for (const lists of nodes.map(listsOf))
+    vi.spyOn(lists, 'ask').mockResolvedValue(lists.current?.hash ?? null);
+}
+
+describe('adding a guard', () => {
+  it('validates, shows and removes its approvals', async () => {
+    const { a } = await start(undefined, { policy: 'approve' });
+    const before = entryAt(a).key;
+    await expect(rules(a, { guard: { approvals: 1 } })).rejects.toThrow('both --approvals and');
+    for (const approvals of [-1, 1.5, 17])
+      await expect(rules(a, { guard: { approvals } })).rejects.toThrow('invalid number of');
+    const { guardWarnings } = await rules(a, { guard: { approvals: 3 }, policy: 'auto' });
+    expect(guardWarnings?.join()).toMatch(/but 2 users can approve.*quorum is 1/);
+    expect(JSON.stringify(changeDetails({ before, after: entryAt(a).key }, String))).toContain(
+      '3 other users must approve it; was none',
+    );
+    expect((await rules(a, { guard: {} })).guard).toEqual({ approvals: 3 });
+    expect((await rules(a, { limits: { perMinute: 9 } })).guard).toEqual({ approvals: 3 });
+    expect(await rules(a, { guard: null })).not.toHaveProperty('guard');
+  });
+
+  it('needs a release that can read it on every holder', async () => {
+    const before = entryAt((await start()).a).key;
+    const tags = { supports: () => false, support: () => 'no' as const };
+    expect(() => checkHolderSupport({ ...before, guard }, before, { tags })).toThrow(
+      '--guard is not supported',
+    );
+  });
+
+  it('needs the same list on the holders of a new key', async () => {
+    const { a, b, c, d } = await start();
+    await expect(create(d, a, b)).rejects.toThrow('this host has none');
+    await plant(c);
+    skipComparison(a, c);
+    await expect(create(a, a, b, c)).rejects.toThrow(DIFFERENT);
+  });
+
+  it('needs the same list according to each consenting host', async () => {
+    const { a, b, c } = await start(undefined, {}, { consents: () => false });
+    await plant(c);
+    await expect(rules(a, { guard, timeoutMs: 1 })).rejects.toThrow(DIFFERENT);
+    skipComparison(a);
+    await expect(rules(a, { guard, timeoutMs: 1 })).rejects.toThrow('waiting for approval');
+    await until('b is asked', () => b.party.sessions.waiting().length > 0);
+    await expect(
+      b.party.sessions.approve(b.party.sessions.waiting()[0]!.sessionId),
+    ).rejects.toThrow(DIFFERENT);
+  });
+
+  it('succeeds only when every holder has confirmed it', async () => {
+    const { a, c, cluster } = await start();
+    cluster.net.tamper = ({ to, from, topic }) =>
+      [to, from].includes(c.peerId) && topic !== syncRpc.topic ? 'drop' : 'pass';
+    await expect(rules(a, { guard })).rejects.toMatchObject({
+      code: 'SESSION_EXPIRED',
+      details: { waitingFor: [c.peerId] },
+    });
+    cluster.net.tamper = () => 'pass';
+    await rules(a, { guard });
+    expect(entryAt(c).key.guard).toEqual(guard);
+  });
+});
+
+describe('G4: a host with another list', () => {
+  it('gets no share in a reshare, even of an unguarded key', async () => {
+    const { a, b, d } = await start();
+    await plant(d);
+    await expect(reshare(a, a, b, d)).rejects.toThrow(DIFFERENT);
+  });
+
+  it('gets no share while it waits for the list in its invitation', async () => {
+    const { a, b, d } = await start();
+    const { direct } = a.deps;
+    const request = direct.request.bind(direct);
+    const waiting = syncRpc.response.encode({
+      head: null,
+      isSuspended: true,
+      address: null,
+      lists: [],
+    });
+    direct.request = async (to, topic, ...rest) =>
+      to === d.peerId && topic === syncRpc.topic ? waiting : request(to, topic, ...rest);
+    await expect(reshare(a, a, b, d)).rejects.toEqual(refusedBy('list'));
+    direct.request = request;
+    await reshare(a, a, b, d);
+  });
+
+  it('gets no share in a refresh of a guarded key, whatever the proposer says', async () => {
+    const { a, c } = await start(guard);
+    await plant(c);
+    skipComparison(a, c);
+    await expect(a.party.changeKey({ key }, forever())).rejects.toThrow(DIFFERENT);
+  });
+
+  it('gets no repaired share', async () => {
+    const { a, c, fixture } = await start(guard);
+    await plant(c);
+    for (const row of c.disk.keys()) if (row.startsWith('shares!a/')) c.disk.delete(row);
+    await fixture.restart(c);
+    await expect(a.party.repairKey({ key, peer: c.peerId }, forever())).rejects.toThrow(DIFFERENT);
+  });
+
+  it('gets no share in a recovery, but cannot prevent one with a share that it has', async () => {
+    const { a, b, c, d, restore, cluster } = await start(guard);
+    for (const node of [b, d]) await plant(node);
+    await cluster.kill(c);
+    await restore(b);
+    await expect(consent(a, [a, b, d])).rejects.toThrow(DIFFERENT);
+    expect(await recover(a, b)).toEqual(['waiting', 'done']);
+    expect(entryAt(b).key.guard).toEqual(guard);
+  });
+});
+
+it('keeps the guard through a refresh and a reshare, to a host that was behind', async () => {
+  const { a, b, c, d, first, refresh, remove } = await start(guard);
+  await listsOf(d).install(first);
+  await remove('ops', a, b, c);
+  await refresh();
+  const moved = reshare(a, a, b, d);
+  await listsOf(d).ask(a.peerId);
+  await moved;
+  await converged([a, b, d], 2);
+  await expect(sign(d, 'one', { evidence: undefined })).rejects.toEqual(refusedBy('guard'));
+  await sign(d, 'one');
+});
