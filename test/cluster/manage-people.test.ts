@@ -56,7 +56,7 @@ async function expectUsers(names: string): Promise<void> {
 
 beforeAll(async () => {
   cluster = await Cluster.start(3);
-  await cluster.founder.post('/v1/keys', { name: 'release', threshold: 2, parties: 3 });
+  await cluster.founder.post('/v1/keys', { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 });
   [ada, bob, max] = await Promise.all([person('ada'), person('bob'), person('max')]);
 });
 afterAll(() => cluster?.stop());
@@ -102,7 +102,8 @@ it("refuses the cluster's own key and an existing file, and changes nothing", as
     'own keys',
   );
   expect(existsSync(join(ada.home, 'eve.login'))).toBe(false);
-  await shell(ada, 'bzzz user add eve --out new.login', 8);
+  await shell(ada, 'bzzz user add eve --out ci.login', 8);
+  expect(await shell(ada, 'bzzz user edit ci --out new.login')).toContain('kept the existing key');
   await expectUsers('ada,bob,ci');
 });
 

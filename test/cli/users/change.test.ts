@@ -36,6 +36,13 @@ describe('confirmations', () => {
     expect([shed.head.hash, shed.head.list.serial]).toEqual([attic.head.hash, 2]);
   });
 
+  it('still exits with 6 when a repeated --ttl gives a later time', async () => {
+    const { ada, shed } = lab();
+    shed.isOnline = false;
+    for (const expires of [5_000, 6_000])
+      await expect(ada.run(editUser('bob', { expires }))).rejects.toMatchObject({ exit: 6 });
+  });
+
   it('only warns if a host misses a grant, but fails if all do', async () => {
     const { ada, shed, hosts } = lab();
     shed.isOnline = false;
@@ -83,6 +90,11 @@ describe('confirmations', () => {
 });
 
 describe('concurrent changes', () => {
+  it('submits in the order of the peer IDs', async () => {
+    const { confirmed } = await lab().ada.run(addUser(user('cy')));
+    expect(confirmed.map(({ name }) => name)).toEqual(['attic', 'cellar', 'shed']);
+  });
+
   it('keeps both, whatever the order of the hosts in each link', async () => {
     const { ada, client, hosts, users } = lab();
     await Promise.all([

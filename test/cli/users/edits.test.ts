@@ -41,6 +41,13 @@ describe('adding and editing users', () => {
     expect(ada.reviewed).toEqual([]);
   });
 
+  it('accepts directories, patterns and labels', async () => {
+    const { ada, attic } = lab();
+    const may = ['read:a/', 'write:b/**', 'unseal:c.txt', 'decrypt:backups/db', 'approve:backups'];
+    await ada.run(addUser(user('cy', { may })));
+    expect(findUser(attic.head.list, 'cy')?.may).toEqual(may);
+  });
+
   it("refuses the cluster's own key, even if only one host reports it", async () => {
     const { ada, cellar } = lab();
     cellar.clusterKeys = [{ ...RELEASE, fingerprint: fingerprintOfKey(keyOf('cy')) }];

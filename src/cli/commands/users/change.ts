@@ -28,6 +28,8 @@ export interface Proposal {
   readonly next: SignedList;
   readonly parents: readonly SignedList[];
   readonly warnings: readonly string[];
+  /** Set if the command withdraws rights, even though an earlier run may already have done so. */
+  readonly withdraws?: boolean;
 }
 
 /** Returns undefined if the list is already as wanted. It runs again after a conflict. */
@@ -78,7 +80,7 @@ export async function changeList(deps: ChangeDeps, edit: Edit): Promise<Outcome>
     const common = {
       list,
       missingSignatures: missingSignatures(parents, list, found),
-      withdraws: !proposal || parents.some((parent) => withdrawsRights(parent.list, list.list)),
+      withdraws: !proposal || proposal.withdraws || parents.some((parent) => withdrawsRights(parent.list, list.list)),
       warnings: parents.length > 1 ? [] : forkWarnings(found),
     };
     if (common.missingSignatures > 0)

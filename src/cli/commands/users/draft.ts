@@ -149,7 +149,7 @@ function checkPermissions(user: User, keys: ReadonlyMap<string, ClusterKey>): vo
   };
   try {
     for (const one of permissionsOf(user)) {
-      if ('path' in one) permissionPattern(one.path);
+      if ('path' in one) permissionPattern(one.path, one.scope);
       if ('key' in one && one.scope !== 'approve') checkSuite(one.key, one.scope === 'decrypt');
     }
     for (const [name, rule] of user.allow) {

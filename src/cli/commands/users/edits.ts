@@ -138,7 +138,12 @@ export const editUser =
       allow: edited('allow', 'rule', (pair) => [pair.join('='), pair[0]]),
       ...(typeof end === 'number' && { expires: end }),
     };
-    return proposalOf(found, deps, { users: list.users.map((one) => (one === old ? user : one)) });
+    const users = list.users.map((one) => (one === old ? user : one));
+    const proposal = await proposalOf(found, deps, { users });
+    // A repeated `--ttl` moves the expiry forward, which alone would look like a grant.
+    const shortens = typeof expires === 'number' && versionsOf(found, name).some((one) => !isExpired(one, expires));
+    const withdraws = shortens || admin === false || Object.values(remove).flat().length > 0;
+    return proposal && { ...proposal, withdraws };
   };
 
 /** Finds the withdrawals since list `serial` that a proposal would undo. */

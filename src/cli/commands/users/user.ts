@@ -2,10 +2,17 @@
  * The `user` commands: `add`, `edit`, `ls` and `remove`.
  * @module
  */
-import { formatLink } from '../../../access/link.ts';
+import { stat } from 'node:fs/promises';
+import { signingKeyOf } from '../../../access/ed25519.ts';
+import { credentialText } from '../../../access/list-rules.ts';
+import { findUser } from '../../../access/permissions.ts';
+import { fingerprintOfKey } from '../../../access/ssh-signature.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { tokenLines } from '../../../client/node/token-file.ts';
+import { formatLink, type Link } from '../../../access/link.ts';
 import type { Credential } from '../../../access/types.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
-import { createLoginFile } from '../../../client/node/login-file.ts';
+import { createLoginFile, loginFromTokens } from '../../../client/node/login-file.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
@@ -20,6 +27,7 @@ import {
   MAY,
   readFingerprints,
   readGrants,
+  readText,
   type UserOptions,
   usage,
 } from './options.ts';
@@ -41,6 +49,25 @@ function loginCommand(link: string, credential: Credential): string {
   return `bzzz login ${link} ${client === undefined ? '--token-command COMMAND' : `--issuer ${shellQuote(issuer)}`}`;
 }
 
+/** Returns the key of the login file at `path`, or else a new key that is not saved yet. */
+async function loginFileAt(
+  context: Context,
+  path: string,
+  link: Link,
+): Promise<{ fingerprint: string; exists: boolean; save?: () => Promise<void> }> {
+  // If the path is unusable, `save` reports the reason.
+  const isFile = (await stat(path).catch(() => undefined))?.isFile();
+  const lines = isFile ? tokenLines(await readText(context, path)) : [];
+  const existing = loginFromTokens(lines, context.io.env, {})?.credential;
+  if (existing?.type === 'key') {
+    const key = signingKeyOf(Buffer.from(existing.seed, 'base64url'));
+    return { fingerprint: fingerprintOfKey(key), exists: true };
+  }
+  const { text, fingerprint } = await createLoginFile(link);
+  const save = () => writeOutput(context, path, Buffer.from(text), { secret: true, create: true });
+  return { fingerprint, exists: false, save };
+}
+
 /** Runs a change that may add credentials, and tells the administrator what to pass on. */
 async function changeUser(
   context: Context,
@@ -51,19 +78,26 @@ async function changeUser(
 ): Promise<number> {
   const login = await requireLogin(context);
   const { out } = options;
-  const generated = out === undefined ? undefined : { out, ...(await createLoginFile(login.link)) };
-  const own = generated ? [{ type: 'ssh', fingerprint: generated.fingerprint } as const] : [];
-  let isSaved = false;
-  return runChange(context, login, editWith([...given, ...own]), {
+  const key = out === undefined ? undefined : await loginFileAt(context, out, login.link);
+  const own = key ? [{ type: 'ssh', fingerprint: key.fingerprint } as const] : [];
+  const edit: Edit = async (found, deps) => {
+    // A repeated command finds its own file. Any other key may have been withdrawn.
+    const current = findUser(found.base.list, name)?.credentials.map(credentialText) ?? [];
+    if (key?.exists && !current.includes(key.fingerprint)) {
+      throw new BzzzError('CONFLICT', `${out} already exists`, {
+        why: `it is a login file whose key user ${name} does not have`,
+        hint: 'specify a different file name',
+      });
+    }
+    return editWith([...given, ...own])(found, deps);
+  };
+  let saved: Promise<void> | undefined;
+  return runChange(context, login, edit, {
     ...options,
     // The key is on disk before any host accepts it, and a refused edit leaves no file.
     async onSigned() {
-      if (generated === undefined || isSaved) return;
-      await writeOutput(context, generated.out, Buffer.from(generated.text), {
-        secret: true,
-        create: true,
-      });
-      isSaved = true;
+      saved ??= key?.save?.();
+      await saved;
     },
     describe(list) {
       const link = formatLink(linkOf(login, list));
@@ -71,7 +105,7 @@ async function changeUser(
       const lines = [
         ...(command ? [`send this command to ${name}:`, `  ${command}`] : []),
         ...(out
-          ? [`wrote ${out}; keep it secret, and use it with --token-file ${shellQuote(out)}`]
+          ? [`${key?.exists ? 'kept the existing key in' : 'wrote'} ${out}; keep it secret, and use it with --token-file ${shellQuote(out)}`]
           : []),
       ];
       return { fields: { user: name, link, command, file: out }, lines };
