@@ -56,7 +56,12 @@ async function expectUsers(names: string): Promise<void> {
 
 beforeAll(async () => {
   cluster = await Cluster.start(3);
-  await cluster.founder.post('/v1/keys', { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 });
+  await cluster.founder.post('/v1/keys', {
+    name: 'release',
+    suite: 'ed25519',
+    threshold: 2,
+    parties: 3,
+  });
   [ada, bob, max] = await Promise.all([person('ada'), person('bob'), person('max')]);
 });
 afterAll(() => cluster?.stop());

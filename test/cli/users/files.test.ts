@@ -34,7 +34,13 @@ describe('SSH public keys', () => {
       keygen('-q', '-s', 'id', '-I', 'ada', 'id.pub');
       const listed = keygen('-l', '-f', 'id.pub');
       const rfc = keygen('-e', '-f', 'id.pub');
-      for (const text of [read('id.pub'), listed, rfc, rfc.replace('converted', '\\\nconverted')])
+      for (const text of [
+        read('id.pub'),
+        listed,
+        rfc,
+        rfc.replace(' ', '\u00a0'),
+        rfc.replace('converted', '\\\nconverted'),
+      ])
         expect(sshFingerprints(text, 'f')).toEqual([listed.split(' ')[1]]);
       expect(() => sshFingerprints(read('id'), 'f')).toThrow('f contains a private key');
       expect(() => sshFingerprints(read('id-cert.pub'), 'f')).toThrow('is an SSH certificate');
@@ -99,6 +105,8 @@ describe('the YAML file', () => {
     ['    may: [read, owner]', 'line 5, column 17: invalid permission'],
     ['    may: [sign: release]', 'line 5, column 11: expected a single value'],
     ['    may: [read', 'line 5, column 15'],
+    ['    expires:', 'line 5, column 13: expected a single value'],
+    ['  - {name: Bob, credentials: x}', 'line 5, column 12: invalid value'],
     ['    admin: no', 'line 5, column 5'],
     ['    expires: 2027-02-30', 'line 5, column 14: invalid time'],
     ['    expires: 2027-02-01T08:00', 'invalid time'],

@@ -80,7 +80,10 @@ export async function changeList(deps: ChangeDeps, edit: Edit): Promise<Outcome>
     const common = {
       list,
       missingSignatures: missingSignatures(parents, list, found),
-      withdraws: !proposal || proposal.withdraws || parents.some((parent) => withdrawsRights(parent.list, list.list)),
+      withdraws:
+        !proposal ||
+        proposal.withdraws ||
+        parents.some((parent) => withdrawsRights(parent.list, list.list)),
       warnings: parents.length > 1 ? [] : forkWarnings(found),
     };
     if (common.missingSignatures > 0)

@@ -141,7 +141,9 @@ export const editUser =
     const users = list.users.map((one) => (one === old ? user : one));
     const proposal = await proposalOf(found, deps, { users });
     // A repeated `--ttl` moves the expiry forward, which alone would look like a grant.
-    const shortens = typeof expires === 'number' && versionsOf(found, name).some((one) => !isExpired(one, expires));
+    const shortens =
+      typeof expires === 'number' &&
+      versionsOf(found, name).some((one) => !isExpired(one, expires));
     const withdraws = shortens || admin === false || Object.values(remove).flat().length > 0;
     return proposal && { ...proposal, withdraws };
   };

@@ -5,7 +5,7 @@
  */
 import { isAlias, isMap, isNode, isScalar, isSeq, stringify } from 'yaml';
 import { PERMISSION_SYNTAX, parseUserPermission } from '../../../access/permissions.ts';
-import type { AccessList, Credential, User } from '../../../access/types.ts';
+import { type AccessList, type Credential, LOGIN_NAME, type User } from '../../../access/types.ts';
 import type { KeyId } from '../../../base/brands.ts';
 import { compareText } from '../../../base/bytes.ts';
 import { joinNames } from '../../../base/counted.ts';
@@ -97,6 +97,7 @@ const matching =
 
 const id = matching(/^[0-9a-f]{64}$/, 'a complete ID of 64 hexadecimal digits');
 const integer = matching(/^\d{1,15}$/, 'a whole number');
+const userName = matching(LOGIN_NAME, 'a name of up to 64 lowercase letters, digits and . _ @ -');
 const flag = matching(/^(?:true|false|yes|no)$/i, 'true or false');
 
 const EXAMPLE = 'compare the file with the output of `bzzz access export`';
@@ -136,7 +137,7 @@ class Reader {
     // A single value is read like `--may`. In a sequence, a comma can be part of a path.
     const split = (text: string): string[] => (isSeq(may) ? [text] : text.split(/\s*,\s*/));
     return {
-      name: this.#value(get('name'), String),
+      name: this.#value(get('name'), userName),
       admin: /^[ty]/i.test(this.#optional(get('admin'), flag) ?? ''),
       credentials: itemsOf(get('credentials')).flatMap((one) => this.#credentials(one)),
       may: itemsOf(may).flatMap((one) =>
@@ -185,7 +186,8 @@ class Reader {
   }
 
   #optional<T>(node: unknown, parse: (text: string) => T): T | undefined {
-    return isAbsent(node) ? undefined : this.#value(node, parse);
+    // An empty `expires:` may come from an unset template variable, and must not mean "never".
+    return node === undefined ? undefined : this.#value(node, parse);
   }
 
   #value<T>(node: unknown, parse: (text: string) => T): T {

@@ -40,7 +40,9 @@ export function sshFingerprints(text: string, source: string): readonly string[]
       'specify the .pub file; `ssh-keygen -y -f FILE` prints the public key of a private key',
     );
   }
-  const lines = text.split(/\r\n?|\n/).map((line) => line.replaceAll('\u200b', '').trim());
+  const lines = text
+    .split(/\r\n?|\n/)
+    .map((line) => line.replaceAll('\u200b', '').replaceAll(/\s/g, ' ').trim());
   const found = new Set<string>();
   for (let i = 0; i < lines.length; i++) {
     const line = lines[i] ?? '';

@@ -4,15 +4,15 @@
  */
 import { stat } from 'node:fs/promises';
 import { signingKeyOf } from '../../../access/ed25519.ts';
+import { formatLink, type Link } from '../../../access/link.ts';
 import { credentialText } from '../../../access/list-rules.ts';
 import { findUser } from '../../../access/permissions.ts';
 import { fingerprintOfKey } from '../../../access/ssh-signature.ts';
-import { BzzzError } from '../../../base/errors.ts';
-import { tokenLines } from '../../../client/node/token-file.ts';
-import { formatLink, type Link } from '../../../access/link.ts';
 import type { Credential } from '../../../access/types.ts';
+import { BzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { createLoginFile, loginFromTokens } from '../../../client/node/login-file.ts';
+import { tokenLines } from '../../../client/node/token-file.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import type { Command } from '../../terminal/examples.ts';
@@ -105,7 +105,9 @@ async function changeUser(
       const lines = [
         ...(command ? [`send this command to ${name}:`, `  ${command}`] : []),
         ...(out
-          ? [`${key?.exists ? 'kept the existing key in' : 'wrote'} ${out}; keep it secret, and use it with --token-file ${shellQuote(out)}`]
+          ? [
+              `${key?.exists ? 'kept the existing key in' : 'wrote'} ${out}; keep it secret, and use it with --token-file ${shellQuote(out)}`,
+            ]
           : []),
       ];
       return { fields: { user: name, link, command, file: out }, lines };
