@@ -19,7 +19,7 @@ export const toCliError = (
 
 /** Matches the request in the daemon's refusals, such as `GET /v1/tokens`. */
 const REFUSED_ROUTE =
-  /^(?:[A-Z]+ )?\/v1\/\S+(?= is restricted | requires an API token)|(?<=does not allow |rate limit for )[A-Z]+ \/\S+$/;
+  /^(?:[A-Z]+ )?\/v1\/\S+(?= is restricted | requires an API token)|(?<=does not allow |no permission for |rate limit for )[A-Z]+ \/\S+$/;
 
 function withCommandName(error: BzzzError, command: Command): BzzzError {
   // `rm --purge` needs more rights than `rm`.
