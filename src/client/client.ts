@@ -225,6 +225,7 @@ export class Client implements Connector {
       timeoutMs,
       path: path + query,
       isLong: kind === 'sign',
+      daemonMs: kind === 'sign' ? Object(body).timeoutMs : undefined,
       ...(body === undefined
         ? {}
         : { body: toBytes(JSON.stringify(body)), headers: () => JSON_TYPE }),

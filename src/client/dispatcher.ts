@@ -32,6 +32,8 @@ export interface Call<T>
   readonly headers?: (host: Host) => Readonly<Record<string, string>>;
   /** Timeout of the whole call, including retries. */
   readonly timeoutMs: number;
+  /** The timeout that the daemon was given. After it, asking another host would hide the cause. */
+  readonly daemonMs?: number | undefined;
   /** Replaces the timeout of an attempt that has made progress, and restarts with each report. */
   readonly idleMs?: number;
   readonly signal?: AbortSignal | undefined;
@@ -144,9 +146,10 @@ export class Dispatcher {
     const { clock, report, anyHost } = this.#deps;
     anyHost?.check(call.method, call.path);
     const end = clock.now() + call.timeoutMs;
+    const expiry = clock.now() + ((anyHost && call.daemonMs) ?? Number.POSITIVE_INFINITY);
     let error: BzzzError;
     for (let round = 0, retries = 0; ; round++) {
-      const attempt = await this.#round(call, end);
+      const attempt = await this.#round(call, end, expiry);
       if ('value' in attempt) {
         report('responded');
         return attempt.value;
@@ -161,7 +164,7 @@ export class Dispatcher {
       // round would time out, and hide the cause.
       const isWaiting = isLagging(error);
       if (!isWaiting && retries++ >= this.#options.retryAttempts) break;
-      const lastStart = isWaiting ? end - MIN_ATTEMPT_MS : end;
+      const lastStart = Math.min(expiry, isWaiting ? end - MIN_ATTEMPT_MS : end);
       if (!(await this.#backOff(round + 1, lastStart, call.signal))) break;
     }
     if (isUnavailable(error)) report('failed');
@@ -194,6 +197,7 @@ export class Dispatcher {
   async #round<T>(
     call: Call<T>,
     end: number,
+    expiry: number,
   ): Promise<Attempt<T> & { readonly allRefused: boolean }> {
     const { hosts, clock, anyHost } = this.#deps;
     for (const index of hosts.keys()) this.#loads[index] ??= UNKNOWN_LOAD;
@@ -228,6 +232,7 @@ export class Dispatcher {
       allRefused &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
       if (!shouldFailOver(kind, last) && !anyHost?.isRefusal(call.path, last))
         return { error: last, allRefused };
+      if (!isUnavailable(last) && clock.now() >= expiry) return { error: last, allRefused };
     }
     if (error.code === 'DAEMON_UNREACHABLE') error = this.busy ?? error;
     return { error, allRefused };

@@ -78,6 +78,7 @@ function signCall(key: string, message: Uint8Array, options: SignOptions): Call<
     kind: fresh ? 'other' : 'sign',
     method: 'POST',
     isLong: true,
+    daemonMs: timeoutMs,
     signal,
     path: `/v1/sign${queryText({ ...query, meta, hash, path })}`,
     headers: () => ({

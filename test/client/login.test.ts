@@ -1,7 +1,9 @@
 /** Logins and failover, in the command line and the client library, against faulty hosts. */
+
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Context, type SharedOptions } from '../../src/cli/terminal/context.ts';
@@ -112,6 +114,13 @@ describe.each(['cli', 'library'] as const)('%s', (transport) => {
     const { a, send } = await start();
     a.serve = serve;
     expect(await send(route, body)).toBe('b');
+  });
+
+  it("asks no other host once the request's own timeout has passed", async () => {
+    const { a, b, send } = await start();
+    a.serve = () => sleep(150).then(refuse('TIMEOUT'));
+    await expect(send('POST /v1/sign', { ...SIGN, timeoutMs: 100 })).rejects.toThrow('refused');
+    expect([a.received.length, b.received.length]).toEqual([2, 0]);
   });
 
   it('skips a host that does not know the user yet, and reports it if none does', async () => {

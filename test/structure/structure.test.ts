@@ -258,6 +258,8 @@ it('the daemon imports nothing on demand, because an upgrade deletes its files w
     (file) =>
       layerOf(file) >= LAYERS.indexOf('roster') &&
       layerOf(file) <= LAYERS.indexOf('frontends') &&
+      // Only clients load this file.
+      file !== 'src/auth/credentials/saved-login.ts' &&
       !file.startsWith('src/frontends/age-plugin/'),
   );
   // The daemon loads the YAML parser at startup, and the age library with its recovery list.

@@ -357,6 +357,7 @@ export class Context {
    */
   async connectOptions(): Promise<LibraryOptions> {
     const login = await this.asUser().#login(undefined, true);
+    if (login) await (await import('./remote.ts')).preloadRenewal(login.credential.type);
     return {
       login: login ?? false,
       tokens: login ? [] : await this.tokens(),
