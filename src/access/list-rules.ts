@@ -7,11 +7,10 @@ import { counted } from '../base/counted.ts';
 import { BzzzError } from '../base/errors.ts';
 import { quoted } from '../base/escape.ts';
 import {
-  keyIdIn,
   keyNamesOf,
-  mayUseKey,
   PERMISSION_SYNTAX,
   parseUserPermission,
+  permissionsOf,
 } from './permissions.ts';
 import {
   ACCESS_LIMITS,
@@ -35,7 +34,10 @@ const invalid = (message: string, hint: string): BzzzError =>
 export const maySignLists = ({ admin, expires, credentials }: User): boolean =>
   admin && expires === undefined && credentials.some(({ type }) => type === 'ssh');
 
-/** @throws BAD_REQUEST. */
+/**
+ * Anyone can submit a list, so this must take linear time.
+ * @throws BAD_REQUEST.
+ */
 export function checkList(list: AccessList): void {
   const { users, keys, quorum } = list;
   checkNames(
@@ -46,9 +48,10 @@ export function checkList(list: AccessList): void {
     'key',
     keys.map(([name]) => name),
   );
+  const keyIds = new Map(keys);
   const owners = new Map<string, string>();
   for (const user of users) {
-    checkPermissions(list, user);
+    checkPermissions(user, keyIds);
     checkCredentials(user);
     for (const id of user.credentials.map(credentialText)) {
       const other = owners.get(id);
@@ -90,25 +93,27 @@ function checkNames(kind: 'user' | 'key', names: readonly string[]): void {
   }
 }
 
-function checkPermissions(list: AccessList, user: User): void {
+function checkPermissions(user: User, keyIds: ReadonlyMap<string, string>): void {
   const { name, may, allow } = user;
   const unknown = may.find((text) => parseUserPermission(text) === undefined);
   if (unknown !== undefined) {
     const message = `invalid permission ${quoted(unknown)} for user ${name}`;
     throw invalid(message, `use ${PERMISSION_SYNTAX}`);
   }
-  for (const key of keyNamesOf(user)) {
-    const keyId = keyIdIn(list, key);
-    if (keyId === undefined) {
-      const message = `user ${name} has a permission for unknown key ${quoted(key)}`;
-      throw invalid(message, 'run `bzzz key ls` to list the keys');
-    }
-    if (allow.some(([other]) => other === key) && mayUseKey(list, user, { scope: 'sign', keyId })) {
-      throw invalid(
-        `user ${name} has both a limited and an unlimited permission to sign with key ${key}`,
-        `remove sign:${key}, or else the limits would have no effect`,
-      );
-    }
+  const missing = keyNamesOf(user).find((key) => !keyIds.has(key));
+  if (missing !== undefined) {
+    const message = `user ${name} has a permission for unknown key ${quoted(missing)}`;
+    throw invalid(message, 'run `bzzz key ls` to list the keys');
+  }
+  const unlimited = new Set(
+    permissionsOf(user).flatMap((one) => (one.scope === 'sign' ? keyIds.get(one.key) : [])),
+  );
+  const [both] = allow.find(([key]) => unlimited.has(keyIds.get(key))) ?? [];
+  if (both !== undefined) {
+    throw invalid(
+      `user ${name} has both a limited and an unlimited permission to sign with key ${both}`,
+      `remove sign:${both}, or else the limits would have no effect`,
+    );
   }
   if (!allow.every(([, rule]) => PLAIN_TEXT.test(rule)))
     throw invalid(`user ${name} has an invalid rule`, 'write a rule such as x509:dns=wiki.lab');

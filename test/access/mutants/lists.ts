@@ -58,7 +58,7 @@ export default [
   {
     rule: 'a permission is either limited or unlimited',
     file: 'src/access/list-rules.ts',
-    snippet: 'allow.some(([other]) => other === key)',
+    snippet: 'both !== undefined',
     replacement: 'false',
     test: 'test/access/list.test.ts',
     title: 'refuses',
