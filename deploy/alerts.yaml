@@ -202,6 +202,20 @@ groups:
         annotations:
           summary: "A store on {{ $labels.instance }} is nearly full"
           runbook: "Run `bzzz status` on the host to see what is using the space"
+      - alert: BzzzAccessFork
+        expr: bzzz_access_hosts{problem="fork"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} sees conflicting access lists, so a removed user may still have access"
+          runbook: "Run `bzzz doctor`, which names the hosts"
+      - alert: BzzzUsersRefused
+        expr: bzzz_access_hosts{problem=~"missing|suspended"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sees a host whose access list is {{ $labels.problem }}"
+          runbook: "Run `bzzz doctor`, which names the host"
       # An idle host loses no further entries, so the second condition covers a disk that is still failing.
       - alert: BzzzAuditLost
         expr: |

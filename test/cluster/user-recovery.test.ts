@@ -169,6 +169,11 @@ it('refuses users after a site restore, until the owner has applied a history an
   const { stdout } = await office.cli(['resume', '--list']);
   expect(stdout).toMatch(/access:list \(version 4, 3 users.*\n {2}dan: .*may lack removals/s);
 
+  writeFileSync(file('outdated'), formatHistory(history.slice(0, 2)));
+  expect((await office.cli(['resume', file('outdated')])).stderr).toMatch(
+    /applied 0 .*requires confirmation/s,
+  );
+
   const forged = signedBy(nextList([history[3]!], {}), 'dan');
   writeFileSync(file('forged'), formatHistory([forged]));
   await expect(office.json(['resume', file('forged'), '--yes'])).rejects.toThrow(

@@ -163,6 +163,15 @@ const SCENARIOS: readonly Scenario[] = [
     firing: during('BzzzSnapshotMissing'),
   },
   {
+    name: 'the access lists fork, and a host is suspended',
+    series: {
+      ...RUNNING,
+      [`bzzz_access_hosts${on('a', ',problem="fork"')}`]: outage(0, 1),
+      [`bzzz_access_hosts${on('a', ',problem="suspended"')}`]: outage(0, 1),
+    },
+    firing: during('BzzzAccessFork', 'BzzzUsersRefused'),
+  },
+  {
     name: 'events keep occurring, and then stop',
     series: {
       ...RUNNING,

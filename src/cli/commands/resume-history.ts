@@ -4,16 +4,12 @@
  * @module
  */
 import { HISTORY_FILE_BYTES, parseHistory } from '../../access/history-file.ts';
-import {
-  decodeSignedList,
-  encodeSignedList,
-  type SignedList,
-  whyNotSuccessor,
-} from '../../access/list.ts';
+import { decodeSignedList, encodeSignedList, type SignedList } from '../../access/list.ts';
 import { PAGE_LISTS } from '../../access/replication/wire.ts';
 import type { ListHash } from '../../access/types.ts';
 import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId } from '../../base/brands.ts';
+import { joinNames } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { limitText } from '../../base/size-text.ts';
@@ -21,55 +17,45 @@ import { INSTALL_LIST } from '../../node/users/advice.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { checkOneStdin, readFileOrStdin } from '../terminal/input.ts';
+import { ListGraph } from './users/list-graph.ts';
 
 /** The lists in each file. */
 type Histories = ReadonlyMap<string, readonly SignedList[]>;
 
-const bySerial = (a: SignedList, b: SignedList): number => a.list.serial - b.list.serial;
-
 /**
  * Returns the lists that lead from `current` to the newest one in the files, oldest first.
- * @throws CONFLICT if a file's newest list cannot be reached, or if the files have unmerged branches.
+ * @param isPast whether this host has replaced a list. A lower serial does not show that, because
+ * the host may be on a longer rival branch.
+ * @throws CONFLICT if a file's last list cannot be reached, or if two files are on rival branches.
  */
-export function laterLists(current: SignedList, histories: Histories): readonly SignedList[] {
-  const reached = new Map<ListHash, SignedList>([[current.hash, current]]);
-  const parentOf = new Map<SignedList, SignedList>();
-  const tips = new Set([current]);
-  for (const next of [...histories.values()].flat().sort(bySerial)) {
-    if (reached.has(next.hash)) continue;
-    for (const parent of next.list.parents.flatMap((hash) => reached.get(hash) ?? [])) {
-      if (whyNotSuccessor(parent, next) !== undefined) continue;
-      reached.set(next.hash, next);
-      parentOf.set(next, parent);
-      tips.add(next).delete(parent);
+export async function laterLists(
+  current: SignedList,
+  histories: Histories,
+  isPast: (hash: ListHash) => Promise<boolean>,
+): Promise<readonly SignedList[]> {
+  const graph = new ListGraph([], [current, ...[...histories.values()].flat()]);
+  const heads = [...histories].map(([file, lists]) => ({ file, head: lists.at(-1) ?? current }));
+  const later: { readonly tip: SignedList; readonly text: string }[] = [];
+  for (const tip of graph.tips(heads.map(({ head }) => head))) {
+    const file = heads.find(({ head }) => head.hash === tip.hash)?.file;
+    const text = `version ${tip.list.serial} in ${file}`;
+    if (graph.descends(tip, current)) later.push({ tip, text });
+    else if (!(await isPast(tip.hash))) {
+      throw new BzzzError('CONFLICT', `${file} does not continue this host's access list`, {
+        why: `no chain of signed changes connects ${text} with this host's version ${current.list.serial}; nothing was changed`,
+        hint: "add other administrators' files, or omit this one if it is outdated; to trust it instead of this host's list, run `bzzz access init --from FILE`",
+      });
     }
   }
-  for (const [file, lists] of histories) {
-    const { hash, list } = lists.toSorted(bySerial).at(-1) ?? current;
-    if (list.serial < current.list.serial || reached.has(hash)) continue;
-    throw new BzzzError('CONFLICT', `${file} does not continue this host's access list`, {
-      why: `no chain of signed changes leads from this host's version ${current.list.serial} to the file's version ${list.serial}; nothing was changed`,
-      hint: `add other administrators' files, which may fill the gap; or, if you trust this one, run \`bzzz access init --from FILE\``,
-    });
-  }
-  const [tip = current, rival] = tips;
-  if (rival !== undefined) {
-    const fileOf = (list: SignedList): string => {
-      const [file] = [...histories].find(([, lists]) => lists.includes(list)) ?? [];
-      return `version ${list.list.serial} in ${file}`;
-    };
-    throw new BzzzError(
-      'CONFLICT',
-      `the access lists conflict: ${fileOf(tip)} and ${fileOf(rival)}`,
-      {
-        why: 'neither follows the other, so one may be from a removed administrator; nothing was changed',
-        hint: 'specify only the file that you trust, or install it with `bzzz access init --from FILE`',
-      },
-    );
-  }
-  const chain: SignedList[] = [];
-  for (let at = tip; at !== current; at = parentOf.get(at) ?? current) chain.push(at);
-  return chain.reverse();
+  if (later.length <= 1) return graph.path(current, later[0]?.tip ?? current);
+  throw new BzzzError(
+    'CONFLICT',
+    `the access lists conflict: ${joinNames(later.map(({ text }) => text))}`,
+    {
+      why: 'none follows the others, so one may be from a removed administrator; nothing was changed',
+      hint: 'specify only the file that you trust',
+    },
+  );
 }
 
 const tooLarge = (file: string): BzzzError =>
@@ -97,7 +83,10 @@ export async function applyHistories(
     });
   }
   const current = decodeSignedList(new Uint8Array(Buffer.from(access.list, 'base64')), clusterId);
-  const later = laterLists(current, histories);
+  const later = await laterLists(current, histories, async (after) => {
+    const { lists } = await client.invoke('GET /v1/access/history', { query: { after } });
+    return lists.length > 0;
+  });
   for (let at = 0; at < later.length; at += PAGE_LISTS) {
     const lists = later
       .slice(at, at + PAGE_LISTS)

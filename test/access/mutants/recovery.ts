@@ -74,8 +74,8 @@ export default [
   {
     rule: 'rival history files are refused',
     file: 'src/cli/commands/resume-history.ts',
-    snippet: 'rival !== undefined',
-    replacement: 'false',
+    snippet: 'later.length <= 1',
+    replacement: 'true',
     test: 'test/node/backup/access-lists.test.ts',
     title: 'refused if they conflict',
   },

@@ -74,28 +74,31 @@ describe('a snapshot restore', () => {
 });
 
 describe('history files', () => {
-  const later = (current: SignedList, files: Record<string, SignedList[]>): string[] =>
-    hashes(laterLists(current, new Map(Object.entries(files))));
+  const isPast = async (hash: string): Promise<boolean> => hash === first.hash;
+  const later = (current: SignedList, files: Record<string, SignedList[]>): Promise<string[]> =>
+    laterLists(current, new Map(Object.entries(files)), isPast).then(hashes);
 
-  it('complement each other in any order, and may be outdated', () => {
-    expect(later(first, { a: [third], b: [first, second] })).toEqual(hashes([second, third]));
-    expect(later(third, { a: [third], b: [first] })).toEqual([]);
+  it('complement each other in any order, and may be outdated', async () => {
+    expect(await later(first, { a: [third], b: [first, second] })).toEqual(hashes([second, third]));
+    expect(await later(third, { a: [third], b: [first] })).toEqual([]);
   });
 
-  it('are refused if they do not continue the list', () => {
-    expect(() => later(first, { gap: [third] })).toThrow('gap does not continue');
-    expect(() => later(third, { other: [rival] })).toThrow('other does not continue');
-    expect(() => later(second, { a: [third], b: [forged] })).toThrow('b does not continue');
+  it.each([
+    ['have a gap', first, third],
+    ['are on a rival branch', third, rival],
+    ['are on a shorter rival branch', edited(third, 'dan'), rival],
+    ['are forged', second, forged],
+  ])('are refused if they %s', async (_, current, list) => {
+    await expect(later(current, { a: [current], b: [list] })).rejects.toThrow(
+      'b does not continue',
+    );
   });
 
-  it('are refused if they conflict, unless one has the merge', () => {
-    expect(() => later(second, { a: [third], b: [rival] })).toThrow(
+  it('are refused if they conflict, unless one has the merge', async () => {
+    await expect(later(second, { a: [third], b: [rival] })).rejects.toThrow(
       'version 3 in a and version 3 in b',
     );
     const merge = signedBy(nextList([third, rival], {}), 'lead');
-    expect(later(second, { a: [third, merge], b: [rival] })).toEqual([
-      expect.any(String),
-      merge.hash,
-    ]);
+    expect(await later(second, { a: [third, merge], b: [rival] })).toEqual(hashes([third, merge]));
   });
 });
