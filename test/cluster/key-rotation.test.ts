@@ -169,6 +169,14 @@ it.skipIf(lacks('tofu'))('OpenTofu with a remote backend', async () => {
   configure(both.replaceAll(/^.*\{ # old\n[^}]*\}\n/gm, ''));
   await retire('state', b, a);
   expect(await sh(steps('tofu:read'))).toContain('hunter2');
+
+  // The guide's advice for projects whose `VAULT_` variables belong to a real Vault.
+  const separate =
+    'env -u VAULT_AGENT_ADDR -u VAULT_CACERT BAO_ADDR=$VAULT_ADDR BAO_TOKEN=$VAULT_TOKEN BAO_CACERT=$VAULT_CACERT';
+  const other = `VAULT_ADDR=${address} VAULT_TOKEN=other`;
+  expect(await sh(`bzzz agent --transit -- sh -c '${separate} ${other} tofu output'`)).toContain(
+    'hunter2',
+  );
 });
 
 it.skipIf(lacks('cosign'))('cosign', async () => {

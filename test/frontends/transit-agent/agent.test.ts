@@ -4,6 +4,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { connect as connectTls } from 'node:tls';
 import { expect, it, onTestFinished } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -126,6 +127,24 @@ it('closes connections without the token to stay within its limit', async () => 
   expect((await askAgent(agent, '/metrics/a')).status).toBe(200);
   result.resolve({ plaintext: '' });
   expect((await running).status).toBe(200);
+});
+
+it('limits pipelined requests', async () => {
+  const agent = await start(() => new Promise(() => {}));
+  const socket = connectTls(Number(new URL(agent.address).port), '127.0.0.1', {
+    ca: readFileSync(agent.certificateFile),
+  });
+  onTestFinished(() => void socket.destroy());
+  socket.write(
+    `GET /v1/transit/keys/k HTTP/1.1\r\nHost: a\r\nX-Vault-Token: ${agent.token}\r\n\r\n`.repeat(
+      256,
+    ),
+  );
+  await until('all are running', () => agent.sent.length === 256, 20_000);
+  expect(await askAgent(agent, '/metrics/a')).toMatchObject({
+    status: 503,
+    headers: { 'retry-after': '1' },
+  });
 });
 
 it('keeps its token and CA across restarts, and cannot be impersonated', async () => {
