@@ -141,7 +141,9 @@ function ListState({ of }: { readonly of: Access }): JSX.Element {
           'Not confirmed by': joinNames(others.map(({ peerId }) => nameOf(peerId))),
         }}
       />
-      {of.link && <Command text={`bzzz login ${of.link}`} label="login command" />}
+      {/* The link itself is not shown, because this one host could forge its TLS pins. */}
+      <p class="soft">To print the link with which users log in, run:</p>
+      <Command text="bzzz access link" />
     </Card>
   );
 }

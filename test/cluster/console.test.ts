@@ -1,6 +1,5 @@
 /** The views and navigation of the web UI in a real browser, with hostile text in every view. */
-import { mkdirSync } from 'node:fs';
-import { join } from 'node:path';
+
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
@@ -9,10 +8,7 @@ import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { href } from '../../src/page/route.ts';
 import { lacksBrowser, servePage, startBrowser } from '../support/browser.ts';
 import { Cluster, until } from '../support/cluster.ts';
-
-/** The directory for screenshots. None are taken if it is unset. */
-const SHOTS = process.env.TEST_SCREENSHOTS;
-const AXE = join(import.meta.dirname, '../../node_modules/axe-core/axe.js');
+import { inspectView } from '../support/inspect-view.ts';
 
 const HTML = '<img src=x onerror=alert(1)>';
 const HOSTILE = `${HTML} \u202egpj.exe \u001b[2J ${'W'.repeat(120)}`;
@@ -58,33 +54,8 @@ const link = (name: string) => page.getByRole('link', { name, exact: true }).fir
 const card = (name: string, tab = page) => tab.getByRole('region', { name, exact: true });
 const focused = () => page.evaluate('document.activeElement.textContent');
 
-/** Checks the current view for overflow, injected markup and accessibility, in both schemes. */
 async function inspect(name: string, tab = page): Promise<void> {
-  await tab.waitForFunction('document.querySelector(".loading") === null');
-  if (await tab.evaluate('typeof axe === "undefined"')) await tab.addScriptTag({ path: AXE });
-  const screens = [
-    [400, 'dark'],
-    [1_300, 'light'],
-    [400, 'light'],
-    [1_300, 'dark'],
-  ] as const;
-  for (const [width, colorScheme] of screens.slice(0, SHOTS === undefined ? 2 : 4)) {
-    await tab.setViewportSize({ width, height: 800 });
-    await tab.emulateMedia({ colorScheme });
-    if (SHOTS !== undefined) {
-      mkdirSync(SHOTS, { recursive: true });
-      const path = join(SHOTS, `${name}-${width}-${colorScheme}.png`);
-      await tab.screenshot({ path, fullPage: true });
-    }
-    const found = await tab.evaluate(`axe.run({ resultTypes: ['violations'] }).then((result) => ({
-      violations: result.violations.map((one) => one.id + ': ' + one.nodes[0].html),
-      width: document.documentElement.scrollWidth,
-      images: document.images.length,
-      controls: /[\\u202e\\u001b]/.test(document.body.textContent),
-    }))`);
-    const clean = { violations: [], width, images: 0, controls: false };
-    expect.soft(found, `${name} at ${width} px, ${colorScheme}`).toEqual(clean);
-  }
+  await inspectView(name, tab);
   expect(problems).toEqual([]);
 }
 

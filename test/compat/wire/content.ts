@@ -207,6 +207,11 @@ export const payloads: Record<string, Samples> = {
       (body) => signVersion(ada, clusterId, body).envelope,
       (envelope) => openVersion(clusterId, envelope),
     ),
+    'version by a user': sample(
+      { at, seq: 1, parents: [], timeMs, pin: null, size: 0, type: 'text/plain', by: 'ada' },
+      (body) => signVersion(ada, clusterId, body).envelope,
+      (envelope) => openVersion(clusterId, envelope),
+    ),
     'block list': sample({ size: 9, chunks: [pin] }, encodeBlockList, decodeBlockList),
     'keep statement': sample(
       { root: pin, keep: true, at: timeMs },

@@ -220,6 +220,11 @@ export const topics: Record<string, Samples> = {
       ({ first, ...body }) => wire.propose(body, first),
       wire.readPropose,
     ),
+    'request with operation ID': sample(
+      { ...proposeBody, operationId: 'ab'.repeat(16), first: bytes(4) },
+      ({ first, ...body }) => wire.propose(body, first),
+      wire.readPropose,
+    ),
     'request with client': sample(
       { ...proposeBody, client: 'token ci', first: bytes(4) },
       ({ first, ...body }) => wire.propose(body, first),
@@ -517,6 +522,15 @@ export const topics: Record<string, Samples> = {
     ),
   },
   'mpc/decrypt': {
+    'points with operation ID': coded(decryptRpc.request, {
+      type: 'decrypt',
+      origin: { by: 'token vault', remainingMs: 60_000 },
+      keyId,
+      epoch: 3,
+      link: sid,
+      input: { points: [bytes(32, 1)] },
+      operationId: 'ab'.repeat(16),
+    }),
     'points with evidence': coded(decryptRpc.request, {
       type: 'decrypt',
       origin: { by: 'login ada', remainingMs: 60_000 },

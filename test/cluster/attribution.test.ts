@@ -1,0 +1,218 @@
+/** Real daemons name the user in file versions, audit logs, reports and the web UI. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import type { ClusterSearch } from '../../src/audit/cluster/search.ts';
+import type { AuditPage } from '../../src/audit/schemas.ts';
+import { type Connector, connect } from '../../src/client/node/connect.ts';
+import { addressOfPath } from '../../src/ucxl/file-paths.ts';
+import { lacksBrowser, startBrowser } from '../support/browser.ts';
+import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
+import { inspectView } from '../support/inspect-view.ts';
+import { steps } from '../support/pages.ts';
+import { Users } from '../support/users.ts';
+
+let cluster: Cluster;
+let users: Users;
+
+beforeAll(async () => {
+  cluster = await Cluster.start(3);
+  // The library caches logins there.
+  vi.stubEnv('XDG_STATE_HOME', cluster.home);
+  for (const key of [
+    { name: 'release', suite: 'ed25519' },
+    { name: 'secrets', suite: 'tdh2' },
+    { name: 'other', suite: 'ed25519' },
+  ]) {
+    await cluster.founder.post('/v1/keys', { threshold: 2, parties: 3, ...key });
+  }
+  users = await Users.init(cluster, {
+    auditor: { may: ['audit'] },
+    former: { may: ['sign:release', 'read:<img src=x>\u202e'], expires: 1.7e12 },
+  });
+  const guarded = { name: 'guarded', suite: 'ed25519', guard: { approvals: 0 } };
+  await cluster.founder.post('/v1/keys', { threshold: 2, parties: 3, ...guarded });
+  await users.add('ada', '--may', 'sign:release,sign:guarded,decrypt:secrets,write:handbook/');
+});
+afterAll(async () => {
+  vi.unstubAllEnvs();
+  await cluster?.stop();
+});
+
+function adaOn({ name }: TestNode): Connector {
+  const { file, home } = users.get('ada');
+  const tokens = [readFileSync(file, 'utf8')];
+  const client = connect({
+    tokens,
+    endpoints: [name],
+    backend: 'real',
+    outbox: join(home, 'outbox'),
+    timeoutMs: 60_000,
+  });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+type Merged = ClusterSearch & { readonly missing: readonly { readonly name: string }[] };
+const merged = (...args: string[]) =>
+  users.get('auditor').json<Merged>(['audit', '--cluster', ...args]);
+
+it('names the user of each file version', async () => {
+  const [first, second] = [adaOn(cluster.node(0)), adaOn(cluster.node(1))];
+  const [path, request] = ['handbook/page.md', 'ab'.repeat(16)];
+  const address = addressOfPath(path);
+  await first.put(address, 'one', { request });
+  expect(await second.put(address, 'one', { request })).toMatchObject({ version: 1 });
+  expect(await second.get(address)).toMatchObject({ by: 'ada' });
+  for (const command of ['history', 'resolve', 'ls'])
+    expect((await cluster.founder.cli([command, path])).stdout).toContain('ada via ');
+  const watch = first.watch(address, { after: '0.0' });
+  expect((await watch.next()).value).toMatchObject({ kind: 'put', by: 'ada' });
+  await first.rm(address);
+  expect((await watch.next()).value).toMatchObject({ kind: 'rm', by: 'ada' });
+  await watch.return();
+  await cluster.founder.post('/v1/records/put', { address, bytes: '41' });
+  expect(await first.get(address)).not.toHaveProperty('by');
+});
+
+it('audits the user on every holder, and merges one row per operation', async () => {
+  const ada = adaOn(cluster.founder);
+  for (const key of ['release', 'guarded', 'guarded']) await ada.sign(key, 'release 1.4');
+  await expect(ada.sign('other', 'no')).rejects.toThrow(/permission/);
+  const body = await cluster.founder.post<{ ciphertext: string }>('/v1/keys/secrets/encrypt', {
+    plaintext: 'AA==',
+    label: 'db',
+  });
+  for (let i = 0; i < 2; i++)
+    await ada.call('POST /v1/decrypt', { body: { ciphertext: body.ciphertext, label: 'db' } });
+  for (const node of cluster.nodes) {
+    await until(`${node.name} has audited both signatures`, async () => {
+      return (await node.get<AuditPage>('/v1/audit?actor=ada&action=key.signed')).rows.length === 2;
+    });
+  }
+  const what = expect.stringContaining('release 1.4');
+  const hosts = { length: 3 };
+  const decrypted = { key: 'secrets', user: 'ada', what: 'ciphertext labeled "db"', outcome: 'ok' };
+  const { operations, missing } = await merged('--user', 'ada');
+  expect(missing).toEqual([]);
+  // A slow holder can change the order of operations that follow each other closely.
+  const order = ({ key, cached }: (typeof operations)[number]): string => `${key} ${cached}`;
+  expect(operations.toSorted((a, b) => order(a).localeCompare(order(b)))).toMatchObject([
+    { key: 'guarded', what, hosts, callers: [{ attribution: 'verified' }] },
+    { key: 'guarded', what, user: 'ada', cached: true },
+    { key: 'other', outcome: 'refused' },
+    { key: 'release', what, hosts, callers: [{ attribution: 'reported' }] },
+    decrypted,
+    decrypted,
+  ]);
+  expect((await cluster.node(2).cli(['top', '--once'])).stdout).toContain('by ada via ');
+  expect(await cluster.founder.get('/v1/keys/release/usage')).toMatchObject({
+    details: expect.arrayContaining([{ name: 'users', values: ['ada (sign:release)'] }]),
+  });
+});
+
+it('has one row for a request that fails over, with a login and with tokens', async () => {
+  const { nodes, founder } = cluster;
+  const requesters = [cluster.node(2).peerId];
+  await founder.post('/v1/keys', {
+    name: 'narrow',
+    suite: 'ed25519',
+    threshold: 2,
+    parties: 3,
+    requesters,
+  });
+  const { file } = await users.add('ben', '--may', 'sign:narrow');
+  const issued = await Promise.all(
+    nodes
+      .slice(0, 2)
+      .map((node) => node.post<{ token: string }>('/v1/tokens', { name: 'ci', may: ['sign'] })),
+  );
+  // Only the hosts that are not requesters are tried, so both refuse.
+  const endpoints = nodes.slice(0, 2).map(({ port }) => `https://127.0.0.1:${port}`);
+  for (const tokens of [[readFileSync(file, 'utf8')], issued.map(({ token }) => token)]) {
+    const client = connect({ tokens, endpoints, backend: 'real', retryAttempts: 0 });
+    onTestFinished(() => client.close());
+    await expect(client.sign('narrow', 'retried')).rejects.toMatchObject({
+      code: 'REFUSED_BY_POLICY',
+    });
+  }
+  const { operations } = await merged('--key', 'narrow');
+  expect(operations).toMatchObject([{ user: 'ben' }, { callers: [{ caller: 'token ci' }] }]);
+  for (const { via } of operations) expect(via.length).toBe(2);
+});
+
+it('limits the overview to the keys of a user without read', async () => {
+  const overview = await adaOn(cluster.founder).call('GET /v1/overview');
+  expect(overview).toMatchObject({ keys: { total: 3 }, signatures: [], warnings: [] });
+  expect(JSON.stringify(overview)).not.toContain('other');
+});
+
+async function openUi(browser: Browser, name: string): Promise<Page> {
+  const env = { ...process.env, ...users.get(name).env };
+  const child = spawn(bzzzPath, ['ui', '--no-open'], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  onTestFinished(() => void child.kill());
+  const [url] = await once(child.stdout, 'data');
+  const page = await browser.newPage({ bypassCSP: true });
+  page.setDefaultTimeout(60_000);
+  await page.goto(String(url).trim());
+  await page.getByText(`Signed in as ${name}`).waitFor();
+  return page;
+}
+
+it.skipIf(lacksBrowser('the view of the users'))('shows users in the web UI', async () => {
+  const browser = await startBrowser();
+  onTestFinished(() => browser.close());
+  const follow = async (page: Page, ...names: string[]): Promise<void> => {
+    for (const name of names) await page.getByRole('link', { name, exact: true }).first().click();
+  };
+  const admin = await openUi(browser, 'admin');
+  await admin.getByText(/ada via \S+ requested a signature with key guarded/).waitFor();
+  await follow(admin, 'Users');
+  await admin.getByText(/^Expired /).waitFor();
+  await inspectView('users', admin);
+  await admin.getByLabel('Search users').fill('secrets');
+  await admin.getByRole('link', { name: 'former' }).waitFor({ state: 'detached' });
+  await follow(admin, 'ada');
+  await admin.getByText('for ada (verified)').waitFor();
+  await admin.close();
+
+  const ada = await openUi(browser, 'ada');
+  const views = ada.getByRole('navigation', { name: 'Main' }).getByRole('link');
+  expect(await views.allTextContents()).toEqual(['Overview', 'Keys', 'Hosts', 'Files']);
+  await inspectView('limited-user', ada);
+  await follow(ada, 'guarded');
+  await ada.getByText('a user must sign each request').waitFor();
+  await ada.getByText('BEGIN PUBLIC KEY').waitFor();
+  await follow(ada, cluster.founder.name);
+  await ada.getByRole('heading', { name: cluster.founder.name }).waitFor();
+  await ada.waitForFunction('document.querySelector(".loading") === null');
+  expect(await ada.getByRole('alert').allTextContents()).toEqual([]);
+  await follow(ada, 'Files', 'handbook/', 'page.md');
+  await ada.getByText('ada via').first().waitFor();
+  await ada.evaluate('location.hash = "#/users"');
+  await ada.getByText('You have no permission for this').waitFor();
+});
+
+it('answers after the serving host is lost, with a login and with tokens', async () => {
+  const { founder, nodes, home } = cluster;
+  const file = join(home, 'auditor.token');
+  const tokens = await Promise.all(
+    nodes.map((node) => node.post<{ token: string }>('/v1/tokens', { may: ['operate'] })),
+  );
+  writeFileSync(file, tokens.map(({ token }) => token).join('\n'), { mode: 0o600 });
+  await founder.kill();
+  const script = `bzzz() { '${bzzzPath}' "$@"; }\n${steps('audit:cluster')}`;
+  const { stdout, stderr } = await run('sh', ['-c', script], { env: users.get('auditor').env });
+  expect(stdout).toMatch(
+    new RegExp(`ada \\(verified\\) +guarded +ok +${founder.name} .*release 1.4`),
+  );
+  expect(stderr).toContain(`cannot read the audit log of ${founder.name}`);
+  expect(await merged('--token-file', file, '--key', 'release')).toMatchObject({
+    operations: [{ user: 'ada', via: [founder.peerId], hosts: { length: 2 } }],
+    missing: [{ name: founder.name }],
+  });
+  expect(await users.get('ada').cli(['audit', '--cluster'])).toMatchObject({ code: 7, stdout: '' });
+});
