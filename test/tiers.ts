@@ -61,6 +61,8 @@ export const CI: readonly string[] = [
   'mpc/service/stolen-identity',
   'mpc/service/simultaneous-commands',
   'mpc/service/suites',
+  'mpc/service/users',
+  'mpc/service/guard-changes',
   'mpc/service/approval-decisions',
   'mpc/protocols/dkg/reshare/crash',
   'mpc/protocols/sign/rivals',

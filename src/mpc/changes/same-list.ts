@@ -7,9 +7,12 @@
  * before they serve users again.
  * @module
  */
+
+import type { ListHash } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { memoizeWeak } from '../../base/memoize.ts';
 import { pause } from '../../base/pause.ts';
 import { isHolder } from '../keys/key-entry.ts';
 import { refusalHint } from '../request-errors.ts';
@@ -19,6 +22,27 @@ import type { KeyConfig } from '../types.ts';
 type Deps = Pick<PartyDeps, 'access' | 'tags' | 'clock' | 'signer' | 'nameOf'>;
 
 const POLL_MS = 250;
+const BATCH_MS = 20;
+
+type Lists = NonNullable<Deps['access']>['lists'];
+
+const batchesOf = memoizeWeak((_lists: Lists) => new Map<PeerId, Promise<ListHash | null>>());
+
+/**
+ * Request coalescing. Any member can cause comparisons with a flood of proposals, and must not use
+ * up the rate limit under which two other hosts exchange their lists.
+ */
+function headOf(peer: PeerId, lists: Lists, { clock }: Deps): Promise<ListHash | null> {
+  const batches = batchesOf(lists);
+  const batch =
+    batches.get(peer) ??
+    pause(clock, BATCH_MS).then(() => {
+      batches.delete(peer);
+      return lists.ask(peer);
+    });
+  batches.set(peer, batch);
+  return batch;
+}
 
 const refusal = (message: string): BzzzError =>
   new BzzzError('REFUSED_BY_POLICY', message, {
@@ -37,7 +61,7 @@ async function compare(peer: PeerId, mayLack: boolean, deps: Deps): Promise<void
   const { lists } = access;
   const until = clock.now() + LIMITS.connectingMs;
   for (;;) {
-    const head = await lists.ask(peer).catch((cause: unknown) => {
+    const head = await headOf(peer, lists, deps).catch((cause: unknown) => {
       throw new BzzzError('PEER_UNREACHABLE', `cannot compare access lists with ${nameOf(peer)}`, {
         why: errorText(cause),
         hint: 'start that host, and try again',

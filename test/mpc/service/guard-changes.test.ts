@@ -1,6 +1,7 @@
 /** Adding a guard, and keeping it through the changes of a key. */
 import { describe, expect, it, vi } from 'vitest';
 import { syncRpc } from '../../../src/access/replication/wire.ts';
+import { requireListsToGuard } from '../../../src/mpc/changes/same-list.ts';
 import { checkHolderSupport } from '../../../src/mpc/policy/holder-support.ts';
 import { changeDetails } from '../../../src/mpc/review/change.ts';
 import { forever, type TestNode, until } from './cluster.ts';
@@ -71,6 +72,14 @@ describe('adding a guard', () => {
     await expect(
       b.party.sessions.approve(b.party.sessions.waiting()[0]!.sessionId),
     ).rejects.toThrow(DIFFERENT);
+  });
+
+  it('asks each holder once for a flood of comparisons', async () => {
+    const { a } = await start();
+    const ask = vi.spyOn(listsOf(a), 'ask');
+    const compare = () => requireListsToGuard({ ...entryAt(a).key, guard }, undefined, a.deps);
+    await Promise.all(Array.from({ length: 100 }, compare));
+    expect(ask.mock.calls.length).toBeLessThan(10);
   });
 
   it('succeeds only when every holder has confirmed it', async () => {

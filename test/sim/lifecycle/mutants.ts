@@ -554,4 +554,35 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     expects: 'AUTHORIZED',
     seed: 512,
   },
+  // Guarded keys
+  {
+    name: "a guard accepts another host's request",
+    edits: [edit('mpc/policy/guard.ts', 'via !== request.via', 'false')],
+    expects: 'AUTHORIZED',
+    seed: 1_000_084,
+  },
+  {
+    name: 'a guard accepts a request for another message',
+    edits: [edit('mpc/policy/guard.ts', "return 'message';", ';')],
+    expects: 'AUTHORIZED',
+    seed: 1_000_094,
+  },
+  {
+    name: 'a guard counts any approval',
+    edits: [edit('mpc/policy/guard.ts', 'names.size >= needed', 'approvals.length >= needed')],
+    expects: 'AUTHORIZED',
+    seed: 1_000_084,
+  },
+  {
+    name: 'a guard is dropped by a recovery',
+    edits: [
+      edit(
+        'mpc/certificate/recovery.ts',
+        'keyConfigOf({ ...rules,',
+        'keyConfigOf({ ...rules, guard: undefined,',
+      ),
+    ],
+    expects: 'AUTHORIZED',
+    seed: 1_000_089,
+  },
 ];
