@@ -4,6 +4,7 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
+import { quoteIfOdd } from '../base/escape.ts';
 import { isoTime } from '../base/iso-time.ts';
 import { isExpired } from './permissions.ts';
 import { ACCESS_LIMITS, type AccessList, type Credential, type User } from './types.ts';
@@ -64,6 +65,16 @@ export function validityOf(identity: Identity): { readonly from: number; readonl
   return { from: issued - clockSkewMs, to: issued + lifetimeMs };
 }
 
+/** Gives people the values that an administrator needs in order to add them. */
+function describe(identity: Identity): string {
+  if (identity.type === 'ssh') return `the SSH key ${identity.fingerprint}`;
+  const claims = ['sub', 'email', 'email_verified'].flatMap((name) => {
+    const value = claimText(identity.claims[name]);
+    return value === undefined ? [] : `${name}=${quoteIfOdd(value.slice(0, 200))}`;
+  });
+  return `this ID token's claims (${claims.join(' ')})`;
+}
+
 export const unknownCredential = (description: string): BzzzError =>
   refuse(
     'unknown',
@@ -86,11 +97,7 @@ export function userOf(list: AccessList, identity: Identity, wallMs: number): Us
   const [user, other] = list.users.filter(({ credentials }) =>
     credentials.some((credential) => matches(credential, identity)),
   );
-  if (user === undefined) {
-    throw unknownCredential(
-      identity.type === 'ssh' ? `the SSH key ${identity.fingerprint}` : "this ID token's claims",
-    );
-  }
+  if (user === undefined) throw unknownCredential(describe(identity));
   if (other !== undefined) {
     const message = `the ID token matches both user ${user.name} and user ${other.name}`;
     throw refuse('ambiguous', message, 'ask an administrator to give them distinct claims');

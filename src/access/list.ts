@@ -172,7 +172,8 @@ function onlyRemovesUsers(parent: AccessList, next: AccessList): boolean {
 export function whyNotSuccessor(parent: SignedList, next: SignedList): BzzzError | undefined {
   const { parents, serial } = next.list;
   const step = serial - parent.list.serial;
-  if (!parents.includes(parent.hash) || step < 1 || (step > 1 && parents.length === 1)) {
+  const maxStep = parents.length > 1 ? ACCESS_LIMITS.serialLead : 1;
+  if (!parents.includes(parent.hash) || step < 1 || step > maxStep) {
     return new BzzzError('CONFLICT', "the change is not based on this host's access list", {
       why: 'another administrator may have changed the list in the meantime',
       hint: 'run `bzzz user ls` to see the current list, and repeat the change',

@@ -14,6 +14,8 @@ export const ACCESS_LIMITS = {
   /** Also the highest quorum. */
   listSignatures: 16,
   listParents: 16,
+  /** How far a merge may raise the serial. Without a bound, one list could use up all serials. */
+  serialLead: 1_000_000,
   credentialsPerUser: 16,
   /** Enough for an RSA key of 8,192 bits. */
   sshSignatureBytes: 3_072,

@@ -109,7 +109,8 @@ describe('a successor', () => {
   });
 
   it('names the current list and the next serial number', () => {
-    for (const change of [{ parents: [addition.hash] }, { serial: 1 }, { serial: 3 }])
+    const endless = { parents: [base.hash, addition.hash], serial: Number.MAX_SAFE_INTEGER };
+    for (const change of [{ parents: [addition.hash] }, { serial: 1 }, { serial: 3 }, endless])
       expect(verdict(createList({ ...addition.list, ...change }), 'lead1', 'lead2')).toBe(
         'CONFLICT',
       );

@@ -5,15 +5,13 @@
  * @module
  */
 import type { SignedList } from '../../../access/list.ts';
-import type { ListHash } from '../../../access/types.ts';
+import { ACCESS_LIMITS, type ListHash } from '../../../access/types.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { type AdminDeps, askAll, type ListHost, type Member, mainFailure } from './hosts.ts';
 import { ListGraph } from './list-graph.ts';
 
 /** Bounds the history that is read from one host. */
 const HISTORY = { lists: 4_096, bytes: 64 * 1_048_576 } as const;
-/** A merge continues from its highest parent, so a rogue branch could use up the serials. */
-const SERIAL_LEAD = 1_000_000;
 
 export interface Survey {
   /** The list to show and to edit. */
@@ -53,7 +51,9 @@ export async function survey(deps: AdminDeps): Promise<Survey> {
     throw heads.size === 0 ? mainFailure(failures) : undecided(heads, failures);
 
   const authentic = reported.filter(
-    (head) => graph.areRelated(head, anchor) && head.list.serial - anchor.list.serial < SERIAL_LEAD,
+    (head) =>
+      graph.areRelated(head, anchor) &&
+      head.list.serial - anchor.list.serial < ACCESS_LIMITS.serialLead,
   );
   const branches = graph.tips([anchor, ...authentic]);
   const [next = anchor, ...rivals] = branches.filter((one) => graph.descends(one, anchor));
