@@ -211,6 +211,7 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'GET /v1/whoami': () => whoami,
     'GET /v1/resume': () => ({ suspended: [], warnings: [], restore: [] }),
     'POST /v1/resume': () => ({ resumed: [] }),
+    'POST /v1/resume/lists': () => ({ hash: '' }),
     'GET /v1/tokens': () => fake.tokens.list(),
     'DELETE /v1/tokens/:id': ({ params }) => fake.tokens.revoke(params.id ?? ''),
   };

@@ -218,6 +218,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'POST /v1/notifications/test': plain,
   'GET /v1/resume': plain,
   'POST /v1/resume': body((n) => ({ items: [{ kind: 'token', id: `${n}` }] })),
+  'POST /v1/resume/lists': body((n) => ({ lists: [btoa(`${n}`)] })),
   'GET /v1/tokens': plain,
   'POST /v1/tokens': body((n) => ({ may: ['operate'], name: `token-${n}` })),
   'POST /v1/tokens/:id/rotate': body((n) => ({ overlapMs: n })),
