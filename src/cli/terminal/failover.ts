@@ -28,7 +28,7 @@ import {
 import { interrupted } from '../../client/signals.ts';
 import type { ClientCall } from './routes.ts';
 
-export interface FailoverRequest {
+interface FailoverRequest {
   readonly method: string;
   readonly path: string;
   readonly call: ClientCall;

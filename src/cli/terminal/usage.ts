@@ -75,7 +75,10 @@ function withSudoHint(error: BzzzError, argv: readonly string[]): BzzzError {
     CONNECTION_OPTIONS.find((option) => word === option || word.startsWith(`${option}=`));
   // Drop the connection options, because root would be refused through them too.
   const words = argv.filter(
-    (word, i) => !connectionOption(word) && !CONNECTION_OPTIONS.includes(argv[i - 1] ?? ''),
+    (word, i) =>
+      word !== '--login' &&
+      !connectionOption(word) &&
+      !CONNECTION_OPTIONS.includes(argv[i - 1] ?? ''),
   );
   const isRemote = argv.some((word) => ![undefined, '--socket'].includes(connectionOption(word)));
   // Without such an option, the token came from the environment.

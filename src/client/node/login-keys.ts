@@ -22,7 +22,7 @@ export interface SshKeySource {
   readonly agent?: string | undefined;
 }
 
-export type IdTokenSource =
+type IdTokenSource =
   | ({
       readonly type: 'browser';
       readonly redirectUri?: string;
