@@ -52,6 +52,10 @@ const NAVIGATION = {
   tokens: 'Tokens',
 };
 
+/** A user cannot answer for a host, whose unverified texts could imitate a request to approve. */
+const hostQuestions = ({ questions }: Snapshot): Snapshot['questions'] =>
+  isLocalLogin() ? [] : questions;
+
 const focusTitle = (): void => document.querySelector('h1')?.focus({ preventScroll: true });
 
 /**
@@ -102,7 +106,7 @@ export function App({ connector, refused }: Props): JSX.Element {
     [connector, overview],
   );
   const pending = overview
-    ? overview.questions.length + overview.replacements.filter((one) => one.pending).length
+    ? hostQuestions(overview).length + overview.replacements.filter((one) => one.pending).length
     : 0;
   useEffect(() => {
     if (overview !== undefined) showInTab(title(overview, pending, load.state === 'lost'));
@@ -214,7 +218,7 @@ function View(props: {
           <Title text={overview.cluster} />
           {isLocalLogin() && <UserApprovals announce={announce} />}
           <PendingApprovals
-            questions={overview.questions}
+            questions={hostQuestions(overview)}
             now={overview.at}
             nameOf={nameOf}
             connector={connector}

@@ -111,7 +111,7 @@ export function missingRequest({ failures }: Listing, id: string): BzzzError {
   const [first] = failures;
   if (first === undefined) {
     return new BzzzError('NOT_FOUND', `request ${id} not found`, {
-      why: 'you see only your own requests, and those for keys that you may approve',
+      why: "you see only your own requests and those that you may approve; key changes and --policy approve need a host's operator",
       hint: 'run `bzzz session ls`; a request gets a new ID when it moves to another host',
     });
   }

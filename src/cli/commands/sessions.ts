@@ -105,13 +105,8 @@ async function show(
 
 async function inspect(context: Context, id: string, out: string | undefined): Promise<void> {
   const user = await userApprovals(context);
-  const pending = await user?.find(id);
+  const pending = await (out === undefined ? user?.find(id) : user?.get(id));
   if (user && pending) return user.show(pending, out);
-  if (user && out !== undefined) {
-    throw new BzzzError('NOT_FOUND', `no request that you may approve has the ID ${id}`, {
-      hint: 'run `bzzz session ls` to list pending approvals',
-    });
-  }
   const client = await hostToApprove(context, id);
   const session = await client.invoke('GET /v1/sessions/:id', { params: { id } });
   if (out !== undefined) {
@@ -140,8 +135,7 @@ async function cancel(context: Context, id: string): Promise<void> {
 
 async function deny(context: Context, id: string, reason: string): Promise<void> {
   const user = await userApprovals(context);
-  const pending = await user?.find(id);
-  if (user && pending) return user.deny(pending, id, reason);
+  if (user) return user.deny(await user.get(id), id, reason);
   const [first, ...others] = await denySession(context, id, reason);
   // Each host responds before it hears of the other denials.
   const decisions = [first, ...others].flatMap(({ value }) => value.decisions ?? []);
@@ -155,8 +149,7 @@ const deniedLast = (a: DecisionView, b: DecisionView): number =>
 
 async function approve(context: Context, id: string, options: ApproveOptions): Promise<void> {
   const user = await userApprovals(context);
-  const pending = await user?.find(id);
-  if (user && pending) return user.approve(pending, id, options);
+  if (user) return user.approve(await user.get(id), id, options);
   if (options.file !== undefined) {
     throw new BzzzError('BAD_USAGE', '--file applies only to requests for keys with --approvals', {
       hint: 'omit --file, and compare the hash in `bzzz session show ID` with your copy',

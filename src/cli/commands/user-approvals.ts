@@ -3,6 +3,7 @@
  * for a user who is logged in.
  * @module
  */
+
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Login } from '../../client/node/login.ts';
@@ -25,6 +26,7 @@ import { reviewedSession, sessionOf } from '../approver/session-view.ts';
 import type { Context } from '../terminal/context.ts';
 import { type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { readInput, tooLargeToSign } from '../terminal/input.ts';
+import { visible } from '../terminal/text.ts';
 import { type ApproveOptions, askToApprove, writeMessage } from './approval.ts';
 import { allHosts, warnSkipped } from './approval-hosts.ts';
 import { detailsText } from './texts/details-text.ts';
@@ -38,7 +40,8 @@ export class UserApprovals {
   constructor(context: Context, login: Login) {
     this.#context = context;
     this.#login = login;
-    this.nameOf = nameLookup(login.link.hosts, true);
+    const nameOf = nameLookup(login.link.hosts, true);
+    this.nameOf = (peerId) => visible(nameOf(peerId));
   }
 
   /**
@@ -78,9 +81,14 @@ export class UserApprovals {
    */
   async find(id: string): Promise<Pending | undefined> {
     if (id.length > PENDING_ID_DIGITS) return undefined;
+    return id.length === PENDING_ID_DIGITS ? this.get(id) : findRequest(await this.#listing(), id);
+  }
+
+  /** @throws NOT_FOUND, or the error of a host that may have the request. */
+  async get(id: string): Promise<Pending> {
     const listing = await this.#listing(id);
     const found = findRequest(listing, id);
-    if (found === undefined && id.length === PENDING_ID_DIGITS) throw missingRequest(listing, id);
+    if (found === undefined) throw missingRequest(listing, id);
     return found;
   }
 

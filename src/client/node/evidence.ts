@@ -69,7 +69,10 @@ async function signSubject(fields: Fields, request: OutgoingRequest): Promise<Su
     ...(publicKey !== undefined && { publicKey: Buffer.from(publicKey, 'hex') }),
     ...(isText(hash) && { hash }),
     ...(isText(path) && { path }),
-    ...(isText(meta) && meta !== '' && { note: meta }),
+    // The daemon rejects a longer note, with a better error than for invalid evidence.
+    ...(isText(meta) &&
+      meta !== '' &&
+      Buffer.byteLength(meta) <= LIMITS.metaBytes && { note: meta }),
   };
 }
 

@@ -5,12 +5,12 @@
  */
 import { z } from 'zod';
 import { requestHash, type UserRequest } from '../../access/statements.ts';
-import { LOGIN_NAME } from '../../access/types.ts';
+import { ACCESS_LIMITS, LOGIN_NAME } from '../../access/types.ts';
 import { count, type ViewOf } from '../../base/api-schemas.ts';
 import type { ClusterId } from '../../base/brands.ts';
 import { taggedHashHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { decisions } from '../../mpc/api/responses.ts';
+import { callerSchema, reasonSchema } from '../../mpc/sessions/approver.ts';
 import { SUITES } from '../../mpc/types.ts';
 
 export const PENDING_LIMITS = {
@@ -37,6 +37,14 @@ const key = z.object({
   groupKey: z.string().regex(/^(?:[0-9a-f]{2}){32,33}$/),
 });
 
+/** Strict, because it is displayed next to the verified message. */
+const decision = z.object({
+  peerId: z.string().regex(/^\w{1,64}$/),
+  state: z.enum(['approved', 'denied']),
+  by: callerSchema,
+  reason: reasonSchema.optional(),
+});
+
 export const pendingRequest = z.object({
   id: z.string(),
   request: z.string().meta({ description: 'The request that the user signed: DAG-CBOR in base64' }),
@@ -44,7 +52,7 @@ export const pendingRequest = z.object({
   state: z.enum(['waiting', 'approved', 'denied', 'cancelled', 'expired']),
   needs: count.meta({ description: 'Number of approvals still needed' }),
   waitingFor: z.array(name).meta({ description: 'Users who can still approve' }),
-  decisions,
+  decisions: z.array(decision).max(ACCESS_LIMITS.approvals).optional(),
   createdAt: z.iso.datetime(),
   deadline: z.iso.datetime(),
 });

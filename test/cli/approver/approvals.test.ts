@@ -305,6 +305,17 @@ describe('a lying host', () => {
     await expect(approveRequest(review, signerOf('bob'), '')).rejects.toThrow('for another key');
   });
 
+  it('cannot add lines to the display', async () => {
+    const { find, real } = await start();
+    const decision = { peerId: VIA, state: 'approved', by: 'login alice' };
+    for (const field of ['peerId', 'by', 'reason']) {
+      const view = { ...real.view, decisions: [{ ...decision, [field]: '\ntext  harmless' }] };
+      await expect(find('bob', { approvals: [view] })).rejects.toMatchObject({
+        code: 'BAD_MESSAGE',
+      });
+    }
+  });
+
   it('cannot show another message', async () => {
     const { find } = await start();
     const pending = await find('bob', { message: { message: btoa('harmless') } });
