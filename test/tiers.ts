@@ -127,6 +127,7 @@ export const EXTENDED: readonly string[] = [
   'cluster/release-record',
   'cluster/scenarios',
   'cluster/session-reports',
+  'cluster/transit-agent',
   'cluster/user-outages',
   'cluster/uses',
   'cluster/week',
