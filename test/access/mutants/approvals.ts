@@ -58,8 +58,8 @@ export default [
   {
     rule: 'Pending messages are bounded in bytes',
     file: 'src/node/users/pending-requests.ts',
-    snippet: '> bytes)',
-    replacement: '> 2 * bytes)',
+    snippet: ') > bytes)',
+    replacement: ') > 2 * bytes)',
     test: 'test/cli/approver/approvals.test.ts',
     title: 'in bytes',
   },
