@@ -128,6 +128,7 @@ export const EXTENDED: readonly string[] = [
   'cluster/scenarios',
   'cluster/session-reports',
   'cluster/transit-agent',
+  'cluster/user-downgrade',
   'cluster/user-outages',
   'cluster/uses',
   'cluster/week',

@@ -92,7 +92,8 @@ async function resume(
   let applied = 0;
   if (files.length > 0) {
     applied = await (await import('./resume-history.ts')).applyHistories(context, client, files);
-    context.inform(`applied ${counted(applied, 'later version')} of the access list`);
+    if (!context.json && !context.quiet)
+      context.io.err.write(`applied ${counted(applied, 'later version')} of the access list\n`);
     state = await client.invoke('GET /v1/resume');
     chosen = select(state.suspended, labels);
   }
