@@ -45,7 +45,7 @@ export const loginNameOf = (caller: string | undefined): string | undefined =>
   caller?.startsWith('login ') ? caller.slice('login '.length) : undefined;
 
 /** An SSH signature includes its public key, so the list needs only the fingerprint. */
-export interface SshCredential {
+interface SshCredential {
   readonly type: 'ssh';
   /** As `ssh-keygen -l` prints it: `SHA256:` and 43 base64 characters. */
   readonly fingerprint: string;

@@ -16,6 +16,8 @@ const src = resolve(import.meta.dirname, '../../src');
  */
 const STRICT: Readonly<Record<string, readonly string[]>> = {
   'gives rights, or is hashed again after parsing: two versions must read the same': [
+    'src/access/list.ts',
+    'src/access/verifier.ts',
     'src/dht/blocks/keep-statement.ts',
     'src/election/machine/vote.ts',
     'src/election/record/certificate.ts',
@@ -42,6 +44,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
   ],
   'comes from an identity provider': ['src/auth/oidc/'],
   'stays on the disk of its host': [
+    'src/access/replication/store.ts',
     'src/dht/blocks/store.ts',
     'src/election/evidence.ts',
     'src/election/term-fence.ts',
@@ -67,7 +70,8 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
   'is between a host and its own clients': [
     'src/base/backend-metrics.ts',
     'src/client/',
-    'src/cli/mcp/',
+    'src/cli/',
+    'src/audit/cluster/',
     'src/frontends/transit/',
     'src/dht/health.ts',
     'src/election/jobs/types.ts jobViewSchema',

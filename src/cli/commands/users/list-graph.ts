@@ -11,7 +11,7 @@ interface Vertex {
   readonly parents: readonly ListHash[];
 }
 
-export const bySerial = (a: SignedList, b: SignedList): number => a.list.serial - b.list.serial;
+const bySerial = (a: SignedList, b: SignedList): number => a.list.serial - b.list.serial;
 
 export class ListGraph {
   readonly #vertices = new Map<ListHash, Vertex>();
