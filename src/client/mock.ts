@@ -119,7 +119,7 @@ export class MockHost implements Host {
         return { ...found, ...(route.endsWith('get') ? { bytes: toHex(bytes) } : {}) };
       }
       case 'GET /v1/records/content':
-        return (await this.#find(address)).bytes;
+        return (await this.#find(/\/\*=(\w+)/.exec(address)?.[1] ?? address)).bytes;
       case 'GET /v1/records/discover':
         return this.#discover(address);
       case 'POST /v1/channels/publish':

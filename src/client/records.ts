@@ -12,6 +12,7 @@
 import { BoundedMap } from '../base/bounded-map.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { Listeners } from '../base/listeners.ts';
+import { pinnedAddress } from '../base/pinned-address.ts';
 import type { Clock } from '../base/ports.ts';
 import { PROGRESS_TYPE } from '../base/progress-lines.ts';
 import { QUEUED_BY_HEADER } from '../base/token-text.ts';
@@ -506,7 +507,7 @@ export class Records {
 }
 
 const contentPath = ({ pin, address }: Pick<Found, 'pin' | 'address'>): string =>
-  `/v1/records/content${queryText({ address: pin ?? address })}`;
+  `/v1/records/content${queryText({ address: pin ? pinnedAddress(address, pin) : address })}`;
 
 const contentOf = (
   { address, version, pin, by, stale, queued }: Omit<Content, 'bytes' | 'text'>,

@@ -127,7 +127,7 @@ function writeOptions(
 
 /**
  * If a client reuses an idempotency key, the CONFLICT error describes the earlier write, which may
- * be at any address. This function strips that description for tokens that lack the scope `read`.
+ * be at any address. This function strips that description for callers that may not read it.
  */
 async function hideEarlierWrite<T>({ grant }: Call, write: Promise<T>): Promise<T> {
   try {
@@ -136,6 +136,7 @@ async function hideEarlierWrite<T>({ grant }: Call, write: Promise<T>): Promise<
     const isReused =
       thrown instanceof BzzzError && thrown.code === 'CONFLICT' && 'at' in thrown.details;
     if (!isReused || typeof grant === 'string' || allows(grant, 'read')) throw thrown;
+    if (fileFilter(grant)?.(parseSeries(String(thrown.details.at)))) throw thrown;
     throw new BzzzError('CONFLICT', 'this request ID was already used for a different write', {
       hint: 'use a new request ID or Idempotency-Key for each write',
     });

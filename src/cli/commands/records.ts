@@ -5,6 +5,7 @@
  */
 
 import { BzzzError } from '../../base/errors.ts';
+import { pinnedAddress } from '../../base/pinned-address.ts';
 import type { RemoveContentResponse, ResolveResponse } from '../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
 import { isPlainPath } from '../../ucxl/file-paths.ts';
@@ -208,7 +209,9 @@ export function addRecords(program: Command, act: Act): void {
           client.invoke('GET /v1/records/resolve', { query: { address } }),
         );
         const readers =
-          found.type === ENCRYPTED_TYPE ? await readersOf(client, found.pin) : undefined;
+          found.type === ENCRYPTED_TYPE
+            ? await readersOf(client, pinnedAddress(found.address, found.pin))
+            : undefined;
         const nameOf = await namesOrIds(context, client);
         context.result<Resolved>(
           withPath(readers === undefined ? found : { ...found, readers }),

@@ -186,6 +186,10 @@ export async function missingDirectory(
 export const isMissing = (thrown: unknown): boolean =>
   ['NOT_FOUND', 'GONE'].includes(toBzzzError(thrown).code);
 
+/** A user with a permission for `docs/` is refused the file `docs`, whether it exists or not. */
+export const mayBeDirectory = (thrown: unknown): boolean =>
+  isMissing(thrown) || toBzzzError(thrown).details.scope === 'read';
+
 /**
  * Calls `use` with the address of one file. If the argument turns out to be a directory, the error
  * says so. It keeps the code that scripts expect for a missing file or an invalid path.
@@ -207,7 +211,7 @@ export async function withFileArgument<T>(
   try {
     return await use(address);
   } catch (thrown) {
-    const directory = isMissing(thrown) ? await onlyDirectory(client, address) : undefined;
+    const directory = mayBeDirectory(thrown) ? await onlyDirectory(client, address) : undefined;
     throw directory === undefined
       ? thrown
       : directoryError(toBzzzError(thrown).code, directory, hint);

@@ -14,7 +14,7 @@ import { SLOW_MS, whileSlow } from '../../terminal/while-waiting.ts';
 import {
   directoryArgument,
   isDirectory,
-  isMissing,
+  mayBeDirectory,
   namesDirectory,
   onlyDirectory,
   withFileArgument,
@@ -73,7 +73,7 @@ async function saveFile(
     await getFile(context, client, address, options, out, keepsName);
   } catch (thrown) {
     const removed = options.at !== undefined;
-    const directory = isMissing(thrown)
+    const directory = mayBeDirectory(thrown)
       ? await onlyDirectory(client, address, { removed })
       : undefined;
     if (directory === undefined) throw thrown;

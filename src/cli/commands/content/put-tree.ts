@@ -201,7 +201,10 @@ async function compare(
   if (found === undefined) return 'different';
   if (isSameHash && (type ?? found.type) === found.type) return 'same';
   if (found.type !== ENCRYPTED_TYPE || readers === 'all') return 'different';
-  if (encrypts && (await readersOf(client, found.pin))?.join() !== readers.join()) {
+  if (
+    encrypts &&
+    (await readersOf(client, withPin(address, found.pin)))?.join() !== readers.join()
+  ) {
     return 'encrypted';
   }
   // Encryption is randomized, so only the plaintexts can be compared.

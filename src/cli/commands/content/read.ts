@@ -149,10 +149,10 @@ export async function readRecord(
 /** Returns the members that can decrypt a content, or undefined if it is unavailable. */
 export async function readersOf(
   client: ControlClient,
-  pin: string,
+  address: string,
 ): Promise<readonly PeerId[] | undefined> {
   const { readersIn } = await loadEncryption();
-  const query = { address: pin };
+  const query = { address };
   return readersIn(new ChunkReader(client.octets('GET', '/v1/records/content', { query }))).catch(
     // The hosts that store the content may be offline. Callers can still report their other
     // results.
