@@ -11,7 +11,6 @@
 import { timingSafeEqual } from 'node:crypto';
 import { getEventListeners } from 'node:events';
 import { type Identity, userOf, validityOf } from '../access/identity.ts';
-import { findUser, isExpired } from '../access/permissions.ts';
 import type { AccessLists } from '../access/replication/service.ts';
 import type { Login as LoginStatement } from '../access/statements.ts';
 import { ACCESS_LIMITS, type AccessList, loginCaller, type User } from '../access/types.ts';
@@ -28,7 +27,7 @@ import { bearerOf, parseBearer } from '../base/token-text.ts';
 import { Allowance } from '../system/limits/allowance.ts';
 import { runAs } from '../system/limits/sender.ts';
 import type { Grant, TokenGrant } from './scope.ts';
-import { type ExpandSelf, isNarrowed, noRights, rightsOf, type UserRights } from './user-rights.ts';
+import { type ExpandSelf, isNarrowed, rightsOf, type UserRights } from './user-rights.ts';
 
 export const LOGIN_LIMITS = {
   tokenMs: 3_600_000,
@@ -110,7 +109,8 @@ export class Logins {
   ): Promise<{ readonly token: string; readonly expiresMs: number; readonly grant: TokenGrant }> {
     const { lists, verifier, clock, random } = this.#deps;
     await lists.started();
-    if (lists.mode !== 'forked') this.#serving();
+    this.#checkHost();
+    if (lists.mode !== 'forked') lists.serving();
     const { body, identity } = await verifier.verify('login', statement);
     this.#checkStatement(body);
     const rights = this.#resolve(identity);
@@ -148,17 +148,6 @@ export class Logins {
       this.#remove(entry, new BzzzError('UNAUTHORISED', `user ${name} logged out`, { hint }));
     }
     return true;
-  }
-
-  /**
-   * Returns a user's current rights. A removed or expired user has none.
-   * @throws if this host serves no users.
-   */
-  rightsOfUser(name: string): UserRights {
-    const list = this.#serving();
-    const user = findUser(list, name);
-    const isValid = user !== undefined && !isExpired(user, this.#deps.clock.wallMs());
-    return isValid ? this.#rightsOf(list, user) : noRights(name);
   }
 
   /** Applies the current list to all tokens, and cancels the requests that it no longer allows. */
@@ -202,11 +191,6 @@ export class Logins {
     });
   }
 
-  #serving(): AccessList {
-    this.#checkHost();
-    return this.#deps.lists.serving();
-  }
-
   #resolve(identity: Identity): UserRights {
     const { lists, clock } = this.#deps;
     this.#checkHost();
@@ -217,8 +201,8 @@ export class Logins {
       // Administrators must read the lists of a forked host in order to merge them.
       const user = lists.mode === 'forked' ? this.#lastKnownUser(identity) : undefined;
       if (user?.admin !== true) throw thrown;
-      const none = noRights(user.name);
-      return { ...none, login: { ...none.login, user, forked: toBzzzError(thrown) } };
+      const login = { user, keys: [], paths: [], forked: toBzzzError(thrown) };
+      return { token: loginCaller(user.name), may: [], login };
     }
     return this.#rightsOf(list, userOf(list, identity, clock.wallMs()));
   }

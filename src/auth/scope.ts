@@ -93,7 +93,7 @@ export interface TokenGrant extends Rights {
   readonly sender?: string;
   /**
    * Programs can share a queue of pending writes, so one program may deliver a write that another
-   * queued. This is the token or user that queued the write, which must allow it too.
+   * queued. This is the token that queued the write, which must allow it too.
    */
   readonly queuedBy?: Rights | undefined;
   /** Aborts when the token is revoked or has expired. */

@@ -53,13 +53,6 @@ export function rightsOf(list: AccessList, user: User, expand: ExpandSelf): User
   return { token: loginCaller(user.name), may, login: { user, keys, paths } };
 }
 
-/** The rights of a user who may do nothing. */
-export const noRights = (name: string): UserRights => ({
-  token: loginCaller(name),
-  may: [],
-  login: { user: { name, admin: false, credentials: [], may: [], allow: [] }, keys: [], paths: [] },
-});
-
 /** Whether a change withdraws any permission. That includes giving a key's name to another key. */
 export function isNarrowed(before: UserRights, after: UserRights): boolean {
   const entries = ({ may, login: { user, keys } }: UserRights): Set<string> =>

@@ -6,7 +6,7 @@ import { nextList, type SignedList } from '../../src/access/list.ts';
 import type { User } from '../../src/access/types.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
-import { bearerOf, QUEUED_BY_HEADER } from '../../src/base/token-text.ts';
+import { bearerOf } from '../../src/base/token-text.ts';
 import { sshFingerprint, sshKeyBlob } from '../../src/mpc/formats/ssh-key.ts';
 import { DECISION_TYPE } from '../../src/ucxl/decisions/names.ts';
 import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
@@ -214,17 +214,6 @@ describe('a path permission', () => {
     expect(await unseal('opener', 'docs/a')).toBe(200);
     expect(await unseal('opener', 'private/b')).toBe(403);
     expect(await unseal('ann', 'docs/a')).toBe(403);
-  });
-
-  it('must also be held by the user who queued a write', async () => {
-    const deliver = async (name: string, author: string, path: string) =>
-      (await as(name)).status('POST /v1/records/put', file(path), {
-        [QUEUED_BY_HEADER]: `user:${author}`,
-      });
-    expect(await deliver('any-writer', 'writer', 'docs/queued')).toBe(201);
-    expect(await deliver('any-writer', 'writer', 'private/queued')).toBe(403);
-    expect(await deliver('any-writer', 'removed', 'docs/queued')).toBe(403);
-    expect(await deliver('writer', 'any-writer', 'private/queued')).toBe(403);
   });
 });
 

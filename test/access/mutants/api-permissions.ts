@@ -87,12 +87,4 @@ export default [
     test: 'test/auth/user-permissions.test.ts',
     title: 'only that label',
   },
-  {
-    rule: "a queued write needs its author's permission",
-    file: 'src/auth/authenticate.ts',
-    snippet: 'logins.rightsOfUser(user)',
-    replacement: 'undefined',
-    test: 'test/auth/user-permissions.test.ts',
-    title: 'queued a write',
-  },
 ];
