@@ -33,6 +33,7 @@ class Index {
   decoded = 0;
   yields = 0;
   readonly nextTurn = async (): Promise<void> => void this.yields++;
+  readonly version = async (): Promise<undefined> => undefined;
 
   constructor(heads: readonly LatestEntry[]) {
     const rows = heads.map((head) => [rowKeys.address(parseSeries(head.at)), head] as const);

@@ -3,6 +3,7 @@
  * and `quorum`.
  * @module
  */
+
 import { isChange, isHistory, parseChange } from '../../../access/history-file.ts';
 import type { SignedList } from '../../../access/list.ts';
 import type { ClusterId } from '../../../base/brands.ts';
@@ -27,6 +28,7 @@ import {
   type UserOptions,
   usage,
 } from './options.ts';
+import { SKIP_PROVIDER_CHECK } from './providers.ts';
 import { type ChangeOptions, DRY_RUN, linesText, requireLogin, runChange } from './run-change.ts';
 import { exportList, omittedHosts, printLink } from './show.ts';
 import { listName, survey } from './survey.ts';
@@ -169,6 +171,7 @@ export function addAccess(program: Command, act: Act): void {
     .argument('<file>', 'YAML file or change file, or - for stdin')
     .option('--merge', 'Replace all conflicting lists that the hosts have')
     .option(...RESTORE)
+    .option(...SKIP_PROVIDER_CHECK)
     .option(...DRY_RUN)
     .option('--yes', 'Do not ask before signing')
     .action(act<ApplyFlags>((context, options, [file = '']) => apply(context, file, options)));

@@ -2,6 +2,7 @@
  * The options and files from which the `user` and `access` commands build users.
  * @module
  */
+
 import { HISTORY_FILE_BYTES } from '../../../access/history-file.ts';
 import { PERMISSION_SYNTAX } from '../../../access/permissions.ts';
 import type { Credential, User } from '../../../access/types.ts';
@@ -15,6 +16,7 @@ import { durationMs } from '../../terminal/duration.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { checkOneStdin, commaList, readFileOrStdin, repeated } from '../../terminal/input.ts';
 import { checkPermission, oidcCredential, parseAllow } from './list-yaml.ts';
+import { SKIP_PROVIDER_CHECK } from './providers.ts';
 import { isPastedKey, sshFingerprints } from './ssh-keys.ts';
 
 const KEY_FILE_BYTES = 65_536;
@@ -52,6 +54,7 @@ export const addCredentialOptions = (command: Command): Command =>
     .option(...SSH_KEY)
     .option('--out <file>', 'Generate a key, and write it to a new login file (mode 0600)')
     .option('--issuer <url>', 'Add an identity at this OpenID Connect provider')
+    .option(...SKIP_PROVIDER_CHECK)
     .option('--client <id>', 'Client ID at the provider, for a person who signs in with a browser')
     .option(
       '--claim <name=value>',

@@ -3,6 +3,7 @@
  * reports which hosts confirmed.
  * @module
  */
+
 import { formatChange } from '../../../access/history-file.ts';
 import { type Link, providersOf } from '../../../access/link.ts';
 import { type SignedList, signersOf } from '../../../access/list.ts';
@@ -18,10 +19,12 @@ import { visible } from '../../terminal/text.ts';
 import { changeList, checkConfirmed, type Edit, type Proposal, propose } from './change.ts';
 import { connectAll } from './connect.ts';
 import { differences } from './differences.ts';
+import { checkNewProviders } from './providers.ts';
 import { listName, survey } from './survey.ts';
 
 export interface ChangeOptions {
   readonly dryRun?: boolean;
+  readonly skipProviderCheck?: boolean;
 }
 
 export const DRY_RUN = ['--dry-run', 'Show the change, but do not sign it'] as const;
@@ -74,7 +77,7 @@ export async function runChange(
   context: Context,
   login: Login,
   edit: Edit,
-  { dryRun, asks, onSigned, describe }: ChangeOptions & Hooks,
+  { dryRun, skipProviderCheck, asks, onSigned, describe }: ChangeOptions & Hooks,
 ): Promise<number> {
   const deps = await connectAll(context.asUser(), login);
   if (dryRun) {
@@ -93,6 +96,7 @@ export async function runChange(
       context.io.err.write(linesText(reviewLines(proposal)));
     context.warn(proposal.warnings);
     if (prompts) await askToSign(context);
+    if (!skipProviderCheck) await checkNewProviders(proposal, context.signal);
   };
   const sign = async (content: Uint8Array): Promise<Uint8Array> => {
     const admins = (shown?.parents ?? []).flatMap(({ list }) => list.users.filter(maySignLists));
