@@ -1,4 +1,4 @@
-/** Remote access to the HTTP API: runs the examples of docs/how-to/remote-access.md against real daemons. */
+/** Runs the examples of docs/reference/host-tokens.md and docs/how-to/remote-access.md against real daemons. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,6 +9,7 @@ import { freePort } from '../support/free-port.ts';
 import { bareProxy, lacksNginx, type Nginx, startNginx } from '../support/nginx.ts';
 import { mismatches, type OpenApi } from '../support/openapi.ts';
 import { steps } from '../support/pages.ts';
+import { Users } from '../support/users.ts';
 
 let cluster: Cluster;
 let place: Record<string, string>;
@@ -269,4 +270,14 @@ describe('token rotate', () => {
     await expect(rotation).rejects.toThrow(error);
     expect(await statusWith(made.token)).toBe(200);
   });
+});
+
+it('a program signs with its login file', async () => {
+  const ci = (await Users.init(cluster, { ci: { may: ['sign:release'] } })).get('ci');
+  const attic = cluster.node(0);
+  const signed = await type(attic, 'bzzz -q sign release --file app.tar.gz');
+  const setup = `cp ${ci.file} .; export XDG_STATE_HOME=${ci.home}`;
+  const printed = await type(attic, `${setup}\n${steps('access:login')}`);
+  expect(printed).toMatch(/^user +ci$/m);
+  expect(printed).toContain(signed.trim());
 });

@@ -17,6 +17,7 @@ import { agree, type as typeOn } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 import { lacksParamiko, lacksSsh, Sshd } from '../support/sshd.ts';
+import { Users } from '../support/users.ts';
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -101,14 +102,19 @@ describe.skipIf(!hasOpenssl)('a TLS authority with a P-256 key', () => {
     expect(listed.match(/Serial Number: AA0\d$/gm)).toHaveLength(4);
   });
 
-  it.skipIf(lacks('jq'))('revokes the certificates that a stolen token obtained', async () => {
+  it.skipIf(lacks('jq'))('revokes the certificates that a stolen login obtained', async () => {
+    const users = await Users.init(cluster, {
+      admin: { may: ['sign:tls', 'write:ucxl://shared:crl@bzzz:ca/**'] },
+      ci: { may: ['sign:tls'] },
+    });
+    const hosts = { 'attic cellar shed': cluster.nodes.map(({ name }) => name).join(' ') };
     const issue = 'cert issue --ca tls --csr wiki.csr --days 9 --out';
     const output = await type(`
       bzzz token create --may read,sign:tls --name ci --out ci.token
-      bzzz --token-file ci.token ${issue} stolen.crt
+      ${users.get('ci').shell(`bzzz ${issue} stolen.crt`)}
       bzzz ${issue} honest.crt
       bzzz --token-file ci.token ${steps('tls:renew').replace('bzzz ', '')}
-      ${steps('tls:stolen')}
+      ${users.admin.shell(steps('tls:stolen', hosts))}
       ${steps('tls:check', { 'wiki.crt': 'honest.crt' })}
     `);
     expect(output).toMatch(/the token lacks the scope write:/);

@@ -26,6 +26,7 @@ import { freePort } from '../support/free-port.ts';
 import { loseShare } from '../support/lost-share.ts';
 import { steps } from '../support/pages.ts';
 import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
+import { Users } from '../support/users.ts';
 
 const RECIPIENT = viem.getAddress(`0x${'ab'.repeat(20)}`);
 const CONTRACT = viem.getAddress(`0x${'ef'.repeat(20)}`);
@@ -171,19 +172,17 @@ it('an EVM executes the approved payment of docs/how-to/ethereum-wallet.md', asy
   }
 });
 
-it('the guide finds the nonce of a stolen token, cancels it and moves the funds', async () => {
+it('the guide finds the nonce of a stolen login, cancels it and moves the funds', async () => {
   const from = createAddressFromString(await exported('treasury', 'format=ethereum&path=m/0/7'));
   const unsigned = payment({ nonce: 1 });
-  await type(a, 'bzzz token create --name payments --may read,sign:treasury --out payments.token');
-  const stealing = type(
-    a,
-    `bzzz --token-file payments.token sign treasury -q --hash keccak256 --path m/0/7 --hex ${unsigned}`,
-  );
+  const users = await Users.init(cluster, { payments: { may: ['sign:treasury'] } });
+  const sign = `sign treasury -q --hash keccak256 --path m/0/7 --hex ${unsigned}`;
+  const stealing = type(a, users.get('payments').shell(`bzzz --endpoint ${a.name} ${sign}`));
   await agree(b);
   const signature = viem.parseSignature(`0x${/^\w{130}$/m.exec(await stealing)?.[0]}`);
   const stolen = viem.serializeTransaction(viem.parseTransaction(unsigned), signature);
 
-  await type(a, steps('wallet:revoke'));
+  await type(a, users.admin.shell(steps('wallet:revoke')));
   const listed = await type(b, steps('wallet:nonces'));
   const entry = listed.split('\n').find((line) => line.includes('nonce=1'));
   for (const detail of [

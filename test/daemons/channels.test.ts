@@ -8,6 +8,7 @@ import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type } from '../support/doc-shell.ts';
 import { freePort } from '../support/free-port.ts';
 import { steps } from '../support/pages.ts';
+import { Users } from '../support/users.ts';
 
 let cluster: Cluster;
 const children: ChildProcess[] = [];
@@ -69,7 +70,8 @@ it('subscribers get the messages of another host, also after a restart', async (
 
 it('a token publishes only on its channel, and subscribes only with the scope read', async () => {
   const office = cluster.node(1);
-  await type(office, steps('channel:token'));
+  const scope = 'write:ucxl://shared:channel@bzzz:publish/deploy';
+  await type(office, `bzzz token create --may ${scope} --out ci.token`);
   const { token } = await office.json<{ token: string }>(['token', 'create', '--may', 'read']);
   const ci = readFileSync(join(office.home, 'ci.token'), 'utf8').trim();
   const writer = connect({ backend: 'real', tokens: [ci], timeoutMs: 60_000 });
@@ -86,4 +88,12 @@ it('a token publishes only on its channel, and subscribes only with the scope re
   } finally {
     await Promise.all([writer.close(), reader.close()]);
   }
+});
+
+it('a user publishes only on their channel', async () => {
+  const users = await Users.init(cluster);
+  const ci = users.get('ci');
+  await type(cluster.founder, users.admin.shell(steps('channel:user', { 'ci.login': ci.file })));
+  await ci.json(['channel', 'publish', 'deploy', 'yes']);
+  await expect(ci.json(['channel', 'publish', 'other', 'no'])).rejects.toThrow('UNAUTHORISED');
 });

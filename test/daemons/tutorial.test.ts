@@ -19,6 +19,8 @@ const TYPED = [
   steps('tutorial:sign'),
   steps('tutorial:verify'),
   steps('tutorial:rotate'),
+  steps('tutorial:access'),
+  steps('tutorial:login'),
   steps('tutorial:one-down').replace('\n', `\n${untilReady(1)}\n`),
   steps('tutorial:two-down').replace('\n', `\n${untilReady(0)}\n`),
   'exit 0',
@@ -61,6 +63,7 @@ it('the tutorial prints what it shows, and deletes its cluster', async () => {
     rest = rest.slice(rest.indexOf(line) + 1);
   }
   expect(output.match(/^error: /gm), output).toHaveLength(1);
+  expect(output).toMatch(/ada \(reported\) +release +ok/);
   expect(code).toBe(0);
   expect(readdirSync(home).filter((name) => name.startsWith('bzzz-dev-'))).toEqual([]);
 });

@@ -1,7 +1,7 @@
 /**
- * Follows docs/how-to/laptop.md on a machine that has only the installed `bzzz-client` package and
- * API tokens. Three daemons, the laptop and a server (for SSH and webhooks) each have a network
- * namespace.
+ * Follows docs/how-to/laptop.md on a machine that has only the installed `bzzz-client` package, with
+ * a login and with host tokens. Three daemons, the laptop and a server (for SSH and webhooks) each
+ * have a network namespace.
  */
 import { spawnSync } from 'node:child_process';
 import {
@@ -24,6 +24,7 @@ import { Lan, lanMissing } from '../support/netns.ts';
 import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 import { lacksSsh, Sshd } from '../support/sshd.ts';
+import { Users } from '../support/users.ts';
 
 const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: the laptop: ${missing}`);
@@ -51,7 +52,7 @@ const NODE =
     spawnSync(path, ['--version'], { encoding: 'utf8' }).stdout?.startsWith('v20.'),
   ) ?? process.execPath;
 
-describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client and tokens', () => {
+describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client', () => {
   let lan: Lan;
   let cluster: Cluster;
   let laptop: Host;
@@ -118,13 +119,17 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
       export npm_config_prefix=$HOME/.local npm_config_offline=true`);
     await sh(steps('laptop:install'));
 
-    await type(attic, steps('laptop:key'));
+    const { admin } = await Users.init(cluster);
+    await sh(`unset SSH_AUTH_SOCK XDG_STATE_HOME; mkdir -p -m 700 ~/.ssh &&
+      ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519 && cp ~/.ssh/id_ed25519.pub laptop.pub`);
+    const added = await sh(admin.shell(steps('laptop:user')));
+    await sh(steps('laptop:cluster', { LINK: /bzzz login (\S+)/.exec(added)?.[1] ?? '' }));
     await type(attic, 'bzzz key create ben --threshold 2 --parties 3 --allow ssh');
     for (const [name, node] of Object.entries({ attic, cellar })) {
-      await type(node, steps('laptop:token'));
+      await type(node, 'bzzz token create --name ada --may read,sign:ada --out ada.token');
       copyFileSync(join(node.home, 'ada.token'), file(`${name}.token`));
     }
-    await sh(steps('laptop:tokens'));
+    await sh(steps('access:combine'));
 
     const place = { prefix: lan.place(SERVER).prefix, address: lan.address(SERVER) };
     sshd = await Sshd.start(read('.ssh/ada.pub'), '', place);
@@ -175,9 +180,9 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
     },
   );
 
-  it('runs commands with the tokens, and asks for tokens if there are none', async () => {
+  it('runs commands with the login, and asks for one if there is none', async () => {
     expect(await sh(steps('laptop:other'))).toMatch(/ada.*valid/s);
-    const { output } = await attempt('(unset BZZZ_TOKEN_FILE; bzzz key ls)');
+    const { output } = await attempt('XDG_STATE_HOME=~/empty bzzz key ls');
     expect(output).toContain('try: run `bzzz login LINK`, pass API tokens with --token-file');
   });
 
@@ -185,7 +190,8 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
     await attic.post('/v1/keys', { name: 'files', suite: 'x25519', threshold: 2, parties: 3 });
     const { token } = await attic.post<{ token: string }>('/v1/tokens', { may: ['decrypt:files'] });
     writeFileSync(file('age.token'), token, { mode: 0o600 });
-    const printed = await sh(`bzzz key export files --format age-identity > identity &&
+    const printed =
+      await sh(`bzzz --token-file bzzz.tokens key export files --format age-identity > identity &&
       echo hello | age -e -i identity | BZZZ_TOKEN_FILE= RUSTLE_TOKEN_FILE=~/age.token age -d -i identity`);
     expect(printed).toBe('hello\n');
     const remote = 'bzzz --token-file ~/age.token';
@@ -203,13 +209,14 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
       void (() => bzzz.call('GET /v1/nothing'));
       await bzzz.close();`;
     for (const name of ['program.mjs', 'program.mts']) writeFileSync(file(name), program);
-    expect(await sh('node program.mjs')).toBe('ada,ben\n');
+    expect(await sh('node program.mjs')).toBe('ada\n');
+    expect(await sh('BZZZ_TOKEN_FILE=bzzz.tokens node program.mjs')).toBe('ada,ben\n');
     const tsc = join(projectRoot, 'node_modules/.bin/tsc');
     await sh(`${tsc} --strict --noEmit --module nodenext program.mts`);
   });
 
   it('serves the web UI for the host of the first token', async () => {
-    await sh('bzzz ui --quiet >ui.url 2>&1 & UI=$!');
+    await sh('bzzz --token-file bzzz.tokens ui --quiet >ui.url 2>&1 & UI=$!');
     const link = await until('the link', () => /^http\S+\n/.exec(read('ui.url'))?.[0]);
     const { origin, hash } = new URL(link);
     writeFileSync(
@@ -224,12 +231,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
     expect(printed).toContain(`"peerId":"${attic.peerId}"`);
   });
 
-  it('logs in and signs a commit, with only the key that the tokens cover', logInAndCommit);
-
-  it('signs a commit with bzzz-git and no agent', async () => {
-    await sh('SSH_AUTH_SOCK= git -c gpg.ssh.program=bzzz-git commit -S --allow-empty -m direct');
-    expect(await sh('git verify-commit HEAD')).toContain('Good "git" signature for ada');
-  });
+  it('logs in and signs a commit, with only the key that the user may use', logInAndCommit);
 
   it('signs only logins over a forwarded connection', async () => {
     const signing = `echo text | ssh-keygen -Y sign -n file -f ${file('.ssh/ada.pub')}`;
@@ -256,26 +258,41 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
     await startAgent();
   });
 
-  it('logs in and signs a commit while a host is killed', async () => {
-    await attic.kill();
-    try {
-      await logInAndCommit();
-      expect(read('agent.log')).toContain('cannot use');
-    } finally {
-      await attic.start();
-      await cluster.meshed();
-    }
-  });
+  describe.each([
+    ['host tokens', 'export BZZZ_TOKEN_FILE=~/bzzz.tokens'],
+    ['a login', 'unset BZZZ_TOKEN_FILE'],
+  ])('with %s', (_, select) => {
+    beforeAll(async () => {
+      await sh(`kill $AGENT && wait $AGENT && ${select}`);
+      await startAgent();
+    });
 
-  it('logs in and signs a commit while a host is unplugged', async () => {
-    await sh('ssh-add -l');
-    lan.cut(0);
-    try {
-      await logInAndCommit();
-    } finally {
-      lan.reconnect(0);
-      await cluster.meshed();
-    }
+    it('signs a commit with bzzz-git and no agent', async () => {
+      await sh('SSH_AUTH_SOCK= git -c gpg.ssh.program=bzzz-git commit -S --allow-empty -m direct');
+      expect(await sh('git verify-commit HEAD')).toContain('Good "git" signature for ada');
+    });
+
+    it('logs in and signs a commit while a host is killed', async () => {
+      await attic.kill();
+      try {
+        await logInAndCommit();
+        expect(read('agent.log')).toContain('cannot use');
+      } finally {
+        await attic.start();
+        await cluster.meshed();
+      }
+    });
+
+    it('logs in and signs a commit while a host is unplugged', async () => {
+      await sh('ssh-add -l');
+      lan.cut(0);
+      try {
+        await logInAndCommit();
+      } finally {
+        lan.reconnect(0);
+        await cluster.meshed();
+      }
+    });
   });
 
   it('gets a release approved by two people, from the webhook to the audit log', async () => {
@@ -307,7 +324,7 @@ describe.skipIf(missing !== undefined || lacksSsh())('a laptop with bzzz-client 
     expect(existsSync(file('SHA256SUMS.sig'))).toBe(false);
     await sh(steps('team:approve', { ID }));
 
-    await sh(`wait $RELEASE && bzzz key export release --format pem --out release.pem &&
+    await sh(`wait $RELEASE && bzzz --token-file bzzz.tokens key export release --format pem --out release.pem &&
       bzzz verify --key release.pem --file SHA256SUMS --signature-file SHA256SUMS.sig`);
     expect(read('release.log')).toMatch(/approved by token alice.*approved by token bob/s);
     const { rows } = await attic.get<{ rows: AuditRow[] }>('/v1/audit?action=key.sign&key=release');

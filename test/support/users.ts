@@ -46,6 +46,11 @@ export class TestUser {
     return { ...unset, HOME: this.home, BZZZ_TOKEN_FILE: this.file };
   }
 
+  /** Returns shell lines that run `lines` as this user, in a subshell. */
+  shell(lines: string): string {
+    return `(export BZZZ_TOKEN_FILE='${this.file}' XDG_STATE_HOME='${this.home}/.local/state'\n${lines}\n)`;
+  }
+
   /** Runs `bzzz ARGS` in the user's home directory. */
   cli(args: readonly string[], input: string | Uint8Array = ''): Promise<RunResult> {
     return run(this.program, args, { env: this.env, cwd: this.home, input });
