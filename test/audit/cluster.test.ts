@@ -102,7 +102,10 @@ it('does not let the serving host backdate, deny or verify an operation', async 
     signed('1', {}, { actor: 'self', outcome: 'failed', at: -1e6 }),
     signed('2', {}, { actor: 'self' }),
   ];
-  const cellar = [signed('1', { attribution: 'reported' })];
+  const cellar = [
+    signed('1', { attribution: 'reported' }),
+    signed('2', { attribution: 'reported' }, { outcome: 'refused' }),
+  ];
   const callers = [{ attribution: 'reported' }];
   expect(await merge({ attic, cellar }, { since: timeAt(0) })).toMatchObject([
     { time: timeAt(0), outcome: 'ok', callers },
@@ -197,3 +200,10 @@ it('reads each of 100,000 entries once, and only the end for the newest operatio
   expect(operations.filter(({ hosts }) => hosts.length === 2).length).toBe(50_000);
   expect(logs.map(({ pages }) => pages)).toEqual([52, 52]);
 }, 120_000);
+
+it('does not let one holder invent a verified operation or an approver', async () => {
+  const cellar = [signed('1', { approvedBy: ['login ben', 'login cy'] }), signed('2')];
+  const rows = await merge({ cellar, shed: [signed('1', { approvedBy: ['login ben'] })] });
+  expect(rows[1]?.callers).toMatchObject([{ attribution: 'reported' }]);
+  expect(operationsText(rows, String, false)).toContain('approved by ben, cy (DISPUTED)');
+});

@@ -38,6 +38,8 @@ export class FakeHost {
   users: readonly User[] = [user('ada')];
   /** The hosts that this one reports. */
   view: readonly HostAddress[] = [];
+  members: readonly HostAddress[] | undefined;
+  delay = async (): Promise<void> => undefined;
   /** Serves the routes other than those of logins. It returns JSON, throws, or responds itself. */
   serve: (request: Received, response: ServerResponse) => unknown = () => this.address.name;
   onRequest = (): void => undefined;
@@ -89,6 +91,7 @@ export class FakeHost {
       const request = { path, bearer: authorization?.slice('Bearer '.length), fields };
       this.received.push(request);
       this.onRequest();
+      await this.delay();
       response.setHeader(HOSTS_HEADER, hostsDigest(this.view));
       const result = await this.#route(request, response);
       if (result !== undefined) response.end(JSON.stringify(result));
@@ -121,7 +124,13 @@ export class FakeHost {
   #whoami({ name, may, expires }: User) {
     const own = { name, may, allow: [], expiresAt: expires ? new Date(expires) : null };
     const host = this.address.peerId;
-    return { user: own, host, clusterName: 'lab', hosts: this.view, members: this.view };
+    return {
+      user: own,
+      host,
+      clusterName: 'lab',
+      hosts: this.view,
+      members: this.members ?? this.view,
+    };
   }
 }
 

@@ -49,6 +49,8 @@ export interface ClusterOperation {
   readonly callers: readonly Caller[];
   readonly disputed: boolean;
   readonly approvedBy: readonly string[];
+  /** The approvers whom some holder did not count, although it verified and served the request. */
+  readonly disputedApprovers: readonly string[];
   readonly key: string | null;
   readonly what: string | null;
   readonly outcome: Report['outcome'];
@@ -191,6 +193,8 @@ const outcomeOf = (reports: readonly Report[]): Report['outcome'] =>
 function attributionOf(reports: readonly Report[]): Report['attribution'] {
   const holders = reports.filter(({ host, via }) => host !== via);
   const isVerified =
+    // One host alone could have invented the operation.
+    distinct(reports.map(({ host }) => host)).length > 1 &&
     holders.some(({ attribution }) => attribution === 'verified') &&
     !holders.some(({ attribution, outcome }) => attribution !== 'verified' && outcome === 'ok');
   if (isVerified) return 'verified';
@@ -216,13 +220,22 @@ export function operationOf(reports: readonly Report[]): ClusterOperation {
   const described = reports.filter(
     (one) => one.action !== CONTRIBUTED || !summarized.has(one.host),
   );
+  const approvedBy = distinct(reports.flatMap((one) => one.approvedBy ?? []));
+  const verified = results.filter(({ attribution }) => attribution === 'verified');
   return {
     time: isoTime(timeOf(reports)),
     action: reports.every(({ action }) => isDecryption(action)) ? 'key.decrypt' : 'key.sign',
     user: (isUser && loginNameOf(first?.caller)) || null,
     callers,
     disputed: other !== undefined,
-    approvedBy: distinct(reports.flatMap(({ approvedBy = [] }) => approvedBy)),
+    approvedBy,
+    disputedApprovers: approvedBy.filter(
+      (name) =>
+        loginNameOf(name) &&
+        [...Map.groupBy(verified, ({ host }) => host).values()].some(
+          (own) => !own.some((one) => one.approvedBy?.includes(name)),
+        ),
+    ),
     key: all('key'),
     what: all('what', described),
     outcome: outcomeOf(reports),

@@ -113,8 +113,6 @@ export async function saveLogin(
   const caches = cachesOf(path);
   try {
     await makeDirs(join(caches, profile.id), 0o700);
-    // A new link overrides the hosts that an earlier login has learned.
-    await store.set('hosts', profile.link.hosts);
     store.copyTo(join(caches, profile.id));
     writePrivate(path, `${JSON.stringify(profile, undefined, 2)}\n`);
     for (const id of readdirSync(caches)) if (id !== profile.id) remove(join(caches, id));

@@ -210,11 +210,14 @@ export function operationsText(
     );
     const hash = entries.find((entry) => entry.hash !== undefined)?.hash;
     const code = outcome === 'ok' ? undefined : entries.findLast((entry) => entry.code)?.code;
+    const approvers = approvedBy.map(
+      (name) => short(name) + (one.disputedApprovers.includes(name) ? ' (DISPUTED)' : ''),
+    );
     const what = [
       one.what,
       hash && (isFull || one.what === null) && `hash ${hash}`,
       results > 1 && `${results} results`,
-      approvedBy.length > 0 && `approved by ${approvedBy.map(short).join(', ')}`,
+      approvedBy.length > 0 && `approved by ${approvers.join(', ')}`,
       code,
     ];
     return [

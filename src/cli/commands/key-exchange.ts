@@ -15,6 +15,7 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { oneOf, readInput } from '../terminal/input.ts';
 import { writeOutput } from '../terminal/output-file.ts';
+import { quorumRead } from '../terminal/quorum-read.ts';
 import { readSecretInput, shareFile } from '../terminal/secret-input.ts';
 import { visible } from '../terminal/text.ts';
 import type { PrivateImportOptions } from './key-import.ts';
@@ -69,7 +70,11 @@ async function exported(
 ): Promise<Pick<ExportResponse, 'text'> & { readonly format: string }> {
   if (format !== 'openpgp') {
     const query = { format, ...(path === undefined ? {} : { path }) };
-    return client.invoke('GET /v1/keys/:name/export', { params: { name }, query });
+    return quorumRead(
+      client,
+      (host) => host.invoke('GET /v1/keys/:name/export', { params: { name }, query }),
+      ({ text }) => text,
+    );
   }
   const { openPgpExport } = await import('./signing/export-openpgp.ts');
   return { format, text: await openPgpExport(context, client, name) };

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Link, parseLink } from '../../access/link.ts';
+import { type Link, type Provider, parseLink } from '../../access/link.ts';
 import {
   createProver,
   deleteSavedLogin,
@@ -14,7 +14,7 @@ import {
 import { findSshKeys, type SshKey, sshKeyAt } from '../../auth/credentials/ssh-keys.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import { hasSavedLogin } from '../../client/node/home.ts';
-import { isLink } from '../../client/node/known-hosts.ts';
+import { isLink, MIN_WITNESSES } from '../../client/node/known-hosts.ts';
 import { Login } from '../../client/node/login.ts';
 import { formatLoginFile } from '../../client/node/login-file.ts';
 import type { CredentialSource } from '../../client/node/login-keys.ts';
@@ -22,6 +22,7 @@ import { idOf, LoginStore } from '../../client/node/login-store.ts';
 import { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { LoginFailover } from '../terminal/failover.ts';
+import { readLine } from '../terminal/input.ts';
 import { confirmOverwrite, writeOutput } from '../terminal/output-file.ts';
 import { readSecretText } from '../terminal/secret-input.ts';
 import { fields, visible } from '../terminal/text.ts';
@@ -83,14 +84,33 @@ async function authenticate(
   return { login, store, user: (await login.signer()).user };
 }
 
-function providerOf({ providers }: Link, { issuer, client }: LoginOptions) {
+/**
+ * A false link could name another application, and its hosts could use the ID token there. A provider
+ * with a running session shows the user nothing.
+ */
+async function confirmProvider({ interactive, io }: Context, link: Link, provider: Provider) {
+  if (!interactive) return;
+  const hosts = link.hosts.map(({ endpoints }) => endpoints[0]).join(', ');
+  const text = `This signs in to the application "${provider.client}" at ${provider.issuer}, and sends its ID token to ${hosts}.`;
+  io.err.write(`${visible(text)}\nContinue? [y/N] `);
+  if (/^y(?:es)?$/i.test(await readLine(io.stdin))) return;
+  throw new BzzzError('BAD_USAGE', 'the sign-in was not confirmed', {
+    why: 'the identity provider was not contacted',
+    hint: 'check the link with an administrator; --issuer URL with --client ID skips this question',
+  });
+}
+
+async function providerOf(context: Context, link: Link, { issuer, client }: LoginOptions) {
+  const { providers } = link;
   // The link may be older than the provider's first user.
   if (issuer && client) return { type: 'browser', issuer, client } as const;
   const [provider, other] = providers.filter(
     (one) => one.issuer === (issuer ?? one.issuer) && one.client === (client ?? one.client),
   );
-  if (provider !== undefined && other === undefined)
+  if (provider !== undefined && other === undefined) {
+    await confirmProvider(context, link, provider);
     return { type: 'browser', ...provider } as const;
+  }
   const problem = other ? 'several identity providers' : `no identity provider ${issuer ?? ''}`;
   throw new BzzzError('BAD_USAGE', `the link has ${problem.trim()}`, {
     why: `its providers are: ${providers.map((one) => `${one.issuer} (${one.client})`).join(', ') || 'none'}`,
@@ -136,7 +156,7 @@ async function searchCredentials(
       hint: `choose a key with --ssh-key FILE${hasProvider ? ', or sign in with --browser' : ''}`,
     });
   }
-  if (hasProvider) return authenticate(context, link, providerOf(link, {}));
+  if (hasProvider) return authenticate(context, link, await providerOf(context, link, {}));
   throw new BzzzError('UNAUTHORISED', `you have no SSH key for cluster ${link.clusterName}`, {
     why: reasons.join('; ') || 'there is no key in the ssh-agent or in ~/.ssh',
     hint: 'specify the key with --ssh-key FILE, or send your public key to an administrator for `bzzz user add`',
@@ -154,7 +174,7 @@ async function chosenCredential(
   if ((browser ?? issuer ?? client ?? redirectUri ?? clientSecretFile) === undefined)
     return undefined;
   return {
-    ...providerOf(link, options),
+    ...(await providerOf(context, link, options)),
     ...(redirectUri !== undefined && { redirectUri }),
     ...(clientSecretFile !== undefined && {
       clientSecret: await readClientSecret(clientSecretFile),
@@ -230,7 +250,12 @@ export async function logIn(
   const id = idOf(`${link.clusterId} ${user} ${key}`);
   // The same user's tokens stay valid, because ending one cancels its running requests.
   if (previous?.id !== id) await previous?.endTokens();
-  await saveLogin(env, { id, link: login.link, credential }, store);
+  // A new link overrides the hosts that an earlier login has learned.
+  await store.set('hosts', login.link.hosts);
+  // Those hosts do not become witnesses by logging in again.
+  const linked = given?.hosts ?? previous?.linkedHosts ?? [];
+  const hosts = linked.length < MIN_WITNESSES ? login.link.hosts : linked;
+  await saveLogin(env, { id, link: { ...link, hosts }, credential }, store);
 
   const warnings: string[] = [];
   if (previous && !isSameCluster)

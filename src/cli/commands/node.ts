@@ -142,7 +142,8 @@ async function status(context: Context, { watch, ready }: StatusOptions): Promis
   for (let now = await fetch(); ; now = await client.refresh(fetch)) {
     const members = now.peerId === null ? [] : await membersToShow(context, client);
     const terminal = watch === true && !context.json && context.io.out.isTTY === true;
-    context.result(now, (s) => (terminal ? CLEAR : '') + statusText(s, members));
+    if (terminal && !context.quiet) context.data(CLEAR);
+    context.result(now, (s) => statusText(s, members));
     if (watch !== true) return ready === true && !now.ready ? 1 : 0;
     await sleep(WATCH_MS, undefined, { signal: context.signal });
   }

@@ -60,7 +60,7 @@ async function listForUser(context: Context, user: UserApprovals): Promise<void>
   });
   context.result(
     [...requests, ...mergeSessions(lists).map(({ value }) => value)],
-    (sessions) => sessionsText(context, sessions, user.nameOf, Date.now(), details),
+    (sessions) => sessionsText(context, sessions, user.nameOf, Date.now(), details, requests),
     (sessions) => sessions.map(({ sessionId }) => sessionId),
   );
 }

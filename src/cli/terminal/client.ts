@@ -153,6 +153,15 @@ export class ControlClient {
     return signal === undefined ? client : client.until(signal);
   }
 
+  /** Returns a client for each witness of a login, unless the user has chosen the host. */
+  async witnesses(): Promise<readonly ControlClient[] | undefined> {
+    return (await this.#options.failover?.witnesses?.())?.map((endpoint) => this.#on({ endpoint }));
+  }
+
+  warn(text: string): void {
+    this.#options.onWarning?.(text);
+  }
+
   /** Returns a client for the same daemon whose calls are also aborted by `signal`. */
   until(signal: AbortSignal): ControlClient {
     return new ControlClient({

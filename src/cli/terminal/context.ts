@@ -17,7 +17,7 @@ import { isClientPackage } from '../../system/version.ts';
 import type { ControlClient } from './client.ts';
 import { durationMs } from './duration.ts';
 import type { Failover } from './failover.ts';
-import { cutMiddle, visible, WIDTH, warningLines } from './text.ts';
+import { cutMiddle, visible, visibleLines, WIDTH, warningLines } from './text.ts';
 
 /** The global options, as parsed by commander. */
 export interface SharedOptions {
@@ -454,7 +454,8 @@ export class Context {
           .map((line) => `${visible(line)}\n`)
           .join(''),
       );
-    else this.data(human(document));
+    // Any field of a response may contain escape sequences, whatever its declared type.
+    else this.data(this.io.out.isTTY ? visibleLines(human(document)) : human(document));
   }
 
   /** Writes to stdout. */
@@ -469,7 +470,7 @@ export class Context {
 
   /** Prints progress or advice to stderr, but only for an interactive user. */
   inform(text: string): void {
-    if (this.showsProgress) this.io.err.write(`${text}\n`);
+    if (this.showsProgress) this.io.err.write(`${visibleLines(text)}\n`);
   }
 
   /** Whether stderr is a terminal, and neither `--json` nor `--quiet` is set. */

@@ -11,7 +11,7 @@ import { hostClock } from '../../client/host-clock.ts';
 import { type Connection, dial } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { attemptDelayMs, raceAttempts } from '../../client/node/happy-eyeballs.ts';
-import { fieldsOf } from '../../client/node/known-hosts.ts';
+import { fieldsOf, witnessesOf } from '../../client/node/known-hosts.ts';
 import type { Login } from '../../client/node/login.ts';
 import { callHost } from '../../client/node/pinned-call.ts';
 import { queryText } from '../../client/responses.ts';
@@ -49,6 +49,8 @@ export interface Failover {
   /** In the order in which they are tried. */
   readonly endpoints: readonly Endpoint[];
   run<T>(request: FailoverRequest, send: (attempt: Attempt) => Promise<T>): Promise<T>;
+  /** Returns the hosts that can confirm a response, unless the user has chosen the hosts. */
+  witnesses?(): Promise<readonly Endpoint[] | undefined>;
 }
 
 /** The interval and the timeout of the liveness check during a request. */
@@ -130,6 +132,13 @@ export class LoginFailover implements Failover {
       }
     }
     throw mostTelling(errors);
+  }
+
+  async witnesses(): Promise<readonly Endpoint[] | undefined> {
+    if (this.#selected.length > 0 || this.#endpoints.length < 2) return undefined;
+    await this.#login.loginKey();
+    const hosts = witnessesOf(this.#login.linkedHosts, this.#login.link.hosts);
+    return this.#endpoints.filter(({ peerId }) => hosts.some((host) => host.peerId === peerId));
   }
 
   async #moveTo(endpoint: Endpoint): Promise<void> {

@@ -27,13 +27,13 @@ export function nameLookup(members: readonly Named[], full = false): NameLookup 
   const removed = members.filter(({ isRemoved }) => isRemoved);
   return (peerId) => {
     const { name = '', isRemoved } = byId.get(peerId) ?? {};
-    if (name === '') return full ? peerId : cutMiddle(peerId);
+    if (name === '') return visible(full ? peerId : cutMiddle(peerId));
     // A name that contains an id suffix could impersonate the host with that id.
     const isUnique =
       shortNameOf(isRemoved ? removed : current, peerId) === name && !name.includes('..');
     const end = full ? peerId : `..${peerId.slice(-SUFFIX_LENGTH)}`;
     const notes = [...(isRemoved ? ['removed'] : []), ...(isUnique ? [] : [end])];
-    return notes.length === 0 ? visible(name) : `${visible(name)} (${notes.join(', ')})`;
+    return notes.length === 0 ? visible(name) : visible(`${name} (${notes.join(', ')})`);
   };
 }
 

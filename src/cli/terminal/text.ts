@@ -27,6 +27,9 @@ export const visible = (text: string): string =>
     return `\\u${(c.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`;
   });
 
+/** Like {@link visible}, but keeps line breaks and tabs. */
+export const visibleLines = (text: string): string => text.replaceAll(/[^\t\n]+/g, visible);
+
 /**
  * Returns an upper bound for the display width of a text. Characters from U+1100 on can be two
  * columns wide.

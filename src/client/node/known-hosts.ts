@@ -96,3 +96,23 @@ export function agreedHosts(
   for (const peerId of removed) hosts.delete(peerId);
   return hosts.size > 0 ? [...hosts.values()] : known;
 }
+
+/** The fewest hosts that can outvote one. */
+export const MIN_WITNESSES = 3;
+
+export const hasHost = (hosts: readonly HostAddress[], { peerId, pin }: HostAddress): boolean =>
+  hosts.some((one) => one.peerId === peerId && one.pin === pin);
+
+/**
+ * Returns the *witnesses*: the known hosts that vote on the access list and on public keys. One voter
+ * can admit any number of its own hosts (a Sybil attack), so only those in the link count. A link with
+ * too few hosts is filled up with the earliest additions.
+ */
+export function witnessesOf(
+  linked: readonly HostAddress[],
+  known: readonly HostAddress[],
+): readonly HostAddress[] {
+  const added = known.filter((host) => !hasHost(linked, host));
+  const excess = added.slice(Math.max(0, MIN_WITNESSES - linked.length));
+  return known.filter((host) => !excess.includes(host));
+}

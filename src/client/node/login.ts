@@ -86,6 +86,8 @@ const tokenEntry = ({ peerId, pin }: HostAddress): string => `token-${idOf([peer
 export class Login implements Authenticator {
   readonly id: string;
   readonly credential: CredentialSource;
+  /** The hosts in the link that the user supplied, without the changes that hosts have reported. */
+  readonly linkedHosts: readonly HostAddress[];
   /** Notified when the known hosts have changed. */
   readonly changes = new Listeners<void>();
   readonly #store: LoginStore;
@@ -115,7 +117,8 @@ export class Login implements Authenticator {
       now: this.#now,
       warn: (message, expiresAt) => this.#warnOfExpiry(this.#user() ?? '', expiresAt, message),
     });
-    this.#link = { ...link, hosts: validHosts(link.hosts) };
+    this.linkedHosts = validHosts(link.hosts);
+    this.#link = { ...link, hosts: this.linkedHosts };
     this.#digest = hostsDigest(this.#link.hosts);
     this.#setHosts(validHosts(store.get('hosts')));
     const { at, repeats, digest } = fieldsOf(store.get('polled'));
@@ -205,7 +208,9 @@ export class Login implements Authenticator {
       if (report === undefined) throw invalidResponse(host);
       reports.push(report);
       // Once a majority report the same, the other hosts cannot change the result.
-      const views = reports.map((one) => [hostsDigest(one.hosts)]);
+      const views = reports.map((one) => [
+        [hostsDigest(one.hosts), ...one.members.map(({ peerId }) => peerId).sort()].join(),
+      ]);
       if (majority(hosts.length, views).length > 0) decided.abort();
     };
     await Promise.all(

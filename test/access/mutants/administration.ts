@@ -19,7 +19,7 @@ export default [
   {
     rule: 'A new client needs a majority of all hosts',
     file: 'src/cli/commands/users/survey.ts',
-    snippet: '2 * support(list) > hosts.length',
+    snippet: '2 * support(list) > witnesses.length',
     replacement: 'support(list) > 0',
     test: 'test/cli/users/survey.test.ts',
     title: 'refuses a tie',
@@ -67,7 +67,7 @@ export default [
   {
     rule: 'A merge names no forged branch',
     file: 'src/cli/commands/users/survey.ts',
-    snippet: 'graph.areRelated(head, anchor) && ',
+    snippet: 'graph.areRelated(head, anchor) &&',
     replacement: '',
     test: 'test/cli/users/change.test.ts',
     title: 'forged branch',

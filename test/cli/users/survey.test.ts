@@ -48,7 +48,8 @@ describe('finding the current list', () => {
     const { ada, attic } = lab();
     const parents = [FIRST.hash, FORGED.hash];
     await ada.run(removeUsers(['max']));
-    attic.reset(FIRST, signedBy(createList({ ...FIRST.list, parents, serial: 2 ** 52 }), 'max'));
+    const leap = signedBy(createList({ ...FIRST.list, parents, serial: 1_000_001 }), 'max');
+    attic.reset(FIRST, leap, plus(leap, user('cy'), 'max'));
     expect((await survey(ada)).branches.map(namesIn)).toEqual(['ada,bob']);
   });
 

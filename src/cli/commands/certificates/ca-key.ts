@@ -2,6 +2,7 @@
  * The threshold key of a certificate authority (CA), and the fields that all `cert` commands build.
  * @module
  */
+
 import { randomBytes } from 'node:crypto';
 import { sha256 } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
@@ -14,6 +15,7 @@ import { type Extension, nameText, readName } from '../../../mpc/formats/x509-pa
 import { KEY_USAGES } from '../../../mpc/formats/x509-rights.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
+import { confirmedKey } from '../../terminal/quorum-read.ts';
 import { requestSignature, signTimeouts } from '../signing/request-signature.ts';
 
 export interface CaKey extends SigningKey {
@@ -30,8 +32,11 @@ export async function findCaKey(context: Context, key: string, meta?: string): P
   const request = { key, meta: checkMeta(meta) };
   signTimeouts(context);
   const client = await context.client({ waitForStart: true });
-  const view = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
+  const view = await confirmedKey(client, key);
   const { name, suite } = view;
+  // The name becomes the default path of the certificate.
+  if (String(name).includes('/'))
+    throw new BzzzError('BAD_MESSAGE', 'the host sent an invalid key name');
   if (suite !== 'ed25519' && suite !== 'ecdsa-p256') {
     throw new BzzzError('NOT_SUPPORTED', `key ${name} cannot be a certificate authority`, {
       why: `its suite is ${suite}`,

@@ -5,11 +5,10 @@
 import type { HostAddress } from '../../../access/types.ts';
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { matchesMember, resolveMember } from '../../../net/members/reference.ts';
-import type { RosterResponse } from '../../../node/schemas/schemas.ts';
+import { matchesMember, type Named, resolveMember } from '../../../net/members/reference.ts';
 import { isRole } from '../../../roster/types.ts';
 
-type Members = RosterResponse['members'];
+type Members = readonly (Named & { readonly role?: string | undefined })[];
 
 const SELF = 'self';
 const ALL = 'all';
@@ -52,9 +51,11 @@ export function resolveUserReaders(
   known: readonly HostAddress[],
   words: readonly string[],
 ): 'all' | readonly PeerId[] {
-  const names = new Map<string, string>(known.map(({ peerId, name }) => [peerId, name]));
-  const named = members.map((member) => ({ ...member, name: names.get(member.peerId) ?? '' }));
-  return resolveReaders(named, undefined, words);
+  const hosts = new Map<string, Members[number]>(
+    members.map(({ peerId, role }) => [peerId, { peerId, role }]),
+  );
+  for (const { peerId, name } of known) hosts.set(peerId, { ...hosts.get(peerId), peerId, name });
+  return resolveReaders([...hosts.values()], undefined, words);
 }
 
 function resolveWord(members: Members, self: string | undefined, word: string): readonly string[] {

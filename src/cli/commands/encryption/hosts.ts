@@ -2,12 +2,14 @@
  * Finds the key of `encrypt` or `decrypt` on any host of the login or the token file.
  * @module
  */
+
 import { errorLine } from '../../../base/error-line.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
 import { isDecryptionSuite } from '../../../mpc/types.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
+import { confirmedKey } from '../../terminal/quorum-read.ts';
 import { warningLines } from '../../terminal/text.ts';
 
 /**
@@ -24,7 +26,9 @@ export async function findDecryptionKey(
     onTokenFailover: (error) =>
       context.io.err.write(warningLines([`trying the next host: ${errorLine(error)}`])),
   });
-  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const key = await (verb === 'encrypt'
+    ? confirmedKey(client, name)
+    : client.invoke('GET /v1/keys/:name', { params: { name } }));
   if (isDecryptionSuite(key.suite)) return { key, client };
   throw new BzzzError('NOT_SUPPORTED', `key ${key.name} is a signing key, and cannot ${verb}`, {
     why: `${key.suite} keys only sign`,

@@ -11,6 +11,7 @@ import { openPgpKey, userIdOf } from '../../../mpc/formats/files/openpgp-write.t
 import type { StatusResponse } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
+import { confirmedKey, quorumRead } from '../../terminal/quorum-read.ts';
 import { requestSignature } from './request-signature.ts';
 
 /**
@@ -22,14 +23,18 @@ export async function openPgpExport(
   client: ControlClient,
   name: string,
 ): Promise<string> {
-  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
+  const key = await confirmedKey(client, name);
   if (key.suite !== 'ed25519') {
     throw new BzzzError('NOT_SUPPORTED', `cannot export a ${key.suite} key in OpenPGP format`, {
       why: 'OpenPGP export only supports Ed25519 keys',
       hint: 'create a key with --suite ed25519',
     });
   }
-  const { cluster } = (await client.invoke('GET /v1/status')) as StatusResponse;
+  const { cluster } = await quorumRead(
+    client,
+    async (host) => (await host.invoke('GET /v1/status')) as StatusResponse,
+    (status) => status.cluster,
+  );
   const publicKey = Buffer.from(key.publicKey, 'hex');
   const { preimage, text } = openPgpKey(publicKey, userIdOf(key.name, cluster));
   const digest = createHash('sha512').update(preimage).digest();

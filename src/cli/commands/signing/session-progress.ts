@@ -15,6 +15,7 @@ import type { StatusResponse } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames, type NameLookup, nameLookup } from '../../terminal/host-names.ts';
+import { visible } from '../../terminal/text.ts';
 import { SLOW_MS, whileWaiting } from '../../terminal/while-waiting.ts';
 import { approversText, shortId } from '../texts/key-changes.ts';
 import { decisionText, isWaiting, refusalTexts } from '../texts/sessions-text.ts';
@@ -209,7 +210,7 @@ export function whileRunning<T>(
     printer.decisions(session.decisions ?? [], nameOf);
     if (text !== lastText && text !== '') {
       lastText = text;
-      if (needsApproval) context.io.err.write(`${text}\n`);
+      if (needsApproval) context.io.err.write(`${visible(text)}\n`);
       else context.inform(text);
     }
     if (needsApproval) printer.deadline(session);

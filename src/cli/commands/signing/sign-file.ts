@@ -25,6 +25,7 @@ import {
   openPgpText,
   trailerOf,
 } from '../../../mpc/formats/files/openpgp-write.ts';
+import { verifyEd25519 } from '../../../mpc/formats/files/plain-check.ts';
 import { NAMESPACE, sshSignatureText } from '../../../mpc/formats/files/ssh.ts';
 import type { FileFormat } from '../../../mpc/formats/files/types.ts';
 import { isSshSuite } from '../../../mpc/formats/types.ts';
@@ -105,6 +106,12 @@ const WRITERS: Readonly<Record<Format, FormatWriter>> = {
     async write({ options, key, publicKey, hash, bytes, sign }) {
       const digest = hash.digest();
       const signature = await sign(digest, bytes);
+      // The response starts the next message, so a host could have any bytes signed in its place.
+      if (!verifyEd25519(publicKey, digest, signature)) {
+        throw new BzzzError('BAD_MESSAGE', 'the host returned an invalid signature', {
+          hint: 'tell an administrator, because the host may be compromised',
+        });
+      }
       const comment = options.comment ?? defaultComment(options.file);
       // minisign needs a second signature, over the first signature and the comment. The signing
       // hosts get the file's digest too, to check which file the first signature covers. For a

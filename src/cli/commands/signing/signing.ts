@@ -3,6 +3,7 @@
  * formats of other tools to sign-file.ts and verify-file.ts.
  * @module
  */
+
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
@@ -26,6 +27,7 @@ import {
   tooLargeToSign,
 } from '../../terminal/input.ts';
 import { confirmOverwrite, type ExistingFile, writeOutput } from '../../terminal/output-file.ts';
+import { confirmedKey, quorumRead } from '../../terminal/quorum-read.ts';
 import { fields } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
 import { warnOfNearMiss } from './near-miss-warning.ts';
@@ -205,7 +207,7 @@ async function verify(
   if (isToolFormat(given)) {
     const { verifyNamed } = await import('./verify-file.ts');
     const client = await context.client(KEY_LOOKUP);
-    const known = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
+    const known = await confirmedKey(client, key);
     return verifyNamed(context, known, given, dash, options);
   }
   warnIgnored(context, { namespace: options.namespace }, 'because only ssh signatures have one');
@@ -214,16 +216,17 @@ async function verify(
   const client = await context.client(KEY_LOOKUP);
   const request =
     octets.length > LIMITS.signMessageBytes
-      ? verifyLarge(
-          await client.invoke('GET /v1/keys/:name', { params: { name: key } }),
-          octets,
-          given,
-        )
-      : client.invoke('POST /v1/keys/:name/verify', {
-          params: { name: key },
-          query: { signature, hash: options.hash, path: options.path },
-          octets,
-        });
+      ? verifyLarge(await confirmedKey(client, key), octets, given)
+      : quorumRead(
+          client,
+          (host) =>
+            host.invoke('POST /v1/keys/:name/verify', {
+              params: { name: key },
+              query: { signature, hash: options.hash, path: options.path },
+              octets,
+            }),
+          ({ valid }) => valid,
+        );
   const done = await whileSlow(context, request, () => 'waiting for the daemon...');
   const why = done.valid || context.json ? '' : await likelyCause(client, key, given);
   context.result(done, ({ valid }) =>

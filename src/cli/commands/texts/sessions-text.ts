@@ -38,7 +38,7 @@ const approverText = ({ by, peerId, reason }: DecisionView, nameOf: NameLookup):
   `${visible(by)} on ${nameOf(peerId)}${reason === undefined ? '' : `: ${escapeText(reason)}`}`;
 
 export const decisionText = (decision: DecisionView, nameOf: NameLookup): string =>
-  `${decision.state} by ${approverText(decision, nameOf)}`;
+  `${visible(decision.state)} by ${approverText(decision, nameOf)}`;
 
 /**
  * Describes each refusal of a signature, such as `cellar denied the request: not on a Friday`.
@@ -107,6 +107,7 @@ export function requestsOf(sessions: readonly SessionResponse[]): readonly Liste
 /**
  * Formats the table of `session ls`, followed by the pending approvals.
  * @param details the details of pending signing requests, by session ID.
+ * @param prompted the sessions that may be shown as pending approvals.
  */
 export const sessionsText = (
   context: Context,
@@ -114,6 +115,7 @@ export const sessionsText = (
   nameOf: NameLookup,
   nowMs: number,
   details: ReadonlyMap<string, readonly Detail[]> = new Map(),
+  prompted = sessions,
 ): string =>
   [
     table(
@@ -128,7 +130,7 @@ export const sessionsText = (
       ]),
       context.tableWidth,
     ),
-    ...sessions.filter(waitsForYou).map((session) => {
+    ...prompted.filter(waitsForYou).map((session) => {
       const { sessionId, approval } = session;
       const id = shortId(context, sessionId);
       const request =

@@ -3,6 +3,7 @@
  * directory. Responses are validated, and lists come only from their signed bytes.
  * @module
  */
+
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
@@ -17,6 +18,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import { keyFingerprint } from '../../../base/ssh-signature.ts';
 import { hostClock } from '../../../client/host-clock.ts';
 import { stateFolder } from '../../../client/node/home.ts';
+import { hasHost, witnessesOf } from '../../../client/node/known-hosts.ts';
 import type { Login } from '../../../client/node/login.ts';
 import { makeDirs } from '../../../client/node/make-dirs.ts';
 import { callHost } from '../../../client/node/pinned-call.ts';
@@ -96,6 +98,26 @@ function listHost(
   };
 }
 
+const NEW_LINK =
+  'check `bzzz roster` on a host that you trust, run `bzzz access link` there, and log in with that link';
+
+/** @throws NO_QUORUM if one compromised host could have replaced the others. */
+function checkedWitnesses({ io }: Context, { linkedHosts, link: { hosts } }: Login) {
+  const witnesses = witnessesOf(linkedHosts, hosts);
+  const removed = linkedHosts.filter((host) => !hasHost(hosts, host));
+  const changes = [
+    ...removed.map(({ name }) => `removed ${name}`),
+    ...hosts.filter((host) => !witnesses.includes(host)).map(({ name }) => `added ${name}`),
+  ];
+  const why = `the hosts differ from your link (${changes.join(', ')})`;
+  if (2 * removed.length >= linkedHosts.length) {
+    const message = 'too few hosts of your link remain to verify the access list';
+    throw new BzzzError('NO_QUORUM', message, { why, hint: NEW_LINK });
+  }
+  if (changes.length > 0) io.err.write(warningLines([`${why}; ${NEW_LINK}`]));
+  return witnesses;
+}
+
 /** Connects to every host of a login. @throws BAD_USAGE with `--endpoint`. */
 export async function connectAll(context: Context, login: Login): Promise<AdminDeps> {
   const timeoutMs = context.timeoutMs ?? HOST_MS;
@@ -105,6 +127,7 @@ export async function connectAll(context: Context, login: Login): Promise<AdminD
   const clients = await context.clients({ waitForStart: false, timeoutMs });
   const { clusterId, hosts: addresses } = login.link;
   const nameOf = nameLookup(addresses);
+  const witnesses = checkedWitnesses(context, login);
   const hosts = addresses.map((address) => {
     const { peerId } = address;
     const client = clients.find((one) => one.peerId === peerId);
@@ -114,7 +137,8 @@ export async function connectAll(context: Context, login: Login): Promise<AdminD
         hint: 'omit --endpoint, and unset BZZZ_ENDPOINT',
       });
     }
-    return listHost({ peerId, name: nameOf(peerId) }, clusterId, client, (json, signal) =>
+    const member = { peerId, name: nameOf(peerId), isWitness: witnesses.includes(address) };
+    return listHost(member, clusterId, client, (json, signal) =>
       callHost(address, 'POST /v1/access', {
         json,
         timeoutMs,

@@ -17,7 +17,7 @@ export interface Member {
   readonly name: string;
 }
 
-export interface HostState {
+interface HostState {
   /** The host's current list. */
   readonly head: SignedList;
   readonly members: readonly Member[];
@@ -33,6 +33,8 @@ export interface ClusterKey {
 
 /** One host, without failover. */
 export interface ListHost extends Member {
+  /** False for a host that has no vote, because the user's link lacks it. @default true */
+  readonly isWitness?: boolean;
   state(signal: AbortSignal): Promise<HostState>;
   /** Returns one page of the lists that follow `after`, or of the host's whole chain. */
   history(after: ListHash | undefined, signal: AbortSignal): Promise<readonly SignedList[]>;

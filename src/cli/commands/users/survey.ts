@@ -42,10 +42,12 @@ export async function survey(deps: AdminDeps): Promise<Survey> {
   const reported = [...heads.values()];
   const graph = new ListGraph(known, [...reported, ...(await fetchLists(deps, heads, known))]);
 
+  const witnesses = hosts.filter(({ isWitness = true }) => isWitness);
+  const votes = witnesses.flatMap((host) => heads.get(host) ?? []);
   const support = (list: SignedList): number =>
-    reported.filter((head) => graph.descends(head, list)).length;
-  const agreed = graph.lists.findLast((list) => 2 * support(list) > hosts.length);
-  const isUnanimous = agreed !== undefined && support(agreed) === hosts.length;
+    votes.filter((head) => graph.descends(head, list)).length;
+  const agreed = graph.lists.findLast((list) => 2 * support(list) > witnesses.length);
+  const isUnanimous = agreed !== undefined && support(agreed) === witnesses.length;
   const anchor = anchorOf(graph, known, agreed, isUnanimous);
   if (anchor === undefined)
     throw heads.size === 0 ? mainFailure(failures) : undecided(heads, failures);

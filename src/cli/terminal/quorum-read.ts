@@ -1,0 +1,59 @@
+/**
+ * Quorum reads, for facts that a client cannot verify, such as a key's public key. A login's serving
+ * host is arbitrary and may lie, so two witnesses (client/node/known-hosts.ts) must agree.
+ * @module
+ */
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { isUnavailable, mostTelling } from '../../client/retry-policy.ts';
+import type { ControlClient } from './client.ts';
+
+/**
+ * A host that the user has chosen is trusted. So is the only available host, with a warning.
+ * @param factOf selects the part of a response that is equal on all honest hosts.
+ * @throws CONFLICT if the hosts disagree; the errors of `read`.
+ */
+export async function quorumRead<T>(
+  client: ControlClient,
+  read: (host: ControlClient) => Promise<T>,
+  factOf: (response: T) => unknown,
+): Promise<T> {
+  const hosts = await client.witnesses();
+  if (hosts === undefined) return read(client);
+  const responses = new Map<string, { readonly name: string; readonly value: T }>();
+  const errors: BzzzError[] = [];
+  const decided = new AbortController();
+  let agreed: T | undefined;
+  const ask = async (host: ControlClient): Promise<void> => {
+    const value = await read(host.until(decided.signal));
+    const fact = JSON.stringify(factOf(value));
+    if (responses.has(fact)) {
+      agreed ??= value;
+      decided.abort();
+    }
+    responses.set(fact, { name: host.name, value });
+  };
+  await Promise.all(
+    hosts.map((host) => ask(host).catch((thrown) => errors.push(toBzzzError(thrown)))),
+  );
+  if (agreed !== undefined) return agreed;
+  const [only, other] = responses.values();
+  if (only && other) {
+    throw new BzzzError('CONFLICT', `${only.name} and ${other.name} gave different responses`, {
+      why: 'one of them is outdated or compromised, and no other host confirms either',
+      hint: 'start the other hosts, or name one that you trust with --endpoint NAME',
+    });
+  }
+  const isRefused = errors.some((error) => !isUnavailable(error) && error.details.sent !== false);
+  if (isRefused || errors.length === client.knownHosts?.length) throw mostTelling(errors);
+  const { name, value } = only ?? { value: await read(client), name: client.name };
+  client.warn(`no other host of your link is available to confirm the response of ${name}`);
+  return value;
+}
+
+/** Looks up a key whose public key the user will rely on. */
+export const confirmedKey = (client: ControlClient, name: string) =>
+  quorumRead(
+    client,
+    (host) => host.invoke('GET /v1/keys/:name', { params: { name } }),
+    (key) => [key.name, key.keyId, key.suite, key.publicKey],
+  );

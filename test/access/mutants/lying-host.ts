@@ -1,0 +1,42 @@
+export default [
+  {
+    rule: "A host's response is verified before it becomes part of a signed message",
+    file: 'src/cli/commands/signing/sign-file.ts',
+    snippet: '!verifyEd25519(publicKey, digest, signature)',
+    replacement: 'false',
+    test: 'test/cli/lying-host.test.ts',
+    title: 'minisign comment',
+  },
+  {
+    rule: 'Two hosts must agree on a public key',
+    file: 'src/cli/terminal/quorum-read.ts',
+    snippet: 'responses.has(fact)',
+    replacement: 'true',
+    test: 'test/cli/lying-host.test.ts',
+    title: 'must agree',
+  },
+  {
+    rule: 'A removed host cannot end a poll early',
+    file: 'src/client/node/login.ts',
+    snippet: '...one.members.map(({ peerId }) => peerId).sort()',
+    replacement: '0',
+    test: 'test/cli/lying-host.test.ts',
+    title: 'forgets a removed host',
+  },
+  {
+    rule: 'Only the hosts of the link vote on the list',
+    file: 'src/cli/commands/users/connect.ts',
+    snippet: 'witnesses.includes(address)',
+    replacement: 'true',
+    test: 'test/cli/lying-host.test.ts',
+    title: 'have no vote',
+  },
+  {
+    rule: 'Administrators need most hosts of their link',
+    file: 'src/cli/commands/users/connect.ts',
+    snippet: '2 * removed.length >= linkedHosts.length',
+    replacement: 'false',
+    test: 'test/cli/lying-host.test.ts',
+    title: 'cannot take the place',
+  },
+];

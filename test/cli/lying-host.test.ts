@@ -1,0 +1,191 @@
+/** Commands of a user whose preferred host, `a`, lies. */
+
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, it } from 'vitest';
+import { formatLink } from '../../src/access/link.ts';
+import { createList, type SignedList } from '../../src/access/list.ts';
+import { toHex } from '../../src/base/bytes.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import { resolveUserReaders } from '../../src/cli/commands/content/readers.ts';
+import { listRequest } from '../../src/cli/commands/users/connect.ts';
+import { Context } from '../../src/cli/terminal/context.ts';
+import { loginFromTokens } from '../../src/client/node/login-file.ts';
+import { admin, firstList, keyOf } from '../access/support.ts';
+import { FakeHost, fakeCluster, loginText, mesh } from '../client/login-hosts.ts';
+import { inProcess } from './harness.ts';
+
+const ESCAPE = '\u001b[2J';
+const KEY = { name: 'k', suite: 'ed25519', publicKey: toHex(keyOf('k').publicKey) };
+const OTHER = toHex(keyOf('eve').publicKey);
+
+function serve(hosts: readonly FakeHost[], routes: Record<string, unknown>): void {
+  for (const host of hosts) {
+    host.serve = ({ path }) => {
+      if (path.slice(4) in routes) return routes[path.slice(4)];
+      throw new BzzzError('NOT_FOUND', 'not found');
+    };
+  }
+}
+
+async function setUp() {
+  const cluster = await fakeCluster();
+  const { home, link } = cluster;
+  const env = { HOME: home, BZZZ_TOKEN: loginText(link) };
+  const login = () => loginFromTokens([env.BZZZ_TOKEN], env, {})!;
+  const bzzz = (line: string) =>
+    inProcess(line.replaceAll('~', home).split(' '), { home, env, input: 'text' });
+  return { ...cluster, login, bzzz };
+}
+
+it("does not sign a host's bytes in a minisign comment", async () => {
+  const { hosts, bzzz } = await setUp();
+  serve(hosts, { 'keys/k': KEY, sign: { signature: '61'.repeat(64) } });
+  const { stderr } = await bzzz('sign k --format minisign --message v1');
+  expect(hosts.flatMap((host) => host.requests('/v1/sign'))).toHaveLength(1);
+  expect(stderr).toContain('invalid signature');
+});
+
+describe('facts about a key', () => {
+  it('need two hosts, unless only one is available', async () => {
+    const { a, b, c, bzzz } = await setUp();
+    serve([a], { 'keys/k/export': { text: 'false\n' }, 'keys/k/verify': { valid: true } });
+    serve([b, c], { 'keys/k/export': { text: 'true\n' }, 'keys/k/verify': { valid: false } });
+    const exported = () => bzzz('key export k --format pem');
+    expect(await exported()).toMatchObject({ stdout: 'true\n', stderr: '' });
+    expect((await bzzz('verify k --message m --signature 00 --json')).code).toBe(1);
+    serve([b, c], {});
+    expect((await exported()).stderr).toContain('not found');
+    b.mode = c.mode = 'down';
+    expect((await exported()).stderr).toContain('warning: no other host');
+  });
+
+  it.each([
+    ['encrypt k', 'x25519', { publicKey: OTHER }],
+    ['cert ca k --subject CN=lab --out ~/ca.crt', 'ed25519', { publicKey: OTHER }],
+    ['key export k --format openpgp', 'ed25519', { name: 'eve' }],
+  ])('must agree for %s', async (line, suite, lie) => {
+    const { a, b, c, bzzz } = await setUp();
+    serve([a], { 'keys/k': { ...KEY, suite, ...lie } });
+    serve([b], { 'keys/k': { ...KEY, suite } });
+    c.mode = 'down';
+    expect((await bzzz(line)).stderr).toContain('different responses');
+  });
+
+  it('do not choose the path of a certificate', async () => {
+    const { a, home, bzzz } = await setUp();
+    const name = join(home, 'planted');
+    serve([a], { 'keys/k': { ...KEY, name }, sign: { signature: '61'.repeat(64) } });
+    const { stderr } = await bzzz('cert ca k --subject CN=lab --endpoint a');
+    expect(existsSync(`${name}.crt`)).toBe(false);
+    expect(stderr).toContain('invalid key name');
+  });
+});
+
+describe('the readers of a file', () => {
+  it('are not chosen by a former name, or by omitting a namesake', async () => {
+    const [a, b] = (await fakeCluster()).link.hosts;
+    const roster = [{ ...a, formerName: 'b' }] as never;
+    expect(resolveUserReaders(roster, [a!, b!], ['b'])).toEqual([b!.peerId]);
+    expect(() => resolveUserReaders(roster, [{ ...a!, name: 'b' }, b!], ['b'])).toThrow(
+      'ambiguous',
+    );
+  });
+
+  it('are not chosen by a false role', async () => {
+    const { a, b, c, bzzz } = await setUp();
+    for (const host of [a, b])
+      serve([host], { roster: { members: [{ ...host.address, role: 'observer' }] } });
+    c.mode = 'down';
+    const { stderr } = await bzzz('put ucxl://shared:docs@lab:x/f --for observer -');
+    expect(stderr).toContain('different responses');
+  });
+});
+
+it('forgets a removed host that responds before the last honest one', async () => {
+  const { a, b, c, link, login } = await setUp();
+  mesh(b, c);
+  a.view = b.view;
+  a.members = link.hosts;
+  c.delay = () => sleep(300);
+  const own = login();
+  await own.refresh();
+  expect(own.link.hosts).toEqual(b.view);
+});
+
+describe('hosts that a voter has admitted', () => {
+  const real = firstList([admin('ada')]);
+  const forged = createList({ ...real.list, serial: 9, users: [admin('ada'), admin('eve')] });
+  const routes = (list: SignedList) => ({
+    access: { ...listRequest(list), members: [] },
+    'access/history': { lists: [] },
+  });
+  async function outnumbered() {
+    const all = await setUp();
+    const planted = await Promise.all([FakeHost.start('d'), FakeHost.start('e')]);
+    mesh(...all.hosts, ...planted);
+    await all.login().refresh();
+    serve([all.b, all.c], routes(real));
+    serve([all.a, ...planted], routes(forged));
+    return { ...all, planted };
+  }
+
+  it('have no vote on the access list', async () => {
+    const { stdout, stderr } = await (await outnumbered()).bzzz('user ls -q');
+    expect(stdout).toBe('ada\n');
+    expect(stderr).toContain('added d, added e');
+  });
+
+  it('cannot take the place of the hosts in the link', async () => {
+    const { a, planted, bzzz } = await outnumbered();
+    mesh(a, ...planted);
+    expect((await bzzz('user ls -q')).stderr).toContain('too few hosts of your link');
+  });
+});
+
+describe('the terminal', () => {
+  it('shows no approval prompt that a host wrote', async () => {
+    const { hosts, bzzz } = await setUp();
+    const change = { key: 'k', state: 'open', answer: 'waiting', after: null };
+    const session = {
+      sessionId: 'a'.repeat(64),
+      state: 'running',
+      initiator: ESCAPE,
+      createdAt: new Date(),
+      change,
+    };
+    serve(hosts, { approvals: [], sessions: [session] });
+    const { code, stdout } = await bzzz('session ls');
+    expect(stdout).not.toContain('pending approval');
+    expect(code).toBe(0);
+  });
+
+  it('gets no control characters from decisions', async () => {
+    const { hosts, bzzz } = await setUp();
+    const decisions = [{ state: ESCAPE, by: 'x', peerId: ESCAPE }];
+    serve(hosts, { 'keys/k': KEY, sign: { signature: '00', decisions } });
+    const { stderr } = await bzzz('sign k --message m -q');
+    expect(stderr).toContain('\\u001b[2J by x on \\u001b[2J');
+  });
+
+  it('gets no control characters from results', () => {
+    const lines: unknown[] = [];
+    const out = { isTTY: true, write: (text: unknown) => lines.push(text) };
+    const io = { out, err: out, stdin: Readable.from([]), env: {} };
+    const context = new Context({}, new Map(), new AbortController().signal, io);
+    context.result(`${ESCAPE}\n`, String);
+    context.inform(ESCAPE);
+    expect(lines).toEqual(['\\u001b[2J\n', '\\u001b[2J\n']);
+  });
+});
+
+it('asks before it signs in to the application that a link names', async () => {
+  const { a, link, home } = await fakeCluster();
+  const providers = [{ issuer: `https://${a.address.endpoints[0]}`, client: 'kubernetes' }];
+  const words = ['login', formatLink({ ...link, providers })];
+  const { stderr } = await inProcess(words, { home, terminal: true, input: 'n\n' });
+  expect(stderr).toContain('application "kubernetes"');
+  expect(a.connections).toBe(0);
+});
