@@ -76,14 +76,16 @@ export const isTransient = (error: BzzzError): boolean =>
 export const shouldFailOver = (kind: CallKind, error: BzzzError): boolean =>
   isTransient(error) && (kind !== 'other' || error.details.sent === false);
 
-// In the following functions, a path may have a query string.
+// In the following functions, a path may have a query string. test/client/route-lists.test.ts
+// compares their routes with those of the daemon.
 
 /** Whether a request makes the holders of a key sign or decrypt. */
 export const isKeyOperation = (path: string): boolean =>
   /^\/v1\/(?:sign|decrypt|decrypt\/age)(?:\?|$)/.test(path);
 
+/** Whether a route accepts an idempotency key. */
 export const isWrite = (method: string, path: string): boolean =>
-  /^(?:POST \/v1\/records\/put|DELETE \/v1\/records)(?:\?|$)/.test(`${method} ${path}`);
+  /^(?:POST \/v1\/records\/(?:put|post)|DELETE \/v1\/records)(?:\?|$)/.test(`${method} ${path}`);
 
 /** These POST routes change nothing. */
 const READ_ONLY = /^\/v1\/(?:keys\/[^/]+\/(?:verify|encrypt)|records\/unseal)(?:\?|$)/;
@@ -122,14 +124,17 @@ export function checkAnyHost(method: string, path: string, body?: unknown): void
 
 /**
  * Whether a host refused a request that another may accept: its access list or its keys lag behind,
- * or it is not a key's requester, an encrypted file's reader or an address's writer.
+ * or it is not a voter, a key's requester, an encrypted file's reader, an address's writer or an
+ * invitation's issuer.
  */
 export function isHostRefusal(path: string, error: BzzzError): boolean {
   const { code, details } = error;
   if (isDenied(error)) return false;
   if (details.sent === false || (details.access ?? details.own) !== undefined) return true;
   if (code === 'UNAUTHORISED') return details.scope !== 'owner';
-  if (code === 'NOT_FOUND') return isKeyOperation(path) || path.startsWith('/v1/keys/');
+  if (code === 'NOT_FOUND')
+    return isKeyOperation(path) || /^\/v1\/(?:keys|invitations)\//.test(path);
+  if (code === 'NOT_A_VOTER') return true;
   if (code === 'REFUSED_BY_POLICY' && details.rule === 'stopped') return failedBeforeHolders(error);
   return code === 'NOT_A_READER' || code === 'NOT_A_MEMBER' || isRequesterRejected(error);
 }

@@ -109,6 +109,9 @@ describe.each(['cli', 'library'] as const)('%s', (transport) => {
     ['POST /v1/keys', {}, refuse('UNAUTHORISED')],
     ['POST /v1/keys', {}, refuse('BUSY', { access: 'forked' })],
     ['POST /v1/decrypt', {}, hangUp],
+    ['POST /v1/records/post', { request: 'ab'.repeat(16) }, hangUp],
+    ['POST /v1/invitations', {}, refuse('NOT_A_VOTER')],
+    ['DELETE /v1/invitations/ab', undefined, refuse('NOT_FOUND')],
     ['POST /v1/keys/k/encrypt', { plaintext: '' }, hangUp],
   ])('skips a host that cannot serve %s (%#)', async (route, body, serve) => {
     const { a, send } = await start();

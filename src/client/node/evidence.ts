@@ -107,7 +107,8 @@ type SubjectOf = (
   request: OutgoingRequest,
 ) => Subject | undefined | Promise<Subject | undefined>;
 
-const SUBJECTS = new Map<string, SubjectOf>([
+/** The routes that accept evidence. */
+export const SUBJECTS = new Map<string, SubjectOf>([
   ['POST /v1/sign', signSubject],
   ['POST /v1/decrypt', decryptSubject],
   ['POST /v1/decrypt/age', ageSubject],
