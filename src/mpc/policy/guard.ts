@@ -160,12 +160,14 @@ function checkPermission(
   if (user === undefined) throw userRefusal('user', key, `user ${name} is not in the access list`);
   refusing('user', key, () => checkUnexpired(user, wallMs));
   const { keyId } = key;
-  if (operation.action !== 'sign') {
+  if (operation.action === 'decrypt' || operation.action === 'decrypt-age') {
     const label = operation.action === 'decrypt' ? operation.label : null;
     if (mayUseKey(list, user, { scope: 'decrypt', keyId, label })) return;
     const what = label ? ` the label "${label}"` : '';
     throw userRefusal('user', key, `user ${name} may not decrypt${what} with key ${key.name}`);
   }
+  // A new action must get its own permission check, or this line does not compile.
+  operation.action satisfies 'sign';
   if (mayUseKey(list, user, { scope: 'sign', keyId })) return;
   const rules = signingRulesOf(list, user, keyId);
   if (rules.length === 0)
