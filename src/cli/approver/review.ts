@@ -6,7 +6,6 @@
 import type { Subject } from '../../access/statements.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
-import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { escapeText } from '../../base/escape.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -14,6 +13,7 @@ import { describeRaw, rawMessage } from '../../mpc/formats/raw.ts';
 import type { RequestSummary } from '../../mpc/formats/types.ts';
 import { parseEcdsaOptions } from '../../mpc/policy/ecdsa-request.ts';
 import { hashRequest } from '../../mpc/policy/request.ts';
+import { decryptionSummary } from '../../mpc/review/decryption.ts';
 import { type Detail, listRow, row } from '../../mpc/review/detail.ts';
 import { requestDetails } from '../../mpc/review/message.ts';
 import { ECDSA_HASHES } from '../../mpc/types.ts';
@@ -37,19 +37,16 @@ type SignSubject = Extract<Subject, { action: 'sign' }>;
 function decryptionDisplay(subject: Exclude<Subject, SignSubject>): Display {
   if (subject.action === 'decrypt') {
     const label = escapeText(subject.label);
-    const text = `decryption of a ciphertext ${label === '' ? 'without a label' : `labeled "${label}"`}`;
     return {
-      what: { form: 'decrypt', text, fields: { count: 1, label } },
+      what: decryptionSummary(1, label),
       details: [row('label', label === '' ? '(none)' : label)],
     };
   }
-  const count = subject.shares.length;
-  const text = `decryption of up to ${counted(count, 'age file')} of the requester's choice`;
   const stanzas = subject.shares.map(
     (share) => `-> X25519 ${Buffer.from(share).toString('base64').replace('=', '')}`,
   );
   return {
-    what: { form: 'decrypt', text, fields: { count, label: null } },
+    what: decryptionSummary(stanzas.length, null),
     details: [
       listRow('stanzas', stanzas),
       row('warning', 'to tell which file this is, compare the stanzas with its first lines'),

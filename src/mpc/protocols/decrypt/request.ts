@@ -6,7 +6,6 @@
 import type { ClusterId, KeyId, PeerId, RequestId } from '../../../base/brands.ts';
 import { taggedHash, taggedHashHex, toHex, utf8Bytes } from '../../../base/bytes.ts';
 import { encode } from '../../../base/codec.ts';
-import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
 import type { RequestSummary } from '../../formats/types.ts';
@@ -19,6 +18,7 @@ import {
 } from '../../policy/guard.ts';
 import { checkAge } from '../../policy/max-age.ts';
 import { checkCaller, checkMember, checkRequester } from '../../policy/policy.ts';
+import { decryptionSummary } from '../../review/decryption.ts';
 import type { Services } from '../../runtime/services.ts';
 import { checkUser } from '../../runtime/users.ts';
 import type { KeyInfo } from '../../types.ts';
@@ -129,15 +129,8 @@ export const checkDecryptingUser = (
 ): Attribution | undefined =>
   needsList(key, request.requestedBy) ? checkUser(keyRequestOf(key, request), deps) : undefined;
 
-/** Describes a request for approvers and for the policy program. */
-export function summaryOf({ points, label }: DecryptionRequest): RequestSummary {
-  const count = points.length;
-  const text =
-    label === null
-      ? `decryption of up to ${counted(count, 'age file')} of the requester's choice`
-      : `decryption of a ciphertext ${label === '' ? 'without a label' : `labeled "${label}"`}`;
-  return { form: 'decrypt', text, fields: { count, label } };
-}
+export const summaryOf = ({ points, label }: DecryptionRequest): RequestSummary =>
+  decryptionSummary(points.length, label);
 
 /** The id under which a request that needs approval is listed among the sessions. */
 export const sessionIdOf = ({ requestId, requester, key }: DecryptionRequest): string =>
