@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,6 +15,7 @@ import {
 } from '../../../src/cli/commands/users/list-yaml.ts';
 import { isPastedKey, sshFingerprints } from '../../../src/cli/commands/users/ssh-keys.ts';
 import { admin, CLUSTER, firstList, keyOf, user } from '../../access/support.ts';
+import { lacks } from '../../support/programs.ts';
 import { exported, FIRST, minus, RELEASE } from './lab.ts';
 
 const keyLine = (name: string, type = 'ssh-ed25519'): string =>
@@ -22,7 +23,7 @@ const keyLine = (name: string, type = 'ssh-ed25519'): string =>
 const ADA = fingerprintOfKey(keyOf('ada'));
 
 describe('SSH public keys', () => {
-  it.skipIf(spawnSync('ssh-keygen', ['-?']).error).each(['ed25519', 'ecdsa', 'rsa -b 2048'])(
+  it.skipIf(lacks('ssh-keygen')).each(['ed25519', 'ecdsa', 'rsa -b 2048'])(
     'agrees with ssh-keygen about a key of type %s',
     (type) => {
       const cwd = mkdtempSync(join(tmpdir(), 'bzzz-ssh-'));
