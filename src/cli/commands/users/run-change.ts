@@ -102,7 +102,8 @@ export async function runChange(
     const admins = (shown?.parents ?? []).flatMap(({ list }) => list.users.filter(maySignLists));
     const fingerprints = admins.flatMap(({ credentials }) => credentials.map(credentialText));
     const { signal, io } = context;
-    const options = { env: io.env, signal, credential: login.credential, fingerprints };
+    const tell = (text: string): void => void io.err.write(linesText([text]));
+    const options = { env: io.env, signal, tell, credential: login.credential, fingerprints };
     return signAsUser('list@bzzz', content, options);
   };
   const outcome = await changeList({ ...deps, review, sign, onSigned }, edit);
