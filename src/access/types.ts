@@ -34,6 +34,9 @@ export const ACCESS_LIMITS = {
   workloadTokenMs: HOUR_MS,
 } as const;
 
+/** More users than fit into an access list. */
+export const MAX_USERS = 1_024;
+
 /** Lowercase, so that two users never differ only in case. */
 export const LOGIN_NAME = /^[a-z0-9][a-z0-9._@-]{0,63}$/;
 

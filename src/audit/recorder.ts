@@ -19,6 +19,7 @@
  * buffered here until the log exists.
  * @module
  */
+import { MAX_USERS } from '../access/types.ts';
 
 import { BoundedMap } from '../base/bounded-map.ts';
 import type { PeerId } from '../base/brands.ts';
@@ -41,9 +42,6 @@ import { REPORT_INTERVAL_MS, type ViolationKind, Violations } from './violations
 
 /** Maximum events buffered before the log exists. Further events are only counted. */
 const MAX_BUFFERED = 1_024;
-
-/** More users than fit into an access list. */
-const MAX_USERS = 1_024;
 
 /** The number of recent messages whose descriptions are added to `key.sign` and `key.signed` rows. */
 const RECENT_MESSAGES = 1_024;

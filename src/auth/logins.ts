@@ -13,7 +13,13 @@ import { getEventListeners } from 'node:events';
 import { type Identity, userOf, validityOf } from '../access/identity.ts';
 import type { AccessLists } from '../access/replication/service.ts';
 import type { Login as LoginStatement } from '../access/statements.ts';
-import { ACCESS_LIMITS, type AccessList, loginCaller, type User } from '../access/types.ts';
+import {
+  ACCESS_LIMITS,
+  type AccessList,
+  loginCaller,
+  MAX_USERS,
+  type User,
+} from '../access/types.ts';
 import type { StatementVerifier } from '../access/verifier.ts';
 import type { AuditEvent } from '../audit/row.ts';
 import { REPORT_INTERVAL_MS } from '../audit/violations.ts';
@@ -37,8 +43,6 @@ export const LOGIN_LIMITS = {
   auditRows: 3,
 } as const;
 
-/** More users than fit into an access list. */
-const MAX_USERS = 1_024;
 /** The longest interval between checks for expiry, in case the wall clock jumps. */
 const SWEEP_MS = 60_000;
 

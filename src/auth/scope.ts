@@ -65,7 +65,7 @@ export type Permission =
   | { readonly scope: 'write'; readonly address: string | null };
 
 /** A logged-in user, and the permissions that host tokens cannot have. */
-export interface Login {
+export interface LoggedInUser {
   readonly user: User;
   /** Each of these permissions includes reading its key. */
   readonly keys: readonly { readonly scope: KeyScope; readonly key: KeyId }[];
@@ -82,7 +82,7 @@ export interface Rights {
   /** The name of a host token, or `login NAME`. */
   readonly token: string;
   readonly may: readonly Permission[];
-  readonly login?: Login;
+  readonly login?: LoggedInUser;
 }
 
 /** The grant of a valid host token or login token. */
@@ -109,17 +109,17 @@ export type Grant = 'owner' | 'group' | 'anyone' | TokenGrant;
 /** The caller's name in the audit log. */
 export const actorOf = (grant: Grant): string => (typeof grant === 'string' ? grant : grant.actor);
 
-export const loginOf = (grant: Grant): Login | undefined =>
+export const loginOf = (grant: Grant): LoggedInUser | undefined =>
   typeof grant === 'string' ? undefined : grant.login;
 
 /** Names a token or user in a message, given `Rights.token`. */
-export const holderText = (token: string): string =>
+export const callerText = (token: string): string =>
   token.startsWith('login ') ? token.replace('login', 'user') : `the token ${token}`;
 
 /** A kind of permission that admits a user to some operations in place of their scope. */
 export type UserScope = 'any' | 'key' | 'path' | 'unseal' | 'audit';
 
-export function hasUserScope({ user, keys, paths }: Login, needed: UserScope): boolean {
+export function hasUserScope({ user, keys, paths }: LoggedInUser, needed: UserScope): boolean {
   if (needed === 'any') return true;
   if (needed === 'key') return keys.length > 0;
   if (needed === 'audit') return user.may.includes('audit');
@@ -169,7 +169,7 @@ const SUGGESTIONS: Partial<Record<Scope | UserScope, string>> = {
 };
 
 /** @param permission in the syntax of `--may`. */
-export function userLacks({ user }: Login, what: string, permission: string): BzzzError {
+export function userLacks({ user }: LoggedInUser, what: string, permission: string): BzzzError {
   const missing = scopeLabel(permission);
   return new BzzzError('UNAUTHORISED', `user ${user.name} has no permission for ${what}`, {
     why: `the request needs the permission ${missing}`,
@@ -179,7 +179,7 @@ export function userLacks({ user }: Login, what: string, permission: string): Bz
 }
 
 /** Returns the caller if it is a user without `read`, who sees only some keys and addresses. */
-export const limitedReader = (grant: Grant): Login | undefined =>
+export const limitedReader = (grant: Grant): LoggedInUser | undefined =>
   typeof grant === 'string' || allows(grant, 'read') ? undefined : grant.login;
 
 /** For callers that an operation has admitted. Only users can be limited to some keys. */
@@ -187,7 +187,7 @@ export const maySeeKey = (grant: Grant, keyId: string): boolean =>
   limitedReader(grant)?.keys.some(({ key }) => key === keyId) ?? true;
 
 export const coversPath = (
-  { paths }: Login,
+  { paths }: LoggedInUser,
   needed: 'read' | 'unseal',
   address: Address,
 ): boolean =>
@@ -198,7 +198,7 @@ export const coversPath = (
   );
 
 /** @throws UNAUTHORISED unless one of the user's paths covers the address. */
-export function checkPath(login: Login, needed: 'read' | 'unseal', address: Address): void {
+export function checkPath(login: LoggedInUser, needed: 'read' | 'unseal', address: Address): void {
   if (coversPath(login, needed, address)) return;
   const what = `${needed === 'read' ? 'reading' : 'decrypting'} ${series(address)}`;
   throw userLacks(login, what, `${needed}:${series(address)}`);

@@ -7,10 +7,10 @@ import { type AccessList, loginCaller, type User } from '../access/types.ts';
 import type { Address } from '../ucxl/address.ts';
 import { series } from '../ucxl/address.ts';
 import { permissionPattern } from './permissions.ts';
-import type { Login, Permission, Rights } from './scope.ts';
+import type { LoggedInUser, Permission, Rights } from './scope.ts';
 
 export interface UserRights extends Rights {
-  readonly login: Login;
+  readonly login: LoggedInUser;
 }
 
 /** Replaces the agent `self` with this host's own name. */
@@ -27,8 +27,8 @@ function patternOf(path: string, expand: ExpandSelf): Address | undefined {
 
 export function rightsOf(list: AccessList, user: User, expand: ExpandSelf): UserRights {
   const may: Permission[] = user.admin ? [{ scope: 'operate' }] : [];
-  const keys: Login['keys'][number][] = [];
-  const paths: Login['paths'][number][] = [];
+  const keys: LoggedInUser['keys'][number][] = [];
+  const paths: LoggedInUser['paths'][number][] = [];
   // The API admits a limited permission to sign. The key's holders enforce its rule.
   const limited = user.allow.map(([key]) => ({ scope: 'sign', key }) as const);
   for (const permission of [...permissionsOf(user), ...limited]) {

@@ -53,7 +53,7 @@ export const loginRequired = (): BzzzError =>
     hint: "run `bzzz login LINK` on the approver's own machine, and repeat the command there",
   });
 
-function userOf({ grant }: Call): string {
+function requireUser({ grant }: Call): string {
   const login = loginOf(grant);
   if (login === undefined) throw loginRequired();
   return login.user.name;
@@ -67,7 +67,7 @@ const listRequests = operation({
   ...FOR_USERS,
   budget: API_BUDGETS.read,
   response: z.array(pendingRequest),
-  run: ({ node }, call) => node.pendingRequests.list(userOf(call)),
+  run: ({ node }, call) => node.pendingRequests.list(requireUser(call)),
 });
 
 const getMessage = operation({
@@ -77,7 +77,7 @@ const getMessage = operation({
   auditRead: 'session.message',
   response: pendingContent,
   run: ({ node }, call) => {
-    const content = node.pendingRequests.content(userOf(call), call.params.id ?? '');
+    const content = node.pendingRequests.content(requireUser(call), call.params.id ?? '');
     if (!(content?.message instanceof Uint8Array)) return {};
     return { message: toBase64(content.message), shown: content.shown && toBase64(content.shown) };
   },
@@ -93,7 +93,7 @@ const approveRequest = operation({
   run: ({ node }, call) => {
     const { body, params } = call;
     const approval = decodeField('approval', body.approval, 'base64');
-    return node.pendingRequests.approve(userOf(call), params.id ?? '', approval, body.reason);
+    return node.pendingRequests.approve(requireUser(call), params.id ?? '', approval, body.reason);
   },
 });
 
@@ -105,7 +105,7 @@ const denyPending = operation({
   body: denyRequest,
   response: pendingRequest,
   run: ({ node }, call) =>
-    node.pendingRequests.deny(userOf(call), call.params.id ?? '', call.body.reason),
+    node.pendingRequests.deny(requireUser(call), call.params.id ?? '', call.body.reason),
 });
 
 export const approvalRoutes = {

@@ -17,7 +17,7 @@
 import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
-import { holderText, type TokenGrant } from '../scope.ts';
+import { callerText, type TokenGrant } from '../scope.ts';
 import type { ConnectionRateLimiter } from './connection-rate.ts';
 
 type Pool = 'new' | 'anonymous' | 'authenticated';
@@ -148,7 +148,7 @@ export class Connections {
     const own = all.filter((other) => other.grant?.token === grant.token).length;
     if (own >= this.#poolSize || all.length >= BUSY_TOKENS * this.#poolSize) {
       this.#noteRequest(connection);
-      const who = own >= this.#poolSize ? holderText(grant.token) : 'this host';
+      const who = own >= this.#poolSize ? callerText(grant.token) : 'this host';
       throw new BzzzError('BUSY', `${who} has too many open connections`, {
         hint: 'retry in a second, and send fewer requests in parallel',
       });

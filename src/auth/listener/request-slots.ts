@@ -7,7 +7,7 @@
 
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
-import { holderText } from '../scope.ts';
+import { callerText } from '../scope.ts';
 
 const LIMITS = {
   request: { running: 64, waiting: 1_024 },
@@ -47,7 +47,7 @@ export class RequestSlots {
     else if (slots.waiting.size >= waiting || !(await this.#wait(slots))) {
       throw new BzzzError(
         'BUSY',
-        `${holderText(token)} has reached the limit of ${running} concurrent ${kind}s`,
+        `${callerText(token)} has reached the limit of ${running} concurrent ${kind}s`,
         {
           hint: 'wait for some to finish, or use a separate token or user for each client',
         },
