@@ -22,8 +22,27 @@ export interface SignedList {
   readonly signatures: readonly Uint8Array[];
 }
 
+/**
+ * Like `z.array`, but stops at the first invalid element. Anyone can submit a list, and reporting
+ * every error in 64 KiB would block the event loop for seconds.
+ */
+const arrayOf = <T>(element: z.ZodType<T>) =>
+  z.custom<unknown[]>(Array.isArray, 'expected an array').transform((values, context) => {
+    const parsed: T[] = [];
+    for (const value of values) {
+      const result = element.safeParse(value);
+      if (!result.success) {
+        for (const { message, path } of result.error.issues)
+          context.addIssue({ code: 'custom', message, path: [parsed.length, ...path] });
+        return z.NEVER;
+      }
+      parsed.push(result.data);
+    }
+    return parsed;
+  });
+
 const text = z.string();
-const pairs = z.array(z.tuple([text, text]));
+const pairs = arrayOf(z.tuple([text, text]));
 
 const credentialSchema = z.discriminatedUnion('type', [
   z.strictObject({ type: z.literal('ssh'), fingerprint: text }),
@@ -45,13 +64,13 @@ const listSchema = z.strictObject({
   serial: z.int().min(1),
   parents: z.array(field.hash()).max(ACCESS_LIMITS.listParents),
   quorum: z.int(),
-  keys: z.array(z.tuple([text, field.hash<KeyId>()])),
-  users: z.array(
+  keys: arrayOf(z.tuple([text, field.hash<KeyId>()])),
+  users: arrayOf(
     z.strictObject({
       name: text,
       admin: z.boolean(),
-      credentials: z.array(credentialSchema),
-      may: z.array(text),
+      credentials: arrayOf(credentialSchema),
+      may: arrayOf(text),
       allow: pairs,
       expires: field.uint.max(LATEST_MS).exactOptional(),
     }),

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
 import { formatLink, parseLink } from '../../src/access/link.ts';
 import {
   createList,
@@ -12,6 +13,7 @@ import { mayUseKey } from '../../src/access/permissions.ts';
 import { sshSign } from '../../src/access/ssh-signature.ts';
 import type { OidcCredential } from '../../src/access/types.ts';
 import type { ClusterId, KeyId, PeerId } from '../../src/base/brands.ts';
+import { encode } from '../../src/base/codec.ts';
 import { admin, CLUSTER, firstList, keyOf, signedBy, user } from './support.ts';
 
 const [KEY, OTHER_KEY] = ['a1', 'b2'].map((byte) => byte.repeat(32)) as [KeyId, KeyId];
@@ -149,4 +151,20 @@ describe('a link', () => {
     for (const part of [text.slice(0, -5), text.slice(1), ''])
       expect(() => parseLink(part)).toThrow('invalid or incomplete link');
   });
+});
+
+const junk = Array(1_000).fill({});
+
+it.each([
+  { users: junk },
+  { keys: junk },
+  ...['credentials', 'may', 'allow'].map((name) => ({ users: [{ ...lead1, [name]: junk }] })),
+  { users: [oidc({ claims: junk })] },
+])('stops validating a list at its first invalid element (%#)', (fields) => {
+  let issues = 0;
+  z.config({ customError: () => `issue ${++issues}` });
+  onTestFinished(() => void z.config({ customError: undefined }));
+  const content = encode({ ...firstList([lead1]).list, ...fields });
+  expect(() => decodeSignedList(encode({ content, signatures: [] }), CLUSTER)).toThrow(/\.0\b/);
+  expect(issues).toBeLessThan(20);
 });

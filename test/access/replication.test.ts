@@ -102,3 +102,21 @@ it('stays suspended after a site restore until owners resume', async () => {
   await world.deliver();
   expect(stateOf(c)).toEqual(['serving', later.hash]);
 });
+
+it.each(['admitting', 'removing'])('is not resumed by a voter %s members', async (change) => {
+  const { world, a, b, c } = await cluster();
+  await world.stop(b);
+  await world.restore(c, c.disk);
+  if (change === 'removing') world.hosts = [a, c];
+  else {
+    const puppet = world.newHost();
+    world.hosts.push(puppet);
+    await world.start(puppet, { hash: first.hash, inviter: a.id });
+  }
+  world.membersChanged();
+  await world.deliver();
+  await world.start(c);
+  await world.deliver();
+  await world.wait();
+  expect(stateOf(c)).toEqual(['suspended', first.hash]);
+});

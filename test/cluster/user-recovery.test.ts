@@ -72,13 +72,13 @@ it('gives the list to an invited host, and advises one whose invitation is older
   await serves(cellar);
   // `office` seals its state before it has a list or a TLS key.
   recoveryKeys = await protect(cluster);
-  await attic.post('/v1/keys', { name: 'ca', suite: 'ed25519', threshold: 2, parties: 3 });
   await until('a warning', async () => {
     const { warnings } = await attic.get<{ warnings: string[] }>('/v1/status');
     return warnings.join().includes(`${office.name} has no access list`);
   });
   expect((await office.cli(['doctor'])).stdout).toMatch(/this host has no access list.*--from/s);
   await office.post('/v1/access/init', listBody(head()));
+  await attic.post('/v1/keys', { name: 'ca', suite: 'ed25519', threshold: 2, parties: 3 });
   link = await until('all addresses', async () => {
     const { hosts } = await accessOf(attic);
     return hosts.length === 3 && hosts;
@@ -96,7 +96,7 @@ it('updates a removed host that rejoins', async () => {
       [attic, office].map((node) => node.post<{ invitation: string }>('/v1/invitations')),
     ),
   );
-  await cellar.json(['join', invitation]);
+  expect((await cellar.cli(['join', invitation])).stderr).toContain('includes an access list');
   await cellar.start();
   await serves(cellar);
   expect(await logIn(cellar, 'ann')).toContain('no user of this cluster');

@@ -25,6 +25,7 @@ async function fixture() {
   const chain: SignedList[] = [current];
   const rows: AuditEvent[] = [];
   const kv = memoryKeyValue();
+  const revoke = vi.fn(async (id: string) => id);
   /** Starts the host with the lists that it has stored. */
   function start() {
     const log = chain.map(({ hash, list }, i) => ({
@@ -39,7 +40,7 @@ async function fixture() {
       tokens,
       lists: { replica, onChange: () => () => {} },
       readList: async (hash) => chain.find((list) => list.hash === hash) ?? expect.fail(hash),
-      invitations: { list: async () => [], revoke: async (id) => id },
+      invitations: { list: async () => [], revoke },
       record: (row) => void rows.push(row),
       flushAudit: async () => {},
       emit: vi.fn(),
@@ -49,7 +50,15 @@ async function fixture() {
     current = signedBy(nextList([current], { users: [admin('ann'), ...users] }), 'ann');
     chain.push(current);
   }
-  return { start, store, issue, rows, tokenKv, names: () => tokens.list().map(({ name }) => name) };
+  return {
+    revoke,
+    start,
+    store,
+    issue,
+    rows,
+    tokenKv,
+    names: () => tokens.list().map(({ name }) => name),
+  };
 }
 
 it('applies a removal after a crash, even if a later list adds the user again', async () => {
@@ -89,4 +98,16 @@ it('audits each list with its signers and the affected users', async () => {
     { action: 'user.added', details: { name: 'cat' } },
     { action: 'access.changed', details: { serial: 2, signedBy: ['ann'], removed: [] } },
   ]);
+});
+
+it('revokes the invitations of a user who may no longer invite', async () => {
+  const { start, store, revoke } = await fixture();
+  store(admin('bob'));
+  await (await start()).invitedBy('bob', 'id1');
+  store(user('bob', { may: ['operate'] }));
+  await start();
+  expect(revoke).not.toHaveBeenCalled();
+  store(user('bob'));
+  await start();
+  expect(revoke).toHaveBeenCalledWith('id1');
 });

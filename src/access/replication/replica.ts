@@ -21,11 +21,14 @@ export interface LogEntry {
   readonly parents: readonly ListHash[];
   /** Whether it came from the owner or an invitation, and so starts a new chain. */
   readonly isInstalled: boolean;
+  /** Set if it came from an invitation. */
+  readonly isInherited?: true;
 }
 
 /** Set while this host's list may predate a removal that all hosts confirmed. */
 export type Suspension =
-  | { readonly cause: 'restore' }
+  /** `peers` are the other members in the restored roster. They are set at the first start. */
+  | { readonly cause: 'restore'; readonly peers?: readonly PeerId[] }
   | { readonly cause: 'invitation'; readonly hash: ListHash; readonly inviter: PeerId };
 
 /** What a member last said about its own replica. */
@@ -106,9 +109,10 @@ export const hasAdopted = ({ log }: Replica, hash: ListHash): boolean =>
   log.findLast((entry) => entry.hash === hash) !== undefined;
 
 /** Counts the members that vouch for a list that satisfies `test`. */
-const votes = ({ reports }: Replica, test: (head: ListHash) => boolean): number =>
-  [...reports.values()].filter(({ head, isSuspended }) => !isSuspended && head && test(head))
-    .length;
+const votes = ({ reports, peers }: Replica, test: (head: ListHash) => boolean): number =>
+  peers
+    .flatMap((peer) => reports.get(peer) ?? [])
+    .filter(({ head, isSuspended }) => !isSuspended && head && test(head)).length;
 
 const isMajority = ({ peers }: Replica, count: number): boolean => 2 * count > peers.length + 1;
 
@@ -135,6 +139,10 @@ export function needsReport(state: Replica, peer: PeerId): boolean {
 /** The position of the current chain in the log. The owner has disowned all earlier lists. */
 export const chainStart = ({ log }: Replica): number =>
   log.findLastIndex(({ isInstalled }) => isInstalled);
+
+/** Whether an inviter, and not this host's owner, chose the first list of the current chain. */
+export const isInherited = (state: Replica): boolean =>
+  state.suspension?.cause === 'invitation' || state.log[chainStart(state)]?.isInherited === true;
 
 /** Returns the position in the log of the list that follows `hash`, or the log's length. */
 export function positionAfter(state: Replica, hash: ListHash): number {
@@ -186,7 +194,9 @@ function apply(state: Replica, input: Input): Step {
 
 function adopt(state: Replica, lists: readonly SignedList[], isInstalled = false): Step {
   if (lists.length === 0) return unchanged(state);
-  const added = lists.map(({ hash, list }) => ({ hash, parents: list.parents, isInstalled }));
+  const isInvited = isInstalled && state.suspension?.cause === 'invitation';
+  const source = { isInstalled, ...(isInvited && { isInherited: isInvited }) };
+  const added = lists.map(({ hash, list }) => ({ hash, parents: list.parents, ...source }));
   const log = [...state.log, ...added];
   // The dropped offers are requested again, from the new list.
   const reports = new Map([...state.reports].map(([peer, one]) => [peer, { ...one, after: null }]));
@@ -257,11 +267,15 @@ function awaiting({ state, adopted }: Step, isWanted: (peer: PeerId) => boolean)
 
 /** A new host trusts its inviter anyway. Hosts that join together could never form a majority. */
 function isVouchedFor(state: Replica): boolean {
-  const { suspension, current, reports, peers } = state;
+  const { suspension, current, reports } = state;
   if (suspension === undefined || current === undefined) return false;
   const inviter = suspension.cause === 'invitation' ? reports.get(suspension.inviter) : undefined;
   if (inviter?.head === current.hash && !inviter.isSuspended) return true;
-  return 2 * votes(state, (head) => head === current.hash) > peers.length;
+  // One voter can admit and remove members, and so create a majority of the current ones.
+  const restored = suspension.cause === 'restore' ? suspension.peers : undefined;
+  return [state.peers, restored ?? state.peers].every(
+    (peers) => 2 * votes({ ...state, peers }, (head) => head === current.hash) > peers.length,
+  );
 }
 
 const isInChain = (state: Replica, { hash }: SignedList): boolean =>

@@ -102,12 +102,15 @@ export class AccessLists {
 
   static async open(deps: AccessListsDeps): Promise<AccessLists> {
     const { kv, clusterId, invitation } = deps;
-    let state = createReplica(await loadReplica(kv, clusterId), deps.peers());
+    const stored = createReplica(await loadReplica(kv, clusterId), deps.peers());
+    let state = stored;
     if (state.current === undefined && invitation !== undefined) {
       // The invitation file is deleted on admission, which can be before the list arrives.
       state = { ...state, suspension: { cause: 'invitation', ...invitation } };
-      await kv.batch(rowsOf({ state, adopted: [] }), { sync: true });
+    } else if (state.suspension?.cause === 'restore' && state.suspension.peers === undefined) {
+      state = { ...state, suspension: { cause: 'restore', peers: state.peers } };
     }
+    if (state !== stored) await kv.batch(rowsOf({ state, adopted: [] }), { sync: true });
     return new AccessLists(deps, state, await loadAddresses(kv));
   }
 

@@ -28,10 +28,11 @@ const entrySchema = z.strictObject({
   hash: field.hash(),
   parents: z.array(field.hash()),
   isInstalled: z.boolean(),
+  isInherited: z.literal(true).exactOptional(),
 });
 
 const suspensionSchema = z.discriminatedUnion('cause', [
-  z.strictObject({ cause: z.literal('restore') }),
+  z.strictObject({ cause: z.literal('restore'), peers: z.array(field.peerId).exactOptional() }),
   z.strictObject({ cause: z.literal('invitation'), hash: field.hash(), inviter: field.peerId }),
 ]);
 

@@ -133,6 +133,12 @@ async function join(context: Context, given: string): Promise<void> {
       "warning: the invitation has expired according to this host's clock; request a new invitation",
     );
   }
+  const { parseInvitation } = await import('../../roster/invitation.ts');
+  if (!isMember && parseInvitation(text).accessList !== undefined) {
+    context.io.err.write(
+      'note: the invitation includes an access list, whose users can log in to this host; review them with `bzzz user ls`\n',
+    );
+  }
   let isAdmitted = isMember;
   if (daemon !== undefined && running === null) {
     isAdmitted = await waitForAdmission(daemon, context.signal, (text) =>

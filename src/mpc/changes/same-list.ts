@@ -8,6 +8,7 @@
  * @module
  */
 
+import { isInherited } from '../../access/replication/replica.ts';
 import type { ListHash } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
@@ -15,9 +16,10 @@ import { LIMITS } from '../../base/limits.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import { pause } from '../../base/pause.ts';
 import { isHolder } from '../keys/key-entry.ts';
+import { dkgPeers } from '../proposal.ts';
 import { refusalHint } from '../request-errors.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
-import type { KeyConfig } from '../types.ts';
+import type { KeyConfig, ReshareProposal } from '../types.ts';
 
 type Deps = Pick<PartyDeps, 'access' | 'tags' | 'clock' | 'signer' | 'nameOf'>;
 
@@ -107,17 +109,35 @@ export async function requireListsToDeal(
   await Promise.all(recipients.map(({ peerId }) => compare(peerId, mayLack(peerId), deps)));
 }
 
+export const hasInheritedList = ({ access }: Deps): boolean =>
+  access !== undefined && isInherited(access.lists.replica);
+
+/**
+ * Checks the other participants before a host with an inherited list becomes a holder of any key.
+ * They cannot do that for it, because they may have no list or run release 0.3. A planted list would
+ * let the inviter make requests on this host, which count as approved here.
+ * @throws REFUSED_BY_POLICY, PEER_UNREACHABLE.
+ */
+export async function requireListsToReceive(peers: readonly PeerId[], deps: Deps): Promise<void> {
+  if (peers.includes(deps.signer.peerId))
+    await Promise.all(peers.map((peer) => compare(peer, false, deps)));
+}
+
 /**
  * Checks the new holders in a reshare. For a guarded key it checks all holders, also in a refresh,
  * because one may have lost its disk and been invited again.
  */
 export const requireListsToReshare = (
   key: KeyConfig,
-  { parties }: Pick<KeyConfig, 'parties'>,
+  proposal: ReshareProposal,
   deps: Deps,
 ): Promise<void> =>
-  requireListsToDeal(
-    key,
-    parties.filter(({ peerId }) => key.guard || !isHolder(key, peerId)),
-    deps,
-  );
+  hasInheritedList(deps) &&
+  !isHolder(key, deps.signer.peerId) &&
+  isHolder(proposal, deps.signer.peerId)
+    ? requireListsToReceive(dkgPeers(proposal), deps)
+    : requireListsToDeal(
+        key,
+        proposal.parties.filter(({ peerId }) => key.guard || !isHolder(key, peerId)),
+        deps,
+      );

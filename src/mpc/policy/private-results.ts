@@ -7,8 +7,8 @@
  * in the memory of the hosts that produced them. Such a request always gets a new signature, and is
  * never served from a cached result.
  *
- * Keys without format rules publish every signature, because programs look up their signatures in
- * those records.
+ * The same applies to a guarded key. Other keys publish every signature, because programs look up
+ * their signatures in those records.
  * @module
  */
 import type { MessageFormat } from '../formats/types.ts';
@@ -34,4 +34,4 @@ const IS_CREDENTIAL: Readonly<Record<MessageFormat, boolean>> = {
 
 /** Whether only the participating hosts may see the signature. */
 export const isPrivate = ({ key, parsed }: Pick<SigningRequest, 'key' | 'parsed'>): boolean =>
-  key.allow !== undefined && IS_CREDENTIAL[parsed().form];
+  (key.allow ?? key.guard) !== undefined && IS_CREDENTIAL[parsed().form];

@@ -1,8 +1,10 @@
 /**
  * Applies each adopted access list to the rest of this host: it audits the change, and revokes the
- * host tokens and invitations of removed users. It follows the log of lists with a durable cursor,
- * so every list is applied at least once, even after a crash. A restored host has no cursor, and
- * applies all lists again, because its tokens may be older than its lists.
+ * host tokens of removed users, and the invitations of users who may no longer invite.
+ *
+ * It follows the log of lists with a durable cursor, so every list is applied at least once, even
+ * after a crash. A restored host has no cursor, and applies all lists again, because its tokens may
+ * be older than its lists.
  *
  * | key | value |
  * | --- | --- |
@@ -132,7 +134,7 @@ export class AccessChanges {
     const removed = (previous?.users ?? []).flatMap(({ name }) =>
       findUser(list, name) ? [] : name,
     );
-    if (removed.length > 0) await this.#revoke(removed);
+    await this.#revoke(removed, list);
     const signedBy = previous === undefined || installed ? [] : signersOf(previous, next);
     const added: string[] = [];
     const changed: string[] = [];
@@ -152,14 +154,16 @@ export class AccessChanges {
     this.#deps.emit('access.changed', summary);
   }
 
-  async #revoke(users: readonly string[]): Promise<void> {
+  async #revoke(users: readonly string[], list: AccessList): Promise<void> {
     const { kv, tokens, invitations, log } = this.#deps;
-    const reason = (user: string): string => `user ${user} was removed`;
+    const reason = (user: string): string =>
+      `user ${user} ${users.includes(user) ? 'was removed' : 'lost the permission operate'}`;
     for (const { id, name } of await tokens.revokeNamed(users))
       this.#record('token.revoke', { id, name, reason: reason(name.toLowerCase()) });
     for await (const [key, row] of kv.entries(INVITATION)) {
       const user = decode('inviter', z.string(), row, ROW_BYTES);
-      if (!users.includes(user)) continue;
+      const inviter = findUser(list, user);
+      if (inviter?.admin || inviter?.may.includes('operate')) continue;
       const id = key.slice(INVITATION.length);
       try {
         await invitations.revoke(id);

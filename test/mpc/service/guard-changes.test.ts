@@ -1,9 +1,11 @@
 /** Adding a guard, and keeping it through the changes of a key. */
 import { describe, expect, it, vi } from 'vitest';
 import { syncRpc } from '../../../src/access/replication/wire.ts';
+import { sha256 } from '../../../src/base/bytes.ts';
 import { requireListsToGuard } from '../../../src/mpc/changes/same-list.ts';
 import { checkHolderSupport } from '../../../src/mpc/policy/holder-support.ts';
 import { changeDetails } from '../../../src/mpc/review/change.ts';
+import { Secret } from '../../../src/mpc/secret.ts';
 import { forever, type TestNode, until } from './cluster.ts';
 import { refusedBy } from './decryption-fixture.ts';
 import { converged, entryAt, idsOf, key } from './key-fixture.ts';
@@ -157,4 +159,54 @@ it('keeps the guard through a refresh and a reshare, to a host that was behind',
   await converged([a, b, d], 2);
   await expect(sign(d, 'one', { evidence: undefined })).rejects.toEqual(refusedBy('guard'));
   await sign(d, 'one');
+});
+
+describe('G4: a host with the list of its inviter', () => {
+  const unguarded = { name: 'new', suite: 'ed25519', threshold: 2 };
+
+  /** `a` plants its list on `d`, although the owner of `b` never installed one. */
+  async function planted() {
+    const hosts = await start();
+    await hosts.reset(hosts.b);
+    await hosts.reset(hosts.d, hosts.a);
+    return hosts;
+  }
+
+  it.each(['b', 'd'] as const)('joins a new key from %s only if all have it', async (proposer) => {
+    const hosts = await planted();
+    const { a, b, d, first } = hosts;
+    const request = { ...unguarded, participants: idsOf([a, b, d]) };
+    const { party } = hosts[proposer];
+    await expect(party.createKey(request, forever())).rejects.toThrow('has no access list');
+    await listsOf(b).install(first);
+    await party.createKey({ ...request, name: 'later' }, forever());
+  });
+
+  it('takes no reshared key from a host without it', async () => {
+    const { a, b, d } = await planted();
+    const client = new AbortController();
+    const request = { key, threshold: 2, participants: idsOf([a, b, d]) };
+    const moved = expect(a.party.changeKey(request, client.signal)).rejects.toThrow();
+    const events = () => d.deps.sessions.list().flatMap(({ view }) => view.events);
+    await until('d refuses', () => JSON.stringify(events()).includes('no access list'), 20_000);
+    client.abort();
+    await moved;
+    expect(entryAt(b).key.epoch).toBe(0);
+  });
+
+  it('takes no recovered key from a host without it', async () => {
+    const { a, b, c, d, restore, cluster } = await planted();
+    await cluster.kill(c);
+    await restore(b);
+    await expect(consent(d, [a, b, d])).rejects.toThrow('has no access list');
+  });
+});
+
+it("refuses to import a user's SSH key", async () => {
+  const { a, b } = await start();
+  const request = { name: 'ssh', suite: 'ed25519', threshold: 2, participants: idsOf([a, b]) };
+  const importKeyOf = (name: string) =>
+    a.party.importPrivateKey(request, new Secret(sha256(`user ${name}`)), forever());
+  await expect(importKeyOf('root')).rejects.toThrow('cannot import the SSH key of user root');
+  await importKeyOf('stranger');
 });

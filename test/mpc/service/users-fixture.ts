@@ -4,7 +4,7 @@
  */
 import { onTestFinished } from 'vitest';
 import { nextList } from '../../../src/access/list.ts';
-import { AccessLists } from '../../../src/access/replication/service.ts';
+import { AccessLists, type AccessListsDeps } from '../../../src/access/replication/service.ts';
 import type { Subject } from '../../../src/access/statements.ts';
 import { StatementVerifier } from '../../../src/access/verifier.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
@@ -27,11 +27,13 @@ export async function start(
   setup?: ClusterOptions,
 ) {
   const disks = new Map<string, Map<string, Uint8Array>>();
+  let invitation: AccessListsDeps['invitation'];
   const patchDeps: ClusterOptions['patchDeps'] = async (name, deps) => {
     disks.set(name, disks.get(name) ?? new Map());
     const lists = await AccessLists.open({
       ...deps,
       clusterId,
+      invitation,
       kv: memoryKeyValue(disks.get(name)),
       peers: () => [...deps.roster().members.keys()].filter((peer) => peer !== deps.signer.peerId),
       ownAddress: () => undefined,
@@ -61,6 +63,16 @@ export async function start(
   return {
     ...hosts,
     first,
+    /** Restarts a host without its list. It takes the list of `inviter`, if there is one. */
+    async reset(node: TestNode, inviter?: TestNode) {
+      await listsOf(node).stop();
+      disks.delete(node.name);
+      invitation = inviter && { hash: listsOf(inviter).current!.hash, inviter: inviter.peerId };
+      await hosts.fixture.restart(node);
+      invitation = undefined;
+      listsOf(node).start();
+      if (inviter) await listsOf(node).ask(inviter.peerId);
+    },
     async remove(name: string, ...nodes: readonly TestNode[]) {
       const rest = users.filter((one) => one.name !== name);
       const next = nextList([first], { users: rest });

@@ -390,3 +390,12 @@ describe('G1: a guarded decryption key', () => {
     expect(eventsOf(b, 'key.decrypted').map(({ count }) => count)).toEqual([32, 1]);
   });
 });
+
+it('does not publish a token that a guarded key without rules signs', async () => {
+  const { a } = await start(GUARD);
+  const parts = [{ alg: 'EdDSA' }, { sub: 'dev' }].map((part) =>
+    Buffer.from(JSON.stringify(part)).toString('base64url'),
+  );
+  expect((await sign(a, parts.join('.'))).address).toBeNull();
+  expect((await sign(a, 'release 1.0')).address).not.toBeNull();
+});

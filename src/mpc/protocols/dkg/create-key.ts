@@ -6,7 +6,11 @@
  */
 import type { KeyId } from '../../../base/brands.ts';
 import type { CreateKeyRequest } from '../../api/requests.ts';
-import { requireListsToGuard } from '../../changes/same-list.ts';
+import {
+  hasInheritedList,
+  requireListsToGuard,
+  requireListsToReceive,
+} from '../../changes/same-list.ts';
 import { checkKeygen } from '../../policy/policy.ts';
 import type { Plan } from '../../runtime/plan.ts';
 import { planWithRetry } from '../../runtime/presence.ts';
@@ -83,6 +87,7 @@ export async function runKeygen(
   const { proposal } = plan.signed;
   const parties = proposal.parties.map(({ peerId }) => peerId);
   if (proposal.guard) await requireListsToGuard(proposal, undefined, context.deps);
+  else if (hasInheritedList(context.deps)) await requireListsToReceive(parties, context.deps);
   if (parties.includes(self)) checkKeygen(proposal, registry.policy, taken);
   const session = new KeygenSession(context, plan.signed, plan.body, scalar?.copy());
   scalar?.wipe();

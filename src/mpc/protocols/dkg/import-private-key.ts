@@ -18,6 +18,7 @@ import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { CreateKeyRequest } from '../../api/requests.ts';
 import { ageRecipient } from '../../formats/age-key.ts';
+import { sshFingerprint, sshKeyBlob } from '../../formats/ssh-key.ts';
 import { dkgPeers } from '../../proposal.ts';
 import { planWithRetry } from '../../runtime/presence.ts';
 import type { Secret } from '../../secret.ts';
@@ -34,7 +35,7 @@ import { planPrivateImport } from './plan-key.ts';
  * keep the key in memory for minutes.
  * @param privateKey see {@link privateScalar}. It is wiped as soon as it has been converted.
  * @throws the errors of `privateScalar`, `planPrivateImport` and `runKeygen`; CONFLICT if the key
- * was already imported; REFUSED_BY_POLICY for a recovery key.
+ * was already imported; REFUSED_BY_POLICY for a recovery key or a user's SSH key.
  */
 export async function importPrivateKey(
   request: CreateKeyRequest,
@@ -48,6 +49,8 @@ export async function importPrivateKey(
   privateKey.wipe();
   const groupKey = suite.verifyingShareOf({ index: 1, signingShare: scalar });
   if (suite.name === 'x25519') checkNotRecoveryKey(suite.publicKeyBytes(groupKey), context);
+  if (suite.name === 'ed25519' || suite.name === 'ecdsa-p256')
+    checkNotCredential(groupKey, context);
   await checkNotDuplicate(groupKey, context);
   const plan = await planWithRetry(
     () => planPrivateImport(request, (name) => isNameTaken(name, context), options, deps),
@@ -73,6 +76,18 @@ function checkNotRecoveryKey(publicKey: Uint8Array, { deps }: DkgContext): void 
       hint: 'keep recovery keys offline, and import a different age identity',
     },
   );
+}
+
+function checkNotCredential(publicKey: Uint8Array, { deps }: DkgContext): void {
+  const fingerprint = sshFingerprint(sshKeyBlob(publicKey));
+  const user = deps.access?.lists.current?.list.users.find(({ credentials }) =>
+    credentials.some((one) => one.type === 'ssh' && one.fingerprint === fingerprint),
+  );
+  if (user === undefined) return;
+  throw new BzzzError('REFUSED_BY_POLICY', `cannot import the SSH key of user ${user.name}`, {
+    why: 'any host that can sign with that key could impersonate the user',
+    hint: `replace the user's SSH key first with \`bzzz user edit ${user.name}\``,
+  });
 }
 
 /** A holder that has lost its share may import the key again, to replace a key that is lost. */

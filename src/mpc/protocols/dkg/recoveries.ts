@@ -24,7 +24,11 @@ import type { RecoverKeyRequest } from '../../api/requests.ts';
 import type { RecoveryReview, ResolveResponse } from '../../api/responses.ts';
 import { currentLink, keyOf } from '../../certificate/history.ts';
 import { changesRules } from '../../certificate/recovery.ts';
-import { requireListsToDeal } from '../../changes/same-list.ts';
+import {
+  hasInheritedList,
+  requireListsToDeal,
+  requireListsToReceive,
+} from '../../changes/same-list.ts';
 import { sameHolders, sameKeyConfig, samePeers } from '../../key-config.ts';
 import { isHolder } from '../../keys/key-entry.ts';
 import { linkRef } from '../../keys/links.ts';
@@ -176,6 +180,8 @@ export class Recoveries {
     // The sources have shares already, and can always recover the key without the other hosts.
     const recipients = plan.config.parties.filter(({ peerId }) => !found.sources.includes(peerId));
     await requireListsToDeal(plan.config, recipients, deps);
+    if (hasInheritedList(deps) && !found.sources.includes(self))
+      await requireListsToReceive(peersOf(plan.config), deps);
     throwIfAborted(signal);
     const consent = this.#consent(found);
     const peers = peersOf(plan.config);
