@@ -26,12 +26,10 @@ export const auditRow = z.strictObject({
   /** The hash of the previous row. */
   prev: hash,
   time,
-  actor: z
-    .string()
-    .meta({
-      description:
-        'Who performed the action: owner, group, self, `login NAME`, `token NAME` or a peer ID',
-    }),
+  actor: z.string().meta({
+    description:
+      'Who performed the action: owner, group, self, `login NAME`, `token NAME` or a peer ID',
+  }),
   action: z.string().meta({ description: 'Name of the action, such as `key.sign`' }),
   key: z.string().exactOptional(),
   peer: peerId.exactOptional(),

@@ -60,6 +60,22 @@ it('fetches a long history in pages', async () => {
   expect(stateOf(b)).toEqual(['serving', last.hash]);
 });
 
+it('lets no majority choose between rival histories', async () => {
+  const { world, a, b, c } = await cluster();
+  await world.stop(b);
+  await world.stop(c);
+  await a.lists!.submit(signedBy(nextList([first], { users: [admin('lead2')] }), 'lead1'));
+  const rival = withUser(first, 'intruder');
+  const report = { head: rival.hash, isSuspended: false, address: null };
+  world.hosts.push(world.newHost(), world.newHost());
+  for (const host of [b, ...world.hosts.slice(3)])
+    host.handler = async () =>
+      syncRpc.response.encode({ ...report, lists: [encodeSignedList(rival)] });
+  await world.start(c);
+  await world.deliver();
+  expect(stateOf(c)).toEqual(['forked', first.hash]);
+});
+
 it('waits ten seconds for a member that is down', async () => {
   const { world, a, b } = await cluster();
   await world.stop(b);

@@ -26,7 +26,7 @@ export interface LogEntry {
 }
 
 /** Set while this host's list may predate a removal that all hosts confirmed. */
-export type Suspension =
+type Suspension =
   /** `peers` are the other members in the restored roster. They are set at the first start. */
   | { readonly cause: 'restore'; readonly peers?: readonly PeerId[] }
   | { readonly cause: 'invitation'; readonly hash: ListHash; readonly inviter: PeerId };
@@ -114,14 +114,9 @@ const votes = ({ reports, peers }: Replica, test: (head: ListHash) => boolean): 
     .flatMap((peer) => reports.get(peer) ?? [])
     .filter(({ head, isSuspended }) => !isSuspended && head && test(head)).length;
 
-const isMajority = ({ peers }: Replica, count: number): boolean => 2 * count > peers.length + 1;
-
 /** This stops a host whose list a removed administrator changed during a partition. */
 const isOutvoted = (state: Replica): boolean =>
-  isMajority(
-    state,
-    votes(state, (head) => !hasAdopted(state, head)),
-  );
+  2 * votes(state, (head) => !hasAdopted(state, head)) > state.peers.length + 1;
 
 /** Returns the list whose successors to request from a member. */
 export const tipOf = ({ offers, current }: Replica, peer: PeerId): SignedList | undefined =>
@@ -249,11 +244,8 @@ function supersedes(offer: readonly SignedList[], other: readonly SignedList[]):
 function chooseOffer(state: Replica): Step {
   if (state.awaited.length > 0) return unchanged(state);
   const offers = [...state.offers.values()];
-  const support = (offer: readonly SignedList[]): number =>
-    votes(state, (head) => head === offer.at(-1)?.hash);
-  const chosen =
-    offers.find((offer) => offers.every((other) => supersedes(offer, other))) ??
-    offers.find((offer) => isMajority(state, support(offer)));
+  // A majority must not decide between rivals, because one voter can admit members of its own.
+  const chosen = offers.find((offer) => offers.every((other) => supersedes(offer, other)));
   const step = adopt(state, chosen ?? []);
   return chosen?.length === OFFERED_LISTS ? awaiting(step, () => true) : step;
 }
