@@ -66,7 +66,7 @@ it.each(['BZZZ_TOKEN', 'BZZZ_TOKEN_FILE', 'BZZZ_ENDPOINT'])(
 
 it('says where to run a command that a token from the environment cannot run', async () => {
   const { stderr } = await run('token ls', { BZZZ_TOKEN: good });
-  expect(stderr).toMatch(/why: API tokens .*try: on the token's host, without BZZZ_TOKEN/s);
+  expect(stderr).toMatch(/why: API tokens .*try: on the host itself, without BZZZ_TOKEN/s);
 });
 
 it.each([

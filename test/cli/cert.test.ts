@@ -581,7 +581,7 @@ describe.skipIf(lacks('openssl'))('cert', () => {
       const results = await Promise.all(serials.map((serial) => revoke(`--serial ${serial}`)));
       expect(results.map(({ number }) => number).sort()).toEqual(['2', '3', '4', '5', '6']);
       expect(openssl('crl -in crl -noout -text').match(/Serial Number: A\d/g)).toHaveLength(5);
-      expect(results[0]?.warnings.at(-1)).toContain('lacks the scope write:');
+      expect(results[0]?.warnings.at(-1)).toContain('lack the permission write:');
     });
 
     it('signs again if a program that ignores the lock replaces the file', async () => {

@@ -117,7 +117,7 @@ describe.skipIf(!hasOpenssl)('a TLS authority with a P-256 key', () => {
       ${users.admin.shell(steps('tls:stolen', hosts))}
       ${steps('tls:check', { 'wiki.crt': 'honest.crt' })}
     `);
-    expect(output).toMatch(/the token lacks the scope write:/);
+    expect(output).toMatch(/you lack the permission write:/);
     expect(output).toContain('honest.crt: OK');
     const check = steps('tls:check', { 'wiki.crt': 'stolen.crt' });
     await expect(type(check)).rejects.toThrow('certificate revoked');

@@ -156,7 +156,7 @@ function keyAmong(keys: readonly SshKey[], fingerprints: readonly string[]): Ssh
     fingerprints.length === 1 ? `the SSH key ${fingerprints[0]}` : 'a suitable SSH key';
   throw new BzzzError('NOT_FOUND', `cannot find ${wanted}`, {
     why: 'its private key is neither in the ssh-agent nor in ~/.ssh',
-    hint: 'add the key to the agent with `ssh-add`, or specify the private key with --ssh-key FILE',
+    hint: "add the key to the agent with `ssh-add`, or run `bzzz login LINK --ssh-key FILE` with the private key; if it is lost, an administrator or the hosts' owners must replace it",
   });
 }
 

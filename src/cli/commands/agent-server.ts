@@ -71,7 +71,7 @@ export async function serveAgent(
     await onListening(keys);
     if (keys.length === 0) {
       report(
-        'no keys are available; each needs an SSH rule, and a user with `sign:KEY` or a token with `read,sign:KEY`',
+        'no keys are available; each needs an SSH rule (`--allow ssh` in `bzzz key create` or `bzzz key rules`), and a user with `sign:KEY` or a token with `read,sign:KEY`',
       );
     }
     context.inform('the agent is running; press Ctrl-C to stop it');

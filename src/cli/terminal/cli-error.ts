@@ -6,6 +6,7 @@
 import type { Command } from 'commander';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, ERRORS } from '../../base/errors.ts';
+import { isClientPackage } from '../../system/version.ts';
 import { pathOf } from './examples.ts';
 
 export const toCliError = (
@@ -14,8 +15,44 @@ export const toCliError = (
   argv: readonly string[],
 ): BzzzError => {
   const named = withCommandName(withOldDaemon(error, command), command);
-  return withUsage(withOptionName(named, command, argv), command);
+  const advised = withMissingLogin(withPermission(named, command), command);
+  return withUsage(withOptionName(advised, command, argv), command);
 };
+
+const CHANGES_USERS = /^(?:user (?:add|edit|remove)|access (?:apply|quorum))$/;
+
+/** The daemon suggests a permission from the route alone. This names the one that the command needs. */
+function withPermission(error: BzzzError, command: Command): BzzzError {
+  if (error.code !== 'UNAUTHORISED') return error;
+  const { scope } = error.details;
+  // These commands first read the list, for which `operate` is enough.
+  if (scope === 'operate' && CHANGES_USERS.test(pathOf(command))) {
+    return changed(error, {
+      why: 'only administrators can change the access list',
+      hint: 'ask an administrator to run this command',
+    });
+  }
+  const key: unknown =
+    command.registeredArguments[0]?.name() === 'key'
+      ? command.args[0]
+      : command.getOptionValue('ca');
+  // A user's permission cannot contain a key ID.
+  if (typeof key !== 'string' || !/^[\w.-]+$/.test(key) || /^[\da-f]{8,}$/.test(key)) return error;
+  const fill = (text: string): string => text.replace(/(?<=\b(?:sign|decrypt):)KEY\b/, key);
+  return changed(error, { why: fill(error.reason), hint: fill(error.hint) });
+}
+
+/** The client package tries a local socket last, which is not what its user needs to hear about. */
+function withMissingLogin(error: BzzzError, command: Command): BzzzError {
+  const lacksLogin = error.details.socket !== undefined && error.hint.includes('`bzzz login');
+  if (error.code !== 'DAEMON_UNREACHABLE' || !lacksLogin || !isClientPackage()) return error;
+  if (pathOf(command) === 'access init')
+    return changed(error, { hint: 'run this command on each host of the cluster' });
+  return changed(error, {
+    message: 'you are not logged in',
+    why: 'no login, API token or local daemon was found',
+  });
+}
 
 /** Matches the request in the daemon's refusals, such as `GET /v1/tokens`. */
 const REFUSED_ROUTE =

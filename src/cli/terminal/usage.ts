@@ -81,10 +81,10 @@ function withSudoHint(error: BzzzError, argv: readonly string[]): BzzzError {
       !CONNECTION_OPTIONS.includes(argv[i - 1] ?? ''),
   );
   const isRemote = argv.some((word) => ![undefined, '--socket'].includes(connectionOption(word)));
-  // Without such an option, the token came from the environment.
+  // Without such an option, the caller used a saved login or a token in the environment.
   const ofToken =
     details.byToken === true
-      ? "on the token's host, without BZZZ_TOKEN or BZZZ_TOKEN_FILE, run: "
+      ? 'on the host itself, without BZZZ_TOKEN or BZZZ_TOKEN_FILE, run: '
       : '';
   const where = isRemote ? 'on the remote host, run: ' : ofToken;
   const hint = `${where}sudo bzzz ${words.map(shellQuote).join(' ')}`;
@@ -134,6 +134,12 @@ function unknownOption(word: string, typed: Command): BzzzError {
     return new BzzzError('BAD_USAGE', `unknown option '${flag}'`, {
       why: 'bzzz parses all options before -- as its own',
       hint: `to pass the option to the program, put it after --, as in ${program} ${flag}`,
+    });
+  }
+  if (flag === '--may' && pathOf(typed) === 'user edit') {
+    return new BzzzError('BAD_USAGE', `unknown option '${flag}'`, {
+      why: "`bzzz user edit` keeps the user's other permissions",
+      hint: 'use --add PERMISSIONS or --remove PERMISSIONS',
     });
   }
   return unknown('option', flag, names, typed);

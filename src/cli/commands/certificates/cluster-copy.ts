@@ -108,7 +108,7 @@ export class ClusterCopy {
       }
     }
     const reason =
-      error.code === 'UNAUTHORISED' ? `the token lacks the scope write:${PATTERN}` : error.message;
+      error.code === 'UNAUTHORISED' ? `you lack the permission write:${PATTERN}` : error.message;
     return [
       `the list was not saved in the cluster (${reason}), so renewing another copy can lose its revocations and repeat its CRL number`,
     ];

@@ -65,15 +65,19 @@ async function readInstallation(
 function otherHostWarnings(
   { members }: AccessResponse,
   chain: readonly SignedList[],
+  { from }: InitOptions,
 ): readonly string[] {
+  const repair =
+    from === undefined
+      ? 'save the output of `bzzz access export --history` on a host with the correct list, and run `bzzz access init --from FILE` on the others'
+      : 'run `bzzz access init --from FILE` with the same file on every host';
   const namesOf = (test: (hash: string | null) => boolean): string =>
     joinNames(members.filter(({ hash }) => test(hash)).map(({ name }) => name));
   const missing = namesOf((hash) => hash === null);
   const different = namesOf((hash) => hash !== null && !chain.some((one) => one.hash === hash));
   return [
     missing && `no access list was reported by ${missing}; run the same command there`,
-    different &&
-      `the access list on ${different} differs; run \`bzzz access init --from FILE\` with the same file on every host`,
+    different && `the access list on ${different} differs; ${repair}`,
   ].filter((text) => text !== '');
 }
 
@@ -96,7 +100,7 @@ async function init(
   const warnings = [
     ...chosen.warnings,
     ...after.warnings,
-    ...otherHostWarnings(after, chain),
+    ...otherHostWarnings(after, chain, options),
     ...omittedHosts(after),
   ];
   context.result(

@@ -192,7 +192,7 @@ async function submit(
       ...found.strangers.map(({ peerId, name, reportedBy }) => ({
         peerId,
         name,
-        reason: `${reportedBy} reports this member, but your login has no address for it`,
+        reason: `${reportedBy} reports this member, but your login has no address for it, as happens before \`bzzz access init\` has run there`,
       })),
     ],
   };

@@ -78,9 +78,18 @@ export async function resolveDraft(
   for (const user of added) {
     checkNotClusterKey(user, answers);
     checkPermissions(user, keys);
+    warnings.push(...missingSlashes(user));
   }
   return { resolved: { quorum: draft.quorum, users: draft.users, keys: [...ids] }, warnings };
 }
+
+/** A path without an extension or a trailing slash was probably meant as a directory. */
+const missingSlashes = (user: User): readonly string[] =>
+  permissionsOf(user).flatMap((one) =>
+    'path' in one && !one.path.includes('://') && /(?:^|\/)[^/.*]+$/.test(one.path)
+      ? `${one.scope}:${one.path} gives user ${user.name} only one file; for a directory, use ${one.scope}:${one.path}/`
+      : [],
+  );
 
 /** Returns the user with only the credentials and permissions that are new. */
 function additions(old: User | undefined, user: User): User {

@@ -189,7 +189,14 @@ export const applyFile =
         ({ name }) => exported && !findUser(exported, name) && !findUser(proposal.next.list, name),
       )
       .map(({ name }) => `user ${name} was added after the file was exported, and will be removed`);
-    return { ...proposal, warnings: [...proposal.warnings, ...restored, ...dropped] };
+    const { quorum } = base.list;
+    const lowered =
+      exported && exported.quorum < quorum && draft.quorum < quorum
+        ? [
+            `the quorum was raised to ${quorum} after the file was exported, and will be lowered to ${draft.quorum}`,
+          ]
+        : [];
+    return { ...proposal, warnings: [...proposal.warnings, ...restored, ...dropped, ...lowered] };
   };
 
 /**

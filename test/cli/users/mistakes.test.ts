@@ -1,0 +1,71 @@
+/** The advice that users and administrators get after common mistakes. */
+import { Command, CommanderError } from 'commander';
+import { expect, it, vi } from 'vitest';
+import { userLacks } from '../../../src/auth/scope.ts';
+import { BzzzError } from '../../../src/base/errors.ts';
+import { addUser, applyFile, setQuorum } from '../../../src/cli/commands/users/edits.ts';
+import { usageError } from '../../../src/cli/terminal/usage.ts';
+import { user } from '../../access/support.ts';
+import { exported, FIRST, lab } from './lab.ts';
+
+vi.mock(import('../../../src/system/version.ts'), async (original) => ({
+  ...(await original()),
+  isClientPackage: () => true,
+}));
+
+function shown(line: string, thrown: unknown): BzzzError {
+  const program = new Command('bzzz').exitOverride();
+  program.command('sign').argument('<key>');
+  program.command('cert').command('issue').option('--ca <key>');
+  program.command('access').command('init');
+  const users = program.command('user');
+  users.command('ls');
+  users.command('edit').allowUnknownOption().allowExcessArguments();
+  const argv = line.split(' ');
+  return usageError(thrown, program.parse(argv, { from: 'user' }), argv);
+}
+
+it.each([
+  ['sign release', 'sign:KEY', '--add sign:release`'],
+  ['cert issue --ca tls', 'sign:KEY', '--add sign:tls`'],
+  [`sign ${'a1'.repeat(32)}`, 'sign:KEY', '--add sign:KEY`'],
+  ['user ls', 'operate', '--add operate`'],
+  ['user edit', 'operate', 'ask an administrator to run this command'],
+])('suggests a permission that is enough for `%s`', (line, permission, hint) => {
+  const refusal = userLacks({ user: user('bob'), keys: [], paths: [] }, 'this', permission);
+  expect(shown(line, refusal).hint).toContain(hint);
+});
+
+it('reports a missing login instead of a missing socket in the client package', () => {
+  const failure = (hint: string) =>
+    new BzzzError('DAEMON_UNREACHABLE', 'no socket', { hint, details: { socket: '/s' } });
+  const noLogin = failure('run `bzzz login LINK`');
+  expect(shown('user ls', noLogin).message).toBe('you are not logged in');
+  expect(shown('access init', noLogin).hint).toContain('on each host');
+  expect(shown('user ls', failure('start the daemon')).message).toBe('no socket');
+});
+
+it('suggests --add for `user edit --may`', () => {
+  const thrown = new CommanderError(1, 'commander.unknownOption', '');
+  expect(shown('user edit bob --may read', thrown).hint).toContain('--add');
+});
+
+it('warns about a directory without its slash', async () => {
+  const { ada } = lab();
+  await ada.run(
+    addUser(user('cy', { may: ['read:a/book', 'read:b/', 'write:c.txt', 'read:d/**'] })),
+  );
+  expect(ada.reviewed[0]?.warnings).toEqual([expect.stringContaining('use read:a/book/')]);
+});
+
+it('warns if an old file lowers the quorum, but not if a current file does', async () => {
+  const { ada } = lab();
+  await ada.run(setQuorum(2));
+  const file = await exported(FIRST);
+  await ada.run(applyFile(file));
+  await ada.run(applyFile({ ...file, serial: 2 }));
+  expect(ada.reviewed.slice(1).map(({ warnings }) => warnings)).toEqual([
+    [expect.stringContaining('will be lowered to 1')],
+    [],
+  ]);
+});
