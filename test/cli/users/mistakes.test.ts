@@ -3,10 +3,15 @@ import { Command, CommanderError } from 'commander';
 import { expect, it, vi } from 'vitest';
 import { userLacks } from '../../../src/auth/scope.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
-import { addUser, applyFile, setQuorum } from '../../../src/cli/commands/users/edits.ts';
+import {
+  addUser,
+  applyFile,
+  removeUsers,
+  setQuorum,
+} from '../../../src/cli/commands/users/edits.ts';
 import { usageError } from '../../../src/cli/terminal/usage.ts';
 import { user } from '../../access/support.ts';
-import { exported, FIRST, lab } from './lab.ts';
+import { exported, FIRST, lab, RELEASE } from './lab.ts';
 
 vi.mock(import('../../../src/system/version.ts'), async (original) => ({
   ...(await original()),
@@ -68,4 +73,19 @@ it('warns if an old file lowers the quorum, but not if a current file does', asy
     [expect.stringContaining('will be lowered to 1')],
     [],
   ]);
+});
+
+it('warns if a removal leaves too few approvers, and removes even if no host lists keys', async () => {
+  const { ada, hosts, users } = lab();
+  for (const host of hosts) host.clusterKeys = [{ ...RELEASE, guard: { approvals: 2 } }];
+  for (const name of ['cy', 'di', 'ed'])
+    await ada.run(addUser(user(name, { may: ['approve:release'] })));
+  await ada.run(removeUsers(['cy']));
+  await ada.run(removeUsers(['di']));
+  for (const host of hosts) host.keys = () => Promise.reject(new BzzzError('BUSY', 'busy'));
+  await ada.run(removeUsers(['ed']));
+  expect(ada.reviewed.flatMap(({ warnings }) => warnings)).toEqual([
+    expect.stringContaining('leaves 1 approver;'),
+  ]);
+  expect(users()).toBe('ada,bob,max');
 });

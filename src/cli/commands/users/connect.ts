@@ -45,7 +45,13 @@ const stateSchema = z.object({
 });
 const pageSchema = z.object({ lists: z.array(z.string()) });
 const keysSchema = z.array(
-  z.object({ keyId: field.hash<KeyId>(), name, suite: z.enum(SUITES), publicKey: name }),
+  z.object({
+    keyId: field.hash<KeyId>(),
+    name,
+    suite: z.enum(SUITES),
+    publicKey: name,
+    guard: z.object({ approvals: z.int() }).optional(),
+  }),
 );
 
 function validated<T>(schema: z.ZodType<T>, response: unknown): T {

@@ -5,10 +5,11 @@
  */
 import { createList, type SignedList } from '../../../access/list.ts';
 import { credentialText } from '../../../access/list-rules.ts';
-import { findUser, keyNamesOf, permissionsOf } from '../../../access/permissions.ts';
+import { findUser, isExpired, keyNamesOf, permissionsOf } from '../../../access/permissions.ts';
 import type { AccessList, User } from '../../../access/types.ts';
 import { permissionPattern } from '../../../auth/permissions.ts';
 import type { KeyId } from '../../../base/brands.ts';
+import { counted } from '../../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { quoteIfOdd } from '../../../base/escape.ts';
 import { checkRules } from '../../../mpc/changes/rule-checks.ts';
@@ -56,7 +57,15 @@ export async function resolveDraft(
       : additions(current && findUser(current.list, user.name), user),
   );
   const needsKeys = added.some((user) => user.credentials.length + keyNamesOf(user).length > 0);
-  const { answers, failures } = await askAll(deps, needsKeys ? hosts : [], (host, signal) =>
+  const approvers = (users: readonly User[], key: string): number =>
+    users.filter(
+      (one) => one.may.includes(`approve:${key}`) && !isExpired(one, deps.clock.wallMs()),
+    ).length;
+  const losingApprovers = [...before].filter(
+    ([name]) => approvers(draft.users, name) < approvers(current?.list.users ?? [], name),
+  );
+  const wantsKeys = needsKeys || losingApprovers.length > 0;
+  const { answers, failures } = await askAll(deps, wantsKeys ? hosts : [], (host, signal) =>
     host.keys(signal),
   );
   if (needsKeys && answers.size === 0) throw mainFailure(failures);
@@ -79,6 +88,14 @@ export async function resolveDraft(
     checkNotClusterKey(user, answers);
     checkPermissions(user, keys);
     warnings.push(...missingSlashes(user));
+  }
+  for (const [name, id] of losingApprovers) {
+    const needed = findKey(answers, name, id)?.guard?.approvals ?? 0;
+    const left = approvers(draft.users, name);
+    if (left >= needed) continue;
+    warnings.push(
+      `key ${name} requires ${counted(needed, 'approval')}, but this change leaves ${counted(left, 'approver')}; give more users the permission approve:${name}`,
+    );
   }
   return { resolved: { quorum: draft.quorum, users: draft.users, keys: [...ids] }, warnings };
 }

@@ -29,6 +29,7 @@ export interface ClusterKey {
   readonly suite: SuiteName;
   /** Set if the key can act as an SSH key. */
   readonly fingerprint?: string;
+  readonly guard?: { readonly approvals: number } | undefined;
 }
 
 /** One host, without failover. */
