@@ -54,7 +54,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   [
     'caller',
     (key) =>
-      `run \`bzzz token create --name PERSON --may read,sign:${key}\` (or decrypt:${key} to decrypt), ` +
+      `log in with \`bzzz login\`, or run \`bzzz token create --name PERSON --may read,sign:${key}\` (or decrypt:${key} to decrypt), ` +
       'and pass the token with --token-file',
   ],
   ['user', () => 'run `bzzz whoami` to see your permissions; an administrator can change them'],

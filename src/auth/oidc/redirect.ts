@@ -29,7 +29,10 @@ export async function awaitRedirect(uri: string, state: string): Promise<Redirec
     });
   }
   const url = new URL(uri);
-  const { promise, resolve } = Promise.withResolvers<URL>();
+  let resolve: (received: URL) => void;
+  const response = new Promise<URL>((done) => {
+    resolve = done;
+  });
   const server = createServer((incoming, outgoing) => {
     const received = new URL(url);
     received.search = /\?.*/.exec(incoming.url ?? '')?.[0] ?? '';
@@ -55,5 +58,5 @@ export async function awaitRedirect(uri: string, state: string): Promise<Redirec
     });
   });
   url.port = `${(server.address() as AddressInfo).port}`;
-  return { uri: url.href, response: promise, close: () => server.close().closeAllConnections() };
+  return { uri: url.href, response, close: () => server.close().closeAllConnections() };
 }

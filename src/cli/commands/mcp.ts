@@ -30,7 +30,7 @@ async function serve(context: Context, given: readonly string[] | undefined): Pr
       'BAD_USAGE',
       `invalid value "${unknown}" for --may: expected one of ${KINDS.join(', ')}`,
       {
-        hint: 'to restrict access to one key or address, use a token: `bzzz token create --name NAME --may sign:KEY`',
+        hint: 'to restrict access to one key or address, use a login file: `bzzz user add NAME --may sign:KEY --out FILE`',
       },
     );
   }
