@@ -1,17 +1,19 @@
 /** Commands of a user whose preferred host, `a`, lies. */
 
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { formatLink } from '../../src/access/link.ts';
 import { createList, type SignedList } from '../../src/access/list.ts';
+import type { HostAddress } from '../../src/access/types.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { resolveUserReaders } from '../../src/cli/commands/content/readers.ts';
 import { listRequest } from '../../src/cli/commands/users/connect.ts';
 import { Context } from '../../src/cli/terminal/context.ts';
+import { connect } from '../../src/client/node/connect.ts';
 import { loginFromTokens } from '../../src/client/node/login-file.ts';
 import { admin, firstList, keyOf } from '../access/support.ts';
 import { FakeHost, fakeCluster, loginText, mesh } from '../client/login-hosts.ts';
@@ -48,8 +50,16 @@ it("does not sign a host's bytes in a minisign comment", async () => {
   expect(stderr).toContain('invalid signature');
 });
 
+it('writes no certificate with an invalid signature', async () => {
+  const { hosts, home, bzzz } = await setUp();
+  serve(hosts, { 'keys/k': KEY, sign: { signature: '61'.repeat(64) } });
+  const { stderr } = await bzzz('cert ca k --subject CN=lab --out ~/ca.crt');
+  expect(existsSync(join(home, 'ca.crt'))).toBe(false);
+  expect(stderr).toContain('invalid signature');
+});
+
 describe('facts about a key', () => {
-  it('need two hosts, unless only one is available', async () => {
+  it('need two hosts, unless the user chooses one', async () => {
     const { a, b, c, bzzz } = await setUp();
     serve([a], { 'keys/k/export': { text: 'false\n' }, 'keys/k/verify': { valid: true } });
     serve([b, c], { 'keys/k/export': { text: 'true\n' }, 'keys/k/verify': { valid: false } });
@@ -59,7 +69,19 @@ describe('facts about a key', () => {
     serve([b, c], {});
     expect((await exported()).stderr).toContain('not found');
     b.mode = c.mode = 'down';
-    expect((await exported()).stderr).toContain('warning: no other host');
+    expect((await exported()).stderr).toContain('fewer than two hosts');
+    expect((await bzzz('key export k --format pem --endpoint a')).stdout).toBe('false\n');
+  });
+
+  it('come from one host, with a warning, if the link has only two', async () => {
+    const { a, b, link, home } = await fakeCluster();
+    mesh(a, b);
+    serve([a], { 'keys/k/export': { text: 'pem\n' } });
+    b.mode = 'down';
+    const env = { HOME: home, BZZZ_TOKEN: loginText({ ...link, hosts: a.view }) };
+    const result = await inProcess(['key', 'export', 'k', '--format', 'pem'], { home, env });
+    expect(result.stdout).toBe('pem\n');
+    expect(result.stderr).toContain('warning: no other host');
   });
 
   it.each([
@@ -129,8 +151,55 @@ describe('hosts that a voter has admitted', () => {
     await all.login().refresh();
     serve([all.b, all.c], routes(real));
     serve([all.a, ...planted], routes(forged));
-    return { ...all, planted };
+    async function report(view: readonly HostAddress[], login = all.login()) {
+      for (const host of [all.a, ...planted]) host.view = view;
+      await login.refresh();
+    }
+    return { ...all, planted, report };
   }
+
+  it.each(['name', 'peerId'] as const)('get no share by taking the %s of a host', async (field) => {
+    const { a, b, c, planted, report, home, bzzz } = await outnumbered();
+    const [d] = planted;
+    const impostor = { ...d.address, [field]: b.address[field] };
+    await report([a.address, c.address, impostor]);
+    d.address = impostor;
+    serve([d], { 'keys/k': KEY });
+    writeFileSync(join(home, 'share'), '{}', { mode: 0o600 });
+    const { stderr } = await bzzz(
+      `sign k --message m --share ~/share --endpoint ${b.address[field]}`,
+    );
+    expect(d.requests('/v1/sign')).toEqual([]);
+    expect(stderr).toContain('unknown host');
+  });
+
+  it('cannot repin the host that a running program has chosen', async () => {
+    const { a, b, c, planted, report, home, login } = await outnumbered();
+    const [d] = planted;
+    const own = login();
+    const client = connect({ login: own, endpoints: ['b'], outbox: join(home, 'outbox') });
+    onTestFinished(() => client.close());
+    const impostor = { ...d.address, peerId: b.address.peerId };
+    await report([a.address, c.address, impostor], own);
+    d.address = impostor;
+    await expect(client.sign('k', 'm', { share: '{}' })).rejects.toThrow();
+    expect(d.requests('/v1/sign')).toEqual([]);
+  });
+
+  it('cannot become the reader of a file by swapping names', async () => {
+    const { a, b, c, hosts, report, bzzz } = await outnumbered();
+    await report([{ ...a.address, name: 'b' }, c.address]);
+    serve(hosts, { roster: { members: [] }, status: {} });
+    const { stderr } = await bzzz(`put ucxl://shared:docs@lab:x/f --for ${b.address.name} -`);
+    expect(stderr).toContain('host "b" not found');
+  });
+
+  it.each([0, 1])('cannot supply a key after removing witnesses (%i stay)', async (count) => {
+    const { a, planted, report, bzzz } = await outnumbered();
+    await report([a, ...planted.slice(0, count)].map(({ address }) => address));
+    serve([a], { 'keys/k': { ...KEY, suite: 'x25519' } });
+    expect((await bzzz('encrypt k --armor')).stderr).toContain('fewer than two hosts');
+  });
 
   it('have no vote on the access list', async () => {
     const { stdout, stderr } = await (await outnumbered()).bzzz('user ls -q');

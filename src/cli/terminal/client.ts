@@ -8,7 +8,6 @@
 import { type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { HostAddress } from '../../access/types.ts';
 import type { PeerId } from '../../base/brands.ts';
 import type { ChannelEvent } from '../../base/channel-message.ts';
 import { durationText } from '../../base/duration-text.ts';
@@ -122,9 +121,8 @@ export class ControlClient {
     return this.#endpoint?.peerId;
   }
 
-  /** With a login: the hosts that its link or a majority of them has confirmed. */
-  get knownHosts(): readonly HostAddress[] | undefined {
-    return this.#endpoint?.login?.link.hosts;
+  get login(): Endpoint['login'] {
+    return this.#endpoint?.login;
   }
 
   get #endpoint(): Endpoint | undefined {

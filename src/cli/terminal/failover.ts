@@ -135,7 +135,8 @@ export class LoginFailover implements Failover {
   }
 
   async witnesses(): Promise<readonly Endpoint[] | undefined> {
-    if (this.#selected.length > 0 || this.#endpoints.length < 2) return undefined;
+    const isSingle = this.#endpoints.length < 2 && this.#login.linkedHosts.length < 2;
+    if (this.#selected.length > 0 || isSingle) return undefined;
     await this.#login.loginKey();
     const hosts = witnessesOf(this.#login.linkedHosts, this.#login.link.hosts);
     return this.#endpoints.filter(({ peerId }) => hosts.some((host) => host.peerId === peerId));

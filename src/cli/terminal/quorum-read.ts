@@ -4,13 +4,15 @@
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { MIN_WITNESSES } from '../../client/node/known-hosts.ts';
 import { isUnavailable, mostTelling } from '../../client/retry-policy.ts';
 import type { ControlClient } from './client.ts';
 
 /**
- * A host that the user has chosen is trusted. So is the only available host, with a warning.
+ * A host that the user has chosen is trusted. So is the only available host, with a warning, if
+ * the link has too few hosts to tolerate an outage otherwise.
  * @param factOf selects the part of a response that is equal on all honest hosts.
- * @throws CONFLICT if the hosts disagree; the errors of `read`.
+ * @throws CONFLICT if the hosts disagree; NO_QUORUM; the errors of `read`.
  */
 export async function quorumRead<T>(
   client: ControlClient,
@@ -44,7 +46,14 @@ export async function quorumRead<T>(
     });
   }
   const isRefused = errors.some((error) => !isUnavailable(error) && error.details.sent !== false);
-  if (isRefused || errors.length === client.knownHosts?.length) throw mostTelling(errors);
+  if (isRefused || errors.length === client.login?.link.hosts.length) throw mostTelling(errors);
+  // One voter can make the other witnesses unavailable, by having them removed or readdressed.
+  if ((client.login?.linkedHosts.length ?? 0) >= MIN_WITNESSES) {
+    throw new BzzzError('NO_QUORUM', 'fewer than two hosts of your link are available', {
+      why: 'two hosts must give the same response, because one could be compromised',
+      hint: 'start the other hosts, name one that you trust with --endpoint NAME, or log in with a new link',
+    });
+  }
   const { name, value } = only ?? { value: await read(client), name: client.name };
   client.warn(`no other host of your link is available to confirm the response of ${name}`);
   return value;

@@ -12,7 +12,7 @@ import { MockHost } from '../mock.ts';
 import { checkAnyHost, isHostRefusal, kindOfRequest } from '../retry-policy.ts';
 import type { Connector, ConnectorOptions } from '../types.ts';
 import { memoryWrites, type WriteStore } from '../write-store.ts';
-import { readEndpoints } from './endpoints.ts';
+import { type Endpoint, readEndpoints } from './endpoints.ts';
 import { firstConnected } from './first-connected.ts';
 import { stateFolder } from './home.ts';
 import { HttpHost } from './http-host.ts';
@@ -59,7 +59,10 @@ function outboxStore(named: string | undefined): WriteStore {
 /** Keeps `hosts` in step with the known hosts of a login. Indexes stay valid. */
 function followHosts(login: Login, hosts: HttpHost[], isFixed: boolean, closed: AbortSignal): void {
   const stop = login.changes.add(() => {
-    const endpoints = new Map(login.endpoints().map((one) => [one.id, one]));
+    const mayFollow = ({ peerId }: Endpoint): boolean =>
+      !isFixed || login.selectableHosts.some((host) => host.peerId === peerId);
+    const followed = login.endpoints().filter(mayFollow);
+    const endpoints = new Map(followed.map((one) => [one.id, one]));
     for (const host of hosts) {
       if (!isFixed || endpoints.has(host.id)) host.update(endpoints.get(host.id));
       endpoints.delete(host.id);

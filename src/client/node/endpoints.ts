@@ -53,6 +53,8 @@ export interface LoginRequest extends OutgoingRequest {
 /** The part of a login that a transport uses. */
 export interface Authenticator {
   readonly link: { readonly hosts: readonly HostAddress[] };
+  readonly linkedHosts: readonly HostAddress[];
+  readonly selectableHosts: readonly HostAddress[];
   /**
    * Sends a request as the user. If the host has forgotten the token, it logs in and resends once.
    * @param pin the TLS key that the host at the endpoint presented.
@@ -163,6 +165,6 @@ export function selectHost(hosts: readonly HostAddress[], text: string): Endpoin
     why: other
       ? `the hosts with that name are ${found.map(({ peerId }) => peerId).join(', ')}`
       : `the login knows ${hosts.map(({ name }) => name).join(', ')}`,
-    hint: "specify a host's name or peer ID, or a URL such as https://HOST:PORT",
+    hint: "specify a host's name or peer ID, or a URL such as https://HOST:PORT; for a new or changed host, log in with a new link",
   });
 }

@@ -116,3 +116,17 @@ export function witnessesOf(
   const excess = added.slice(Math.max(0, MIN_WITNESSES - linked.length));
   return known.filter((host) => !excess.includes(host));
 }
+
+/**
+ * Returns the hosts that a user can name in order to trust them with a secret: the witnesses, under
+ * their names in the link. A majority of the known hosts can rename or repin any host.
+ */
+export const selectableHosts = (
+  linked: readonly HostAddress[],
+  known: readonly HostAddress[],
+): readonly HostAddress[] =>
+  witnessesOf(linked, known).flatMap((host) => {
+    const original = linked.find(({ peerId }) => peerId === host.peerId);
+    if (original) return original.pin === host.pin ? { ...host, name: original.name } : [];
+    return linked.some(({ name }) => name === host.name) ? [] : host;
+  });

@@ -35,6 +35,7 @@ import {
   majority,
   matches,
   readReport,
+  selectableHosts,
   validHosts,
 } from './known-hosts.ts';
 import { type CredentialSource, LoginKeys, type Prover } from './login-keys.ts';
@@ -130,6 +131,10 @@ export class Login implements Authenticator {
     return this.#link;
   }
 
+  get selectableHosts(): readonly HostAddress[] {
+    return selectableHosts(this.linkedHosts, this.#link.hosts);
+  }
+
   /**
    * Returns an endpoint for each known host, starting with the preferred one.
    * @param selected host names, peer IDs or URLs to use instead.
@@ -140,7 +145,7 @@ export class Login implements Authenticator {
     const preferred = this.#store.get('preferred');
     const endpoints =
       selected.length > 0
-        ? [...new Set(selected)].map((text) => selectHost(hosts, text))
+        ? [...new Set(selected)].map((text) => selectHost(this.selectableHosts, text))
         : hosts
             .toSorted((a, b) => Number(b.peerId === preferred) - Number(a.peerId === preferred))
             .map(endpointOfHost);

@@ -127,17 +127,18 @@ export async function requireListsToReceive(peers: readonly PeerId[], deps: Deps
  * Checks the new holders in a reshare. For a guarded key it checks all holders, also in a refresh,
  * because one may have lost its disk and been invited again.
  */
-export const requireListsToReshare = (
+export async function requireListsToReshare(
   key: KeyConfig,
   proposal: ReshareProposal,
   deps: Deps,
-): Promise<void> =>
-  hasInheritedList(deps) &&
-  !isHolder(key, deps.signer.peerId) &&
-  isHolder(proposal, deps.signer.peerId)
-    ? requireListsToReceive(dkgPeers(proposal), deps)
-    : requireListsToDeal(
-        key,
-        proposal.parties.filter(({ peerId }) => key.guard || !isHolder(key, peerId)),
-        deps,
-      );
+): Promise<void> {
+  const self = deps.signer.peerId;
+  const { dealers, parties } = proposal;
+  if (hasInheritedList(deps) && isHolder(proposal, self) && !dealers.includes(self)) {
+    if (!isHolder(key, self)) return requireListsToReceive(dkgPeers(proposal), deps);
+    // This holder may be regaining a lost share. At least one dealer is honest.
+    await requireListsToReceive([self, ...dealers], deps);
+  }
+  const recipients = parties.filter(({ peerId }) => key.guard || !isHolder(key, peerId));
+  await requireListsToDeal(key, recipients, deps);
+}

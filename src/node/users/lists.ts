@@ -5,11 +5,13 @@
 import { AccessLists, type AccessListsDeps } from '../../access/replication/service.ts';
 import { ACCESS_TABLE } from '../../access/replication/store.ts';
 import type { ListHash } from '../../access/types.ts';
+import { hasShares } from '../../mpc/keys/keystore.ts';
 import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { NodeFiles } from '../../storage/cluster.ts';
 import { formatFile, raiseFormat } from '../../storage/format.ts';
 import type { Store } from '../../storage/store.ts';
+import { INSTALL_LIST } from './advice.ts';
 
 interface Deps extends Pick<AccessListsDeps, 'clock' | 'log' | 'ownAddress'> {
   readonly store: Store;
@@ -22,6 +24,8 @@ export async function openAccessLists(deps: Deps): Promise<AccessLists> {
   const { store, files, roster, network, ...rest } = deps;
   const { announcer, direct, tags } = network;
   const { accessList: hash, issuer: inviter } = files.invitation ?? {};
+  // A voter could remove a holder, invite it again with a list of its own, and log in there.
+  const isIgnored = hash !== undefined && (await hasShares(store.root.sub('shares')));
   const lists = await AccessLists.open({
     ...rest,
     clusterId: roster.view.clusterId,
@@ -29,11 +33,15 @@ export async function openAccessLists(deps: Deps): Promise<AccessLists> {
     direct,
     tags,
     peers: () => [...roster.view.members.keys()].filter((peer) => peer !== roster.self),
-    invitation: hash && inviter ? { hash, inviter } : undefined,
+    invitation: hash && inviter && !isIgnored ? { hash, inviter } : undefined,
     announce: (access) => announcer.update({ access }),
     announced: (peer) => announcer.latest(peer)?.announcement.access,
     beforeFirstList: () => raiseFormat(store.root, formatFile(files.paths.db), 'access'),
   });
+  if (isIgnored && lists.mode === 'none') {
+    const message = "ignored the invitation's access list, because this host already has shares";
+    deps.log.warn({ hint: INSTALL_LIST }, message);
+  }
   roster.onChange(() => lists.membersChanged());
   direct.onPeer((peer) => lists.poll(peer));
   announcer.onChange(({ peerId }) => {

@@ -64,4 +64,28 @@ export default [
     test: 'test/mpc/service/users.test.ts',
     title: 'does not publish a token',
   },
+  {
+    rule: 'a holder takes no list from an invitation',
+    file: 'src/node/users/lists.ts',
+    snippet: ' && !isIgnored',
+    replacement: '',
+    test: 'test/node/inherited-list.test.ts',
+    title: 'an active share',
+  },
+  {
+    rule: 'an invited host compares lists in a repair',
+    file: 'src/mpc/protocols/repair/admit.ts',
+    snippet: 'hasInheritedList(deps)',
+    replacement: 'false',
+    test: 'test/mpc/service/guard-changes.test.ts',
+    title: 'by a repair',
+  },
+  {
+    rule: 'an invited host compares lists in a refresh',
+    file: 'src/mpc/changes/same-list.ts',
+    snippet: '[self, ...dealers]',
+    replacement: '[self]',
+    test: 'test/mpc/service/guard-changes.test.ts',
+    title: 'by a refresh',
+  },
 ];

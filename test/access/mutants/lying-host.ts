@@ -39,4 +39,20 @@ export default [
     test: 'test/cli/lying-host.test.ts',
     title: 'cannot take the place',
   },
+  {
+    rule: 'Only the link says which host a user names',
+    file: 'src/client/node/login.ts',
+    snippet: 'selectHost(this.selectableHosts,',
+    replacement: 'selectHost(hosts,',
+    test: 'test/cli/lying-host.test.ts',
+    title: 'get no share',
+  },
+  {
+    rule: 'A voter cannot reduce the witnesses to one',
+    file: 'src/cli/terminal/quorum-read.ts',
+    snippet: '>= MIN_WITNESSES',
+    replacement: '< 0',
+    test: 'test/cli/lying-host.test.ts',
+    title: 'cannot supply a key',
+  },
 ];

@@ -194,6 +194,23 @@ describe('G4: a host with the list of its inviter', () => {
     expect(entryAt(b).key.epoch).toBe(0);
   });
 
+  it.each(['repair', 'refresh'])(
+    'regains a lost share by a %s only if all have it',
+    async (how) => {
+      const { a, b, c, first, reset } = await start();
+      await reset(b);
+      for (const row of c.disk.keys()) if (row.startsWith('shares!a/')) c.disk.delete(row);
+      await reset(c, a);
+      const regain = () =>
+        how === 'repair'
+          ? c.party.repairKey({ key, peer: c.peerId }, forever())
+          : c.party.changeKey({ key }, forever());
+      await expect(regain()).rejects.toThrow('has no access list');
+      await listsOf(b).install(first);
+      await regain();
+    },
+  );
+
   it('takes no recovered key from a host without it', async () => {
     const { a, b, c, d, restore, cluster } = await planted();
     await cluster.kill(c);

@@ -3,7 +3,7 @@
  * @module
  */
 
-import { randomBytes } from 'node:crypto';
+import { randomBytes, verify } from 'node:crypto';
 import { sha256 } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
@@ -52,9 +52,22 @@ export async function findCaKey(context: Context, key: string, meta?: string): P
     async sign(body) {
       const pinned = { ...request, publicKey: view.publicKey };
       const { signature } = await requestSignature(context, client, pinned, body);
-      return encodeSigned(signingKey, body, Buffer.from(signature, 'hex'));
+      const bytes = Buffer.from(signature, 'hex');
+      // A host could otherwise replace the user's revocation list with one that nobody accepts.
+      if (isSignedBy(signingKey, body, bytes)) return encodeSigned(signingKey, body, bytes);
+      throw new BzzzError('BAD_MESSAGE', 'the host returned an invalid signature', {
+        hint: 'tell an administrator, because the host may be compromised',
+      });
     },
   };
+}
+
+function isSignedBy(signer: SigningKey, body: Uint8Array, signature: Uint8Array): boolean {
+  const key = Buffer.from(publicKeyInfo(signer));
+  const options = { key, format: 'der', type: 'spki', dsaEncoding: 'ieee-p1363' } as const;
+  return signer.suite === 'ed25519'
+    ? verify(null, body, options, signature)
+    : verify('sha256', body, options, signature.subarray(0, 64));
 }
 
 export const DAY_MS = 86_400_000;
