@@ -105,3 +105,11 @@ export interface HostAddress {
   /** Each is `host:port`. */
   readonly endpoints: readonly string[];
 }
+
+export const TLS_PIN = /^[A-Za-z0-9+/]{43}=$/;
+
+/** Addresses end up in every user's link, so one member's nonsense must not get that far. */
+export const isEndpoint = (text: unknown): boolean =>
+  typeof text === 'string' &&
+  /^(?:[\w.-]{1,253}|\[[0-9a-fA-F:.]{2,45}\]):\d{1,5}$/.test(text) &&
+  URL.canParse(`http://${text}`);

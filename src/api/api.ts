@@ -112,7 +112,10 @@ export class Api {
       } catch (thrown) {
         const error = toBzzzError(thrown);
         const rawBody = await bodyForAudit(operation, request, progress);
-        this.#audit(operation, request, { call: progress.call, rawBody, error });
+        const keyId = progress.call
+          ? undefined
+          : await this.#findKeyId(operation, request, rawBody);
+        this.#audit(operation, request, { call: progress.call, rawBody, keyId, error });
         throw error;
       }
     });
@@ -187,10 +190,23 @@ export class Api {
     return operation.isExpensive ? this.#shedder.run(signal, run) : run();
   }
 
+  async #findKeyId(
+    { audit }: Operation,
+    { grant }: ApiRequest,
+    rawBody: unknown,
+  ): Promise<string | undefined> {
+    if (audit?.findKeyId === undefined || grant === 'anyone') return undefined;
+    try {
+      return audit.findKeyId(requireNode(await this.#deps.context()), rawBody);
+    } catch {
+      return undefined; // a malformed request is audited without a key
+    }
+  }
+
   #audit(
     { audit, auditRead }: Pick<Operation, 'audit' | 'auditRead'>,
     { grant, identity, params = {}, query = {} }: ApiRequest,
-    ending: Pick<CallRecord, 'call' | 'rawBody' | 'result' | 'error'>,
+    ending: Pick<CallRecord, 'call' | 'rawBody' | 'keyId' | 'result' | 'error'>,
   ): void {
     // Unauthenticated clients are never audited, because they could fill the log.
     if (grant === 'anyone') return;

@@ -5,21 +5,24 @@
  * @module
  */
 import { detailsOf } from '../audit/event-mapping.ts';
-import type { AuditEvent, Outcome } from '../audit/row.ts';
+import { type AuditEvent, type Outcome, REQUESTED } from '../audit/row.ts';
 import { auditIdentity, type ClientIdentity } from '../auth/client-identity.ts';
 import type { Grant } from '../auth/scope.ts';
 import type { BzzzError } from '../base/errors.ts';
 import { redactText } from '../system/log/redact.ts';
 import type { AuditDescription, Call, WriteAudit } from './core/operation.ts';
+import { operationIdOf } from './core/operation-id.ts';
 
 /** What is known about a finished call, which may have been refused before its body was read. */
 export interface CallRecord {
   readonly grant: Grant;
   readonly identity?: ClientIdentity | undefined;
   readonly params: Call['params'];
-  /** `rawQuery` and `rawBody` are not validated, so only the key name and the address are used. */
+  /** `rawQuery` and `rawBody` are not validated, and supply only the key, address and operation ID. */
   readonly rawQuery: Readonly<Record<string, string>>;
   readonly rawBody?: unknown;
+  /** The result of `WriteAudit.findKeyId`. */
+  readonly keyId?: string | undefined;
   /** Undefined unless the input passed validation. */
   readonly call?: Call | undefined;
   readonly result?: unknown;
@@ -85,6 +88,11 @@ export function writeEvent(audit: WriteAudit, record: CallRecord): AuditEvent | 
     : undefined;
   const peer = firstString(fields, 'peer', 'to');
   const address = firstString(subject, 'address', 'content');
+  // A client tries the next host after a refusal, so even an early refusal needs the ID.
+  const operationId =
+    call === undefined && REQUESTED.includes(audit.action)
+      ? operationIdOf(record.rawBody, record.rawQuery, record.identity?.operationId)
+      : call?.operationId;
   const { errorDetails = ['rule'] } = audit;
   const who = auditIdentity(grant, record.identity);
   return {
@@ -96,7 +104,8 @@ export function writeEvent(audit: WriteAudit, record: CallRecord): AuditEvent | 
     outcome: description.outcome ?? outcomeOf(error),
     details: {
       ...who.details,
-      ...(call?.operationId && { operationId: call.operationId }),
+      ...(operationId && { operationId }),
+      ...(record.keyId && { keyId: record.keyId }),
       ...(params.id === undefined ? {} : { id: redactText(params.id) }),
       ...(params.component === undefined ? {} : { component: params.component }),
       ...detailsOf(fields, AUDITED_FIELDS),

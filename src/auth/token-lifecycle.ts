@@ -3,12 +3,12 @@
  * @module
  */
 import { D } from '../base/setting.ts';
+import { MAX_NOTICE_MS } from '../base/token-text.ts';
 import type { TokenInfo } from './token-store.ts';
 
 export const TOKEN_STATUSES = ['active', 'expiring', 'rotated', 'suspended', 'expired'] as const;
 export type TokenStatus = (typeof TOKEN_STATUSES)[number];
 
-export const MAX_NOTICE_MS = 14 * D;
 /** Long enough to span a weekend. */
 const MIN_NOTICE_MS = 2 * D;
 /** A token with at most this lifetime is meant to expire, and gets no notice. */

@@ -24,6 +24,9 @@ const PREFIX = 'bzzz-token1';
 const PARTS = /^bzzz-token1\.([0-9a-f]{16})\.([\w-]{43})\.([A-Za-z0-9+/]{43}=)\.(\S+)$/;
 const BEARER = /^([0-9a-f]{16})\.([A-Za-z0-9_-]{43})$/;
 
+/** The expiry of a user is announced this early, and that of a token at most this early. */
+export const MAX_NOTICE_MS = 14 * 86_400_000;
+
 /** The environment variables of clients. The daemon ignores them. */
 export const TOKEN_VARIABLES = [
   'BZZZ_TOKEN',

@@ -6,7 +6,8 @@
  */
 
 import { BoundedMap } from '../base/bounded-map.ts';
-import { OPERATION_HEADER } from '../base/token-text.ts';
+import { BzzzError } from '../base/errors.ts';
+import { OPERATION_HEADER, OPERATION_ID } from '../base/token-text.ts';
 import type { Call } from './dispatcher.ts';
 import { toHex } from './hex.ts';
 import { PUBLIC_KEY_HEADER } from './key-selection.ts';
@@ -59,6 +60,8 @@ async function cacheKey(prefix: string, message: Uint8Array): Promise<string | u
   return hash && `${prefix} ${base64(new Uint8Array(hash))}`;
 }
 
+export const newOperationId = (): string => toHex(crypto.getRandomValues(new Uint8Array(16)));
+
 function signCall(key: string, message: Uint8Array, options: SignOptions): Call<Signature> {
   const { fresh = false, share, shown, meta, hash, path, publicKey, signal, timeoutMs } = options;
   const isJson = (share ?? shown) !== undefined;
@@ -72,7 +75,12 @@ function signCall(key: string, message: Uint8Array, options: SignOptions): Call<
   };
   const query = isJson ? { timeoutMs } : { key, timeoutMs, ...(fresh ? { fresh } : {}) };
   const type = `application/${isJson ? 'json' : 'octet-stream'}`;
-  const operationId = toHex(crypto.getRandomValues(new Uint8Array(16)));
+  const { operationId = newOperationId() } = options;
+  if (!OPERATION_ID.test(operationId)) {
+    throw new BzzzError('BAD_REQUEST', 'invalid operationId', {
+      hint: 'specify 32 lowercase hex digits',
+    });
+  }
   return {
     // Retrying a request for a fresh signature would create a second signature.
     kind: fresh ? 'other' : 'sign',

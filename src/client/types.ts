@@ -63,6 +63,11 @@ export interface SignOptions extends CallOptions {
   readonly shown?: Uint8Array | undefined;
   /** With a login: the expected public key in hex, which the holders of a guarded key check. */
   readonly publicKey?: string | undefined;
+  /**
+   * Identifies the request in audit logs: 32 lowercase hex digits, random by default. Reuse it only
+   * to retry the same request.
+   */
+  readonly operationId?: string | undefined;
 }
 
 export type Signature = Routes['POST /v1/sign']['result'];

@@ -6,8 +6,10 @@
 import { isExpired } from '../access/permissions.ts';
 import type { AccessList, User } from '../access/types.ts';
 import { counted } from '../base/counted.ts';
+import { D } from '../base/setting.ts';
+import { MAX_NOTICE_MS } from '../base/token-text.ts';
 import type { Note, Risk } from '../net/diagnostics/types.ts';
-import { INSTALL_LIST } from '../node/users/advice.ts';
+import { FINISH_REPLACEMENT, INSTALL_LIST } from '../node/users/advice.ts';
 import type { AccessProblem } from './access-facts.ts';
 import type { RiskFacts } from './risk-facts.ts';
 import { listNames } from './risk-text.ts';
@@ -15,8 +17,6 @@ import { listNames } from './risk-text.ts';
 type Facts = Pick<RiskFacts, 'access' | 'self' | 'nameOf' | 'wallMs' | 'isStarting'> & {
   readonly keys: readonly { readonly keyId: string }[];
 };
-
-const NOTICE_DAYS = 14;
 
 export const EXPIRY_STATES = ['expiring', 'expired'] as const;
 export type ExpiryState = (typeof EXPIRY_STATES)[number];
@@ -28,14 +28,13 @@ export const dueUsers = (
 ): readonly User[] =>
   (list?.users ?? []).filter(
     (user) =>
-      isExpired(user, wallMs + NOTICE_DAYS * 86_400_000) &&
-      isExpired(user, wallMs) === (state === 'expired'),
+      isExpired(user, wallMs + MAX_NOTICE_MS) && isExpired(user, wallMs) === (state === 'expired'),
   );
 
 export const userExpiryText = (state: ExpiryState, count: number): string =>
   state === 'expired'
     ? `${counted(count, 'user has', 'users have')} expired`
-    : `${counted(count, 'user expires', 'users expire')} within ${NOTICE_DAYS} days`;
+    : `${counted(count, 'user expires', 'users expire')} within ${MAX_NOTICE_MS / D} days`;
 
 /** The names of the keys that permissions refer to, but that are retired or unknown. */
 export function staleKeys({ access, keys, isStarting }: Facts): readonly string[] {
@@ -77,8 +76,7 @@ export const accessRisks = (facts: Facts): readonly Risk[] => [
       text: isSelf
         ? `${subject} received conflicting access lists, and refuses users`
         : `${subject} an access list that conflicts with this host's, so a removed user may still have access`,
-      remedy:
-        'have an administrator merge the lists with `bzzz access apply --merge FILE`, or replace the wrong one on its host with `bzzz access init --from FILE`',
+      remedy: `${FINISH_REPLACEMENT}; otherwise, have an administrator merge the lists with \`bzzz access apply --merge FILE\`, or replace the wrong one on its host`,
     }),
   ),
   ...subjects(facts, 'missing').map(

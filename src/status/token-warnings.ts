@@ -3,9 +3,11 @@
  * `bzzz doctor` and the webhook. Pure.
  * @module
  */
-import { dueTokens, MAX_NOTICE_MS } from '../auth/token-lifecycle.ts';
+
+import { dueTokens } from '../auth/token-lifecycle.ts';
 import { mayDecrypt, type TokenInfo } from '../auth/token-store.ts';
 import { durationText } from '../base/duration-text.ts';
+import { MAX_NOTICE_MS } from '../base/token-text.ts';
 import type { Note } from '../net/diagnostics/types.ts';
 import { listNames } from './risk-text.ts';
 

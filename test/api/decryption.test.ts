@@ -1,5 +1,6 @@
 /** Scopes and audit events of the decryption operations, on in-process party services. */
 import { expect, it } from 'vitest';
+import { signStatement } from '../../src/access/statements.ts';
 import { Api } from '../../src/api/api.ts';
 import type { NodeContext } from '../../src/api/core/context.ts';
 import type { Operation } from '../../src/api/core/operation.ts';
@@ -7,13 +8,15 @@ import { decryptionRoutes } from '../../src/api/operations/decryption.ts';
 import { keyRoutes } from '../../src/api/operations/keys.ts';
 import type { AuditEvent } from '../../src/audit/row.ts';
 import { parsePermissions } from '../../src/auth/permissions.ts';
-import type { KeyId } from '../../src/base/brands.ts';
+import type { KeyId, PeerId } from '../../src/base/brands.ts';
 import { ageIdentity } from '../../src/mpc/formats/age-key.ts';
 import { systemClock } from '../../src/system/system.ts';
+import { loginKeyOf } from '../access/support.ts';
 import { ageFile } from '../mpc/protocols/decrypt/support.ts';
 import { forever } from '../mpc/service/cluster.ts';
 import { label, SECRET, start } from '../mpc/service/decryption-fixture.ts';
 import { idsOf, key } from '../mpc/service/key-fixture.ts';
+import { PEER_B } from './fake-node.ts';
 
 const ROUTES = { ...decryptionRoutes, ...keyRoutes };
 const base64 = (bytes: Uint8Array | string): string => Buffer.from(bytes).toString('base64');
@@ -44,6 +47,7 @@ async function setUp() {
         ...request,
         params: name.includes(':name') ? { name: key } : {},
         readBody: async () => ({ value }),
+        peekBody: async () => value,
       },
       (result) => result,
     );
@@ -109,4 +113,31 @@ it('audits the token, the key and the label, but not the plaintext', async () =>
     { ...event, outcome: 'refused', details: { keyId, label } },
   ]);
   expect(JSON.stringify(audited)).not.toContain(plaintext);
+});
+
+it('audits the key and the operation ID of a caller who may not decrypt at all', async () => {
+  const { party, call, audited, ciphertext } = await setUp();
+  const files = party.key('files');
+  const identity = ageIdentity(Buffer.from(files.publicKey, 'hex'));
+  const subject = { action: 'decrypt-age', identity, shares: [] } as const;
+  const request = {
+    user: 'ada',
+    subject,
+    via: PEER_B as PeerId,
+    nonce: new Uint8Array(16),
+    expires: 1,
+  };
+  const evidence = base64(signStatement('request', request, loginKeyOf('ada', 0)));
+  for (const [route, body] of [
+    ['POST /v1/decrypt', { ciphertext, label }],
+    ['POST /v1/decrypt/age', { identity, evidence }],
+    ['POST /v1/decrypt', { ciphertext: 7 }],
+  ] as const)
+    await expect(call('read', route, body)).rejects.toMatchObject(unauthorized);
+  expect(audited.map(({ details }) => details?.keyId)).toEqual([
+    party.key(key).keyId,
+    files.keyId,
+    undefined,
+  ]);
+  expect(audited[1]?.details?.operationId).toBe('00'.repeat(16));
 });

@@ -31,3 +31,12 @@ it('an unreadable copy of a revocation list blocks revocations only until it is 
     warnings: [expect.stringContaining('revocations may be missing')],
   });
 });
+
+it('tells a user who cannot read the copy to ask for write access', async () => {
+  const refusal = new BzzzError('UNAUTHORISED', 'refused', { details: { scope: 'read' } });
+  const client = { login: {}, invoke: () => Promise.reject(refusal) };
+  const copy = new ClusterCopy(client as unknown as ControlClient, new Uint8Array(32), EMPTY_NAME);
+  await expect(copy.read((bytes) => bytes)).rejects.toMatchObject({
+    hint: expect.stringContaining("--add 'write:ucxl://shared:crl@bzzz:ca/**'"),
+  });
+});

@@ -386,3 +386,13 @@ describe('the known hosts', () => {
     await vi.waitFor(() => expect(known()).toEqual(['b', 'c']), 5_000);
   });
 });
+
+it("uses the caller's operation ID as the nonce", async () => {
+  const { hosts, library } = await setUp();
+  const [bzzz, operationId] = [library(), 'ab'.repeat(16)];
+  await bzzz.sign('k', 'text', { operationId });
+  const { evidence } = hosts.flatMap((host) => host.requests('/v1/sign'))[0]!.fields;
+  const { body } = await verifier.verify('request', Buffer.from(evidence!, 'base64'));
+  expect(Buffer.from(body.nonce).toString('hex')).toBe(operationId);
+  await expect(bzzz.sign('k', 'text', { operationId: 'x' })).rejects.toThrow('invalid operationId');
+});

@@ -16,7 +16,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { Timer } from '../../base/task.ts';
 import { decodeSignedList, type SignedList } from '../list.ts';
-import type { AccessList, ListHash } from '../types.ts';
+import { type AccessList, isEndpoint, type ListHash } from '../types.ts';
 import {
   chainStart,
   createReplica,
@@ -34,7 +34,6 @@ import {
 import { loadAddresses, loadReplica, readList, rowsOf, saveAddress } from './store.ts';
 import {
   type ApiAddress,
-  isEndpoint,
   MAX_ENDPOINTS,
   PAGE_LISTS,
   type SyncRequest,

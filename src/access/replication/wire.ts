@@ -7,20 +7,15 @@ import { z } from 'zod';
 import { TOPIC_BUDGETS } from '../../base/budgets.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
-import { ACCESS_LIMITS, type HostAddress } from '../types.ts';
+import { ACCESS_LIMITS, type HostAddress, isEndpoint, TLS_PIN } from '../types.ts';
 
 export const PAGE_LISTS = 6;
 export const MAX_ENDPOINTS = 16;
 
 export type ApiAddress = Pick<HostAddress, 'pin' | 'endpoints'>;
 
-/** Addresses end up in every user's link, so one member's nonsense must not get that far. */
-export const isEndpoint = (text: string): boolean =>
-  /^(?:[\w.-]{1,253}|\[[0-9a-fA-F:.]{2,45}\]):\d{1,5}$/.test(text) &&
-  URL.canParse(`http://${text}`);
-
 export const addressSchema: z.ZodType<ApiAddress> = wireObject({
-  pin: z.string().regex(/^[A-Za-z0-9+/]{43}=$/),
+  pin: z.string().regex(TLS_PIN),
   endpoints: z.array(z.string().refine(isEndpoint)).min(1).max(MAX_ENDPOINTS),
 });
 

@@ -62,6 +62,11 @@ export interface WriteAudit<C = Call, Result = unknown> {
    * @returns undefined to write no event.
    */
   describe?(call: C | undefined, result: Result | undefined): AuditDescription | undefined;
+  /**
+   * Finds the key of a request that names none, and was refused before its input was validated.
+   * It may throw if the body is malformed.
+   */
+  findKeyId?(context: NodeContext, rawBody: unknown): string | undefined;
   /** The fields of an error's details to copy into the event. @default ['rule'] */
   readonly errorDetails?: readonly string[];
 }

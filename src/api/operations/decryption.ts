@@ -13,14 +13,16 @@ import { hex, text } from '../../base/api-schemas.ts';
 import { toBase64 } from '../../base/base64.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
+import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type DecisionView, decisions } from '../../mpc/api/responses.ts';
 import { parseAgeIdentity } from '../../mpc/formats/age-key.ts';
+import { equalUpToSign, toEdwards } from '../../mpc/protocols/decrypt/age.ts';
 import type { Caller, Decrypted } from '../../mpc/protocols/decrypt/service.ts';
-import { isLabel } from '../../mpc/protocols/decrypt/tdh2.ts';
+import { isLabel, keyHintOf, parseCiphertext } from '../../mpc/protocols/decrypt/tdh2.ts';
 import { approversOf } from '../../mpc/sessions/approver.ts';
-import { memberParty } from '../core/context.ts';
+import { memberParty, type NodeContext } from '../core/context.ts';
 import { decodeField } from '../core/input.ts';
 import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
 import { NAMED_KEY } from '../core/user-access.ts';
@@ -29,6 +31,7 @@ import { evidenceField, useEvidence } from './approvals.ts';
 const base64 = z.string().meta({ description: 'Base64' });
 /** The length leaves room for twice the largest plaintext, whose exact limit is checked later. */
 const data = base64.max(2 * LIMITS.plaintextBytes);
+const identityField = text(256);
 const timeoutMs = z.int().min(1).max(LIMITS.signRequestMs).optional();
 
 const context = {
@@ -86,6 +89,23 @@ function describe(label: string | undefined, result: Source | undefined): AuditD
   };
 }
 
+function keyOfCiphertext({ node }: NodeContext, body: unknown): string | undefined {
+  const bytes = fromBase64('ciphertext', data.parse(Object(body).ciphertext));
+  const hint = parseCiphertext(bytes, new Uint8Array())?.keyHint;
+  if (hint === undefined) return undefined;
+  return node.party.candidateKeys(
+    ({ suite, groupKey }) => suite === 'tdh2' && equalBytes(keyHintOf(groupKey), hint),
+  )[0]?.keyId;
+}
+
+function keyOfIdentity({ node }: NodeContext, body: unknown): string | undefined {
+  const publicKey = toEdwards(recipientOf(identityField.parse(Object(body).identity)));
+  if (publicKey === undefined) return undefined;
+  return node.party.candidateKeys(
+    ({ suite, groupKey }) => suite === 'x25519' && equalUpToSign(groupKey, publicKey),
+  )[0]?.keyId;
+}
+
 const ERROR_DETAILS = ['keyId', 'rule', 'culprits'];
 
 export const encrypt = operation({
@@ -131,6 +151,7 @@ export const decrypt = operation({
   budget: API_BUDGETS.work,
   audit: {
     action: 'key.decrypt',
+    findKeyId: keyOfCiphertext,
     describe: (call, result) => describe(call?.body.label, result),
     errorDetails: ERROR_DETAILS,
   },
@@ -175,6 +196,7 @@ const decryptAge = operation({
   budget: API_BUDGETS.work,
   audit: {
     action: 'key.decrypt-age',
+    findKeyId: keyOfIdentity,
     describe: (_call, result) => ({
       ...describe(undefined, result),
       ...(result?.fileKey === null && { outcome: 'failed' }),
@@ -182,7 +204,7 @@ const decryptAge = operation({
     errorDetails: ERROR_DETAILS,
   },
   body: z.strictObject({
-    identity: text(256),
+    identity: identityField,
     stanzas: z.array(stanza).max(LIMITS.ageStanzas),
     timeoutMs,
     evidence: evidenceField,

@@ -17,7 +17,7 @@ import type { Context } from '../terminal/context.ts';
 import { type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { parseInteger, parseOptionalTime } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
-import { type AuditOptions, DEFAULT_LIMIT } from './audit-notices.ts';
+import { type AuditOptions, DEFAULT_LIMIT, noUserEntries } from './audit-notices.ts';
 
 const MAX_LIMIT = 100_000;
 /** The default timeouts of a host's first response, of a page, and of a whole log. */
@@ -179,6 +179,7 @@ export async function listCluster(context: Context, options: AuditOptions): Prom
   ]);
   if (more) context.inform(`showing the newest ${operations.length}; use --limit N to show more`);
   if (operations.length > 0) return;
+  if (query.user) return context.warn([noUserEntries(query.user)]);
   const isHost = members.some(({ name }) => name === query.actor);
   context.inform(
     `no signatures or decryptions match${isHost ? '; use --peer to select a host' : ''}`,

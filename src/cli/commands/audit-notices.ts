@@ -5,6 +5,7 @@
  */
 import { loginOf } from '../../audit/labels.ts';
 import type { AuditPage } from '../../audit/schemas.ts';
+import { quoted } from '../../base/escape.ts';
 import { nearest } from '../../config/nearest.ts';
 import { matchesMember } from '../../net/members/reference.ts';
 import type { RosterResponse } from '../../node/schemas/schemas.ts';
@@ -68,6 +69,10 @@ export async function auditNotices(
     ? [`showing the newest ${rows.length} matching entries; use --limit N to show up to 1000`]
     : [];
 }
+
+/** An empty table could pass for proof that a user did nothing, so this is printed in a pipe too. */
+export const noUserEntries = (user: string): string =>
+  `no matching entries for user ${quoted(user)}; check the name with \`bzzz user ls\``;
 
 /** Values of `--actor` that do not name a cluster member. */
 const ACTORS: readonly string[] = ['owner', 'group', 'mcp', 'self'];

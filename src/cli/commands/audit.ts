@@ -24,7 +24,7 @@ import {
 import { warnIgnored } from '../terminal/ignored-options.ts';
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
 import { fields, table, visible } from '../terminal/text.ts';
-import { type AuditOptions, auditNotices, DEFAULT_LIMIT } from './audit-notices.ts';
+import { type AuditOptions, auditNotices, DEFAULT_LIMIT, noUserEntries } from './audit-notices.ts';
 
 const FOLLOW_MS = 1_000;
 /** The default timeout. It is long because the log may be large, and `--timeout` overrides it. */
@@ -50,7 +50,10 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
     context.result(current, ({ rows }) =>
       table(HEAD, cellsOf(context, rows, nameOf), widthOf(context)),
     );
-    if (!context.showsProgress) return;
+    if (!context.showsProgress) {
+      if (query.user && current.rows.length === 0) context.warn([noUserEntries(query.user)]);
+      return;
+    }
     const notices = await auditNotices(client, { ...query, ...times }, current);
     for (const notice of notices) context.inform(visible(notice));
     return;

@@ -119,6 +119,15 @@ function reviewText(
   return planText(plan, nameOf) + removals.join('');
 }
 
+/** The daemon refuses users too, but only after they have reviewed and confirmed the change. */
+export function refuseLogin({ login }: ControlClient, what: string): void {
+  if (!login) return;
+  throw new BzzzError('UNAUTHORISED', `${what} is not available to users`, {
+    why: "it changes which hosts can use key shares, and the hosts' owners decide that",
+    hint: 'run the command on a host as its owner, without a login',
+  });
+}
+
 /** Shows the list, asks the operator, and approves exactly the changes on that list. */
 async function approve(
   context: Context,
@@ -127,6 +136,7 @@ async function approve(
   typed: Hosts,
   { yes, reason = '' }: ReplaceOptions,
 ): Promise<ReplacementView> {
+  refuseLogin(client, 'replacing a host');
   const known = await fetchMembers(context, client);
   const nameOf = nameLookup(known, context.full);
   const isSilent = yes !== undefined && (context.json || context.quiet);

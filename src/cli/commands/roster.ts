@@ -12,7 +12,7 @@ import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
 import { removePrompt } from './prompts.ts';
-import { type ReplaceOptions, replace } from './replace.ts';
+import { type ReplaceOptions, refuseLogin, replace } from './replace.ts';
 import { history } from './roster-history.ts';
 import { type RecoverOptions, recover } from './roster-recover.ts';
 
@@ -52,6 +52,7 @@ async function roster(context: Context): Promise<void> {
 
 async function remove(context: Context, peer: string, yes: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
+  refuseLogin(client, 'removing a host');
   await confirmLoss(context, yes, () => removePrompt(client, peer));
   const json = { peer };
   const done = await client.invoke('POST /v1/roster/remove', { json });

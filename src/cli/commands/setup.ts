@@ -26,6 +26,7 @@ import { readSecretText } from '../terminal/secret-input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
+import { allHosts, askAll } from './approval-hosts.ts';
 import { printNextStep } from './next-step.ts';
 import { leavePrompt } from './prompts.ts';
 
@@ -282,24 +283,34 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
 
 async function listInvitations(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const list = await client.invoke('GET /v1/invitations');
+  const { login } = client;
+  // Only the host that issued an invitation knows it.
+  const clients = login ? await allHosts(context) : [client];
+  const responses = await askAll(context, clients, async (one) => {
+    const issued = await one.invoke('GET /v1/invitations');
+    return issued.map((invitation) => ({ ...invitation, ...(login && { host: one.name }) }));
+  });
+  const list = responses.flatMap(({ value }) => value);
   const nameOf = await namesOrIds(context, client);
   context.result(
     list,
     (all) =>
       table(
-        ['ID', 'ROLE', 'STATE', 'EXPIRES', 'USED BY'],
+        ['ID', 'ROLE', 'STATE', 'EXPIRES', 'USED BY', ...(login ? ['HOST'] : [])],
         all.map((i) => [
           context.full ? i.id : i.id.slice(0, 16),
           i.role,
           i.state,
           i.expiresAt,
           i.usedBy === undefined ? '' : nameWithId(nameOf, i.usedBy),
+          ...(i.host === undefined ? [] : [i.host]),
         ]),
         context.full ? 1_000 : undefined,
       ),
     (all) => all.map(({ id }) => id),
   );
+  if (login && list.length > 0)
+    context.inform('to revoke an invitation, run: bzzz invite revoke ID --endpoint HOST');
 }
 
 async function daemon(context: Context, wait: boolean): Promise<void> {

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Link } from '../../access/link.ts';
-import type { HostAddress } from '../../access/types.ts';
+import { type HostAddress, isEndpoint, TLS_PIN } from '../../access/types.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 /** One host's view of the cluster. A member is missing from `hosts` if its address is unknown. */
@@ -25,9 +25,6 @@ export const matches = (value: unknown, pattern: RegExp): value is string =>
 const isList = (value: unknown, max: number, isItem: (item: unknown) => boolean): boolean =>
   Array.isArray(value) && value.length <= max && value.every(isItem);
 
-const isAddress = (text: unknown): boolean =>
-  matches(text, /^[\w.:[\]-]{1,255}:\d{1,5}$/) && URL.canParse(`http://${text}`);
-
 const isMember = (value: unknown): boolean => matches(fieldsOf(value).peerId, /^\w{1,128}$/);
 
 function isHost(value: unknown): value is HostAddress {
@@ -35,8 +32,8 @@ function isHost(value: unknown): value is HostAddress {
   return (
     isMember(value) &&
     matches(name, NAME) &&
-    matches(pin, /^[A-Za-z0-9+/]{43}=$/) &&
-    isList(endpoints, ENDPOINTS_PER_HOST, isAddress)
+    matches(pin, TLS_PIN) &&
+    isList(endpoints, ENDPOINTS_PER_HOST, isEndpoint)
   );
 }
 

@@ -17,9 +17,9 @@ import { type HostAddress, LOGIN_NAME } from '../../access/types.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { Listeners } from '../../base/listeners.ts';
-import { parseBearer } from '../../base/token-text.ts';
+import { unlessAborted } from '../../base/pause.ts';
+import { MAX_NOTICE_MS, OPERATION_HEADER, parseBearer } from '../../base/token-text.ts';
 import { isKeyOperation, mostTelling } from '../retry-policy.ts';
-import { onAbort } from '../signals.ts';
 import {
   type Authenticator,
   type Endpoint,
@@ -70,7 +70,6 @@ interface HostToken {
 const MINUTE_MS = 60_000;
 const STATEMENT_MS = 5 * MINUTE_MS;
 const TOKEN_MS = 60 * MINUTE_MS;
-const EXPIRY_WARNING_MS = 14 * 24 * 60 * MINUTE_MS;
 /** All hosts are asked this often, because the one in use could conceal a change. */
 const POLL_INTERVAL_MS = 60 * MINUTE_MS;
 /** While the majority does not confirm a reported change, the interval doubles from this. */
@@ -179,7 +178,7 @@ export class Login implements Authenticator {
     if (request.path === '/livez') return transmit(request);
     const attempt = async (rejected?: HostToken): Promise<IncomingMessage> => {
       const authorized = this.#authorize(onlyPin(endpoint, pin), request, rejected);
-      const { token, outgoing } = await unlessAborted(authorized, request.signal);
+      const { token, outgoing } = await unlessAborted(request.signal, authorized);
       const response = await transmit(outgoing);
       if (response.statusCode !== 401 || rejected !== undefined) return response;
       response.destroy();
@@ -257,7 +256,7 @@ export class Login implements Authenticator {
     }
     const token = this.#cachedToken(host, rejected) ?? (await this.#logInOnce(host, endpoint));
     const { user, userExpires, bearer } = token;
-    if (userExpires !== null && userExpires - this.#now() <= EXPIRY_WARNING_MS) {
+    if (userExpires !== null && userExpires - this.#now() <= MAX_NOTICE_MS) {
       const at = isoTime(userExpires);
       const remedy = `ask an administrator to run \`bzzz user edit ${user} --ttl DURATION\``;
       this.#warnOfExpiry(user, at, `user ${user} expires at ${at}; ${remedy}`);
@@ -266,7 +265,10 @@ export class Login implements Authenticator {
     const outgoing = { ...request, headers };
     if (!isKeyOperation(request.path)) return { token, outgoing };
     const { call = request } = request;
-    const nonce = nonces.get(call) ?? randomBytes(16);
+    const operationId = request.headers?.[OPERATION_HEADER];
+    const nonce = operationId
+      ? Buffer.from(operationId, 'hex')
+      : (nonces.get(call) ?? randomBytes(16));
     nonces.set(call, nonce);
     const { withEvidence } = await import('./evidence.ts');
     const loginKey = (untilMs: number) => this.loginKey(untilMs);
@@ -405,10 +407,4 @@ const invalidResponse = ({ name }: HostAddress): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', `${name} sent an invalid response to the login`, {
     hint: 'run `bzzz doctor` on that host',
     details: { sent: false },
-  });
-
-/** Stops waiting for work that other requests may share. */
-const unlessAborted = <T>(work: Promise<T>, signal: AbortSignal): Promise<T> =>
-  new Promise((done, fail) => {
-    work.then(done, fail).finally(onAbort(() => fail(signal.reason), signal));
   });

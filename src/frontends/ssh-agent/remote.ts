@@ -12,6 +12,7 @@ import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { toHex } from '../../client/hex.ts';
 import { isTransient } from '../../client/retry-policy.ts';
+import { newOperationId } from '../../client/signatures.ts';
 import type { Connector } from '../../client/types.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import type { FrameHandler } from './connection.ts';
@@ -161,11 +162,12 @@ export class RemoteAgent {
     let error = new BzzzError('DAEMON_UNREACHABLE', `no host can sign with key ${key.name}`, {
       hint: 'check the network connection, then try again',
     });
+    const operationId = newOperationId();
     for (const { connector } of hosts) {
       const leftMs = Math.floor(end - clock.now());
       if (leftMs <= 0) break;
       try {
-        const options = { publicKey: toHex(key.publicKey), timeoutMs: leftMs, signal };
+        const options = { publicKey: toHex(key.publicKey), timeoutMs: leftMs, signal, operationId };
         return (await connector.sign(key.keyId, message, options)).signature;
       } catch (thrown) {
         error = toBzzzError(thrown);

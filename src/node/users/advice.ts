@@ -1,8 +1,12 @@
 /**
- * The remedy that restores, `bzzz resume` and `bzzz doctor` share.
+ * The remedies that restores, `bzzz resume`, `bzzz user` and `bzzz doctor` share.
  * @module
  */
 
 /** For a host that cannot reach the current access list by signed steps. */
 export const INSTALL_LIST =
   'have an administrator run `bzzz access export --history > FILE`, and run `bzzz access init --from FILE` on the host';
+
+/** Precedes other advice about differing lists. A list that owners installed looks like a forgery. */
+export const FINISH_REPLACEMENT =
+  'if the owners are replacing the list, have them run `bzzz access init --from FILE` with their file on every host, because the old list would restore any lost or stolen key';

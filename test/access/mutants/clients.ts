@@ -51,7 +51,7 @@ export default [
   {
     rule: 'The client warns before its user expires',
     file: 'src/client/node/login.ts',
-    snippet: 'userExpires - this.#now() <= EXPIRY_WARNING_MS',
+    snippet: 'userExpires - this.#now() <= MAX_NOTICE_MS',
     replacement: 'false',
     test: 'test/client/login.test.ts',
     title: 'warns 14 days',

@@ -90,7 +90,7 @@ export default [
   {
     rule: 'the webhook warns 14 days before a user expires',
     file: 'src/status/access-risks.ts',
-    snippet: 'wallMs + NOTICE_DAYS * 86_400_000',
+    snippet: 'wallMs + MAX_NOTICE_MS',
     replacement: 'wallMs',
     test: 'test/status/access-risks.test.ts',
     title: 'warns 14 days',

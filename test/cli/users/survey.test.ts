@@ -16,6 +16,14 @@ describe('finding the current list', () => {
     expect(forkWarnings(found)).toEqual([expect.stringMatching(/^attic .* cannot be verified/)]);
   });
 
+  it('advises finishing a replacement by the owners before it mentions the old history', async () => {
+    const { ada, attic } = lab();
+    attic.reset(firstList([admin('max')]));
+    expect(forkWarnings(await survey(ada)).join()).toMatch(
+      /owners.*stolen key; otherwise.*--history/,
+    );
+  });
+
   it('refuses a tie between two hosts, unless its own history decides', async () => {
     const { ada, attic, shed, client } = lab();
     await survey(ada);

@@ -1,6 +1,7 @@
 /** The remote agent's choice of keys and hosts. test/lan/laptop.test.ts runs it with real hosts. */
 import { expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
+import type { SignOptions } from '../../../src/client/types.ts';
 import { encodeSignature, FAILURE, SUCCESS } from '../../../src/frontends/ssh-agent/protocol.ts';
 import { RemoteAgent, type RemoteHost } from '../../../src/frontends/ssh-agent/remote.ts';
 import { systemClock } from '../../../src/system/system.ts';
@@ -21,6 +22,7 @@ const failing = (code: ErrorCode) => (): Promise<never> =>
 
 class FakeHost {
   signRequests = 0;
+  operationId: string | undefined;
   call: (route: string, input?: unknown) => Promise<unknown>;
   sign: () => Promise<unknown> = async () => ({ signature: '01'.repeat(64) });
 
@@ -34,7 +36,8 @@ function setup(...fakes: readonly FakeHost[]) {
     name: `host${index}`,
     connector: {
       call: (route: string, input?: unknown) => fake.call(route, input),
-      sign: () => {
+      sign: (_key: string, _message: unknown, options?: SignOptions) => {
+        fake.operationId = options?.operationId;
         fake.signRequests++;
         return fake.sign();
       },
@@ -83,6 +86,17 @@ it.each([
   const details = { decisions: [{ state }] };
   first.sign = () => Promise.reject(new BzzzError('SESSION_EXPIRED', 'expired', { details }));
   expect(await setup(first, new FakeHost(ADA)).request(signing(login()))).toEqual(reply);
+});
+
+it('keeps the operation ID in a failover, but not for the next request', async () => {
+  const [first, second] = [new FakeHost(ADA), new FakeHost(ADA)];
+  first.sign = failing('DAEMON_UNREACHABLE');
+  const { request } = setup(first, second);
+  await request(signing(login()));
+  const { operationId } = first;
+  expect(second.operationId).toBe(operationId);
+  await request(signing(login()));
+  expect(second.operationId).not.toBe(operationId);
 });
 
 it('does not wait for a host that never responds', async () => {

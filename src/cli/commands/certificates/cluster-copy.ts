@@ -124,6 +124,14 @@ export class ClusterCopy {
       const { code, details } = toBzzzError(thrown);
       // If this host merely has not heard of the copy, the conditional write fails.
       if (code === 'NOT_FOUND' || code === 'NO_QUORUM') return [];
+      // The daemon suggests `read:`, but the copy is also updated. A user's `write:` includes both.
+      if (code === 'UNAUTHORISED' && details.scope === 'read' && this.#client.login) {
+        throw new BzzzError(code, "no permission for the cluster's copy of the revocation list", {
+          why: 'the command reads and updates that copy',
+          hint: `ask an administrator to run \`bzzz user edit NAME --add 'write:${PATTERN}'\``,
+          details: { scope: 'write' },
+        });
+      }
       if (code !== 'GONE') throw thrown;
       return [...(await this.#history(1)), ...((details.siblings ?? []) as readonly Version[])];
     }

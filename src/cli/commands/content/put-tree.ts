@@ -123,6 +123,13 @@ async function checkFiles(
   return [...items.values()];
 }
 
+function cannotCompare({ login }: ControlClient, scope: string, permission: string): string {
+  const cause = login
+    ? `you lack the permission ${permission}`
+    : `the token lacks the scope ${scope}`;
+  return `${cause}, so unchanged files get new versions too`;
+}
+
 /**
  * Returns the stored files by their path below the directory.
  * @throws CONFLICT if the copy would make a path both a file and a directory.
@@ -138,8 +145,7 @@ async function storedFiles(
     if (toBzzzError(thrown).code !== 'UNAUTHORISED') throw thrown;
   });
   if (listing === undefined) {
-    const warning = 'the token lacks the scope read, so unchanged files get new versions too';
-    return { stored, warnings: new Set([warning]) };
+    return { stored, warnings: new Set([cannotCompare(client, 'read', 'read:PATH')]) };
   }
   for (const one of listing.files) {
     const path = pathBelow(directory, one.address);
@@ -214,7 +220,7 @@ async function compare(
   } catch (thrown) {
     const { code } = toBzzzError(thrown);
     if (code === 'UNAUTHORISED') {
-      warnings.add('the token lacks the scope operate, so unchanged files get new versions too');
+      warnings.add(cannotCompare(client, 'operate', 'unseal:PATH'));
     } else if (code !== 'NOT_A_READER' && code !== 'BAD_MESSAGE' && !isMissing(thrown)) {
       throw thrown;
     }

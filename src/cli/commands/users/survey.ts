@@ -7,6 +7,7 @@
 import type { SignedList } from '../../../access/list.ts';
 import { ACCESS_LIMITS, type ListHash } from '../../../access/types.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { FINISH_REPLACEMENT } from '../../../node/users/advice.ts';
 import { type AdminDeps, askAll, type ListHost, type Member, mainFailure } from './hosts.ts';
 import { ListGraph } from './list-graph.ts';
 
@@ -157,8 +158,7 @@ const undecided = (heads: Survey['heads'], failures: Survey['failures']): BzzzEr
 
 const MERGE_HINT =
   'save the output of `bzzz access export`, edit it, and run `bzzz access apply --merge FILE`';
-const INSTALL_HINT =
-  'save the output of `bzzz access export --history`, and run `bzzz access init --from FILE` on each host that differs';
+const INSTALL_HINT = `${FINISH_REPLACEMENT}; otherwise, save the output of \`bzzz access export --history\`, and install it in the same way on each host that differs`;
 
 export const contested = ({ heads, base, branches }: Survey): BzzzError =>
   new BzzzError('CONFLICT', 'the hosts have conflicting access lists', {

@@ -1,0 +1,61 @@
+/** The output of commands that differs for a user who is logged in. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { BzzzError } from '../../src/base/errors.ts';
+import { fakeCluster, loginText } from '../client/login-hosts.ts';
+import { inProcess } from './harness.ts';
+
+/** @param responses by path. The hosts refuse all other requests. */
+async function setUp(responses: Readonly<Record<string, unknown>>) {
+  const cluster = await fakeCluster();
+  const { home, hosts, link } = cluster;
+  for (const host of hosts) {
+    host.serve = ({ path }) => {
+      if (path in responses) return responses[path];
+      throw new BzzzError('UNAUTHORISED', 'refused');
+    };
+  }
+  const env = { BZZZ_TOKEN: loginText(link), BZZZ_GROUP_SOCKET: 'off' };
+  return { ...cluster, bzzz: (line: string) => inProcess(line.split(' '), { home, env }) };
+}
+
+it.each(['audit', 'audit --cluster'])('%s reports a user without entries', async (command) => {
+  const { bzzz } = await setUp({ '/v1/audit': { rows: [], next: 0 } });
+  expect((await bzzz(`${command} --user adda`)).stderr).toContain(
+    'no matching entries for user "adda"',
+  );
+});
+
+it.each(['remove b', 'replace b c'])('roster %s refuses before it prints a plan', async (words) => {
+  const { bzzz } = await setUp({
+    '/v1/replacements/plan': { requested: false, hosts: [], keys: [] },
+  });
+  expect(await bzzz(`roster ${words} --yes b`)).toMatchObject({
+    code: 7,
+    stdout: '',
+    stderr: expect.stringMatching(/^.*a host is not available to users/),
+  });
+});
+
+it('invite ls asks every host, and names those that fail', async () => {
+  const invitation = { id: 'aa', role: 'member', state: 'open', expiresAt: '2030-01-01' };
+  const { bzzz, b } = await setUp({ '/v1/invitations': [invitation] });
+  b.mode = 'down';
+  const { stdout, stderr } = await bzzz('invite ls');
+  expect(stdout).toMatch(/HOST\naa .* a\naa .* c\n$/);
+  expect(stderr).toContain('skipped b');
+});
+
+it('put of a directory names the permission that comparing needs', async () => {
+  const address = 'ucxl://a:b@c:d/docs/';
+  const { bzzz, home } = await setUp({
+    '/v1/records/put': { address: `${address}f`, version: 1, size: 1, warnings: [] },
+  });
+  const directory = join(home, 'docs');
+  mkdirSync(directory);
+  writeFileSync(join(directory, 'f'), 'x');
+  expect((await bzzz(`put ${address} --file ${directory}`)).stderr).toContain(
+    'you lack the permission read:PATH',
+  );
+});
