@@ -361,18 +361,18 @@ describe('translating requests for the node', () => {
     await h.call('POST', '/v1/sign', { key: 'release', message: 'hé', encoding: 'utf8' });
     const requestedBy = 'owner';
     const users = expect.arrayContaining([userInfo().username]);
+    const caller = { requestedBy, users, operationId: expect.stringMatching(/^[0-9a-f]{32}$/) };
     expect(h.node.calls).toEqual([
-      ['sign', { key: 'release', message: bytes, fresh: false, requestedBy, users }],
-      ['sign', { key: 'release', message: bytes, fresh: true, requestedBy, users, timeoutMs: 5 }],
-      ['sign', { key: 'release', message: bytes, fresh: true, requestedBy, users, timeoutMs: 7 }],
+      ['sign', { key: 'release', message: bytes, fresh: false, ...caller }],
+      ['sign', { key: 'release', message: bytes, fresh: true, ...caller, timeoutMs: 5 }],
+      ['sign', { key: 'release', message: bytes, fresh: true, ...caller, timeoutMs: 7 }],
       [
         'sign',
         {
           key: 'release',
           message: new TextEncoder().encode('hé'),
           fresh: false,
-          requestedBy,
-          users,
+          ...caller,
         },
       ],
     ]);

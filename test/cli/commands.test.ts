@@ -433,17 +433,17 @@ describe('sign and verify', () => {
     await json(['sign', 'release', '--message', '', '--timeout', '1s']);
     const requestedBy = expect.stringMatching(/^(user \S+|owner)$/);
     const users = expect.arrayContaining([userInfo().username]);
+    const caller = { requestedBy, users, operationId: expect.stringMatching(/^[0-9a-f]{32}$/) };
     expect(h.node.calls.map(([, request]) => request)).toEqual([
-      { key: 'release', message: new TextEncoder().encode('hé'), fresh: false, requestedBy, users },
-      { key: 'release', message: bytes, fresh: false, requestedBy, users },
-      { key: 'release', message: bytes, fresh: true, requestedBy, users },
-      { key: 'release', message: bytes, fresh: false, requestedBy, users },
+      { key: 'release', message: new TextEncoder().encode('hé'), fresh: false, ...caller },
+      { key: 'release', message: bytes, fresh: false, ...caller },
+      { key: 'release', message: bytes, fresh: true, ...caller },
+      { key: 'release', message: bytes, fresh: false, ...caller },
       {
         key: 'release',
         message: new Uint8Array(),
         fresh: false,
-        requestedBy,
-        users,
+        ...caller,
         timeoutMs: 1_000,
       },
     ]);

@@ -45,8 +45,8 @@ it('discover prints every page, and warns if results may be incomplete', async (
   ]);
   expect(ran.stderr).toMatch(/^warning: the results may be incomplete/);
   expect(requests).toEqual([
-    [PATTERN, { removed: true }],
-    [PATTERN, { removed: true, after: 'ucxl://a:notes@lab:t/1' }],
+    [PATTERN, { removed: true, withUsers: false }],
+    [PATTERN, { removed: true, withUsers: false, after: 'ucxl://a:notes@lab:t/1' }],
   ]);
   const { stdout, stderr } = await run('discover', PATTERN, '--json');
   const pages = stdout

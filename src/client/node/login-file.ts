@@ -44,7 +44,7 @@ export function loginFromTokens(
   if (seed === undefined || !isLink(link)) {
     throw new BzzzError('BAD_CONFIG', 'invalid or incomplete login file', {
       why: 'its text was truncated, wrapped or edited',
-      hint: 'copy the file that `bzzz user add --out FILE` wrote again, as one line',
+      hint: 'copy the file that `bzzz user add NAME --out FILE` wrote again, as one line',
     });
   }
   if (tokens.length > 1) {

@@ -5,7 +5,7 @@
 
 /** For a host that cannot reach the current access list by signed steps. */
 export const INSTALL_LIST =
-  'have an administrator run `bzzz access export --history > FILE`, and run `bzzz access init --from FILE` on the host';
+  'have an administrator save the output of `bzzz access export --history`, and run `bzzz access init --from FILE` on the host';
 
 /** Precedes other advice about differing lists. A list that owners installed looks like a forgery. */
 export const FINISH_REPLACEMENT =

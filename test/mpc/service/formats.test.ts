@@ -45,8 +45,9 @@ describe('a request that includes the preimage of its message', () => {
       );
     }
     // Events must stay small: a daemon keeps thousands, and a message can list thousands of names.
+    // The `audit.*` events are not kept.
     const details = cluster.nodes.flatMap(({ events }) =>
-      events.flatMap(({ data }) => data.what ?? []),
+      events.flatMap(({ kind, data }) => (kind.startsWith('audit.') ? [] : (data.what ?? []))),
     );
     for (const what of details) expect(Object.keys(what)).toEqual(['form', 'text']);
   });
