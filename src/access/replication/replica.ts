@@ -241,11 +241,19 @@ function supersedes(offer: readonly SignedList[], other: readonly SignedList[]):
   return offer.some((list) => tip && (list.hash === tip.hash || follows(tip, list)));
 }
 
+/** After a restore or a new list from its owner, a member may have left the branch that it offered. */
+function hasSwitched({ reports }: Replica, peer: PeerId, offer: readonly SignedList[]): boolean {
+  const report = reports.get(peer);
+  return report?.isSuspended === false && report.head === offer.at(-1)?.hash;
+}
+
 function chooseOffer(state: Replica): Step {
   if (state.awaited.length > 0) return unchanged(state);
-  const offers = [...state.offers.values()];
+  const offers = [...state.offers];
   // A majority must not decide between rivals, because one voter can admit members of its own.
-  const chosen = offers.find((offer) => offers.every((other) => supersedes(offer, other)));
+  const chosen = [...state.offers.values()].find((offer) =>
+    offers.every(([peer, other]) => supersedes(offer, other) || hasSwitched(state, peer, offer)),
+  );
   const step = adopt(state, chosen ?? []);
   return chosen?.length === OFFERED_LISTS ? awaiting(step, () => true) : step;
 }
