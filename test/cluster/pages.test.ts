@@ -145,9 +145,9 @@ describe('a healthy cluster', () => {
     const both = await type('cellar', `bzzz links '${at}/hosts' --back`);
     expect(both).toMatch(/ accepted .*\/copy$[\s\S]* rejected .*\/store$/m);
     const responses = await Promise.all(
-      (['attic', 'attic', 'cellar'] as const).map((name) => {
+      (['attic', 'attic', 'cellar'] as const).map((name, i) => {
         const socket = { '~/.local/share/bzzz/control.sock': host(name).socketPath };
-        return type(name, steps('ucxl:curl', socket));
+        return type(name, steps('ucxl:curl', socket).replaceAll('hello.json', `hello-${i}.json`));
       }),
     );
     for (const response of responses) {
