@@ -172,7 +172,8 @@ console.log(JSON.stringify([
     expect(found).toEqual([]);
     // The message of a finished session expires quickly.
     const unexpected = refused.filter((route) => !/\/(?:message|review)$/.test(route));
-    expect(unexpected).toEqual(['GET /v1/records/content']);
+    // Only users can list approvals.
+    expect(unexpected).toEqual(['GET /v1/approvals', 'GET /v1/records/content']);
   });
 });
 

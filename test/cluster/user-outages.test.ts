@@ -251,6 +251,8 @@ describe.skipIf(lacksSsh() || lacks('sops') || lacks('vault'))('a user of guarde
     await expectAllToolsWork();
     await cellar.kill();
     await expectAllToolsWork();
-    expect(await sh('ada', 'bzzz --endpoint n4 whoami')).toContain('ada');
+    // `--endpoint` accepts only the hosts in her link, so leave the new host as the only choice.
+    await office.kill();
+    expect(JSON.parse(await sh('ada', 'bzzz whoami --json'))).toMatchObject({ host: shed.peerId });
   });
 });
