@@ -50,8 +50,10 @@ export const WRAPPERS = {
   },
   'key-config.ts': {
     keyConfigHash: memoizer(
-      (number: number, { threshold, parties, requesters, policy, limits, allow }: KeyConfig) =>
-        JSON.stringify([number, threshold, parties, requesters, policy, limits, allow]),
+      (
+        number: number,
+        { threshold, parties, requesters, policy, limits, allow, guard }: KeyConfig,
+      ) => JSON.stringify([number, threshold, parties, requesters, policy, limits, allow, guard]),
       copyBytes,
     ),
   },
