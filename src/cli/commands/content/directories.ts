@@ -94,7 +94,40 @@ async function listMatches(
     partial ||= page.partial;
     after = page.next ?? undefined;
   } while (after !== undefined && !(isProbe && files.length > 0));
+  await requireRequested(
+    client,
+    address,
+    files.map((file) => file.address),
+  );
   return { files, partial };
+}
+
+/**
+ * Checks that the addresses in a response match the requested address or pattern. Otherwise one
+ * host of a login could name any file, and another host would decrypt or delete it.
+ * @throws BAD_MESSAGE; INVALID_ADDRESS.
+ */
+export async function requireRequested(
+  client: ControlClient,
+  requested: string,
+  addresses: readonly string[],
+): Promise<void> {
+  if (!client.login || addresses.length === 0) return;
+  const { parse, parseSeries } = await import('../../../ucxl/parse.ts');
+  const { matchesPattern } = await import('../../../ucxl/pattern.ts');
+  const pattern = parse(requested);
+  for (const address of addresses) {
+    const found = parseSeries(address);
+    // Each host expands `self` to its own agent.
+    const isSelf = pattern.agent === 'self' && found.agent.startsWith('n-');
+    // This address stands for a bare content hash, so a daemon decrypts any file under it.
+    const isBarePin = found.role === 'content' && found.task === 'pinned' && found.path === '';
+    if (!isBarePin && matchesPattern(pattern, isSelf ? { ...found, agent: 'self' } : found))
+      continue;
+    throw new BzzzError('BAD_MESSAGE', `the host sent ${address}, which was not requested`, {
+      hint: 'name a host that you trust with --endpoint NAME',
+    });
+  }
 }
 
 /**

@@ -185,8 +185,8 @@ async function watch(
   await checkProgram(program, context.io.env.PATH);
   // Load the decryption code now rather than on first use. `watch` runs for a long time, and an
   // upgrade of bzzz could delete the module in the meantime.
-  await loadEncryption();
-  const follower = new ExecQueue(context, client, program);
+  await Promise.all([loadEncryption(), import('../../../ucxl/pattern.ts')]);
+  const follower = new ExecQueue(context, client, program, address);
   // Start from the beginning, so that changes made while nobody was watching are processed too.
   for await (const one of client.watch(address, from ?? BEGINNING)) {
     follower.add(one.address, one.kind);

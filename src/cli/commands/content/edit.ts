@@ -6,6 +6,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
@@ -52,10 +53,10 @@ class EditSession {
   readonly #nameOf: NameLookup;
   readonly #flags: WriteFlags;
   /**
-   * The pins (content hashes) of all encrypted versions that were read. A member may read the
-   * edited text only if it can decrypt all of these versions.
+   * The members that can decrypt all encrypted versions that were read. Only they may read the
+   * edited text. Undefined until an encrypted version is read.
    */
-  readonly #encryptedPins = new Set<string>();
+  #readers: readonly PeerId[] | undefined;
 
   constructor(
     context: Context,
@@ -82,7 +83,9 @@ class EditSession {
       try {
         return await this.#put(page, text);
       } catch (thrown) {
-        if (toBzzzError(thrown).code !== 'CONFLICT') throw thrown;
+        const { code, details } = toBzzzError(thrown);
+        const isNowEncrypted = code === 'REFUSED_BY_POLICY' && details.pin !== undefined;
+        if (code !== 'CONFLICT' && !(this.#client.login && isNowEncrypted)) throw thrown;
         const now = await this.#readChanged(page, thrown);
         const theirs = { label: this.#labelOf(now.heads), text: now.text };
         const both = await this.#editor.merge({ label: 'yours', text }, page.text, theirs);
@@ -108,7 +111,7 @@ class EditSession {
         ...condition,
       };
       const call = { query, timeoutMs: this.#context.callTimeoutMs(text.length) };
-      return putKeepingReaders(this.#client, this.#address, text, call, this.#encryptedPins);
+      return putKeepingReaders(this.#client, this.#address, text, call, this.#readers);
     };
     const newest = heads[0]?.version ?? 0;
     if (heads.length < 2) return send({ ifVersion: `${newest}` });
@@ -218,11 +221,10 @@ class EditSession {
     }
   }
 
-  async #textOf(version: VersionRef): Promise<Buffer> {
-    const text = await readVersion(this.#client, this.#address, version);
-    const { pin, type } = version;
-    if (pin !== null && type === ENCRYPTED_TYPE) this.#encryptedPins.add(pin);
-    return text;
+  #textOf(version: VersionRef): Promise<Buffer> {
+    return readVersion(this.#client, this.#address, version, (readers) => {
+      this.#readers = (this.#readers ?? readers).filter((one) => readers.includes(one));
+    });
   }
 
   #labelOf(versions: readonly VersionRef[]): string {

@@ -122,6 +122,10 @@ export async function addressAt(
       hint: `run \`bzzz history ${shellQuote(address)}\` and choose a version that has content`,
     });
   }
+  // Any other value could change the path of the address.
+  if (!Number.isSafeInteger(version.version)) {
+    throw new BzzzError('BAD_MESSAGE', 'the host sent an invalid version number');
+  }
   // A read by number also returns the version's metadata, such as its media type.
   return version === entry
     ? withSelector(address, `*~${version.version}`)

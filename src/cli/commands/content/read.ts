@@ -4,8 +4,10 @@
  * @module
  */
 import { createHash } from 'node:crypto';
+import { Readable } from 'node:stream';
 import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
+import { pinSelector } from '../../../base/pinned-address.ts';
 import { SIZE_HEADER, TYPE_HEADER } from '../../../frontends/http/body.ts';
 import type { RecordResponse } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
@@ -98,20 +100,33 @@ export const readContent = (client: ControlClient, address: string): Promise<Uin
  * decrypts only content that was written for `address`. A read of a bare pin lacks that check, so
  * use a bare pin only if the user typed it.
  */
-export const withPin = (address: string, pin: string): string => withSelector(address, `*=${pin}`);
+export const withPin = (address: string, pin: string): string =>
+  withSelector(address, pinSelector(pin));
 
 /**
  * Reads one version of a file, which is empty if it is a deletion. The content is decrypted only if
  * the version has the encrypted type and was written for this address.
+ * @param onReaders receives the readers of an encrypted version. They come from the same bytes as
+ * the text, so decryption authenticates them. A second request could return a forged list.
  */
 export async function readVersion(
   client: ControlClient,
   address: string,
   { pin, type }: { readonly pin: string | null; readonly type: string },
+  onReaders?: (readers: readonly PeerId[]) => void,
 ): Promise<Buffer> {
   if (pin === null) return Buffer.alloc(0);
   const query = { address: withPin(address, pin) };
-  return Buffer.concat(await collectChunks(streamContent(client, query, type !== ENCRYPTED_TYPE)));
+  const { parts, isEncrypted } = await openContent(client, query, true);
+  const stored = await collectChunks(parts);
+  if (type !== ENCRYPTED_TYPE) return Buffer.concat(stored);
+  const { decryptStream, readersIn } = await loadEncryption();
+  const content = () => new ChunkReader(Readable.from(stored));
+  const text = isEncrypted
+    ? await collectChunks(decryptStream(client, query.address, content()))
+    : stored;
+  onReaders?.(await readersIn(content()));
+  return Buffer.concat(text);
 }
 
 /** Collects a stream in memory. */
@@ -146,7 +161,10 @@ export async function readRecord(
   return (await loadEncryption()).decryptRecord(client, query.address, record);
 }
 
-/** Returns the members that can decrypt a content, or undefined if it is unavailable. */
+/**
+ * Returns the members that can decrypt a content, or undefined if it is unavailable. The list is
+ * not authenticated, so with a login, never encrypt for it.
+ */
 export async function readersOf(
   client: ControlClient,
   address: string,

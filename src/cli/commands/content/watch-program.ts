@@ -14,6 +14,7 @@ import type { Context } from '../../terminal/context.ts';
 import { type ExecProgram, runProgram } from '../../terminal/exec-program.ts';
 import { displayName } from '../../terminal/file-arguments.ts';
 import { visible } from '../../terminal/text.ts';
+import { requireRequested } from './directories.ts';
 import { readContent, withPin } from './read.ts';
 
 export interface ExecCommand extends ExecProgram {
@@ -35,16 +36,18 @@ export class ExecQueue {
   readonly #context: Context;
   readonly #client: ControlClient;
   readonly #program: ExecCommand;
+  readonly #pattern: string;
   /** Addresses with versions that the program has not processed yet. */
   readonly #waiting = new Map<string, Kind>();
   /** The last version that the program processed successfully, by address. */
   readonly #processed = new Map<string, string>();
   #isRunning = false;
 
-  constructor(context: Context, client: ControlClient, program: ExecCommand) {
+  constructor(context: Context, client: ControlClient, program: ExecCommand, pattern: string) {
     this.#context = context;
     this.#client = client;
     this.#program = program;
+    this.#pattern = pattern;
   }
 
   add(address: string, kind: Kind): void {
@@ -70,6 +73,7 @@ export class ExecQueue {
       newest = await this.#newest(address);
       const isProcessed = this.#processed.get(address) === versionKey(newest);
       if (newest === undefined || (isProcessed && kind !== 'conflict')) return;
+      await requireRequested(this.#client, this.#pattern, [newest.address]);
       content = await this.#contentOf(newest);
     } catch (thrown) {
       const isForbidden = toBzzzError(thrown).code === 'NOT_A_READER';

@@ -1,0 +1,42 @@
+export default [
+  {
+    rule: 'An edit is encrypted only for the readers of all its sources',
+    file: 'src/cli/commands/content/edit.ts',
+    snippet: '(this.#readers ?? readers)',
+    replacement: 'readers',
+    test: 'test/cli/lying-host-files.test.ts',
+    title: 'without a common reader',
+  },
+  {
+    rule: 'A content hash cannot select another file',
+    file: 'src/base/pinned-address.ts',
+    snippet: '/^[a-z0-9]+$/.test(pin)',
+    replacement: 'true',
+    test: 'test/cli/lying-host-files.test.ts',
+    title: 'is not redirected',
+  },
+  {
+    rule: 'A version number cannot select another file',
+    file: 'src/cli/commands/content/find-version.ts',
+    snippet: '!Number.isSafeInteger(version.version)',
+    replacement: 'false',
+    test: 'test/cli/lying-host-files.test.ts',
+    title: 'is not redirected',
+  },
+  {
+    rule: 'A listing contains only requested files',
+    file: 'src/cli/commands/content/directories.ts',
+    snippet: '!client.login || addresses.length === 0',
+    replacement: 'true',
+    test: 'test/cli/lying-host-files.test.ts',
+    title: 'requested directory',
+  },
+  {
+    rule: 'A refusal does not choose the readers',
+    file: 'src/cli/commands/content/put.ts',
+    snippet: 'if (client.login) return undefined;',
+    replacement: '',
+    test: 'test/cli/lying-host-files.test.ts',
+    title: 'no readers from a refusal',
+  },
+];
