@@ -34,7 +34,7 @@ function connectHosts(options: ConnectOptions, open: Map<string, Connector>) {
   };
   if (endpoints.length > 0) return endpoints.map((name) => hostOf(name, name));
   if (login instanceof Login)
-    return login.link.hosts.map(({ name, peerId }) => hostOf(name, peerId));
+    return login.link.hosts.map(({ name, peerId }) => hostOf(name, peerId, { knownHost: peerId }));
   return tokens.map((one) => hostOf(parseToken(one).endpoints[0] ?? '', one, { tokens: [one] }));
 }
 

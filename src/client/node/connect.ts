@@ -43,6 +43,12 @@ export interface ConnectOptions extends ConnectorOptions {
   readonly login?: boolean | { readonly id: string } | undefined;
   /** Makes `call` fail over between the hosts of the tokens as it does with a login. */
   readonly anyHost?: boolean | undefined;
+  /**
+   * Limits a login to the known host with this peer ID, for an agent that fails over by itself.
+   * Unlike `endpoints`, it accepts a host that is not in the link, so never send it a secret.
+   * @internal
+   */
+  readonly knownHost?: string | undefined;
   /** The directory for queued writes. @default `$XDG_STATE_HOME/bzzz/outbox` */
   readonly outbox?: string | undefined;
   /** Called once a day for each token or user that expires soon, and each rotated token. */
@@ -57,10 +63,17 @@ function outboxStore(named: string | undefined): WriteStore {
 }
 
 /** Keeps `hosts` in step with the known hosts of a login. Indexes stay valid. */
-function followHosts(login: Login, hosts: HttpHost[], isFixed: boolean, closed: AbortSignal): void {
+function followHosts(
+  login: Login,
+  hosts: HttpHost[],
+  options: ConnectOptions,
+  closed: AbortSignal,
+): void {
+  const isSelected = (options.endpoints ?? []).length > 0;
+  const isFixed = isSelected || options.knownHost !== undefined;
   const stop = login.changes.add(() => {
     const mayFollow = ({ peerId }: Endpoint): boolean =>
-      !isFixed || login.selectableHosts.some((host) => host.peerId === peerId);
+      !isSelected || login.selectableHosts.some((host) => host.peerId === peerId);
     const followed = login.endpoints().filter(mayFollow);
     const endpoints = new Map(followed.map((one) => [one.id, one]));
     for (const host of hosts) {
@@ -77,7 +90,7 @@ function followHosts(login: Login, hosts: HttpHost[], isFixed: boolean, closed: 
  * @throws BAD_REQUEST if an endpoint or token is malformed; BAD_CONFIG if a login file is.
  */
 export function connect(options: ConnectOptions = {}): Connector {
-  const { endpoints = [], tokens = [], backend, outbox, onTokenWarning } = options;
+  const { endpoints = [], tokens = [], backend, outbox, onTokenWarning, knownHost } = options;
   const closed = new AbortController();
   // Node 20 warns of a leak when more than ten calls listen to the signal.
   setMaxListeners(0, closed.signal);
@@ -94,11 +107,12 @@ export function connect(options: ConnectOptions = {}): Connector {
     options.login instanceof Login
       ? options.login
       : loginFromTokens(tokens, process.env, { onWarning: onTokenWarning });
-  const hosts = (
-    login?.endpoints(endpoints) ?? readEndpoints(endpoints, tokens, localSockets())
-  ).map((one) => new HttpHost(one, observe));
-  if (login) followHosts(login, hosts, endpoints.length > 0, closed.signal);
-  const isAnyHost = options.anyHost === true || (login !== undefined && endpoints.length !== 1);
+  const hosts = (login?.endpoints(endpoints) ?? readEndpoints(endpoints, tokens, localSockets()))
+    .filter(({ peerId }) => knownHost === undefined || peerId === knownHost)
+    .map((one) => new HttpHost(one, observe));
+  if (login) followHosts(login, hosts, options, closed.signal);
+  const isOneHost = endpoints.length === 1 || knownHost !== undefined;
+  const isAnyHost = options.anyHost === true || (login !== undefined && !isOneHost);
   return new Client(options, {
     ...platform,
     hosts,
