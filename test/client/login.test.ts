@@ -336,7 +336,7 @@ describe('the known hosts', () => {
     }
     expect(agreedHosts([a, b], [report(a)])).toEqual([a, b]);
     const moved = report(a, { ...b, endpoints: [...d.endpoints, ...d.endpoints] }, c);
-    expect(agreedHosts(hosts, [moved])).toEqual(hosts);
+    expect(agreedHosts(hosts, [moved, report(...hosts)])).toEqual(hosts);
     const withoutAddress = { hosts: [a, b], members: hosts };
     expect(agreedHosts(hosts, [withoutAddress, withoutAddress])).toEqual(hosts);
   });

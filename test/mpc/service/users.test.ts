@@ -218,10 +218,13 @@ describe('G1: a guarded signing key', () => {
       { clusterId, signer: c.signer },
     );
     expect(await propose(c, b, body, first)).toBe('evidence');
-    const sent = framesOf(cluster, TOPICS.message).map((frame) => wire.readMessage(frame.body));
-    expect(
-      sent.filter(({ sid, envelope }) => sid === signed.sid && unpackResult(envelope)),
-    ).toEqual([]);
+    // The response to the proposal does not wait for this step, so repeat it.
+    const { sign: kind } = b.party.kinds;
+    const send = vi.spyOn(kind.context.registry, 'send');
+    expect(await kind.context.results.stored(signed.proposal)).toBeDefined();
+    await kind.respondLate(c.peerId, signed, first, { isSent: false, reason: undefined });
+    const sent = send.mock.calls.filter(([sid]) => sid === signed.sid);
+    expect(sent.map(([, , envelope]) => unpackResult(envelope))).toEqual([undefined]);
   });
 
   it('ends the sessions that were running when it got the guard', async () => {
