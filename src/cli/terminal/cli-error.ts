@@ -6,7 +6,7 @@
 import type { Command } from 'commander';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, ERRORS } from '../../base/errors.ts';
-import { isClientPackage } from '../../system/version.ts';
+import { CLIENT_PACKAGE } from '../../system/version.ts';
 import { pathOf } from './examples.ts';
 
 export const toCliError = (
@@ -44,8 +44,9 @@ function withPermission(error: BzzzError, command: Command): BzzzError {
 
 /** The client package tries a local socket last, which is not what its user needs to hear about. */
 function withMissingLogin(error: BzzzError, command: Command): BzzzError {
-  const lacksLogin = error.details.socket !== undefined && error.hint.includes('`bzzz login');
-  if (error.code !== 'DAEMON_UNREACHABLE' || !lacksLogin || !isClientPackage()) return error;
+  const lacksLogin =
+    error.details.socket !== undefined && error.hint.includes(`(${CLIENT_PACKAGE})`);
+  if (error.code !== 'DAEMON_UNREACHABLE' || !lacksLogin) return error;
   if (pathOf(command) === 'access init')
     return changed(error, { hint: 'run this command on each host of the cluster' });
   return changed(error, {

@@ -1,6 +1,6 @@
 /** The advice that users and administrators get after common mistakes. */
 import { Command, CommanderError } from 'commander';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { userLacks } from '../../../src/auth/scope.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import {
@@ -12,11 +12,6 @@ import {
 import { usageError } from '../../../src/cli/terminal/usage.ts';
 import { user } from '../../access/support.ts';
 import { exported, FIRST, lab, RELEASE } from './lab.ts';
-
-vi.mock(import('../../../src/system/version.ts'), async (original) => ({
-  ...(await original()),
-  isClientPackage: () => true,
-}));
 
 function shown(line: string, thrown: unknown): BzzzError {
   const program = new Command('bzzz').exitOverride();
@@ -44,7 +39,7 @@ it.each([
 it('reports a missing login instead of a missing socket in the client package', () => {
   const failure = (hint: string) =>
     new BzzzError('DAEMON_UNREACHABLE', 'no socket', { hint, details: { socket: '/s' } });
-  const noLogin = failure('run `bzzz login LINK`');
+  const noLogin = failure('this package (bzzz-client) includes no daemon');
   expect(shown('user ls', noLogin).message).toBe('you are not logged in');
   expect(shown('access init', noLogin).hint).toContain('on each host');
   expect(shown('user ls', failure('start the daemon')).message).toBe('no socket');
