@@ -1,5 +1,5 @@
 /**
- * The rules that every access list obeys, whoever signed it. Clients check them before they sign,
+ * The validation rules for access lists, regardless of signer. Clients check them before signing,
  * and hosts check them again. Stored lists must stay valid, so never add a stricter rule here.
  * @module
  */

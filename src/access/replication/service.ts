@@ -187,7 +187,10 @@ export class AccessLists {
     await this.#step({ type: 'submit', list });
   }
 
-  /** For the owner only: replaces the list, whoever signed it. @throws CONFLICT, DISK_FAILED. */
+  /**
+   * For the owner only: replaces the list without checking its signatures.
+   * @throws CONFLICT, DISK_FAILED.
+   */
   async install(list: SignedList): Promise<void> {
     const { peers, tags } = this.#deps;
     const connected = peers().filter((peer) => tags.support(peer, 'access/1') === 'yes');

@@ -178,7 +178,7 @@ export class AccessChanges {
     }
   }
 
-  /** The owner's rows are never suppressed. These must not be either, whoever delivered the list. */
+  /** Writes as the owner, so that the sender's rate limit cannot suppress these audit rows. */
   #record(action: string, details: Readonly<Record<string, Detail>>): void {
     runAs(OWNER, () => this.#deps.record({ actor: 'self', action, outcome: 'ok', details }));
   }
