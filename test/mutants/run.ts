@@ -1,6 +1,6 @@
 /**
- * Mutation tests for users and guarded keys: `npm run test:mutants -- [FILTER...]`. For each rule in
- * mutants/, it removes the check in a copy of the checkout, and expects the rule's test to fail. A
+ * Mutation tests for security checks: `npm run test:mutants -- [FILTER...]`. For each rule in
+ * rules/, it removes the check in a copy of the checkout, and expects the rule's test to fail. A
  * filter is the name of a file in that folder, or several words of a rule.
  */
 import { spawnSync } from 'node:child_process';
@@ -28,7 +28,7 @@ interface Mutant extends Edit {
 export const root = resolve(import.meta.dirname, '../..');
 
 export async function loadMutants(): Promise<readonly Mutant[]> {
-  const folder = join(import.meta.dirname, 'mutants');
+  const folder = join(import.meta.dirname, 'rules');
   const mutants: Mutant[] = [];
   for (const name of readdirSync(folder)) {
     for (const one of (await import(join(folder, name))).default)

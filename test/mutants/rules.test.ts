@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { loadMutants, root } from './run-mutants.ts';
+import { loadMutants, root } from './run.ts';
 
 it('finds the check and the test of every rule', async () => {
   const mutants = await loadMutants();
