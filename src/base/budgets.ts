@@ -69,6 +69,7 @@ export const TOPIC_BUDGETS = {
   'audit/seal': row(opaque(4 * KIB), NONE, RARE),
   'audit/seals': row(SMALL, size(512 * KIB, 1_024), RARE),
   'audit/key-use': row(SMALL, size(256 * KIB, 16_384), RARE),
+  'ca/sync': row(size(FRAME, 16_384), size(FRAME, 16_384), STEADY),
   pulse: row(opaque(256), NONE, HEARTBEAT),
   clock: row(opaque(256), NONE, HEARTBEAT),
   /** A little above the rate at which a host publishes (src/net/channels.ts). */

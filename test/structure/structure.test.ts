@@ -14,6 +14,7 @@ const LAYERS = [
   'ucxl',
   'election',
   'mpc',
+  'ca',
   'system',
   'config',
   'storage',

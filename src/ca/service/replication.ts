@@ -1,0 +1,211 @@
+/**
+ * Replicates one CA's state to every host. A host pushes what it has had signed, and anti-entropy
+ * with range digests repairs what was missed. Receivers verify everything, so no peer is trusted.
+ * @module
+ */
+import type { PeerId } from '../../base/brands.ts';
+import { equalBytes, taggedHashHex } from '../../base/bytes.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
+import { pause } from '../../base/pause.ts';
+import {
+  differingRanges,
+  digestsFromWire,
+  digestsToWire,
+  rootHash,
+} from '../../base/reconciliation.ts';
+import { isHolder } from '../../mpc/keys/key-entry.ts';
+import type { CaState } from '../state/ca-state.ts';
+import { INVENTORY_TAG, type Issued } from '../state/inventory.ts';
+import { caSync, PAGE, type SyncRequest, type SyncResponse } from './messages.ts';
+import type { CaDeps } from './ports.ts';
+
+const REQUEST_MS = 10_000;
+/** How long to wait for peers whose response is useful but not required. */
+const PATIENCE_MS = 1_000;
+
+type WithoutKey<T> = T extends unknown ? Omit<T, 'keyId'> : never;
+type Summary = NonNullable<SyncResponse['summary']>;
+
+export class Replication {
+  readonly #state: CaState;
+  readonly #deps: CaDeps;
+  readonly #listPulls = new Map<PeerId, Promise<Summary>>();
+  readonly #pulls = new Map<PeerId, Promise<void>>();
+  /** The peers that were not waiting when this host fetched all their lists. */
+  readonly #sources = new Set<PeerId>();
+
+  constructor(state: CaState, deps: CaDeps) {
+    this.#state = state;
+    this.#deps = deps;
+  }
+
+  call(peer: PeerId, request: WithoutKey<SyncRequest>): Promise<SyncResponse> {
+    const { keyId } = this.#state.key;
+    return caSync.call(this.#deps.direct, peer, { ...request, keyId }, REQUEST_MS);
+  }
+
+  /**
+   * Asks all connected peers, and returns the responses of those that succeed. Once `isEnough` holds,
+   * the others get only one more second, so that a frozen host causes little delay.
+   */
+  async askAll<T>(
+    ask: (peer: PeerId) => Promise<T>,
+    isEnough: (responses: ReadonlyMap<PeerId, T>) => boolean = () => true,
+  ): Promise<Map<PeerId, T>> {
+    const { peers, clock, log } = this.#deps;
+    const responses = new Map<PeerId, T>();
+    const enough = Promise.withResolvers<void>();
+    const done = new AbortController();
+    if (isEnough(responses)) enough.resolve();
+    const all = peers().map(async (peer) => {
+      try {
+        responses.set(peer, await ask(peer));
+        if (isEnough(responses)) enough.resolve();
+      } catch (error) {
+        log.debug({ peer, error: errorText(error) }, 'a CA request failed');
+      }
+    });
+    await Promise.race([
+      Promise.all(all),
+      enough.promise.then(() => pause(clock, PATIENCE_MS, done.signal)),
+      pause(clock, 3 * REQUEST_MS, done.signal),
+    ]);
+    done.abort();
+    return new Map(responses);
+  }
+
+  /** Best effort. It never rejects. */
+  async push(request: WithoutKey<SyncRequest>): Promise<void> {
+    await this.askAll((peer) => this.call(peer, request));
+  }
+
+  /** Fetches the peers' revocation lists. @param required a peer that is worth a longer wait. */
+  async pullLists(required: PeerId = this.#deps.self): Promise<void> {
+    await this.askAll(
+      (peer) => this.#pullLists(peer),
+      (done) => required === this.#deps.self || done.has(required),
+    );
+  }
+
+  /** Fetches everything that this host lacks. */
+  pull(peer: PeerId): Promise<void> {
+    return singleFlight(this.#pulls, peer, async () => {
+      const theirs = await this.#pullLists(peer);
+      const ours = this.#summary();
+      if (theirs.chain !== ours.chain) await this.#pullChain(peer);
+      if (!equalBytes(theirs.inventory, ours.inventory)) await this.#pullInventory(peer);
+    });
+  }
+
+  async respond(request: Exclude<SyncRequest, { op: 'search' }>): Promise<SyncResponse> {
+    const { chain, lists, inventory } = this.#state;
+    switch (request.op) {
+      case 'summary':
+        return { summary: this.#summary() };
+      case 'chain':
+        return chain ? { chain: chain.certificates } : {};
+      case 'list': {
+        const list = lists.state.lists.find(({ id }) => id === request.id);
+        return list ? { list: list.encoded } : {};
+      }
+      case 'digests':
+        return { digests: digestsToWire(inventory.digests()) };
+      case 'range':
+        return { certificates: await this.#page(request.range, new Set(request.known)) };
+      case 'add-chain':
+        await this.#state.addChain(request.chain);
+        return {};
+      case 'add-certificates':
+        await inventory.add(request.certificates);
+        return {};
+      case 'add-list': {
+        await lists.add(request.list);
+        const floor = this.#state.isWaiting ? undefined : lists.floorOf(request.serials);
+        return floor === undefined ? {} : { floor: String(floor) };
+      }
+    }
+  }
+
+  #summary(): Summary {
+    const { chain, lists, inventory, isWaiting } = this.#state;
+    return {
+      chain: chain ? taggedHashHex('bzzz/ca/chain', ...chain.certificates) : '',
+      lists: lists.state.lists.map(({ id }) => id),
+      inventory: rootHash(INVENTORY_TAG, inventory.digests()),
+      isWaiting,
+    };
+  }
+
+  #pullLists(peer: PeerId): Promise<Summary> {
+    const { lists } = this.#state;
+    return singleFlight(this.#listPulls, peer, async () => {
+      const { summary } = await this.call(peer, { op: 'summary' });
+      if (summary === undefined) throw new BzzzError('BAD_MESSAGE', 'the CA summary is missing');
+      for (const id of summary.lists) {
+        if (lists.state.lists.some((known) => known.id === id)) continue;
+        const { list } = await this.call(peer, { op: 'list', id });
+        if (list === undefined || (await lists.add(list)).id !== id)
+          throw new BzzzError('CONFLICT', 'the peer has replaced its revocation list');
+      }
+      if (this.#state.isWaiting && !summary.isWaiting) await this.#caughtUpWith(peer);
+      return summary;
+    });
+  }
+
+  /** Any threshold of other holders includes one that has each confirmed revocation. */
+  async #caughtUpWith(peer: PeerId): Promise<void> {
+    const { key } = this.#state;
+    this.#sources.add(peer);
+    const others = key.parties.length - Number(isHolder(key, this.#deps.self));
+    const sources = [...this.#sources].filter((source) => isHolder(key, source)).length;
+    if (sources >= Math.max(1, Math.min(key.threshold, others))) await this.#state.resume();
+  }
+
+  async #pullChain(peer: PeerId): Promise<void> {
+    const { chain } = await this.call(peer, { op: 'chain' });
+    if (chain === undefined) return;
+    await this.#state.addChain(chain).catch((error: unknown) => {
+      // The peer's certificate may have expired, which must not stop the inventory's repair.
+      if (!(error instanceof BzzzError && error.code === 'BAD_REQUEST')) throw error;
+    });
+  }
+
+  async #pullInventory(peer: PeerId): Promise<void> {
+    const { inventory } = this.#state;
+    const theirs = digestsFromWire((await this.call(peer, { op: 'digests' })).digests ?? []);
+    for (const range of theirs.keys()) {
+      // Each page must add something, so a faulty peer cannot keep this loop running.
+      while (differingRanges(inventory.digests(), theirs).includes(range)) {
+        const known = inventory.inRange(range).map(({ id }) => id);
+        const { certificates = [] } = await this.call(peer, { op: 'range', range, known });
+        if ((await inventory.add(certificates)) === 0) break;
+      }
+    }
+  }
+
+  async #page(range: string, known: ReadonlySet<string>): Promise<readonly Issued[]> {
+    const { inventory } = this.#state;
+    const page: Issued[] = [];
+    let bytes = 0;
+    // The latest expiry comes first, because the peer may discard what this host has yet to delete.
+    for (const { id } of inventory.inRange(range).toSorted((a, b) => b.until - a.until)) {
+      const issued = known.has(id) ? undefined : await inventory.read(id);
+      if (issued === undefined) continue;
+      page.push(issued);
+      bytes += issued.certificate.length;
+      if (page.length === PAGE.items || bytes > PAGE.bytes) break;
+    }
+    return page;
+  }
+}
+
+/** Lets concurrent callers share one run for each peer. */
+function singleFlight<T>(
+  running: Map<PeerId, Promise<T>>,
+  peer: PeerId,
+  run: () => Promise<T>,
+): Promise<T> {
+  const result = running.get(peer) ?? run().finally(() => running.delete(peer));
+  running.set(peer, result);
+  return result;
+}

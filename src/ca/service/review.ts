@@ -1,0 +1,180 @@
+/**
+ * A host's checks of a request to sign with a managed CA. Every holder makes them against its own
+ * state. The result tells signing which of the usual checks remain (mpc/policy/authority.ts).
+ * @module
+ */
+import { loginNameOf } from '../../access/types.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { limitText } from '../../base/size-text.ts';
+import type { AuthorityRequest, Basis, Clearance } from '../../mpc/policy/authority.ts';
+import type { CaState } from '../state/ca-state.ts';
+import { isDue, listTimeProblem, nextList, type RevocationState } from '../state/revocations.ts';
+import {
+  type Attribution,
+  CA_LIMITS,
+  caRefusal,
+  DAY_MS,
+  type ListContent,
+  type Serial,
+} from '../types.ts';
+import { type Claim, claimCodec } from './messages.ts';
+import type { CaDeps } from './ports.ts';
+import type { Replication } from './replication.ts';
+
+type ListClaim = Extract<Claim, { kind: 'list' }>;
+
+export class Reviewer {
+  readonly #state: CaState;
+  readonly #replication: Replication;
+  readonly #deps: CaDeps;
+  /** Recently requested serials that the inventory lacks, with their monotonic time. */
+  readonly #unknown = new Map<Serial, { readonly requester: string; readonly at: number }>();
+
+  constructor(state: CaState, replication: Replication, deps: CaDeps) {
+    this.#state = state;
+    this.#replication = replication;
+    this.#deps = deps;
+  }
+
+  async review(request: AuthorityRequest): Promise<Clearance> {
+    const claim = request.claim && claimCodec.decode(request.claim);
+    if (claim?.kind === 'list') return this.#list(request, claim);
+    const { key, format, chain } = this.#state;
+    const { message, via, by = '' } = request;
+    const now = this.#deps.clock.wallMs();
+    const limit = CA_LIMITS.certificateBytes;
+    if (message.length > limit)
+      throw caRefusal('ca', `CA ${key.name} signs certificates of at most ${limitText(limit)}`);
+    const own = format.x509?.ownMessage(message, chain, now);
+    if (own !== undefined) return this.#own(request, own);
+    const leaf = format.readLeaf(message);
+    if (leaf === undefined)
+      throw caRefusal('ca', `key ${key.name} is a managed CA, and cannot sign this message`);
+    const listener = claim?.kind === 'listener' ? format.x509 : undefined;
+    const problem = listener
+      ? listener.listenerProblem(message, now)
+      : format.leafProblem(message, loginNameOf(by));
+    if (problem !== undefined)
+      throw caRefusal('ca', `CA ${key.name} cannot sign this certificate: ${problem}`);
+    const clear = (basis: Basis, source: Attribution['source'], caller: string): Clearance =>
+      this.#leaf(message, leaf.serial, basis, { source, via, by: caller });
+    if (listener) return clear({ kind: 'upkeep' }, 'listener', '');
+    if (claim?.kind !== 'acme') return clear({ kind: 'manual' }, 'manual', by);
+    const account = await this.#deps.reviewOrder(this.#state, request, claim.jws);
+    return clear({ kind: 'acme', account }, 'acme', account);
+  }
+
+  /**
+   * Counts serials that the inventory lacks, so that one requester cannot fill the list. Idempotent.
+   * @throws REFUSED_BY_POLICY.
+   */
+  chargeUnknown(
+    { via, by }: Pick<AuthorityRequest, 'via' | 'by'>,
+    serials: readonly Serial[],
+  ): void {
+    const { key, inventory, lists } = this.#state;
+    const at = this.#deps.clock.now();
+    for (const [serial, old] of this.#unknown)
+      if (old.at + DAY_MS <= at) this.#unknown.delete(serial);
+    // Without a guard, a host could report a different user each time.
+    const requester = key.guard ? `user ${loginNameOf(by)}` : `host ${via}`;
+    const added = serials.filter(
+      (serial) =>
+        inventory.bySerial(serial).length === 0 &&
+        !lists.state.entries.has(serial) &&
+        !this.#unknown.has(serial),
+    );
+    const used = [...this.#unknown.values()].filter((one) => one.requester === requester).length;
+    const limit = CA_LIMITS.unknownSerialsPerDay;
+    if (used + added.length > limit) {
+      const message = `${requester} may revoke only ${limit} serial numbers a day that are not in the inventory`;
+      throw caRefusal('ca-quota', message);
+    }
+    for (const serial of added) this.#unknown.set(serial, { requester, at });
+  }
+
+  #leaf(message: Uint8Array, serial: Serial, basis: Basis, attribution: Attribution): Clearance {
+    const { format, inventory, lists } = this.#state;
+    const checkNotRevoked = (): void => {
+      if (lists.state.entries.has(serial))
+        throw caRefusal('ca', `serial number ${serial} is revoked`);
+    };
+    checkNotRevoked();
+    return {
+      basis,
+      record: async () => {
+        checkNotRevoked();
+        await inventory.reserve(message, attribution);
+      },
+      signed: async (signature) => {
+        const certificate = format.encodeCertificate(message, signature);
+        const certificates = [{ ...attribution, certificate }];
+        const isNew = (await inventory.add(certificates)) > 0;
+        if (isNew && attribution.via === this.#deps.self)
+          void this.#replication.push({ op: 'add-certificates', certificates });
+      },
+    };
+  }
+
+  #own({ message, via }: AuthorityRequest, kind: 'root' | 'request'): Clearance {
+    return {
+      basis: { kind: 'upkeep' },
+      record: async () => {},
+      signed: async (signature) => {
+        if (kind !== 'root') return;
+        const chain = [this.#state.format.encodeCertificate(message, signature)];
+        await this.#state.addChain(chain);
+        if (via === this.#deps.self) await this.#replication.push({ op: 'add-chain', chain });
+      },
+    };
+  }
+
+  async #list(request: AuthorityRequest, claim: ListClaim): Promise<Clearance> {
+    const { format, lists } = this.#state;
+    const { serials } = claim;
+    const problem = listTimeProblem(claim.from, this.#deps.clock.wallMs());
+    if (problem !== undefined) throw caRefusal('ca-outdated', `the revocation list ${problem}`);
+    const invalid = serials.find((serial) => !format.isSerial(serial));
+    if (invalid !== undefined) throw caRefusal('ca', `invalid serial number ${invalid}`);
+    // Asking all peers keeps a faulty proposer from using a holder that missed a revocation.
+    if (request.via !== this.#deps.self) await this.#replication.pullLists(request.via);
+    const content = this.#rebuild(request, claim, lists.state);
+    return {
+      basis: serials.length > 0 ? { kind: 'revocation', serials } : { kind: 'upkeep' },
+      record: () =>
+        lists.contribute((state) => {
+          this.chargeUnknown(request, serials);
+          return this.#rebuild(request, claim, state);
+        }),
+      signed: async (signature) => {
+        await lists.add(format.encodeList(content, signature));
+      },
+    };
+  }
+
+  #rebuild(
+    { message }: AuthorityRequest,
+    { from, serials }: ListClaim,
+    state: RevocationState,
+  ): ListContent {
+    const { key, format, isWaiting } = this.#state;
+    if (isWaiting) {
+      const reason = `a holder of CA ${key.name} was restored, and may lack recent revocations`;
+      throw caRefusal('ca-restored', reason);
+    }
+    const { newest, entries } = state;
+    // A holder that was not needed as a signer may review a list after it has received the result.
+    if (newest?.from === from && equalBytes(format.listMessage(newest), message)) return newest;
+    const content = nextList(state, key, from, serials);
+    if (from <= (newest?.from ?? 0))
+      throw caRefusal('ca-outdated', 'a newer revocation list exists');
+    if (!equalBytes(format.listMessage(content), message))
+      throw caRefusal('ca-outdated', "the revocation list differs from this host's revocations");
+    if (serials.length === 0 && !isDue(state, this.#deps.clock.wallMs()))
+      throw caRefusal('ca-outdated', 'the revocation list is not due for renewal');
+    const limit = CA_LIMITS.listEntries;
+    if (content.entries.size > Math.max(entries.size, limit))
+      throw caRefusal('ca-quota', `the revocation list can have at most ${limit} entries`);
+    return content;
+  }
+}

@@ -1,0 +1,242 @@
+/**
+ * The certificates that one CA has issued, or may have issued. The rows are on disk, and their
+ * searchable fields are indexed in memory.
+ * @module
+ */
+import { loginNameOf } from '../../access/types.ts';
+import { taggedHashHex } from '../../base/bytes.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
+import { hashedDigest, type RangeDigest, type RangeDigests } from '../../base/reconciliation.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
+import { limitText } from '../../base/size-text.ts';
+import { type Attribution, CA_LIMITS, caRefusal, type Entry, type Serial } from '../types.ts';
+import { certificateRow, ROWS, type StateDeps } from './rows.ts';
+
+export const INVENTORY_TAG = 'bzzz/ca/inventory';
+
+export interface Issued extends Attribution {
+  readonly certificate: Uint8Array;
+}
+
+interface Row {
+  readonly entry: Entry;
+  readonly encoded: Uint8Array;
+}
+
+/** The parties whose quota a row counts against, as they are named in messages. */
+function accountsOf({ source, via, by }: Attribution): readonly string[] {
+  if (source === 'acme') return ['ACME'];
+  const user = loginNameOf(by);
+  return [`host ${via}`, ...(user === undefined ? [] : [`user ${user}`])];
+}
+
+const indexKeysOf = ({ id, serial, isSigned, source, names }: Entry): readonly string[] => [
+  `serial ${serial}`,
+  ...(isSigned ? [`range ${id.slice(0, 2)}`] : []),
+  ...(source === 'acme' ? names.map((name) => `acme ${name}`) : []),
+];
+
+export class Inventory {
+  readonly #deps: StateDeps;
+  readonly #queue = new SerialQueue();
+  readonly #rows = new Map<string, { readonly entry: Entry; readonly size: number }>();
+  readonly #index = new Map<string, Set<Entry>>();
+  readonly #accounts = new Map<string, number>();
+  readonly #digests = new Map<string, RangeDigest>();
+  readonly #staleRanges = new Set<string>();
+  #bytes = 0;
+
+  constructor(deps: StateDeps) {
+    this.#deps = deps;
+  }
+
+  async load(): Promise<void> {
+    for await (const [row, bytes] of this.#deps.kv.entries(this.#rowOf(''))) {
+      try {
+        this.#insert(certificateRow.decode(bytes).entry, bytes.length);
+      } catch (error) {
+        // Anti-entropy fetches the certificate again.
+        this.#deps.log.warn({ row, error: errorText(error) }, 'ignored a corrupt inventory row');
+      }
+    }
+  }
+
+  /** `fraction` is that of the fullest quota: the CA's, or the half that one requester may use. */
+  get usage(): { readonly rows: number; readonly bytes: number; readonly fraction: number } {
+    const fullest = [...this.#accounts.values()].reduce((a, b) => Math.max(a, 2 * b), this.#bytes);
+    const fraction = fullest / CA_LIMITS.inventoryBytes;
+    return { rows: this.#rows.size, bytes: this.#bytes, fraction };
+  }
+
+  entries(): readonly Entry[] {
+    return Array.from(this.#rows.values(), ({ entry }) => entry);
+  }
+
+  byId(id: string): Entry | undefined {
+    return this.#rows.get(id)?.entry;
+  }
+
+  bySerial(serial: Serial): readonly Entry[] {
+    return this.#find(`serial ${serial}`);
+  }
+
+  /** The signed certificates in one range of `digests`. */
+  inRange(range: string): readonly Entry[] {
+    return this.#find(`range ${range}`);
+  }
+
+  digests(): RangeDigests {
+    for (const range of this.#staleRanges) {
+      const ids = this.inRange(range).map(({ id }) => id);
+      if (ids.length === 0) this.#digests.delete(range);
+      else this.#digests.set(range, hashedDigest(INVENTORY_TAG, ids.sort()));
+    }
+    this.#staleRanges.clear();
+    return this.#digests;
+  }
+
+  /** Returns undefined unless this host has the signed certificate. */
+  async read(id: string): Promise<Issued | undefined> {
+    const stored = await this.#deps.kv.get(this.#rowOf(id));
+    if (stored === undefined) return undefined;
+    const { entry, bytes } = certificateRow.decode(stored);
+    const { source, via, by } = entry;
+    return entry.isSigned ? { certificate: bytes, source, via, by } : undefined;
+  }
+
+  /**
+   * Write-ahead logging: durably records a certificate before this host helps to sign it. A faulty
+   * requester could otherwise keep the signature and report a failure.
+   * @throws REFUSED_BY_POLICY if the serial is in use or a quota is full; DISK_FAILED.
+   */
+  reserve(message: Uint8Array, attribution: Attribution): Promise<void> {
+    return this.#queue.run(async () => {
+      const row = this.#newRow(message, undefined, attribution);
+      const { id, serial } = row.entry;
+      if (this.bySerial(serial).some((other) => other.id !== id))
+        throw caRefusal('ca', `serial number ${serial} belongs to another certificate`);
+      const known = this.byId(id);
+      // Otherwise a user could obtain a certificate that is recorded under another name.
+      if (known && loginNameOf(known.by) !== loginNameOf(attribution.by))
+        throw caRefusal('ca', `another caller has already requested certificate ${serial}`);
+      if (known !== undefined) return;
+      this.#checkQuota(row);
+      await this.#write([row], true);
+    });
+  }
+
+  /**
+   * Adds signed certificates, and ignores those that have long expired. Known rows keep their
+   * attribution.
+   * @returns the number of new signatures.
+   * @throws BAD_REQUEST unless the CA signed all of them; TOO_LARGE; DISK_FAILED.
+   */
+  add(certificates: readonly Issued[], { sync = false } = {}): Promise<number> {
+    const { format, key, clock } = this.#deps;
+    return this.#queue.run(async () => {
+      const rows = new Map<string, Row>();
+      for (const { certificate, ...attribution } of certificates) {
+        const message = format().verifyCertificate(certificate);
+        if (message === undefined)
+          throw new BzzzError('BAD_REQUEST', `the certificate was not issued by CA ${key().name}`);
+        const row = this.#newRow(message, certificate, attribution);
+        const { id, until } = row.entry;
+        if (!this.byId(id)?.isSigned && until + CA_LIMITS.keepExpiredMs > clock.wallMs())
+          rows.set(id, row);
+      }
+      if (rows.size === 0) return 0;
+      // Holders enforce the quota separately, so together they can issue more than it allows.
+      if (this.#bytes > 2 * CA_LIMITS.inventoryBytes)
+        throw new BzzzError('TOO_LARGE', `the inventory of CA ${key().name} is full`);
+      await this.#write([...rows.values()], sync);
+      return rows.size;
+    });
+  }
+
+  /** Deletes the rows that had expired a week before `wallMs`. */
+  prune(wallMs: number): Promise<void> {
+    return this.#queue.run(async () => {
+      const old = this.entries().filter(({ until }) => until + CA_LIMITS.keepExpiredMs <= wallMs);
+      if (old.length === 0) return;
+      await this.#deps.kv.batch(old.map(({ id }) => ({ type: 'del', key: this.#rowOf(id) })));
+      for (const { id } of old) this.#remove(id);
+    });
+  }
+
+  #checkQuota({ entry, encoded }: Row): void {
+    const { inventoryBytes: limit, acmeCertificatesPerName: perName } = CA_LIMITS;
+    const inventory = `the inventory of CA ${this.#deps.key().name}`;
+    if (this.#bytes + encoded.length > limit)
+      throw caRefusal('ca-quota', `${inventory} has reached its limit of ${limitText(limit)}`);
+    for (const account of accountsOf(entry)) {
+      if ((this.#accounts.get(account) ?? 0) + encoded.length > limit / 2)
+        throw caRefusal('ca-quota', `${account} has used its half of ${inventory}`);
+    }
+    const now = this.#deps.clock.wallMs();
+    for (const name of entry.source === 'acme' ? entry.names : []) {
+      if (this.#find(`acme ${name}`).filter(({ until }) => until > now).length >= perName)
+        throw caRefusal('ca-quota', `${name} already has ${perName} unexpired certificates`);
+    }
+  }
+
+  #newRow(message: Uint8Array, signed: Uint8Array | undefined, reported: Attribution): Row {
+    const leaf = this.#deps.format().readLeaf(message);
+    if (leaf === undefined) throw new BzzzError('BAD_REQUEST', 'not an end-entity certificate');
+    const id = taggedHashHex(INVENTORY_TAG, message);
+    const { source, via, by } = this.byId(id) ?? reported;
+    const entry = { ...leaf, id, source, via, by, isSigned: signed !== undefined };
+    const encoded = certificateRow.encode({ entry, bytes: signed ?? message });
+    // Decoding proves that the next start can read the row.
+    return { entry: certificateRow.decode(encoded).entry, encoded };
+  }
+
+  async #write(rows: readonly Row[], sync: boolean): Promise<void> {
+    await this.#deps.kv.batch(
+      rows.map(({ entry, encoded }) => ({
+        type: 'put',
+        key: this.#rowOf(entry.id),
+        value: encoded,
+      })),
+      { sync, immediate: true },
+    );
+    for (const { entry, encoded } of rows) this.#insert(entry, encoded.length);
+    this.#deps.onChange('inventory');
+  }
+
+  #insert(entry: Entry, size: number): void {
+    this.#remove(entry.id);
+    this.#rows.set(entry.id, { entry, size });
+    for (const key of indexKeysOf(entry))
+      this.#index.set(key, (this.#index.get(key) ?? new Set<Entry>()).add(entry));
+    this.#count(entry, size);
+  }
+
+  #remove(id: string): void {
+    const row = this.#rows.get(id);
+    if (row === undefined) return;
+    this.#rows.delete(id);
+    for (const key of indexKeysOf(row.entry)) {
+      const entries = this.#index.get(key);
+      if (entries?.delete(row.entry) && entries.size === 0) this.#index.delete(key);
+    }
+    this.#count(row.entry, -row.size);
+  }
+
+  #count(entry: Entry, bytes: number): void {
+    this.#bytes += bytes;
+    this.#staleRanges.add(entry.id.slice(0, 2));
+    for (const account of accountsOf(entry)) {
+      const total = (this.#accounts.get(account) ?? 0) + bytes;
+      if (total === 0) this.#accounts.delete(account);
+      else this.#accounts.set(account, total);
+    }
+  }
+
+  #find(indexKey: string): readonly Entry[] {
+    return [...(this.#index.get(indexKey) ?? [])];
+  }
+
+  #rowOf(id: string): string {
+    return ROWS.certificate(this.#deps.key().keyId, id);
+  }
+}
