@@ -11,7 +11,8 @@ import { CERTIFICATE_TYPES, isSshKeyOf, sshFingerprint } from './ssh-key.ts';
 import { sshKeyProblem } from './subject-key.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 
-const KINDS = ['user', 'host'] as const;
+/** A certificate's `kind` is the index in this list, plus one. */
+export const KINDS = ['user', 'host'] as const;
 /** OpenSSH rejects certificates with more principals than this. */
 const MAX_PRINCIPALS = 256;
 const MAX_OPTIONS = 64;
@@ -38,7 +39,7 @@ interface SshCertificate {
   readonly authority: Uint8Array;
 }
 
-function encodeSshCertificate(certificate: SshCertificate): Uint8Array {
+export function encodeSshCertificate(certificate: SshCertificate): Uint8Array {
   const writer = new SshWriter().string(certificate.type).string(certificate.nonce);
   for (const part of certificate.key) writer.string(part);
   return writer
@@ -65,9 +66,7 @@ function readOptions(bytes: Uint8Array): readonly Option[] | undefined {
   return reader.complete ? options : undefined;
 }
 
-/** Returns undefined unless re-encoding the result yields the same bytes. */
-export function decode(message: Uint8Array): SshCertificate | undefined {
-  const reader = new SshReader(message);
+function readFields(reader: SshReader): SshCertificate | undefined {
   const type = reader.text();
   const parts = CERTIFICATE_TYPES.get(type)?.parts;
   if (parts === undefined) return undefined;
@@ -87,9 +86,26 @@ export function decode(message: Uint8Array): SshCertificate | undefined {
     authority: reader.string(),
   };
   const { critical, extensions } = certificate;
-  if (!reader.complete || critical === undefined || extensions === undefined) return undefined;
-  const decoded = { ...certificate, critical, extensions };
+  return critical && extensions && { ...certificate, critical, extensions };
+}
+
+/** Returns undefined unless re-encoding the result yields the same bytes. */
+export function decode(message: Uint8Array): SshCertificate | undefined {
+  const reader = new SshReader(message);
+  const decoded = readFields(reader);
+  if (decoded === undefined || !reader.complete) return undefined;
   return equalBytes(encodeSshCertificate(decoded), message) ? decoded : undefined;
+}
+
+/** Splits a whole certificate into its signed part and its signature in the SSH wire format. */
+export function splitSshCertificate(
+  blob: Uint8Array,
+): { readonly message: Uint8Array; readonly signature: Uint8Array } | undefined {
+  const reader = new SshReader(blob);
+  if (readFields(reader) === undefined) return undefined;
+  const message = blob.subarray(0, blob.length - reader.remaining);
+  const signature = reader.string();
+  return reader.complete ? { message, signature } : undefined;
 }
 
 /** Formats an option as `force-command=ls`, or as its name if it has no data. */
