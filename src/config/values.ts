@@ -104,6 +104,24 @@ export const httpListen: ValueType<string> = {
   },
 };
 
+const isUnscopedIp = (s: string): boolean => isIP(s) !== 0 && !s.includes('%');
+
+export const dnsServer: ValueType<string> = stringType(
+  'an IP address with an optional port, such as 192.168.1.1 or [fd00::1]:5353',
+  (s) => {
+    const { host = s, port = '53' } = hostAndPort(s) ?? {};
+    return isUnscopedIp(host) && isPort(port);
+  },
+);
+
+export const subnet: ValueType<string> = stringType(
+  'an IP address or a subnet, such as ::1 or 127.0.0.0/8',
+  (s) => {
+    const [, address = '', bits = 0] = /^([^/]+)(?:\/(\d+))?$/.exec(s) ?? [];
+    return isUnscopedIp(address) && Number(bits) <= (isIPv4(address) ? 32 : 128);
+  },
+);
+
 /** A daemon address for the client library: a socket path, `unix:PATH` or an http(s) URL. */
 export const endpoint: ValueType<string> = stringType(
   'a socket path, unix:PATH, or an http or https URL',
