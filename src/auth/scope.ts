@@ -10,6 +10,7 @@
  * | `authenticated` | what every token and user may do |
  * | `read` | reading everything except settings and the audit log |
  * | `sign` | signing with one key, or with all keys |
+ * | `revoke` | revoking a managed CA's certificates; a host token has it through `sign`, but a user does not |
  * | `decrypt` | encrypting to and decrypting with one key, or with all keys; no other scope includes it |
  * | `write` | writing records at some or all addresses |
  * | `approve` | approving and denying signatures and decryptions |
@@ -37,6 +38,7 @@ export type Scope =
   | 'authenticated'
   | 'read'
   | 'sign'
+  | 'revoke'
   | 'decrypt'
   | 'write'
   | 'approve'
@@ -126,11 +128,19 @@ export function hasUserScope({ user, keys, paths }: LoggedInUser, needed: UserSc
   return paths.some(({ scope }) => needed === 'path' || scope === 'unseal');
 }
 
+/** @param key by default, any key. */
+function mayRevoke({ may, login }: Rights, key?: KeyId): boolean {
+  const matches = (other: KeyId | null): boolean => !key || other === null || other === key;
+  if (login === undefined) return may.some((one) => one.scope === 'sign' && matches(one.key));
+  return login.user.admin || login.keys.some((one) => one.scope === 'revoke' && matches(one.key));
+}
+
 /** Whether a token has the scope for at least one key or address. */
-export const allows = ({ may }: TokenGrant, needed: Scope): boolean =>
+export const allows = (grant: TokenGrant, needed: Scope): boolean =>
   needed === 'open' ||
   needed === 'authenticated' ||
-  may.some(({ scope }) => scope === needed || (scope === 'operate' && needed === 'read'));
+  (needed === 'revoke' && mayRevoke(grant)) ||
+  grant.may.some(({ scope }) => scope === needed || (scope === 'operate' && needed === 'read'));
 
 /**
  * @param what names the request in the error, such as `POST /v1/leave`.
@@ -147,6 +157,8 @@ export function checkScope(needed: Scope, grant: Grant, what: string, narrower?:
     throw onlyOwner(grant, what, 'replacing a host moves its key shares to another host');
   }
   if (grant === 'group' || allows(grant, needed)) return;
+  if (grant.login === undefined && needed === 'revoke')
+    throw missingPermission(grant, what, 'sign', 'KEY');
   if (grant.login === undefined)
     throw missingPermission(grant, what, needed, needed === 'decrypt' ? 'KEY' : undefined);
   if (needed === 'approve' || needed === 'replace') {
@@ -161,6 +173,7 @@ export function checkScope(needed: Scope, grant: Grant, what: string, narrower?:
 
 const SUGGESTIONS: Partial<Record<Scope | UserScope, string>> = {
   sign: 'sign:KEY',
+  revoke: 'revoke:KEY',
   decrypt: 'decrypt:KEY',
   write: 'write:PATH',
   path: 'read:PATH',
@@ -251,7 +264,7 @@ export type Target =
   | {
       readonly key: KeyId;
       readonly name: string;
-      readonly scope?: 'sign' | 'decrypt';
+      readonly scope?: 'sign' | 'decrypt' | 'revoke';
       readonly label?: string | undefined;
     }
   /** The address in canonical form, without a version. */
@@ -299,6 +312,10 @@ function checkCovered(grant: Rights, target: Target): void {
     throw missingPermission(grant, `writing to ${target.address}`, 'write', target.address);
   }
   const { key: keyId, name, scope = 'sign' } = target;
+  if (scope === 'revoke') {
+    if (mayRevoke(grant, keyId)) return;
+    throw missingPermission(grant, `revoking with key ${name}`, grant.login ? scope : 'sign', name);
+  }
   if (scope === 'sign') throw missingPermission(grant, `signing with key ${name}`, scope, name);
   const needed = grant.login && target.label ? `${name}/${target.label}` : name;
   throw missingPermission(grant, `using key ${name}`, scope, needed).withDetails({ keyId });

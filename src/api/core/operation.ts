@@ -79,14 +79,14 @@ interface Contexts {
 }
 
 /**
- * A token can restrict the scopes `sign` and `write` to certain keys or addresses, so operations
+ * A token can restrict `sign`, `revoke` and `write` to certain keys or addresses, so operations
  * with those scopes must name their target. The key of a `decrypt` operation follows from the
  * ciphertext, so its `run` checks the token with `coveredKeys` instead.
  */
 type Authorization<Context, C> =
-  | { readonly scope: Exclude<Scope, 'sign' | 'write'>; readonly target?: undefined }
+  | { readonly scope: Exclude<Scope, 'sign' | 'revoke' | 'write'>; readonly target?: undefined }
   | {
-      readonly scope: 'sign' | 'write';
+      readonly scope: 'sign' | 'revoke' | 'write';
       /** Returns the key or address that the caller's token must cover. */
       target(context: Context, call: C): Target;
     }

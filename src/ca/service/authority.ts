@@ -117,9 +117,11 @@ export class Authority {
     await this.#replication.push({ op: 'add-chain', chain });
   }
 
-  /** Like {@link importList}, for a certificate that the inventory may lack. */
-  async importCertificate(certificate: Uint8Array): Promise<void> {
-    const certificates = [{ certificate, source: 'import', via: this.#deps.self, by: '' } as const];
+  /** Like {@link importList}, for certificates that the inventory may lack. */
+  async importCertificate(...all: readonly Uint8Array[]): Promise<void> {
+    const certificates = all.map(
+      (certificate) => ({ certificate, source: 'import', via: this.#deps.self, by: '' }) as const,
+    );
     if ((await this.state.inventory.add(certificates, { sync: true })) > 0)
       await this.#replication.push({ op: 'add-certificates', certificates });
   }
