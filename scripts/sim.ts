@@ -18,6 +18,7 @@ Options:
       file: 'access/run.ts',
       summary: 'Access lists, with removed administrators and a faulty host',
     },
+    ca: { file: 'ca/run.ts', summary: "A managed CA's revocations and inventory" },
     election: {
       file: 'run.ts',
       summary: 'Leader election; --outcomes turns off the white-box checks',

@@ -87,6 +87,7 @@ export const CI: readonly string[] = [
   'storage/store-full',
   'storage/passphrase',
   'sim/access',
+  'sim/ca',
   'sim/key-cluster',
   'sim/key-mutants',
   'sim/keys',
@@ -149,6 +150,7 @@ export const EXTENDED: readonly string[] = [
   'lan/power-cut',
   'lan/records',
   'lan/versions',
+  'sim/ca-year.long',
   'sim/seeds.long',
   'ucxl/versions/contents.long',
 ];

@@ -28,7 +28,7 @@ export function electionHolds({ from, seeds }: Seeds): void {
   expect(campaign.stats.replacedAtRest).toBeGreaterThan(seeds / 10);
 }
 
-type Simulated = 'access' | 'keys' | 'lifecycle' | 'roster' | 'sessions' | 'versions';
+type Simulated = 'access' | 'ca' | 'keys' | 'lifecycle' | 'roster' | 'sessions' | 'versions';
 
 export interface Ended {
   readonly code: number | null;
@@ -90,6 +90,15 @@ export async function accessHolds(seeds: Seeds): Promise<void> {
   for (const summary of await noneFails('access', seeds)) {
     for (const what of ['removals', 'attacks', 'restores', 'joins', 'merges'])
       expect(count(summary, what), what).toBeGreaterThan(seeds.seeds / 20);
+  }
+}
+
+/** Asserts that managed CAs keep their confirmed revocations, and list what they have signed. */
+export async function authoritiesHold(seeds: Seeds): Promise<void> {
+  for (const summary of await noneFails('ca', seeds)) {
+    expect(count(summary, 'confirmed')).toBeGreaterThan(5 * seeds.seeds);
+    for (const what of ['withheld', 'crashes', 'restores'])
+      expect(count(summary, what), what).toBeGreaterThan(seeds.seeds / 10);
   }
 }
 

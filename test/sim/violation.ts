@@ -48,6 +48,9 @@ export const INVARIANTS = [
   'SECRET',
   'AUTHORIZED',
   'TRUTHFUL',
+  /** The outcomes that the simulator in ca/ checks. */
+  'REVOKED',
+  'LISTED',
   /** Every request gets exactly one response, and nothing throws. */
   'ANSWER',
   'LOOP',

@@ -65,7 +65,7 @@ const responseSchema = wireObject({
   summary: wireObject({
     chain: field.text(64),
     lists: z.array(id).max(CA_LIMITS.storedLists),
-    inventory: field.bytes(32),
+    inventory: id,
     isWaiting: z.boolean(),
   }).optional(),
   chain: chainField.optional(),

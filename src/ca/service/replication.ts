@@ -4,7 +4,7 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { equalBytes, taggedHashHex } from '../../base/bytes.ts';
+import { taggedHashHex, toHex } from '../../base/bytes.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import {
@@ -93,7 +93,7 @@ export class Replication {
       const theirs = await this.#pullLists(peer);
       const ours = this.#summary();
       if (theirs.chain !== ours.chain) await this.#pullChain(peer);
-      if (!equalBytes(theirs.inventory, ours.inventory)) await this.#pullInventory(peer);
+      if (theirs.inventory !== ours.inventory) await this.#pullInventory(peer);
     });
   }
 
@@ -131,7 +131,7 @@ export class Replication {
     return {
       chain: chain ? taggedHashHex('bzzz/ca/chain', ...chain.certificates) : '',
       lists: lists.state.lists.map(({ id }) => id),
-      inventory: rootHash(INVENTORY_TAG, inventory.digests()),
+      inventory: toHex(rootHash(INVENTORY_TAG, inventory.digests())),
       isWaiting,
     };
   }

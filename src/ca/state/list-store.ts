@@ -12,6 +12,7 @@ import type { KeyValueOp } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { CA_LIMITS, type ListContent, type Serial } from '../types.ts';
 import {
+  highestNumberAt,
   isFromFuture,
   mergeLists,
   type RevocationState,
@@ -41,14 +42,17 @@ export class ListStore {
       if (list === undefined) corrupt.push({ type: 'del', key: row });
       else lists.push(list);
     }
+    if (corrupt.length > 0) {
+      // This host has forgotten revocations, just as if it had been restored.
+      await kv.batch([...corrupt, { type: 'put', key: ROWS.waiting(keyId), value: encode(true) }]);
+      this.#deps.log.warn({ keyId }, 'discarded a corrupt revocation list');
+    }
     const stored = await kv.get(ROWS.contributed(keyId));
     if (stored) this.#contributed = BigInt(decode('list number', field.text(64), stored, 128));
+    // A restored host does not know what it has signed, except that no list was dated later than now.
+    if (await kv.get(ROWS.waiting(keyId))) await this.#raise(highestNumberAt(clock.wallMs()));
     this.#adopt({ ...mergeLists(lists, key(), clock.wallMs()), lists });
     await this.refresh();
-    if (corrupt.length === 0) return;
-    // This host has forgotten revocations, just as if it had been restored.
-    await kv.batch([...corrupt, { type: 'put', key: ROWS.waiting(keyId), value: encode(true) }]);
-    this.#deps.log.warn({ keyId }, 'discarded a corrupt revocation list');
   }
 
   get state(): RevocationState {
@@ -76,13 +80,7 @@ export class ListStore {
 
   /** Records that this host will help to sign a list. No list is added in between. */
   contribute(check: (state: RevocationState) => ListContent): Promise<void> {
-    const { kv, key } = this.#deps;
-    return this.#queue.run(async () => {
-      const { number } = check(this.#state);
-      if (number <= this.#plausible(this.#contributed)) return;
-      await kv.put(ROWS.contributed(key().keyId), encode(String(number)), { sync: true });
-      this.#contributed = number;
-    });
+    return this.#queue.run(() => this.#raise(check(this.#state).number));
   }
 
   /** The highest floor of the serials. Undefined if this host does not know one as revoked. */
@@ -94,6 +92,13 @@ export class ListStore {
       if (this.#plausible(floor) > highest) highest = floor;
     }
     return highest;
+  }
+
+  async #raise(number: bigint): Promise<void> {
+    const { kv, key } = this.#deps;
+    if (number <= this.#plausible(this.#contributed)) return;
+    await kv.put(ROWS.contributed(key().keyId), encode(String(number)), { sync: true });
+    this.#contributed = number;
   }
 
   #plausible(number: bigint): bigint {

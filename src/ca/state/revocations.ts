@@ -40,6 +40,9 @@ type Retention = Pick<ManagedKey, 'longestLifetimeMs'>;
 
 export const listTime = (number: bigint): number => Number(number >> 64n) * 1_000;
 
+export const highestNumberAt = (wallMs: number): bigint =>
+  (BigInt(Math.floor(wallMs / 1_000) + 1) << 64n) - 1n;
+
 /** Only wrong clocks can cause this. Counting such a list would block all later ones. */
 export const isFromFuture = (number: bigint, wallMs: number): boolean =>
   listTime(number) > wallMs + HOUR_MS;

@@ -1,0 +1,154 @@
+/** A managed CA's inventory and its replication, on hosts in virtual time. */
+import { describe, expect, it } from 'vitest';
+import type { KeyId } from '../../src/base/brands.ts';
+import { Authorities } from '../../src/ca/service/authorities.ts';
+import type { Filter } from '../../src/ca/service/messages.ts';
+import { type Attribution, DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/ca/types.ts';
+import { type Host, Lab } from './lab.ts';
+import { TOY_FORMAT, toySigned } from './toy-format.ts';
+
+const search = (lab: Lab, host: Host, filter: Filter = {}, after = '', limit = 1_000) =>
+  lab.run(host.ca.search({ filter, after, limit }));
+
+describe('issuing', () => {
+  it('lists a certificate whose requester withheld the signature', async () => {
+    const lab = await Lab.open();
+    const [a, b, c] = lab.hosts;
+    const leaf = lab.leaf();
+    lab.crash(c);
+    await lab.sign(a, leaf, 'signer');
+    lab.crash(a);
+    for (const host of [b, c]) await lab.start(host);
+    expect(await search(lab, c)).toMatchObject({
+      entries: [{ serial: leaf.serial, isSigned: false, via: a.id }],
+      silent: [a.id],
+      isComplete: true,
+    });
+    lab.crash(b);
+    expect(await search(lab, c)).toMatchObject({ entries: [], isComplete: false });
+  });
+
+  it('refuses a serial that is in use or revoked', async () => {
+    const lab = await Lab.open();
+    const [a] = lab.hosts;
+    const leaf = await lab.issue(a);
+    await lab.issue(a, leaf);
+    await lab.run(lab.revoke(a, ['aa']));
+    const forge = (serial: string) => lab.sign(a, lab.leaf({ serial }), 'signer');
+    await expect(forge(leaf.serial)).rejects.toThrow('belongs to another certificate');
+    await expect(forge('aa')).rejects.toThrow('is revoked');
+    await expect(lab.issue(a, leaf, 'login bob')).rejects.toThrow('another caller');
+  });
+
+  it('refuses what is outside the profile', async () => {
+    const lab = await Lab.open();
+    const [a] = lab.hosts;
+    const list = { message: TOY_FORMAT.listMessage(a.lists.newest!) };
+    await expect(lab.sign(a, lab.leaf({ subject: 'bad' }), 'signer')).rejects.toThrow(
+      'bad subject',
+    );
+    await expect(lab.sign(a, list, 'signer')).rejects.toThrow('cannot sign this message');
+    await expect(lab.sign(a, lab.leaf({}, 70_000), 'signer')).rejects.toThrow('at most 64 KiB');
+  });
+
+  it('gives one requester half of the space, and evicts nothing', async () => {
+    const lab = await Lab.open();
+    const [a, b, c] = lab.hosts;
+    const { inventory } = a.ca.state;
+    const fill = async (attribution: Attribution) => {
+      for (let i = 0; i < 600; i++)
+        await inventory.reserve(lab.leaf({}, 60_000).message, attribution);
+    };
+    const manual = (host: Host, by: string) => fill({ source: 'manual', via: host.id, by });
+    await expect(manual(a, 'login bob')).rejects.toThrow(`host ${a.id} has used its half`);
+    await expect(manual(b, 'login bob')).rejects.toThrow('user bob has used its half');
+    expect(inventory.usage.fraction).toBeGreaterThan(0.99);
+    await expect(fill({ source: 'acme', via: a.id, by: 'x' })).rejects.toThrow(/ACME|64 MiB/);
+    await expect(manual(c, 'owner')).rejects.toThrow('limit of 64 MiB');
+    expect(inventory.bySerial('1000')).toHaveLength(1);
+  });
+
+  it('allows 50 unexpired ACME certificates for a name', async () => {
+    const lab = await Lab.open();
+    const [a] = lab.hosts;
+    const order = () => {
+      const { message } = lab.leaf({ names: ['wiki.lab'], until: lab.now + HOUR_MS });
+      return a.ca.state.inventory.reserve(message, { source: 'acme', via: a.id, by: 'x' });
+    };
+    for (let i = 0; i < 50; i++) await order();
+    await expect(order()).rejects.toThrow('wiki.lab already has 50');
+    await lab.advance(HOUR_MS);
+    await order();
+  });
+});
+
+describe('the inventory', () => {
+  it('catches up after an outage, and lists in pages', async () => {
+    const lab = await Lab.open();
+    const [a, , c] = lab.hosts;
+    lab.crash(c);
+    for (let i = 0; i < 300; i++) await lab.issue(a, lab.leaf(), 'login bob');
+    await lab.start(c);
+    await lab.advance(MINUTE_MS);
+    expect(c.ca.state.inventory.usage.rows).toBe(300);
+    const first = await search(lab, c, { user: 'bob' }, '', 280);
+    const rest = await search(lab, c, { user: 'bob' }, first.next, 280);
+    expect([first.entries.length, rest.entries.length, rest.next]).toEqual([280, 20, undefined]);
+    expect((await search(lab, c, { name: 'H1001.lab' })).entries).toHaveLength(1);
+  });
+
+  it('rejects a certificate that the CA did not sign', async () => {
+    const lab = await Lab.open();
+    const forged = Buffer.concat([lab.leaf().message, new Uint8Array(32)]);
+    await expect(lab.hosts[0].ca.importCertificate(forged)).rejects.toThrow('not issued by CA tls');
+  });
+
+  it("reports a signer's attribution if a faulty host spread another", async () => {
+    const lab = await Lab.open();
+    const [a, b, c] = lab.hosts;
+    const { message } = lab.leaf();
+    lab.partition(c);
+    await lab.sign(a, { message, requestedBy: 'login bob' }, 'signer');
+    lab.partition();
+    await a.ca.importCertificate(toySigned(message));
+    expect((await search(lab, b, { user: 'bob' })).entries).toMatchObject([{ isDisputed: false }]);
+    expect((await search(lab, c, { user: 'bob' })).entries).toMatchObject([{ isDisputed: true }]);
+  });
+
+  it('deletes a row a week after it expires, even if the clock jumps', async () => {
+    const lab = await Lab.open();
+    const [a] = lab.hosts;
+    await lab.issue(a, lab.leaf({ until: lab.now + HOUR_MS }));
+    a.skewMs = 400 * DAY_MS;
+    await a.ca.state.prune();
+    expect(a.ca.state.inventory.usage.rows).toBe(1);
+    a.skewMs = 0;
+    await lab.advance(7 * DAY_MS);
+    expect(a.ca.state.inventory.usage.rows).toBe(1);
+    await lab.advance(3 * HOUR_MS);
+    expect(a.ca.state.inventory.usage).toEqual({ rows: 0, bytes: 0, fraction: 0 });
+  });
+});
+
+it('keeps and replicates the CA certificate that expires last', async () => {
+  const x509 = {
+    ownMessage: () => undefined,
+    listenerProblem: () => undefined,
+    verifyChain: (all: readonly Uint8Array[]) => ({ certificates: all, until: all[0]![0]! }),
+  };
+  const lab = await Lab.open({ formatOf: () => ({ ...TOY_FORMAT, x509 }) });
+  const [a, , c] = lab.hosts;
+  lab.crash(c);
+  for (const until of [2, 3, 1]) await a.ca.importChain([Uint8Array.of(until)]);
+  for (const host of [a, c]) await lab.start(host);
+  await lab.advance(MINUTE_MS);
+  expect(lab.hosts.map(({ ca }) => ca.state.chain?.until)).toEqual([3, 3, 3]);
+});
+
+it('serves 16 CAs of one creator, and keeps those that it had', async () => {
+  const lab = await Lab.open();
+  const others = Array.from({ length: 20 }, (_, i) => ({ ...lab.key, keyId: `${i}` as KeyId }));
+  const all = await Authorities.open({ ...lab.hosts[0].deps, keys: () => [...others, lab.key] });
+  expect(all.list()).toHaveLength(16);
+  expect((await all.get(lab.key.keyId)).state.key).toBe(lab.key);
+});
