@@ -13,8 +13,8 @@
  * then, so the data is treated as format 1 again.
  *
  * Format 3 needs no migration. A directory has it only while it uses a feature that older releases
- * would mishandle. Except for the access list, each such feature can be turned off, which allows a
- * downgrade again.
+ * would mishandle. Except for the access list and managed CAs, each such feature can be turned off,
+ * which allows a downgrade again.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -43,8 +43,11 @@ type FormatRow = z.infer<typeof rowSchema>;
 /** The newest format that this release opens. */
 export const NEWEST_FORMAT = 3;
 
-/** The features that need format 3: an encrypted identity key, a recovery list, block files, users. */
-type Feature = 'identity' | 'recovery' | 'blocks' | 'access';
+/**
+ * The features that need format 3: an encrypted identity key, a recovery list, block files, users
+ * and managed CAs. Together they fill the row (see {@link encodeFormatRow}).
+ */
+type Feature = 'identity' | 'recovery' | 'blocks' | 'access' | 'ca';
 
 /** Serializes the changes of features, by format file. */
 const featureChanges = new KeyQueue();

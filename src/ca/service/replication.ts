@@ -37,6 +37,9 @@ export class Replication {
   constructor(state: CaState, deps: CaDeps) {
     this.#state = state;
     this.#deps = deps;
+    state.onChange((change) => {
+      if (change === 'waiting') this.#sources.clear();
+    });
   }
 
   call(peer: PeerId, request: WithoutKey<SyncRequest>): Promise<SyncResponse> {
@@ -141,13 +144,18 @@ export class Replication {
     return singleFlight(this.#listPulls, peer, async () => {
       const { summary } = await this.call(peer, { op: 'summary' });
       if (summary === undefined) throw new BzzzError('BAD_MESSAGE', 'the CA summary is missing');
+      const [hasLists, peerHasLists] = [lists.state.lists.length > 0, summary.lists.length > 0];
+      // A new host that gets its first list from a restored one lacks the same revocations.
+      if (summary.isWaiting && peerHasLists && !hasLists) await this.#state.suspend();
       for (const id of summary.lists) {
         if (lists.state.lists.some((known) => known.id === id)) continue;
         const { list } = await this.call(peer, { op: 'list', id });
         if (list === undefined || (await lists.add(list)).id !== id)
           throw new BzzzError('CONFLICT', 'the peer has replaced its revocation list');
       }
-      if (this.#state.isWaiting && !summary.isWaiting) await this.#caughtUpWith(peer);
+      // A new host without a list is not waiting yet, but cannot vouch for anything.
+      const isSource = !summary.isWaiting && (peerHasLists || !hasLists);
+      if (this.#state.isWaiting && isSource) await this.#caughtUpWith(peer);
       return summary;
     });
   }

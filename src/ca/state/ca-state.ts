@@ -4,6 +4,7 @@
  * @module
  */
 import { compareBytes } from '../../base/bytes.ts';
+import { decode, encode } from '../../base/codec.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel } from '../../base/ports.ts';
@@ -11,7 +12,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import type { CaFormat, Chain, ManagedKey } from '../types.ts';
 import { Inventory } from './inventory.ts';
 import { ListStore } from './list-store.ts';
-import { type Change, chainRow, ROWS, type StateDeps } from './rows.ts';
+import { type Change, chainRow, ROWS, type StateDeps, timeField } from './rows.ts';
 
 export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log'> {
   readonly formatOf: (key: ManagedKey) => CaFormat;
@@ -20,6 +21,9 @@ export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log'> {
 /** The latest expiry wins. The bytes break a tie, so that all hosts choose the same chain. */
 const isBetter = (chain: Chain, than: Chain): boolean =>
   (chain.until - than.until || compareBytes(chainRow.encode(than), chainRow.encode(chain))) > 0;
+
+/** The row `waiting` has a time only if a restore wrote it. */
+const savedAtSchema = timeField.optional().catch(undefined);
 
 export class CaState {
   readonly inventory: Inventory;
@@ -31,6 +35,7 @@ export class CaState {
   #format: CaFormat;
   #chain: Chain | undefined;
   #isWaiting = false;
+  #savedAtMs: number | undefined;
 
   private constructor(key: ManagedKey, deps: CaStateDeps) {
     this.#deps = deps;
@@ -52,12 +57,14 @@ export class CaState {
     const state = new CaState(key, deps);
     await state.lists.load();
     await state.inventory.load();
-    state.#isWaiting = (await deps.kv.get(ROWS.waiting(keyId))) !== undefined;
+    const waiting = await deps.kv.get(ROWS.waiting(keyId));
+    state.#isWaiting = waiting !== undefined;
     const chain = await deps.kv.get(ROWS.chain(keyId));
     try {
       state.#chain = chain && chainRow.decode(chain);
+      state.#savedAtMs = waiting && decode('restore time', savedAtSchema, waiting, 16);
     } catch (error) {
-      deps.log.warn({ keyId, error: errorText(error) }, 'ignored a corrupt CA certificate');
+      deps.log.warn({ keyId, error: errorText(error) }, 'ignored a corrupt CA row');
     }
     return state;
   }
@@ -77,6 +84,11 @@ export class CaState {
   /** Whether this host may have lost revocations in a restore. If so, it signs no list. */
   get isWaiting(): boolean {
     return this.#isWaiting;
+  }
+
+  /** While this host is waiting after a restore, the time of the backup or snapshot. */
+  get savedAtMs(): number | undefined {
+    return this.#savedAtMs;
   }
 
   onChange(listener: (change: Change) => void): Cancel {
@@ -105,9 +117,18 @@ export class CaState {
     });
   }
 
+  /** Makes this host wait, as a restore does. */
+  async suspend(): Promise<void> {
+    if (this.#isWaiting) return;
+    this.#isWaiting = true;
+    this.#listeners.emit('waiting');
+    await this.#deps.kv.put(ROWS.waiting(this.#key.keyId), encode(true), { sync: true });
+  }
+
   async resume(): Promise<void> {
     await this.#deps.kv.del(ROWS.waiting(this.#key.keyId), { sync: true });
     this.#isWaiting = false;
+    this.#savedAtMs = undefined;
     this.#listeners.emit('waiting');
   }
 

@@ -10,7 +10,8 @@
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { Millis, PeerId } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock } from '../../base/ports.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Cancel, Clock } from '../../base/ports.ts';
 import type { Change } from '../../roster/entry.ts';
 
 /** How long a voter is reported if it is not demoted. */
@@ -31,6 +32,7 @@ export class DiskRollbacks {
   readonly #noticed: Times = new BoundedMap(LIMITS.rosterMembers);
   readonly #demoted: Times = new BoundedMap(LIMITS.rosterMembers);
   readonly #voters = new Set<PeerId>();
+  readonly #listeners = new Listeners<PeerId>();
 
   constructor(deps: DiskRollbacksDeps) {
     this.#deps = deps;
@@ -45,6 +47,11 @@ export class DiskRollbacks {
     const wasDemoted = this.#since(this.#demoted, peerId) < SAME_ROLLBACK_MS;
     if (this.#canBeDemoted(peerId) && !wasDemoted) this.#voters.add(peerId);
     emit('disk.older', { peerId });
+    this.#listeners.emit(peerId);
+  }
+
+  onNoticed(listener: (peer: PeerId) => void): Cancel {
+    return this.#listeners.add(listener);
   }
 
   /**
