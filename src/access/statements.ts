@@ -47,6 +47,13 @@ export type Subject =
       /** The note for approvers, which the API calls `meta`. */
       readonly note?: string;
     }
+  /** Revokes certificates of a managed CA. */
+  | {
+      readonly action: 'revoke';
+      readonly key: string;
+      readonly serialsHash: Uint8Array;
+      readonly note?: string;
+    }
   /** `point` is U of a `tdh2` ciphertext, whose own proof binds it to one key. */
   | {
       readonly action: 'decrypt';
@@ -61,6 +68,10 @@ export type Subject =
       readonly identity: string;
       readonly shares: readonly Uint8Array[];
     };
+
+/** Identifies a set of serial numbers in their canonical form, in any order. */
+export const serialsHash = (serials: readonly string[]): Uint8Array =>
+  taggedHash('bzzz/access/serials/1', encode([...new Set(serials)].sort()));
 
 export interface UserRequest {
   readonly user: string;

@@ -55,6 +55,12 @@ const subject = z.discriminatedUnion('action', [
     note: field.text(LIMITS.metaBytes).exactOptional(),
   }),
   z.strictObject({
+    action: z.literal('revoke'),
+    key: field.text(64),
+    serialsHash: bytes32,
+    note: field.text(LIMITS.metaBytes).exactOptional(),
+  }),
+  z.strictObject({
     action: z.literal('decrypt'),
     key: field.text(64).exactOptional(),
     label: field.text(LIMITS.labelBytes),

@@ -106,7 +106,7 @@ export function contributionEvents(content: SignedContent): readonly AuditEvent[
     form: what.form,
     ...detailsOf({ ...content }, ATTRIBUTION_DETAILS),
     ...detailsOf({ ...content }, ['messageHash', 'hash', 'path', ...CLIENT_DETAILS]),
-    ...detailsOf(fields, [...ids, ...more]),
+    ...detailsOf(fields, [...ids, 'basis', 'acmeAccount', ...more, 'revoking']),
     ...(ids.length === 0 && { what: what.text }),
   });
   return parts.map((part, i) => ({

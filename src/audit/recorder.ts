@@ -27,6 +27,7 @@ import { errorText } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
+import { CA_CONFLICTS } from '../mpc/policy/authority.ts';
 import { deniedText } from '../mpc/policy/denied-text.ts';
 import { SESSION_AUDIT_ACTIONS } from '../mpc/proposal.ts';
 import type { Entry } from '../roster/entry.ts';
@@ -166,9 +167,13 @@ function limitOf(event: AuditEvent, sender: string): Limit | undefined {
 /** Codes of refusals that are the requester's fault, rather than a result of this host's state. */
 const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAUTHORISED'];
 
-/** An operator's denial does not count as a violation by the requester. */
+/** An operator's denial, or a conflict with a CA's state, is no violation by the requester. */
+const BLAMELESS = [deniedText(''), ...CA_CONFLICTS.values()];
+
 const isForbidden = ({ actor }: AuditEvent, { code, message }: Readonly<Record<string, unknown>>) =>
-  actor !== 'self' && FORBIDDEN.includes(code) && !String(message).startsWith(deniedText(''));
+  actor !== 'self' &&
+  FORBIDDEN.includes(code) &&
+  !BLAMELESS.some((text) => String(message).startsWith(text));
 
 /** The parts of a running node that the recorder needs. */
 export interface RecorderTarget {

@@ -4,6 +4,7 @@
  */
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
+import { refusalHint } from '../mpc/request-errors.ts';
 import type { CaConfig, KeyInfo } from '../mpc/types.ts';
 
 export const MINUTE_MS = 60_000;
@@ -133,4 +134,4 @@ export interface X509Format {
 export type CaRule = 'ca' | 'ca-outdated' | 'ca-quota' | 'ca-restored';
 
 export const caRefusal = (rule: CaRule, message: string): BzzzError =>
-  new BzzzError('REFUSED_BY_POLICY', message, { details: { rule } });
+  new BzzzError('REFUSED_BY_POLICY', message, { ...refusalHint(rule), details: { rule } });

@@ -67,6 +67,20 @@ export const allow = z
 /** Requires the tag `access/1`. */
 export const guard = z.strictObject({ approvals: z.int().min(0).max(ACCESS_LIMITS.approvals) });
 
+export const CA_BYTES = { subject: 1_024, url: 272, keyIdentifier: 64 } as const;
+
+/** Requires the tag `ca/1`. */
+export const ca = z.discriminatedUnion('kind', [
+  z.strictObject({ kind: z.literal('ssh') }),
+  z.strictObject({
+    kind: z.literal('x509'),
+    subject: field.bytesUpTo(CA_BYTES.subject),
+    url: field.text(CA_BYTES.url).exactOptional(),
+    root: field.bytes(32).exactOptional(),
+    keyIdentifier: field.bytesUpTo(CA_BYTES.keyIdentifier).exactOptional(),
+  }),
+]);
+
 export const threshold = z.int().min(2).max(LIMITS.parties);
 export const parties = z.array(party).min(2).max(LIMITS.parties);
 export const requesters = z
@@ -102,6 +116,7 @@ const fields = {
   limits: limits.exactOptional(),
   allow: allow.exactOptional(),
   guard: guard.exactOptional(),
+  ca: ca.exactOptional(),
 } satisfies Record<keyof KeyConfig, z.ZodType>;
 const shape = z.strictObject(fields);
 

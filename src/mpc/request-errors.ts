@@ -85,6 +85,14 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
     () => 'check with the operators of those hosts which requests their policy program allows',
   ],
   ['form', (key) => `run \`bzzz key show ${key}\` to see the signing rules`],
+  [
+    'ca',
+    () =>
+      'a managed CA signs only certificates that fit its profile; use `bzzz cert issue` or `bzzz cert ssh`',
+  ],
+  ['ca-outdated', () => "repeat the request; if it fails again, compare the holders' clocks"],
+  ['ca-quota', () => 'try again later; quotas free up as certificates and revocations expire'],
+  ['ca-restored', () => 'start the other holders, or run `bzzz resume` on the restored host'],
   ['role', () => 'try again when `bzzz roster` shows the same members on every host'],
   ['rate', (key) => `wait a minute and try again; \`bzzz key show ${key}\` shows the rate limit`],
   ['stanzas', (key) => `raise the limit with \`bzzz key rules ${key} --max-rate N\``],

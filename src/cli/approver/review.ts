@@ -34,7 +34,7 @@ export type Review = Reviewed & Content & Display;
 
 type SignSubject = Extract<Subject, { action: 'sign' }>;
 
-function decryptionDisplay(subject: Exclude<Subject, SignSubject>): Display {
+function decryptionDisplay(subject: Exclude<Subject, { action: 'sign' | 'revoke' }>): Display {
   if (subject.action === 'decrypt') {
     const label = escapeText(subject.label);
     return {
@@ -102,6 +102,8 @@ export async function reviewRequest(pending: Pending, copy?: Uint8Array): Promis
       hint: `run \`bzzz session show ${pending.view.id}\`; --file applies only to raw signatures`,
     });
   }
+  if (subject.action === 'revoke')
+    throw new BzzzError('BAD_MESSAGE', 'the host lists a revocation, which needs no approval');
   if (subject.action !== 'sign')
     return { ...pending, ...decryptionDisplay(subject), isComplete: true };
   const content = { message: copy, ...(await fetchContent(pending, subject)) };

@@ -16,6 +16,9 @@ export interface KeysRoutes {
       limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
       guard?: { approvals: number };
       allow?: string[];
+      ca?:
+        | { kind: 'ssh' }
+        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
       ephemeral?: boolean;
       meta?: string;
       timeoutMs?: number;
@@ -75,6 +78,9 @@ export interface KeysRoutes {
       limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
       guard?: { approvals: number };
       allow?: string[];
+      ca?:
+        | { kind: 'ssh' }
+        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
       ephemeral?: boolean;
       meta?: string;
       timeoutMs?: number;
@@ -156,6 +162,9 @@ export interface KeysRoutes {
         namedTokens?: boolean | null;
       };
       allow?: string[] | null;
+      ca?:
+        | { kind: 'ssh' }
+        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
       guard?: { approvals?: number } | null;
       timeoutMs?: number;
     };

@@ -201,6 +201,9 @@ export type Key = {
   policy: 'auto' | 'approve';
   limits: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
   allow?: string[];
+  ca?:
+    | { kind: 'ssh' }
+    | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
   guard?: { approvals: number };
   guardWarnings?: string[];
   ruleWarnings?: string[];
@@ -216,6 +219,9 @@ export type KeyTerms = {
   policy: 'auto' | 'approve';
   limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
   guard?: { approvals: number };
+  ca?:
+    | { kind: 'ssh' }
+    | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
   allow?: { form: string; limits: [string, string][] }[];
 };
 

@@ -12,7 +12,7 @@ import type { SuppliedShare } from '../keys/supplied-share.ts';
 import type { Content } from '../policy/request.ts';
 import { reasonSchema } from '../sessions/approver.ts';
 import { ECDSA_HASHES, POLICIES } from '../types.ts';
-import { guard, limits } from './responses.ts';
+import { ca, guard, limits } from './responses.ts';
 
 /** A request plus the name or id of the key, which comes from the URL path. */
 type WithKey<R> = R & { readonly key: string };
@@ -47,6 +47,7 @@ export const createKeyRequest = z.strictObject({
   limits: limits.optional(),
   guard: guard.optional(),
   allow: rules.optional(),
+  ca: ca.optional(),
   ephemeral: z.boolean().optional(),
   meta,
   timeoutMs: timeoutMs.optional(),
@@ -92,6 +93,7 @@ export const rulesRequest = z.strictObject({
     .nullable()
     .optional()
     .meta({ description: 'Signing rules, or null to remove all rules' }),
+  ca: ca.optional(),
   guard: guard.partial().nullable().optional().meta({
     description:
       "Require users' signatures, or null to remove the guard. Without `approvals`, their number is kept.",

@@ -12,6 +12,7 @@ import { z } from 'zod';
 import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
 import { ROLES } from '../../roster/types.ts';
 import { REQUEST_FORMS } from '../formats/types.ts';
+import { CA_BYTES } from '../key-config.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
 import { PROPOSAL_KINDS } from '../proposal.ts';
 import {
@@ -63,6 +64,25 @@ export const guard = z.strictObject({ approvals: z.number() }).meta({
     "Holders require a user's signature on every request, and this many approvals by other users",
 });
 
+const hexUpTo = (bytes: number) =>
+  z
+    .string()
+    .max(2 * bytes)
+    .regex(/^(?:[0-9a-f]{2})+$/, 'pairs of lowercase hexadecimal digits');
+
+export const ca = z
+  .discriminatedUnion('kind', [
+    z.strictObject({ kind: z.literal('ssh') }),
+    z.strictObject({
+      kind: z.literal('x509'),
+      subject: hexUpTo(CA_BYTES.subject).meta({ description: "The CA's name in DER, as hex" }),
+      url: z.string().max(CA_BYTES.url).optional(),
+      root: hexUpTo(32).min(64).optional(),
+      keyIdentifier: hexUpTo(CA_BYTES.keyIdentifier).optional(),
+    }),
+  ])
+  .meta({ description: 'Makes the key a managed CA. Afterwards, only `url` can change.' });
+
 const keyConfig = z.strictObject({
   threshold: count,
   parties: z.array(party),
@@ -70,6 +90,7 @@ const keyConfig = z.strictObject({
   policy: z.enum(POLICIES),
   limits: limits.optional(),
   guard: guard.optional(),
+  ca: ca.optional(),
   allow: z
     .array(z.strictObject({ form: z.string(), limits: z.array(z.tuple([z.string(), z.string()])) }))
     .optional(),
@@ -256,6 +277,7 @@ export const key = z.strictObject({
    * Allowed message formats, in the syntax of `bzzz key create --allow`. Absent if unrestricted.
    */
   allow: z.array(z.string()).optional(),
+  ca: ca.optional(),
   guard: guard.optional(),
   guardWarnings: z.array(z.string()).optional().meta({
     description: "Problems of the key's approvals under this host's access list. Absent if none.",

@@ -156,9 +156,12 @@ export function checkReshareFits(
 const statementBytes = ({ threshold, parties }: Pick<KeyConfig, 'threshold' | 'parties'>): number =>
   STATEMENT_BYTES + POINT_BYTES * (threshold + parties.length);
 
-/** Apart from the signing rules, a change of holders contains no more than its proposal. */
-const reshareChangeBytes = ({ allow, threshold }: KeyConfig, proposalBytes: number): number =>
-  proposalBytes + (allow === undefined ? 0 : encode(allow).length) + threshold * CONSENT_BYTES;
+/** Apart from the rules and `ca`, a change of holders contains no more than its proposal. */
+const reshareChangeBytes = ({ allow, ca, threshold }: KeyConfig, proposalBytes: number): number =>
+  proposalBytes +
+  (allow === undefined ? 0 : encode(allow).length) +
+  (ca === undefined ? 0 : encode(ca).length) +
+  threshold * CONSENT_BYTES;
 
 /**
  * The size up to which rule changes may fill a certificate. The rest is reserved for a refresh and

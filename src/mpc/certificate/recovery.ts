@@ -201,6 +201,7 @@ export function checkPlan(
   };
   if (config.threshold < Math.min(threshold, config.parties.length))
     refuse(`the recovery would lower the threshold from ${threshold} to ${config.threshold}`);
+  if (current.config.ca && !config.ca) refuse('the key would no longer be a managed CA');
   if (source === undefined) return;
   const anchors = [current, source]
     .flatMap((state) => lineage(state).toReversed())

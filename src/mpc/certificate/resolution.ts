@@ -25,9 +25,10 @@ export interface PlannedChange {
 export function resolutionObstacle(
   branch: KeyHistory,
   target: KeyHistory,
-): 'retired' | 'newer' | undefined {
+): 'retired' | 'managed' | 'newer' | undefined {
   if (target.retired !== undefined) return undefined;
   if (branch.retired !== undefined) return 'retired';
+  if (branch.config.ca && !target.config.ca) return 'managed';
   const isNewer = epochOf(currentLink(branch)) > epochOf(currentLink(target));
   return isNewer && !sameHolders(branch.config, target.config) ? 'newer' : undefined;
 }

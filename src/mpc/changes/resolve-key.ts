@@ -188,6 +188,7 @@ function checkTarget(other: KeyHistory, target: KeyHistory, name: string): void 
   if (reason === undefined) return;
   const why = {
     retired: 'the key was retired on the other branch, and retirement is permanent',
+    managed: 'the key became a managed CA on the other branch, which is permanent',
     newer: 'the other branch has different holders and newer shares',
     longer: `the other branch has at least ${MAX_PADDING} more changes`,
   }[reason];

@@ -7,6 +7,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
 import type { KeyChangeView, SessionResponse } from '../api/responses.ts';
+import { configToJson } from '../ca-json.ts';
 import { CONSENT_TTL_MS } from '../certificate/consents.ts';
 import { warningsField } from '../policy/formats/warnings.ts';
 import type { PendingChange, Progress } from './pending-change.ts';
@@ -60,9 +61,9 @@ export function changeSession(
     change: {
       state: progress.state,
       key: name,
-      before,
-      after: change.terms,
-      ...warningsField(change.terms?.allow),
+      before: configToJson(before),
+      after: change.terms && configToJson(change.terms),
+      ...warningsField(change.terms ?? {}),
       answer: holder ? voteOf(self) : 'none',
       waitingFor: progress.state === 'open' ? progress.waitingFor : [],
       needs: progress.state === 'open' ? progress.needs : 0,

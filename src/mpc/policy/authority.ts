@@ -5,8 +5,16 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import type { KeyInfo } from '../types.ts';
+import { asValidated, isAcmeRule } from './formats/x509-limits.ts';
 
 export const CLAIM_BYTES = 48 * 1_024;
+
+/** The refusals that follow from a holder's state, and not from the proposer's fault, by rule. */
+export const CA_CONFLICTS: ReadonlyMap<string, string> = new Map([
+  ['ca-outdated', 'the proposed revocation list is outdated'],
+  ['ca-restored', 'a holder of the CA was restored, and may lack recent revocations'],
+  ['ca-quota', 'a quota of the CA is used up'],
+]);
 
 export interface AuthorityRequest {
   readonly key: KeyInfo;
@@ -26,7 +34,7 @@ export interface AuthorityRequest {
  * | --- | --- | --- | --- | --- | --- |
  * | `manual` | those without `acme` | may sign | yes | yes | requester |
  * | `revocation` | none | may revoke the serials | yes | no | requester |
- * | `acme` | checked by the CA | none | not possible | yes | requester or holder |
+ * | `acme` | those with `acme` | none | not possible | yes | requester or holder |
  * | `upkeep` | none | none | no | no | requester or holder |
  */
 export type Basis =
@@ -52,4 +60,30 @@ export interface AuthorityPort {
    * @throws REFUSED_BY_POLICY, BAD_MESSAGE.
    */
   review(request: AuthorityRequest): Promise<Clearance>;
+  /** Whether this host would keep the state of another CA whose key this member created. */
+  hasCapacity(creator: PeerId): boolean;
+}
+
+/** Whether a request needs no caller and no user. */
+export const isUnattended = (clearance: Clearance | undefined): boolean =>
+  clearance?.basis.kind === 'acme' || clearance?.basis.kind === 'upkeep';
+
+/** Applies the table of {@link Basis}: returns the key with only the restrictions that remain. */
+export function effectiveKey(key: KeyInfo, clearance: Clearance | undefined): KeyInfo {
+  const kind = clearance?.basis.kind ?? 'manual';
+  if (kind === 'manual') return key;
+  const { allow = [], guard, limits: { namedTokens, ...limits } = {}, ...bare } = key;
+  const requesters = [...key.requesters, ...key.parties.map(({ peerId }) => peerId)];
+  switch (kind) {
+    case 'revocation':
+      return {
+        ...bare,
+        ...(guard && { guard: { approvals: 0 } }),
+        ...(namedTokens && { limits: { namedTokens } }),
+      };
+    case 'acme':
+      return { ...bare, requesters, limits, allow: allow.filter(isAcmeRule).map(asValidated) };
+    case 'upkeep':
+      return { ...bare, requesters, policy: 'auto' };
+  }
 }

@@ -11,6 +11,7 @@ import {
   type Approval,
   requestHash,
   type Subject,
+  serialsHash,
   type UserRequest,
 } from '../../access/statements.ts';
 import {
@@ -29,6 +30,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { parseAgeIdentity } from '../formats/age-key.ts';
 import { refusalHint } from '../request-errors.ts';
 import type { KeyInfo } from '../types.ts';
+import { isUnattended } from './authority.ts';
 import { type EcdsaFields, ecdsaFields, parseEcdsaOptions } from './ecdsa-request.ts';
 import { parseRule } from './formats/rule-text.ts';
 import { whyNotAllowed } from './formats/rules.ts';
@@ -51,6 +53,11 @@ export interface VerifiedEvidence {
 export type Operation =
   /** `content` is absent while a message above 1 MiB has not been received yet. */
   | { readonly action: 'sign'; readonly content?: SigningRequest }
+  | {
+      readonly action: 'revoke';
+      readonly serials: readonly string[];
+      readonly note?: string | undefined;
+    }
   | { readonly action: 'decrypt'; readonly label: string; readonly point: Uint8Array }
   /** The key and the points as X25519 values. */
   | {
@@ -83,6 +90,16 @@ export interface Attribution {
 export function reportedUser(by: string | undefined): Attribution | undefined {
   const login = loginNameOf(by);
   return login === undefined ? undefined : { login, attribution: 'reported' };
+}
+
+/** Returns what a request to a managed CA asks of its user, or undefined if it needs no user. */
+export function underBasis(request: KeyRequest): KeyRequest | undefined {
+  const { operation } = request;
+  if (operation.action !== 'sign') return request;
+  const { clearance, meta: note } = operation.content ?? {};
+  if (isUnattended(clearance)) return undefined;
+  if (clearance?.basis.kind !== 'revocation') return request;
+  return { ...request, operation: { action: 'revoke', serials: clearance.basis.serials, note } };
 }
 
 /** Whether the access list has a say in a request. */
@@ -134,6 +151,7 @@ export function authorize(
   const mismatch = whyNotCovered(list, evidence.request.body, request, wallMs);
   if (mismatch !== undefined)
     throw userRefusal('evidence', key, `the signed request of user ${name} ${mismatch}`);
+  if (operation.action === 'revoke') return { login: name, attribution: 'verified' };
   const approvedBy = checkApprovals(list, key, evidence, wallMs).map(loginCaller);
   return { login: name, attribution: 'verified', ...(approvedBy.length > 0 && { approvedBy }) };
 }
@@ -165,6 +183,10 @@ function checkPermission(
     if (mayUseKey(list, user, { scope: 'decrypt', keyId, label })) return;
     const what = label ? ` the label "${label}"` : '';
     throw userRefusal('user', key, `user ${name} may not decrypt${what} with key ${key.name}`);
+  }
+  if (operation.action === 'revoke') {
+    if (mayUseKey(list, user, { scope: 'revoke', keyId })) return;
+    throw userRefusal('user', key, `user ${name} may not revoke certificates of CA ${key.name}`);
   }
   // A new action must get its own permission check, or this line does not compile.
   operation.action satisfies 'sign';
@@ -234,6 +256,11 @@ function differenceOf(subject: Subject, { key, operation }: KeyRequest): string 
     if (wanted.hash !== actual.hash) return 'hash function';
     if (wanted.path !== actual.path) return 'derivation path';
     return (subject.note ?? '') === (content.meta ?? '') ? undefined : 'note';
+  }
+  if (subject.action === 'revoke' && operation.action === 'revoke') {
+    if ((subject.note ?? '') !== (operation.note ?? '')) return 'note';
+    const isSame = equalBytes(subject.serialsHash, serialsHash(operation.serials));
+    return isSame ? undefined : 'certificate';
   }
   if (subject.action === 'decrypt' && operation.action === 'decrypt') {
     if (subject.label !== operation.label) return 'label';

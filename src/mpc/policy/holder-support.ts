@@ -1,12 +1,14 @@
 /**
  * Checks that a key's holders can enforce its configuration. A holder that runs version 0.3 refuses
  * every request under a limit that it does not know, so such a configuration is not proposed unless
- * all holders have announced the tag `policy/1`, or `access/1` for a guard.
+ * all holders have announced the tag `policy/1`, or `access/1` for a guard. Every member stores
+ * a managed CA's state, so that requires `ca/1` of them all.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { TagSupport } from '../../base/tags.ts';
+import type { Tag, TagSupport } from '../../base/tags.ts';
+import type { RosterView } from '../../roster/types.ts';
 import type { KeyConfig } from '../types.ts';
 import { newLimits } from './formats/limits.ts';
 
@@ -25,6 +27,7 @@ const hostsOf = ({
 
 interface SupportDeps {
   readonly tags: TagSupport;
+  readonly roster: () => Pick<RosterView, 'members'>;
   readonly nameOf?: (peer: PeerId) => string;
 }
 
@@ -39,6 +42,12 @@ export function checkHolderSupport(
   before: KeyConfig | undefined,
   deps: SupportDeps,
 ): void {
+  if (config.ca !== undefined) {
+    const hosts = before?.ca
+      ? hostsOf(config).filter((peer) => !hostsOf(before).includes(peer))
+      : [...deps.roster().members.keys()];
+    requireTag('ca/1', 'a managed CA', hosts, 'member', deps);
+  }
   if (config.guard !== undefined) {
     const known = before?.guard === undefined ? [] : hostsOf(before);
     const added = hostsOf(config).filter((peer) => !known.includes(peer));
@@ -62,7 +71,7 @@ export function checkHolderSupport(
 }
 
 function requireTag(
-  tag: 'policy/1' | 'access/1',
+  tag: Tag,
   feature: string,
   peers: readonly PeerId[],
   role: string,
@@ -76,7 +85,7 @@ function requireTag(
     const hosts = outdated.map(nameOf).join(', ');
     throw new BzzzError('NOT_SUPPORTED', `${feature} is not supported by ${hosts}`, {
       why,
-      hint: `upgrade bzzz on ${hosts}, or choose other holders`,
+      hint: `upgrade bzzz on ${hosts}${role === 'member' ? '' : ', or choose other holders'}`,
       details: { outdated },
     });
   }

@@ -16,6 +16,7 @@ import { userIdOf } from '../formats/files/openpgp-write.ts';
 import { keyQuotaExceeded } from '../keys/key-admission.ts';
 import { NAME_TAKEN_HINT, refusalHint } from '../request-errors.ts';
 import type { KeyConfig, KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
+import { validateCa } from './ca-config.ts';
 import { validateRules } from './formats/rule-text.ts';
 import { whyNotAllowed } from './formats/rules.ts';
 import {
@@ -158,6 +159,10 @@ export function checkKeygen(
   checkSuiteOptions(proposal.suite, proposal);
   validateRules(proposal.allow);
   validateGuard(proposal);
+  validateCa(proposal.suite, proposal);
+  // The operators who imported the shares did not ask for a CA, and it could not be undone.
+  if (proposal.imported && proposal.ca)
+    refuse('imported shares must be adopted as a CA later', 'ca');
   if (nameTaken(proposal.name)) {
     throw new BzzzError('CONFLICT', `a key named ${proposal.name} already exists`, {
       hint: NAME_TAKEN_HINT,

@@ -9,6 +9,9 @@
  *
  * The same applies to a guarded key. Other keys publish every signature, because programs look up
  * their signatures in those records.
+ *
+ * A managed CA's signatures are no secret, but are treated alike. The CA stores them itself, and
+ * deletes them when they expire.
  * @module
  */
 import type { MessageFormat } from '../formats/types.ts';
@@ -34,4 +37,4 @@ const IS_CREDENTIAL: Readonly<Record<MessageFormat, boolean>> = {
 
 /** Whether only the participating hosts may see the signature. */
 export const isPrivate = ({ key, parsed }: Pick<SigningRequest, 'key' | 'parsed'>): boolean =>
-  (key.allow ?? key.guard) !== undefined && IS_CREDENTIAL[parsed().form];
+  key.ca !== undefined || ((key.allow ?? key.guard) !== undefined && IS_CREDENTIAL[parsed().form]);

@@ -14,6 +14,7 @@ import { isStandardSuite, type ParsedMessage } from '../formats/types.ts';
 import { requestIdOf } from '../request-id.ts';
 import type { Message } from '../suites/types.ts';
 import type { EcdsaOptions, KeyInfo, Origin, SignProposal } from '../types.ts';
+import type { Clearance } from './authority.ts';
 import { type EcdsaRequest, prepareEcdsa, withAccount } from './ecdsa-request.ts';
 
 /** The bytes that accompany a signing request. */
@@ -50,6 +51,8 @@ export interface SigningRequest<Key = KeyInfo> extends Content {
   readonly meta?: string | undefined;
   /** Always set for a user. For other callers, see sessions/origin.ts. */
   readonly origin?: Origin | undefined;
+  /** Set for a managed CA. `key` is then the result of `effectiveKey`. */
+  readonly clearance?: Clearance | undefined;
 }
 
 /**

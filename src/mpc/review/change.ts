@@ -3,11 +3,15 @@
  * compares the structures and only then formats them, so crafted values cannot hide a change.
  * @module
  */
+
+import { fromHex } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText, quoteIfOdd } from '../../base/escape.ts';
 import type { KeyChangeView } from '../api/responses.ts';
+import { fullName } from '../formats/full-name.ts';
+import { nameText, readName } from '../formats/x509-parts.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
-import { ruleWarnings } from '../policy/formats/warnings.ts';
+import { configWarnings } from '../policy/formats/warnings.ts';
 import type { FormatRule, KeyConfig } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';
 import { guardText } from './guard.ts';
@@ -148,6 +152,27 @@ const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
   return edits.length === 0 ? [summary] : [summary, listRow('rule limits', edits)];
 };
 
+function caLines(config: ConfigView['ca']): readonly string[] {
+  if (config === undefined) return [];
+  if (config.kind === 'ssh') return ['SSH CA (permanent)'];
+  const { subject, url, root, keyIdentifier } = config;
+  const name = readName(fromHex(subject), fullName);
+  return [
+    `X.509 CA ${name ? nameText(name) : subject} (permanent)`,
+    ...(url === undefined ? [] : [`URL ${url}`]),
+    ...(root === undefined ? [] : [`root key SHA-256 ${root}`]),
+    ...(keyIdentifier === undefined ? [] : [`key identifier ${keyIdentifier}`]),
+  ].map(escapeText);
+}
+
+const ca: Comparison = (before, after) => {
+  if (isSameSet(Object.entries(before.ca ?? {}), Object.entries(after.ca ?? {}), identity))
+    return [];
+  const [old, next] = [caLines(before.ca), caLines(after.ca)];
+  const removed = without(old, next, identity).map((line) => `removed: ${line}`);
+  return [listRow('managed CA', [...next, ...removed])];
+};
+
 /**
  * The type requires every configuration field. A field that is added to the code later therefore
  * cannot be missing from the diff.
@@ -159,6 +184,7 @@ const COMPARISONS: Readonly<Record<keyof ConfigView | keyof KeyConfig, Compariso
   policy: (before, after) => changed('policy', before.policy, after.policy, identity),
   limits,
   allow: rules,
+  ca,
   guard: (before, after) =>
     changed('guard', guardText(before.guard), guardText(after.guard), identity),
 };
@@ -175,6 +201,6 @@ export function changeDetails(
   const rows = comparisons.flatMap((compare) => compare(before, after, nameOf));
   if (rows.length === 0)
     return [row('change', 'none; the holders and rules are the same, apart from their order')];
-  const warnings = ruleWarnings(after.allow).map(escapeText);
+  const warnings = configWarnings(after.allow, after.guard).map(escapeText);
   return warnings.length === 0 ? rows : [...rows, listRow('warning', warnings)];
 }

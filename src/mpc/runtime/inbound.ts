@@ -9,6 +9,7 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import { BzzzError, isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
+import { CA_CONFLICTS } from '../policy/authority.ts';
 import { openProposal } from '../proposal.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import { openMeta } from '../sessions/meta.ts';
@@ -324,4 +325,5 @@ const publicRefusal = ({ code, message, details }: BzzzError) => ({
 const PUBLIC_REASONS = new Map<unknown, string>([
   ['form', 'the signing rules of the key do not allow this message'],
   ['user-rule', 'the signing rules of the user do not allow this message'],
+  ...CA_CONFLICTS,
 ]);

@@ -15,6 +15,7 @@ import type { RoundTrip } from '../distance.ts';
 import type { Keyring } from '../keys/keyring.ts';
 import type { Keystore } from '../keys/keystore.ts';
 import type { StoppedKeys } from '../keys/stopped-keys.ts';
+import type { AuthorityPort } from '../policy/authority.ts';
 import type { PolicyHook } from '../policy/policy-program.ts';
 import type { PartyPool } from '../pool.ts';
 import type { Protection } from '../protection/protection.ts';
@@ -102,6 +103,8 @@ export interface PartyDeps {
     >;
     readonly verifier: Pick<StatementVerifier, 'verify'>;
   };
+  /** Without it, this host refuses all requests for managed CAs. */
+  readonly authority?: AuthorityPort;
   readonly keystore: Keystore;
   /** This host's recovery list and pass. */
   readonly protection: Protection;

@@ -17,6 +17,7 @@ import {
   type Evidence,
   type KeyRequest,
   needsList,
+  underBasis,
   userRefusal,
   type VerifiedEvidence,
 } from '../policy/guard.ts';
@@ -111,8 +112,9 @@ export function checkServing({ access }: Deps): void {
  * Applies the current list to an admitted request.
  * @throws REFUSED_BY_POLICY; BUSY if this host has stopped serving users.
  */
-export function checkUser(request: KeyRequest, deps: Deps): Attribution | undefined {
-  if (!needsList(request.key, request.by)) return undefined;
+export function checkUser(given: KeyRequest, deps: Deps): Attribution | undefined {
+  const request = underBasis(given);
+  if (request === undefined || !needsList(request.key, request.by)) return undefined;
   const lists = deps.access?.lists;
   // A host is `starting` again after its owner installs a list. That list applies meanwhile.
   if (lists?.mode !== 'starting') checkServing(deps);

@@ -1,7 +1,7 @@
 /**
  * Signs and verifies the *origin* of a session: who made the request, and how long the client
  * waits. A request can span many sessions, so its deadline is not that of a session. The origin is
- * sent if the caller is a user, or if the key requires approval or named tokens.
+ * sent if the caller is a user, or if the key requires approval or named tokens, or is a managed CA.
  *
  * Proposals with unknown fields are rejected, so the origin travels next to the proposal,
  * like the note in meta.ts. A host that relays the proposal can drop the origin, but cannot alter it.
@@ -31,7 +31,11 @@ export const originFields = {
 
 export const operationIdSchema = z.string().regex(OPERATION_ID).exactOptional();
 
-const payloadSchema = wireObject({ sid: field.hash<SessionId>(), ...originFields });
+const payloadSchema = wireObject({
+  sid: field.hash<SessionId>(),
+  ...originFields,
+  claimHash: field.bytes(32).exactOptional(),
+});
 
 /** The caller of a client's request, as it is sent in an origin. */
 export const callerOfRequest = ({

@@ -51,9 +51,12 @@ describe('adding a guard', () => {
   it('needs a release that can read it on every holder', async () => {
     const before = entryAt((await start()).a).key;
     const tags = { supports: () => false, support: () => 'no' as const };
-    expect(() => checkHolderSupport({ ...before, guard }, before, { tags })).toThrow(
-      '--guard is not supported',
-    );
+    expect(() =>
+      checkHolderSupport({ ...before, guard }, before, {
+        tags,
+        roster: () => ({ members: new Map() }),
+      }),
+    ).toThrow('--guard is not supported');
   });
 
   it('needs the same list on the holders of a new key', async () => {

@@ -52,8 +52,9 @@ export const WRAPPERS = {
     keyConfigHash: memoizer(
       (
         number: number,
-        { threshold, parties, requesters, policy, limits, allow, guard }: KeyConfig,
-      ) => JSON.stringify([number, threshold, parties, requesters, policy, limits, allow, guard]),
+        { threshold, parties, requesters, policy, limits, allow, guard, ca }: KeyConfig,
+      ) =>
+        JSON.stringify([number, threshold, parties, requesters, policy, limits, allow, guard, ca]),
       copyBytes,
     ),
   },

@@ -41,7 +41,7 @@ function withNotice<T>(context: Context, key: KeyView, request: Promise<T>): Pro
 }
 
 function isDecrypting(points: readonly Uint8Array[], subject: Subject): boolean {
-  if (subject.action === 'sign') return false;
+  if (subject.action === 'sign' || subject.action === 'revoke') return false;
   const requested = subject.action === 'decrypt' ? [subject.point] : subject.shares;
   return Buffer.concat(requested).equals(Buffer.concat(points));
 }

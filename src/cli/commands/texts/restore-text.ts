@@ -4,6 +4,7 @@
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
+import { configToJson } from '../../../mpc/ca-json.ts';
 import type { RecoveryEntry } from '../../../mpc/protection/recovery-list.ts';
 import type { Snapshot } from '../../../node/snapshot/read.ts';
 import { planKeyRecovery } from '../../../node/snapshot/restore-keys.ts';
@@ -63,7 +64,9 @@ export function reviewKeys(
     return { keyId, name, suite, plan: planKeyRecovery(saved, hosts, { clusterId }) };
   });
   const plans = keys.flatMap(({ plan, ...key }) =>
-    typeof plan === 'string' ? [] : { ...key, planHash: plan.hash, config: plan.config },
+    typeof plan === 'string'
+      ? []
+      : { ...key, planHash: plan.hash, config: configToJson(plan.config) },
   );
   const groups = Map.groupBy(plans, ({ config, suite }) =>
     detailsText(configRows(config, suite, nameOf), columns),

@@ -5,6 +5,7 @@
  */
 import { formatList } from '../../formats/display-text.ts';
 import type { ParsedMessage } from '../../formats/types.ts';
+import type { FormatRule } from '../../types.ts';
 
 /**
  * The input for checking one limit. `values` are the values that the rule gives for this limit, any
@@ -63,6 +64,9 @@ export const orAny = (limit: Limit): Limit => ({
 export const isNewValue = ({ isNew }: Limit, value: string): boolean =>
   isNew === true || (isNew?.(value) ?? false);
 
+export const valuesOf = ({ limits }: FormatRule, name: string): readonly string[] =>
+  limits.filter(([other]) => other === name).map(([, value]) => value);
+
 const MAX_VALUE = 200;
 export const isName = (value: string): boolean =>
   value !== '' && value.length <= MAX_VALUE && !/[\p{C}\p{Zl}\p{Zp}\ufffd,]/u.test(value);
@@ -116,6 +120,10 @@ function durationOf(text: string): number | undefined {
   const [days = 0, hours = 0, minutes = 0] = parts.map((part) => Number(part ?? 0));
   return ((days * 24 + hours) * 60 + minutes) * 60_000 || undefined;
 }
+
+/** The longest validity that a rule allows, in ms. Infinity if it has no such limit. */
+export const lifetimeOf = (rule: FormatRule): number =>
+  Math.max(0, ...valuesOf(rule, 'max').map((value) => durationOf(value) ?? Infinity)) || Infinity;
 
 /**
  * The margin on both sides of the period that `max` allows. It allows for clock skew, and for a

@@ -7,7 +7,7 @@
 
 import type { ParsedMessage } from '../../formats/types.ts';
 import type { FormatRule } from '../../types.ts';
-import { textsOf } from './limit.ts';
+import { textsOf, valuesOf } from './limit.ts';
 import { covers, FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 
 /**
@@ -72,8 +72,7 @@ function whyRuleRejects(
   for (const name of new Set([...rule.limits.map(([limit]) => limit), ...defaults])) {
     const limit = known.get(name);
     if (limit === undefined) return `this version of bzzz does not support the limit ${name}`;
-    const values = rule.limits.filter(([other]) => other === name).map(([, value]) => value);
-    const why = limit.violation({ fields, values, now });
+    const why = limit.violation({ fields, values: valuesOf(rule, name), now });
     if (why !== undefined) return why;
   }
   return undefined;

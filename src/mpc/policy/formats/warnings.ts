@@ -3,13 +3,11 @@
  * never changes what a rule means.
  * @module
  */
-import type { FormatRule } from '../../types.ts';
-import { ANY } from './limit.ts';
+import type { FormatRule, Guard, KeyConfig } from '../../types.ts';
+import { ANY, valuesOf } from './limit.ts';
 import { covers, FORMAT_WARNINGS, limitOf } from './limits.ts';
 import { ruleText } from './rule-text.ts';
-
-const valuesOf = ({ limits }: FormatRule, name: string): readonly string[] =>
-  limits.filter(([other]) => other === name).map(([, value]) => value);
+import { isAcmeRule } from './x509-limits.ts';
 
 /** Returns the limits for which a rule has several different values. */
 const repeatedLimits = (rule: FormatRule): readonly string[] =>
@@ -75,10 +73,24 @@ export function ruleWarnings(rules: readonly FormatRule[] = []): readonly string
   return [...new Set([...rules.flatMap(ofRule), ...mixedRaw(rules)])];
 }
 
+/** Like {@link ruleWarnings}, with those that depend on the rest of the configuration. */
+export function configWarnings(
+  rules: readonly FormatRule[] = [],
+  guard?: Guard,
+): readonly string[] {
+  const isMixed = rules.some(isAcmeRule) && !rules.every(isAcmeRule);
+  if (!isMixed || guard !== undefined) return ruleWarnings(rules);
+  return [
+    ...ruleWarnings(rules),
+    'the rules without acme let one compromised host obtain certificates without validation; ' +
+      'add --guard, or use a separate CA for manual issuance',
+  ];
+}
+
 /** The field of an API response that has the warnings, if there are any. */
-export function warningsField(rules: readonly FormatRule[] | undefined): {
+export function warningsField({ allow, guard }: Pick<KeyConfig, 'allow' | 'guard'>): {
   readonly ruleWarnings?: readonly string[];
 } {
-  const warnings = ruleWarnings(rules);
+  const warnings = configWarnings(allow, guard);
   return warnings.length === 0 ? {} : { ruleWarnings: warnings };
 }

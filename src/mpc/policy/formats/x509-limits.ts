@@ -4,7 +4,9 @@
  */
 import { formatList } from '../../formats/display-text.ts';
 import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from '../../formats/x509-ids.ts';
+import type { FormatRule } from '../../types.ts';
 import {
+  ANY,
   allowList,
   expiryWarnings,
   extensions,
@@ -16,6 +18,7 @@ import {
   orAny,
   type RuleWarnings,
   textsOf,
+  valuesOf,
 } from './limit.ts';
 import { allowsName, isWildcard, ruleNameText } from './x509-name-match.ts';
 
@@ -97,12 +100,32 @@ const X509_EXTENSION: Limit = {
   hasDefault: true,
 };
 
+export const ACME_CHALLENGES = ['http-01', 'dns-01', 'tls-alpn-01'] as const;
+
+/** No message satisfies this limit. {@link asValidated} lifts it for a validated order. */
+const ACME: Limit = {
+  isValid: (value) => [ANY, ...ACME_CHALLENGES].includes(value),
+  expects: `one of ${ACME_CHALLENGES.join(', ')}, or ${ANY}`,
+  acceptsAny: true,
+  violation: () => 'the rule applies only to ACME orders',
+};
+
+export const isAcmeRule = (rule: FormatRule): boolean => valuesOf(rule, 'acme').length > 0;
+
+/** An `acme` rule as it applies to a validated order. Wildcards are off by default. */
+export function asValidated(rule: FormatRule): FormatRule {
+  const others = rule.limits.filter(([name]) => name !== 'acme');
+  const isExplicit = valuesOf(rule, 'wildcard').length > 0;
+  return { ...rule, limits: isExplicit ? others : [...others, ['wildcard', 'no']] };
+}
+
 export const X509_LIMITS = limits({
   dns: except(DNS, isOwnAuthority, isRequest, isRevocationList),
   wildcard: except(WILDCARD, isOwnAuthority),
   max: except(orAny(max), isOwnAuthority, isRequest),
   purpose: except(PURPOSE, isOwnAuthority, isRequest, isRevocationList),
   extension: except(X509_EXTENSION, isOwnAuthority, isRequest, isRevocationList),
+  acme: ACME,
 });
 
 /** OpenSSL's prefixes, which a rule would take for a part of a common name. */
@@ -113,7 +136,7 @@ export const x509Warnings: RuleWarnings = (valuesOf) => {
   const pattern = names.find((name) => name.startsWith('*.'));
   const prefixed = names.filter((name) => NEEDLESS_PREFIX.test(name));
   return [
-    ...(pattern === undefined || valuesOf('wildcard').length > 0
+    ...(pattern === undefined || valuesOf('wildcard').length + valuesOf('acme').length > 0
       ? []
       : [
           `also allows a wildcard certificate for ${pattern}, which is valid for all of these ` +

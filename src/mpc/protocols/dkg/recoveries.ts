@@ -22,6 +22,7 @@ import { LIMITS } from '../../../base/limits.ts';
 import { pause } from '../../../base/pause.ts';
 import type { RecoverKeyRequest } from '../../api/requests.ts';
 import type { RecoveryReview, ResolveResponse } from '../../api/responses.ts';
+import { configToJson } from '../../ca-json.ts';
 import { currentLink, keyOf } from '../../certificate/history.ts';
 import { changesRules } from '../../certificate/recovery.ts';
 import {
@@ -156,8 +157,8 @@ export class Recoveries {
       planHash: plan.hash,
       epoch: keyOf(plan.base).epoch,
       sources,
-      config: plan.config,
-      localConfig: entry.state.config,
+      config: configToJson(plan.config),
+      localConfig: configToJson(entry.state.config),
       changesRules: changesRules(plan, entry.state.config),
     };
   }

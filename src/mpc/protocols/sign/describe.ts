@@ -6,6 +6,7 @@
 import type { PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import type { SessionResponse } from '../../api/responses.ts';
+import { effectiveKey } from '../../policy/authority.ts';
 import { operatorsReason } from '../../policy/denied-text.ts';
 import { ecdsaFields } from '../../policy/ecdsa-request.ts';
 import { requestTagOf } from '../../proposal.ts';
@@ -37,7 +38,7 @@ export function describeSigning(
     ...ecdsaFields(proposal.ecdsa),
     requestId: proposal.requestId,
     askId: requestTagOf(proposal),
-    ...waitingOf(proposal, view, key, refusals),
+    ...waitingOf(proposal, view, key && effectiveKey(key, session?.content.clearance), refusals),
     ...refusalsOf(refusals),
     ...(approval && { approval }),
     ...(origin && { requestedBy: origin.by, deadline: session?.deadline }),

@@ -5,11 +5,12 @@
  */
 
 import { type Millis, millis } from '../../../base/brands.ts';
-import { toHex } from '../../../base/bytes.ts';
+import { sha256, toHex } from '../../../base/bytes.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { checkMeta } from '../../api/meta-text.ts';
 import type { SignRequest } from '../../api/requests.ts';
 import { wireOptions } from '../../ecdsa-options.ts';
+import type { Clearance } from '../../policy/authority.ts';
 import { parseEcdsaOptions } from '../../policy/ecdsa-request.ts';
 import { explainRefusal } from '../../policy/ethereum-mistakes.ts';
 import { type KeyRequest, reportedUser, type VerifiedEvidence } from '../../policy/guard.ts';
@@ -30,6 +31,7 @@ import { approvalTimeoutMs } from '../../runtime/users.ts';
 import { signMeta } from '../../sessions/meta.ts';
 import { callerOfRequest, signOrigin } from '../../sessions/origin.ts';
 import type { KeyInfo, Origin, SignProposal } from '../../types.ts';
+import { withClearance } from './clearance.ts';
 import type { SignContext } from './context.ts';
 import type { PayloadDistribution } from './payload-distribution.ts';
 
@@ -42,6 +44,7 @@ export interface CheckedRequest
   readonly until: Millis;
   /** Set if the key is guarded. */
   readonly evidence?: VerifiedEvidence | undefined;
+  readonly claim?: Uint8Array | undefined;
   /** For a message above 1 MiB, tracks which of the key's share holders have downloaded it. */
   readonly distribution?: Pick<PayloadDistribution, 'pieces' | 'onHolderReady'>;
 }
@@ -76,12 +79,13 @@ export function checkSignRequest(
   }: SignRequest,
   key: KeyInfo,
   context: SignContext,
+  clearance?: Clearance,
 ): CheckedRequest {
   const { clusterId, options, deps } = context;
   const timeoutMs = timeoutOf(requestedMs ?? approvalTimeoutMs(key), options, LIMITS.signRequestMs);
   const until = millis(deps.clock.now() + timeoutMs);
   const ecdsa = parseEcdsaOptions(key, { hash, path });
-  const hashed = hashRequest(key, { message, shown, ecdsa }, clusterId);
+  const hashed = withClearance(hashRequest(key, { message, shown, ecdsa }, clusterId), clearance);
   // A cached or refused request has no session that could describe its message.
   const messageHash = toHex(hashed.messageHash);
   deps.emit('audit.requested', { messageHash, hash: ecdsa?.hash, what: hashed.parsed() });
@@ -161,14 +165,16 @@ export function planSignature(
   const flagged = isUser ? withFlag(proposal, 'user') : proposal;
   const { signed, body } = signPlan(flagged, key.parties, inMemory, deps);
   const remainingMs = Math.max(0, Math.floor(until - deps.clock.now()));
+  const { claim } = request;
   const origin =
-    isUser || key.policy === 'approve' || key.limits?.namedTokens
-      ? { ...callerOfRequest(request), remainingMs }
+    isUser || key.ca || key.policy === 'approve' || key.limits?.namedTokens
+      ? { ...callerOfRequest(request), remainingMs, ...(claim && { claimHash: sha256(claim) }) }
       : undefined;
   const extras = {
     client: callerOfRequest(request).by,
     ...(request.operationId && { operationId: request.operationId }),
     ...(shown && { shown }),
+    ...(claim && { claim }),
     ...(request.evidence && { evidence: request.evidence.encoded }),
     ...(distribution && { pieces: distribution.pieces }),
     ...(meta === undefined ? {} : { meta: signMeta(meta, signed, deps.signer) }),

@@ -290,6 +290,8 @@ export class SignRequests {
     const { signed, body, origin } = plan;
     await checkProgram(deps.policyProgram, signed, request);
     const holders = key.parties.map(({ peerId }) => peerId);
+    const { clearance } = request;
+    if (clearance && holders.includes(self)) await clearance.record();
     const share =
       request.share !== undefined
         ? readReturnedShare(request.share, key, self, deps.suites)
@@ -308,6 +310,7 @@ export class SignRequests {
       requestId,
       meta,
       origin,
+      clearance,
       evidence: request.evidence,
       ...(share === undefined ? {} : { share }),
     };

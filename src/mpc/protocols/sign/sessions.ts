@@ -114,6 +114,8 @@ export class SigningSessions {
     } else {
       results.keep(sid, result, result.author === self ? 'author' : 'witness');
     }
+    if (request.clearance)
+      background("store a CA's signature", request.clearance.signed(result.record.signature));
     background('delete a used approval', deps.sessions.approvals.deleteForRequest(requestId));
     const made = this.find(sid);
     for (const session of this.running()) {

@@ -17,6 +17,8 @@ import { keyRequestOf } from './plan-signature.ts';
 /** A signing request. A message above 1 MiB is given as a stream. */
 export interface SignCall extends Omit<SignRequest, 'message' | 'evidence'>, GuardedCall {
   readonly message: SignRequest['message'] | AsyncIterable<Uint8Array>;
+  /** For a managed CA's own services. No client may set it. */
+  readonly claim?: Uint8Array | undefined;
 }
 
 /**

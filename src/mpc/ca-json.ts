@@ -1,0 +1,45 @@
+/**
+ * Converts the configuration of a managed CA to and from its form in the API, with bytes in hex.
+ * @module
+ */
+import { fromHex, toHex } from '../base/bytes.ts';
+import type { CaConfig, KeyConfig } from './types.ts';
+
+export type CaJson =
+  | { readonly kind: 'ssh' }
+  | {
+      readonly kind: 'x509';
+      readonly subject: string;
+      readonly url?: string | undefined;
+      readonly root?: string | undefined;
+      readonly keyIdentifier?: string | undefined;
+    };
+
+export function caToJson(ca: CaConfig): CaJson {
+  if (ca.kind === 'ssh') return ca;
+  const { subject, root, keyIdentifier, ...rest } = ca;
+  return {
+    ...rest,
+    subject: toHex(subject),
+    ...(root && { root: toHex(root) }),
+    ...(keyIdentifier && { keyIdentifier: toHex(keyIdentifier) }),
+  };
+}
+
+export function caFromJson(ca: CaJson): CaConfig {
+  if (ca.kind === 'ssh') return ca;
+  const { kind, subject, url, root, keyIdentifier } = ca;
+  return {
+    kind,
+    subject: fromHex(subject),
+    ...(url !== undefined && { url }),
+    ...(root !== undefined && { root: fromHex(root) }),
+    ...(keyIdentifier !== undefined && { keyIdentifier: fromHex(keyIdentifier) }),
+  };
+}
+
+export const configToJson = ({
+  ca,
+  ...rest
+}: KeyConfig): Omit<KeyConfig, 'ca'> & { readonly ca?: CaJson } =>
+  ca === undefined ? rest : { ...rest, ca: caToJson(ca) };
