@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { decodeJwt, decodeProtectedHeader } from 'jose';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
-import { parseSubject } from '../../src/cli/commands/certificates/names.ts';
+import { parseSubject } from '../../src/ca/x509/names.ts';
 import { contextConstructed, der, derInteger, derOid, TAG } from '../../src/mpc/formats/der.ts';
 import { parseMessage } from '../../src/mpc/formats/parse-message.ts';
 import { type Certificate, EXTENSION, encodeCertificate } from '../../src/mpc/formats/x509-cert.ts';

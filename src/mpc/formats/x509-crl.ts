@@ -69,12 +69,11 @@ function countRevoked(encoded: Uint8Array | undefined): number | undefined {
   return all.complete && count > 0 ? count : undefined;
 }
 
-/** Returns undefined unless re-encoding the result for the signing key yields the same bytes. */
-export function decode(input: MessageInput): RevocationList | undefined {
-  const { message } = input;
+/** Parses a TBSCertList of any version from any issuer. Returns undefined if it is malformed. */
+export function readRevocationList(message: Uint8Array): RevocationList | undefined {
   const outer = new DerReader(message);
   const fields = new DerReader(outer.content(TAG.sequence));
-  fields.content(TAG.integer);
+  if (fields.nextTag === TAG.integer) fields.any();
   fields.content(TAG.sequence);
   const issuer = fields.encoded(TAG.sequence);
   const from = readTime(fields);
@@ -84,7 +83,14 @@ export function decode(input: MessageInput): RevocationList | undefined {
     fields.remaining > 0 ? readExtensions(fields.content(contextConstructed(0))) : [];
   if (!fields.complete || !outer.complete || extensions === undefined) return undefined;
   if (!Number.isFinite(from) || !Number.isFinite(until ?? 0)) return undefined;
-  const list = { issuer, from, until, revoked, extensions };
+  return { issuer, from, until, revoked, extensions };
+}
+
+/** Returns undefined unless re-encoding the result for the signing key yields the same bytes. */
+export function decode(input: MessageInput): RevocationList | undefined {
+  const { message } = input;
+  const list = readRevocationList(message);
+  if (list === undefined) return undefined;
   const encoded = encodeRevocationList(list, signatureAlgorithm(input));
   return equalBytes(encoded, message) ? list : undefined;
 }

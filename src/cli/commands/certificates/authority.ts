@@ -4,23 +4,22 @@
  * @module
  */
 import { equalBytes } from '../../../base/bytes.ts';
-import { der, derInteger, TAG } from '../../../mpc/formats/der.ts';
-import { EXTENSION, encodeCertificate, readCertificate } from '../../../mpc/formats/x509-cert.ts';
-import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
-import { type Extension, serialText } from '../../../mpc/formats/x509-parts.ts';
-import { encodeRequest } from '../../../mpc/formats/x509-request.ts';
-import type { Context } from '../../terminal/context.ts';
 import {
-  findCaKey,
-  keyUsage,
-  randomSerial,
+  CA_EXTENSIONS,
+  derivedKeyId,
   subjectKeyId,
   subjectText,
   timeText,
-  validFor,
-} from './ca-key.ts';
-import { parseSubject } from './names.ts';
-import { openOutput, pemText } from './x509-files.ts';
+} from '../../../ca/x509/fields.ts';
+import { parseSubject } from '../../../ca/x509/names.ts';
+import { pemText } from '../../../ca/x509/pem.ts';
+import { encodeCertificate, readCertificate } from '../../../mpc/formats/x509-cert.ts';
+import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
+import { serialText } from '../../../mpc/formats/x509-parts.ts';
+import { encodeRequest } from '../../../mpc/formats/x509-request.ts';
+import { type Context } from '../../terminal/context.ts';
+import { findCaKey, randomSerial, validFor } from './ca-key.ts';
+import { openOutput } from './x509-files.ts';
 
 export interface RequestOptions {
   readonly subject: string;
@@ -31,16 +30,6 @@ export interface RequestOptions {
 export interface RootOptions extends RequestOptions {
   readonly days: number;
 }
-
-/** The path length of 0 makes verifiers reject any CA below this one. */
-const CA_EXTENSIONS: readonly Extension[] = [
-  {
-    id: EXTENSION.basicConstraints,
-    critical: true,
-    value: der(TAG.sequence, der(TAG.boolean, Uint8Array.of(0xff)), derInteger(Uint8Array.of(0))),
-  },
-  keyUsage('keyCertSign', 'cRLSign'),
-];
 
 export async function createRoot(
   context: Context,
@@ -64,7 +53,7 @@ export async function createRoot(
     issuer: subject,
     subject,
     publicKey,
-    extensions: [...CA_EXTENSIONS, subjectKeyId(publicKey)],
+    extensions: [...CA_EXTENSIONS, subjectKeyId(derivedKeyId(publicKey))],
   };
   const signed = await key.sign(encodeCertificate(root, signatureAlgorithm(key)));
   await write(pemText('certificate', signed), {

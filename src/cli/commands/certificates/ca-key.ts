@@ -4,17 +4,14 @@
  */
 
 import { randomBytes, verify } from 'node:crypto';
-import { sha256 } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { DAY_MS } from '../../../ca/types.ts';
+import { serialFrom, type Validity, validityFrom } from '../../../ca/x509/fields.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
-import { der, TAG } from '../../../mpc/formats/der.ts';
-import type { SigningKey } from '../../../mpc/formats/types.ts';
-import { type Certificate, EXTENSION } from '../../../mpc/formats/x509-cert.ts';
+import { type SigningKey } from '../../../mpc/formats/types.ts';
 import { encodeSigned, publicKeyInfo } from '../../../mpc/formats/x509-key.ts';
-import { type Extension, nameText, readName } from '../../../mpc/formats/x509-parts.ts';
-import { KEY_USAGES } from '../../../mpc/formats/x509-rights.ts';
-import type { ControlClient } from '../../terminal/client.ts';
-import type { Context } from '../../terminal/context.ts';
+import { type ControlClient } from '../../terminal/client.ts';
+import { type Context } from '../../terminal/context.ts';
 import { confirmedKey } from '../../terminal/quorum-read.ts';
 import { requestSignature, signTimeouts } from '../signing/request-signature.ts';
 
@@ -70,40 +67,6 @@ function isSignedBy(signer: SigningKey, body: Uint8Array, signature: Uint8Array)
     : verify('sha256', body, options, signature.subarray(0, 64));
 }
 
-export const DAY_MS = 86_400_000;
-/** Certificates and lists are backdated for clients whose clocks are behind. */
-export const BACKDATE_MS = 5 * 60_000;
+export const validFor = (days: number): Validity => validityFrom(Date.now(), days * DAY_MS);
 
-/** A validity period that ends `days` from now, in whole seconds. */
-export function validFor(days: number): Pick<Certificate, 'from' | 'until'> {
-  const now = Math.floor(Date.now() / 1_000) * 1_000;
-  return { from: now - BACKDATE_MS, until: now + days * DAY_MS };
-}
-
-/** Returns 126 random bits, so serials are unique without a counter. */
-export function randomSerial(): Uint8Array {
-  const [first = 0, ...rest] = randomBytes(16);
-  return Uint8Array.of(0x40 | (first & 0x3f), ...rest);
-}
-
-export const subjectText = (name: Uint8Array): string => nameText(readName(name) ?? []);
-export const timeText = (ms: number): string => new Date(ms).toISOString().replace('.000', '');
-
-export const extensionOf = (
-  { extensions }: { readonly extensions: readonly Extension[] },
-  id: string,
-): Uint8Array | undefined => extensions.find((one) => one.id === id)?.value;
-
-/** @param usages names from `KEY_USAGES`, all within its first byte. */
-export function keyUsage(...usages: readonly string[]): Extension {
-  const positions = usages.map((usage) => KEY_USAGES.indexOf(usage));
-  const bits = positions.reduce((all, position) => all | (0x80 >> position), 0);
-  const value = der(TAG.bitString, Uint8Array.of(7 - Math.max(...positions), bits));
-  return { id: EXTENSION.keyUsage, critical: true, value };
-}
-
-export const subjectKeyId = (publicKey: Uint8Array): Extension => ({
-  id: EXTENSION.subjectKeyId,
-  critical: false,
-  value: der(TAG.octetString, sha256(publicKey).subarray(0, 20)),
-});
+export const randomSerial = (): Uint8Array => serialFrom(randomBytes(16));

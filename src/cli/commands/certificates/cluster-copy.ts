@@ -4,12 +4,13 @@
  * one number. Every member can write to the address, so only the CA's signature makes a copy count.
  * @module
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sha256, toHex } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import type { ControlClient } from '../../terminal/client.ts';
+import { comparableName } from '../../../ca/x509/names.ts';
+import { type ControlClient } from '../../terminal/client.ts';
 import { collectChunks, streamContent, withPin } from '../content/read.ts';
-import { comparableName } from './names.ts';
 import { MAX_FILE_BYTES } from './x509-files.ts';
 
 /** A token needs `write:` for this pattern to update the copies. */

@@ -5,19 +5,7 @@
  */
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { context as contextTag, DerReader, der, TAG } from '../../../mpc/formats/der.ts';
-import { EXTENSION } from '../../../mpc/formats/x509-ids.ts';
-import type { Extension } from '../../../mpc/formats/x509-parts.ts';
-import type { Context } from '../../terminal/context.ts';
-import {
-  type CaKey,
-  DAY_MS,
-  extensionOf,
-  findCaKey,
-  subjectKeyId,
-  subjectText,
-  timeText,
-} from './ca-key.ts';
+import { DAY_MS } from '../../../ca/types.ts';
 import {
   type CheckedPath,
   isInterchangeable,
@@ -27,9 +15,13 @@ import {
   rankPaths,
   rightsProblem,
   validityProblem,
-} from './chain.ts';
-import { isSameName } from './names.ts';
-import { readCertificates, type SignedCertificate } from './x509-files.ts';
+} from '../../../ca/x509/chain.ts';
+import { subjectText, timeText } from '../../../ca/x509/fields.ts';
+import { isSameName } from '../../../ca/x509/names.ts';
+import { type SignedCertificate } from '../../../ca/x509/pem.ts';
+import { type Context } from '../../terminal/context.ts';
+import { type CaKey, findCaKey } from './ca-key.ts';
+import { readCertificates } from './x509-files.ts';
 
 export interface IssuerOptions {
   readonly ca: string;
@@ -71,21 +63,10 @@ export async function findAuthority(
   const own = all
     .filter(({ publicKey }) => equalBytes(publicKey, key.publicKey))
     .sort((a, b) => b.until - a.until);
-  const problems = own.map((one) => rightsProblem(one, usage) ?? validityProblem(one));
+  const problems = own.map((one) => rightsProblem(one, usage) ?? validityProblem(one, Date.now()));
   const [first, ...others] = own.filter((_, i) => problems[i] === undefined);
   if (first !== undefined) return { key, file, all, usable: [first, ...others] };
   throw unusable(file, key, problems[0] ?? 'it certifies a different key', hint);
-}
-
-/** The extension that points verifiers to a CA certificate. */
-export function authorityKeyId(ca: SignedCertificate): Extension {
-  // Another CA may derive key identifiers differently, and verifiers compare them.
-  const keyId = extensionOf(ca, EXTENSION.subjectKeyId) ?? subjectKeyId(ca.publicKey).value;
-  const value = der(
-    TAG.sequence,
-    der(contextTag(0), new DerReader(keyId).content(TAG.octetString)),
-  );
-  return { id: EXTENSION.authorityKeyId, critical: false, value };
 }
 
 export interface Chain {
@@ -98,7 +79,7 @@ export interface Chain {
 /** @throws BAD_USAGE if verifiers would reject `leaf` under every chain in the file. */
 export function chooseChain(authority: Authority, leaf: Leaf): Chain {
   const { key, file, all, usable } = authority;
-  const ranked = rankPaths(pathsFrom(usable, all), leaf);
+  const ranked = rankPaths(pathsFrom(usable, all), leaf, Date.now());
   const [best] = ranked;
   if (best === undefined || best.errors.length > 0) {
     const hint = `change the request, or correct the chain in ${file}; remove any certificate that clients do not need`;

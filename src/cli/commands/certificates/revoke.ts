@@ -12,33 +12,35 @@ import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { limitText } from '../../../base/size-text.ts';
-import { DerReader, der, readSequence, TAG } from '../../../mpc/formats/der.ts';
+import { isInterchangeable } from '../../../ca/x509/chain.ts';
 import {
-  decode,
-  encodeRevocationList,
-  type RevocationList,
-} from '../../../mpc/formats/x509-crl.ts';
-import { EXTENSION } from '../../../mpc/formats/x509-ids.ts';
-import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
-import { encodeTime } from '../../../mpc/formats/x509-parts.ts';
-import type { Context } from '../../terminal/context.ts';
-import { updateOutput } from '../../terminal/output-file.ts';
-import { type CaKey, extensionOf, subjectText, timeText, validFor } from './ca-key.ts';
-import { isInterchangeable } from './chain.ts';
-import { ClusterCopy } from './cluster-copy.ts';
-import { type Authority, authorityKeyId, findAuthority, type IssuerOptions } from './issuer.ts';
-import { isSameName } from './names.ts';
-import { integerBytes, parseSerials, rejectOwnSerial, serialHex, serialsIn } from './serials.ts';
+  authorityKeyId,
+  certifiedKeyId,
+  extensionOf,
+  subjectText,
+  timeText,
+} from '../../../ca/x509/fields.ts';
+import { isSameName } from '../../../ca/x509/names.ts';
 import {
   DAMAGED,
   decodeOne,
   invalidFile,
-  printSummary,
-  readBytes,
   replaceList,
   type SignedCertificate,
   signatureProblem,
-} from './x509-files.ts';
+} from '../../../ca/x509/pem.ts';
+import { DerReader, der, readSequence, TAG } from '../../../mpc/formats/der.ts';
+import { decode, encodeRevocationList } from '../../../mpc/formats/x509-crl.ts';
+import { EXTENSION } from '../../../mpc/formats/x509-ids.ts';
+import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
+import { encodeTime, type RevocationList } from '../../../mpc/formats/x509-parts.ts';
+import { type Context } from '../../terminal/context.ts';
+import { updateOutput } from '../../terminal/output-file.ts';
+import { type CaKey, validFor } from './ca-key.ts';
+import { ClusterCopy } from './cluster-copy.ts';
+import { type Authority, findAuthority, type IssuerOptions } from './issuer.ts';
+import { integerBytes, parseSerials, rejectOwnSerial, serialHex, serialsIn } from './serials.ts';
+import { printSummary, readBytes } from './x509-files.ts';
 
 export interface RevokeOptions extends IssuerOptions {
   readonly crl: string;
@@ -141,7 +143,7 @@ function nextList(
   }
   const number = earlier.reduce((max, list) => (list.number > max ? list.number : max), 0n) + 1n;
   const updated = [
-    authorityKeyId(ca),
+    authorityKeyId(certifiedKeyId(ca)),
     { id: EXTENSION.crlNumber, critical: false, value: der(TAG.integer, integerBytes(number)) },
   ];
   const kept = local?.extensions.filter(({ id }) => updated.every((one) => one.id !== id)) ?? [];

@@ -5,13 +5,14 @@
  */
 import { equalBytes, toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { isCa, isLegacyRoot } from '../../../ca/x509/chain.ts';
+import { subjectText, timeText } from '../../../ca/x509/fields.ts';
+import { isSameName } from '../../../ca/x509/names.ts';
+import { type SignedCertificate, signatureProblem } from '../../../ca/x509/pem.ts';
 import { DerReader, derInteger, TAG } from '../../../mpc/formats/der.ts';
-import type { Context } from '../../terminal/context.ts';
-import { subjectText, timeText } from './ca-key.ts';
-import { isCa, isLegacyRoot } from './chain.ts';
-import type { Authority } from './issuer.ts';
-import { isSameName } from './names.ts';
-import { readCertificates, type SignedCertificate, signatureProblem } from './x509-files.ts';
+import { type Context } from '../../terminal/context.ts';
+import { type Authority } from './issuer.ts';
+import { readCertificates } from './x509-files.ts';
 
 export interface Serials {
   /** The contents of DER integers. */

@@ -9,11 +9,11 @@ import {
   der,
   readSequence,
   TAG,
-} from '../../../mpc/formats/der.ts';
-import { type Certificate, EXTENSION } from '../../../mpc/formats/x509-cert.ts';
-import { altNameText, isValidAltName, NAME_TAGS } from '../../../mpc/formats/x509-names.ts';
-import { readName } from '../../../mpc/formats/x509-parts.ts';
-import { extensionOf, subjectText } from './ca-key.ts';
+} from '../../mpc/formats/der.ts';
+import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
+import { altNameText, isValidAltName, NAME_TAGS } from '../../mpc/formats/x509-names.ts';
+import { type Certificate, readName } from '../../mpc/formats/x509-parts.ts';
+import { extensionOf, subjectText } from './fields.ts';
 import { comparableName } from './names.ts';
 
 type Name = Pick<DerValue, 'tag' | 'content'>;

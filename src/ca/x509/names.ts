@@ -3,14 +3,13 @@
  * alternative names (SANs), which TLS clients compare with the server that they connect to.
  * @module
  */
-import { isIP } from 'node:net';
+
 import { domainToASCII } from 'node:url';
-import { addressBytes } from '../../../auth/listener/certificate.ts';
-import { equalBytes } from '../../../base/bytes.ts';
-import { BzzzError } from '../../../base/errors.ts';
-import { der, derOid, TAG } from '../../../mpc/formats/der.ts';
-import { isValidAltName, NAME_TAGS } from '../../../mpc/formats/x509-names.ts';
-import { ATTRIBUTES, readName } from '../../../mpc/formats/x509-parts.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { der, derOid, TAG } from '../../mpc/formats/der.ts';
+import { isIpAddress, isValidAltName, NAME_TAGS } from '../../mpc/formats/x509-names.ts';
+import { ATTRIBUTES, readName } from '../../mpc/formats/x509-parts.ts';
 
 /** The upper bound of a common name or an organization (RFC 5280, appendix A.1). */
 const MAX_VALUE_LENGTH = 64;
@@ -71,10 +70,35 @@ export function comparableName(name: Uint8Array): string {
 export const isSameName = (a: Uint8Array, b: Uint8Array): boolean =>
   equalBytes(a, b) || comparableName(a) === comparableName(b);
 
+export const EMPTY_NAME = der(TAG.sequence);
+
+/** Encodes a distinguished name that has only a common name. It does not validate the text. */
+export const commonName = (text: string): Uint8Array =>
+  der(
+    TAG.sequence,
+    der(TAG.set, der(TAG.sequence, derOid('2.5.4.3'), der(TAG.utf8String, Buffer.from(text)))),
+  );
+
+/** Returns the 4 bytes of an IPv4 address or the 16 of an IPv6 address. */
+function addressBytes(ip: string): Uint8Array {
+  if (!ip.includes(':')) return Uint8Array.from(ip.split('.').map(Number));
+  // `URL` normalizes the address: no dotted part, and at most one `::`.
+  const [head = '', tail] = new URL(`http://[${ip}]`).hostname.slice(1, -1).split('::');
+  const words = (part: string): string[] => (part === '' ? [] : part.split(':'));
+  const [before, after] = [words(head), words(tail ?? '')];
+  const zeros = Array<string>(8 - before.length - after.length).fill('0');
+  const all = [...before, ...zeros, ...after].map((word) => word.padStart(4, '0'));
+  return Buffer.from(all.join(''), 'hex');
+}
+
+/** Encodes a DNS name or an IP address as an alternative name. It does not validate the text. */
+export const hostAltName = (host: string): Uint8Array =>
+  isIpAddress(host) ? der(NAME_TAGS.ip, addressBytes(host)) : der(NAME_TAGS.dns, Buffer.from(host));
+
 type NameKind = keyof typeof NAME_TAGS;
 
 function kindOf(text: string): NameKind {
-  if (isIP(text) !== 0) return 'ip';
+  if (isIpAddress(text.replace(/%.*/, ''))) return 'ip';
   return text.includes('://') ? 'uri' : text.includes('@') ? 'email' : 'dns';
 }
 
@@ -86,7 +110,7 @@ export function encodeAltName(text: string): Uint8Array | undefined {
   const [, prefix, value = ''] = /^(?:(dns|ip|email|uri):)?(.*)$/is.exec(text.trim()) ?? [];
   const kind = (prefix?.toLowerCase() as NameKind | undefined) ?? kindOf(value);
   // An IPv6 address with a zone, such as `fe80::1%eth0`, has no encoding.
-  if (kind === 'ip' && (isIP(value) === 0 || value.includes('%'))) return undefined;
+  if (kind === 'ip' && !isIpAddress(value)) return undefined;
   const isInternational = kind === 'dns' && /[^ -~]/.test(value);
   const content =
     kind === 'ip'

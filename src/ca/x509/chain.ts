@@ -4,16 +4,17 @@
  * verifier would, and the best one is chosen.
  * @module
  */
+
 import { X509Certificate } from 'node:crypto';
-import { equalBytes, toHex } from '../../../base/bytes.ts';
-import { BzzzError } from '../../../base/errors.ts';
-import { DerReader, oidText, TAG } from '../../../mpc/formats/der.ts';
-import { EXTENSION } from '../../../mpc/formats/x509-ids.ts';
-import { readPurposes, readUsages } from '../../../mpc/formats/x509-rights.ts';
-import { BACKDATE_MS, extensionOf, subjectText, timeText } from './ca-key.ts';
+import { equalBytes, toHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { DerReader, oidText, TAG } from '../../mpc/formats/der.ts';
+import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
+import { readPurposes, readUsages } from '../../mpc/formats/x509-rights.ts';
+import { BACKDATE_MS, extensionOf, subjectText, timeText, type Validity } from './fields.ts';
 import { forbiddenName, type Named } from './name-constraints.ts';
 import { isSameName } from './names.ts';
-import type { SignedCertificate } from './x509-files.ts';
+import { type SignedCertificate } from './pem.ts';
 
 /** The certificate of the issuing key, followed by the certificates above it. */
 export type Path = readonly [SignedCertificate, ...SignedCertificate[]];
@@ -45,7 +46,7 @@ function inOpenssl(certificate: SignedCertificate): X509Certificate {
   return found;
 }
 
-function isSignedBy(child: SignedCertificate, parent: SignedCertificate): boolean {
+export function isIssuedBy(child: SignedCertificate, parent: SignedCertificate): boolean {
   if (!isSameName(child.issuer, parent.subject)) return false;
   try {
     return inOpenssl(child).verify(inOpenssl(parent).publicKey);
@@ -55,7 +56,7 @@ function isSignedBy(child: SignedCertificate, parent: SignedCertificate): boolea
 }
 
 export const isRoot = (certificate: SignedCertificate): boolean =>
-  isSignedBy(certificate, certificate);
+  isIssuedBy(certificate, certificate);
 
 /** Returns every path that ends at a root, or at a certificate whose issuer is not in `all`. */
 export function pathsFrom(
@@ -67,7 +68,7 @@ export function pathsFrom(
     // Two CAs can cross-sign each other, so skip certificates that lead back into the path.
     const parents = isRoot(last)
       ? []
-      : all.filter((one) => isSignedBy(last, one) && !path.some((old) => isSignedBy(one, old)));
+      : all.filter((one) => isIssuedBy(last, one) && !path.some((old) => isIssuedBy(one, old)));
     if (parents.length === 0 && paths.push(path) > MAX_PATHS) {
       throw new BzzzError('BAD_USAGE', `the CA certificates form more than ${MAX_PATHS} chains`, {
         hint: 'remove duplicate and obsolete certificates from the file in --ca-cert',
@@ -105,9 +106,9 @@ export function rightsProblem(certificate: Named, usage: string): string | undef
   return isAllowed ? undefined : `its key usage lacks ${usage}`;
 }
 
-export function validityProblem({ from, until }: SignedCertificate): string | undefined {
-  if (until < Date.now()) return `it expired at ${timeText(until)}`;
-  return from > Date.now() + BACKDATE_MS ? `it is not valid before ${timeText(from)}` : undefined;
+export function validityProblem({ from, until }: Validity, wallMs: number): string | undefined {
+  if (until < wallMs) return `it expired at ${timeText(until)}`;
+  return from > wallMs + BACKDATE_MS ? `it is not valid before ${timeText(from)}` : undefined;
 }
 
 /** The extensions that common verifiers process, so that they may be critical. */
@@ -140,12 +141,13 @@ function problemsOf(
   ca: SignedCertificate,
   below: readonly SignedCertificate[],
   leaf: Leaf,
+  wallMs: number,
 ): Problems {
   const { errors, warnings }: Problems = { errors: [], warnings: [] };
   const child = below.at(-1);
   // Clients use their own copy of the root, which may have been renewed.
-  (child !== undefined && isRoot(ca) ? warnings : errors).push(validityProblem(ca));
-  if (ca.until >= Date.now() && ca.until < leaf.until) {
+  (child !== undefined && isRoot(ca) ? warnings : errors).push(validityProblem(ca, wallMs));
+  if (ca.until >= wallMs && ca.until < leaf.until) {
     warnings.push(`it expires at ${timeText(ca.until)}, before the new certificate`);
   }
   if (child === undefined || !isLegacyRoot(ca)) errors.push(rightsProblem(ca, 'keyCertSign'));
@@ -190,8 +192,8 @@ function problemsOf(
   return { errors, warnings };
 }
 
-function check(path: Path, leaf: Leaf): CheckedPath {
-  const found = path.map((ca, i) => ({ ca, ...problemsOf(ca, path.slice(0, i), leaf) }));
+export function checkPath(path: Path, leaf: Leaf, wallMs: number): CheckedPath {
+  const found = path.map((ca, i) => ({ ca, ...problemsOf(ca, path.slice(0, i), leaf, wallMs) }));
   const texts = (kind: keyof Problems): readonly string[] =>
     found.flatMap((one) =>
       one[kind]
@@ -216,7 +218,11 @@ export function isInterchangeable(a: SignedCertificate, b: SignedCertificate): b
  * Checks all paths, and returns them with the best one first.
  * @param paths at least one path.
  */
-export function rankPaths(paths: readonly Path[], leaf: Leaf): readonly CheckedPath[] {
+export function rankPaths(
+  paths: readonly Path[],
+  leaf: Leaf,
+  wallMs: number,
+): readonly CheckedPath[] {
   const faults = (a: CheckedPath, b: CheckedPath): number =>
     a.errors.length - b.errors.length ||
     Number(a.path[0].until < leaf.until) - Number(b.path[0].until < leaf.until) ||
@@ -224,7 +230,7 @@ export function rankPaths(paths: readonly Path[], leaf: Leaf): readonly CheckedP
   const end = ({ path }: CheckedPath): number => Math.min(...path.map(({ until }) => until));
   // A longer chain serves more clients, because each stops at the first root that it trusts.
   const ranked = paths
-    .map((path) => check(path, leaf))
+    .map((path) => checkPath(path, leaf, wallMs))
     .sort(
       (a, b) =>
         faults(a, b) ||

@@ -3,16 +3,16 @@
  * a certificate leaves out.
  * @module
  */
-import { equalBytes } from '../../../base/bytes.ts';
-import { DerReader, type DerValue, readSequence } from '../../../mpc/formats/der.ts';
-import { EXTENSION } from '../../../mpc/formats/x509-cert.ts';
-import { altNameText, NAME_TAGS } from '../../../mpc/formats/x509-names.ts';
-import { type Extension, readExtensions, readName } from '../../../mpc/formats/x509-parts.ts';
-import { EXTENSION_REQUEST, type ParsedRequest } from '../../../mpc/formats/x509-request.ts';
-import { readPurposes, readUsages } from '../../../mpc/formats/x509-rights.ts';
-import { extensionOf, subjectText } from './ca-key.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { DerReader, type DerValue, readSequence } from '../../mpc/formats/der.ts';
+import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
+import { altNameText, NAME_TAGS } from '../../mpc/formats/x509-names.ts';
+import { type Extension, readExtensions, readName } from '../../mpc/formats/x509-parts.ts';
+import { EXTENSION_REQUEST, type ParsedRequest } from '../../mpc/formats/x509-request.ts';
+import { readPurposes, readUsages } from '../../mpc/formats/x509-rights.ts';
 import { isCa } from './chain.ts';
-import type { Named } from './name-constraints.ts';
+import { extensionOf, subjectText } from './fields.ts';
+import { type Named } from './name-constraints.ts';
 import { encodeAltName, isSameName } from './names.ts';
 
 /** Older Windows tools list the extensions in an attribute of their own, which OpenSSL reads too. */
