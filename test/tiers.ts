@@ -89,13 +89,9 @@ export const CI: readonly string[] = [
   'sim/access',
   'sim/ca',
   'sim/key-cluster',
-  'sim/key-mutants',
   'sim/keys',
   'sim/lifecycle',
-  'sim/lifecycle-mutants',
-  'sim/mutants',
   'sim/roster',
-  'sim/session-mutants',
   'sim/sessions',
   'sim/version-mutants',
   'sim/versions',
@@ -104,6 +100,7 @@ export const CI: readonly string[] = [
 
 /** Files that are too slow to run on every commit. CI runs one part of them (`extendedParts`). */
 export const EXTENDED: readonly string[] = [
+  'budget/budget.long',
   'cluster/abuse',
   'cluster/admission',
   'cluster/attribution',
@@ -150,12 +147,13 @@ export const EXTENDED: readonly string[] = [
   'lan/power-cut',
   'lan/records',
   'lan/versions',
+  'node/snapshot/files.long',
   'sim/ca-year.long',
   'sim/seeds.long',
   'ucxl/versions/contents.long',
 ];
 
-const EXTENDED_PARTS = 10;
+const EXTENDED_PARTS = 15;
 /** The duration of a file that is not yet in `times.json`. */
 const ASSUMED_SECONDS = 60;
 
@@ -163,11 +161,15 @@ const ASSUMED_SECONDS = 60;
 export const SAMPLED: readonly string[] = [
   'cluster/faults-new-holders',
   'cluster/faults-same-holders',
+  'sim/session-mutants',
+  'sim/mutants',
+  'sim/lifecycle-mutants',
+  'sim/key-mutants',
 ];
 
 export function tierOf(name: string): Tier {
   if (QUICK.includes(name)) return 'quick';
-  if (CI.includes(name)) return 'ci';
+  if (CI.includes(name) || SAMPLED.includes(name)) return 'ci';
   if (EXTENDED.includes(name)) return 'extended';
   return startsDaemons(name) || name.endsWith('.long') ? 'ci' : 'quick';
 }

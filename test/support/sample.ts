@@ -13,3 +13,7 @@ export function partOf(commit: string, parts: number): number {
   }
   return Number.parseInt(commit.slice(0, 7), 16) % parts;
 }
+
+/** Returns every fifth case, starting with one that the commit selects. Without a commit, all cases. */
+export const sampleOf = <T>(cases: readonly T[], commit = SAMPLE_COMMIT): readonly T[] =>
+  commit === undefined ? cases : cases.filter((_, i) => i % 5 === partOf(commit, 5));
