@@ -164,6 +164,13 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     (n) => encode({ after: hex(n), invited: hex(n) }),
     (n) => encode({ head: hex(n), isSuspended: false, address: null, lists: junk(4, 512) }),
   ),
+  'ca/sync': ask(
+    (n, world) => {
+      const keyId = world.target.authorities.list()[0]?.state.key.keyId;
+      return encode({ op: 'search', keyId, filter: { name: `${n}.lab` }, after: '' });
+    },
+    (n) => encode({ summary: { chain: '', lists: [hex(n)], inventory: hex(n), isWaiting: false } }),
+  ),
   'audit/seals': ask(
     (n) => encode({ n }),
     () => encode({ seals: junk(4, 512) }),

@@ -5,6 +5,7 @@
 import { appendFileSync, globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { toHex } from '../../../src/base/bytes.ts';
+import * as caState from './ca-state.ts';
 import * as content from './content.ts';
 import * as election from './election.ts';
 import * as mpc from './mpc.ts';
@@ -19,6 +20,7 @@ export const TOPICS = {
   ...election.topics,
   ...content.topics,
   ...mpc.topics,
+  ...caState.topics,
 };
 
 /** Frames of libp2p streams, by protocol. */
@@ -31,6 +33,7 @@ const PAYLOADS = {
   ...election.payloads,
   ...content.payloads,
   ...mpc.payloads,
+  ...caState.payloads,
 };
 
 const flatten = (prefix: string, groups: Record<string, Samples>) =>

@@ -1,0 +1,41 @@
+/** Samples of the messages that replicate a managed CA, and of its claims. */
+import { caSync, claimCodec } from '../../../src/ca/service/messages.ts';
+import { bytes, coded, keyId, peer, timeMs } from './sample.ts';
+
+const { request, response } = caSync;
+const id = 'ef'.repeat(32);
+const attribution = { source: 'manual', via: peer, by: 'login ada' } as const;
+const certificates = [{ ...attribution, certificate: bytes(9) }];
+const leaf = { serial: '4f01', subject: 'CN=db', names: ['db.lab'], from: 0, until: timeMs };
+const filter = { name: 'db.lab', user: 'ada', serial: '4f01', expiresAfter: 0, expiresBefore: 1 };
+
+export const topics = {
+  'ca/sync': {
+    summary: coded(request, { op: 'summary', keyId }),
+    chain: coded(request, { op: 'chain', keyId }),
+    list: coded(request, { op: 'list', keyId, id }),
+    digests: coded(request, { op: 'digests', keyId }),
+    range: coded(request, { op: 'range', keyId, range: 'ef', known: [id] }),
+    search: coded(request, { op: 'search', keyId, filter, after: id }),
+    'add-chain': coded(request, { op: 'add-chain', keyId, chain: [bytes(9)] }),
+    'add-certificates': coded(request, { op: 'add-certificates', keyId, certificates }),
+    'add-list': coded(request, { op: 'add-list', keyId, list: bytes(9), serials: ['4f01'] }),
+    'response with all fields': coded(response, {
+      summary: { chain: id, lists: [id], inventory: id, isWaiting: false },
+      chain: [bytes(9)],
+      list: bytes(9),
+      digests: [['ef', { n: 1, sum: new Uint8Array(32) }]],
+      certificates,
+      entries: [{ ...attribution, ...leaf, id, role: 'server', isSigned: false }],
+      floor: '12',
+    }),
+  },
+};
+
+export const payloads = {
+  'CA claim': {
+    list: coded(claimCodec, { kind: 'list', from: timeMs, serials: ['4f01'] }),
+    listener: coded(claimCodec, { kind: 'listener' }),
+    acme: coded(claimCodec, { kind: 'acme', jws: bytes(9) }),
+  },
+};
