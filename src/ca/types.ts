@@ -131,7 +131,7 @@ export interface X509Format {
 }
 
 /** `ca-outdated` means that the proposer should fetch the holders' lists and try again. */
-export type CaRule = 'ca' | 'ca-outdated' | 'ca-quota' | 'ca-restored';
+export type CaRule = 'ca' | 'ca-outdated' | 'ca-quota' | 'ca-restored' | 'ca-unvalidated';
 
 export const caRefusal = (rule: CaRule, message: string): BzzzError =>
   new BzzzError('REFUSED_BY_POLICY', message, { ...refusalHint(rule), details: { rule } });

@@ -93,6 +93,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ['ca-outdated', () => "repeat the request; if it fails again, compare the holders' clocks"],
   ['ca-quota', () => 'try again later; quotas free up as certificates and revocations expire'],
   ['ca-restored', () => 'start the other holders, or run `bzzz resume` on the restored host'],
+  ['ca-unvalidated', () => 'check that every holder can reach the names, and start a new order'],
   ['role', () => 'try again when `bzzz roster` shows the same members on every host'],
   ['rate', (key) => `wait a minute and try again; \`bzzz key show ${key}\` shows the rate limit`],
   ['stanzas', (key) => `raise the limit with \`bzzz key rules ${key} --max-rate N\``],
