@@ -71,7 +71,7 @@ const outcomeOf = (error: BzzzError | undefined): Outcome =>
 /**
  * Whether the action concerns a signing key, which the request field `key` or `name` then names.
  */
-export const isKeyAction = ({ action }: WriteAudit): boolean => action.startsWith('key.');
+export const isKeyAction = ({ action }: WriteAudit): boolean => /^(?:key|ca)\./.test(action);
 
 /**
  * Builds the event of an operation that changes something.
@@ -84,7 +84,7 @@ export function writeEvent(audit: WriteAudit, record: CallRecord): AuditEvent | 
   const fields = { ...fieldsOf(call?.query), ...fieldsOf(call?.body) };
   const subject = call === undefined ? { ...record.rawQuery, ...fieldsOf(record.rawBody) } : fields;
   const key = isKeyAction(audit)
-    ? (description.key ?? params.name ?? firstString(subject, 'key', 'name'))
+    ? (description.key ?? params.name ?? params.key ?? firstString(subject, 'key', 'name'))
     : undefined;
   const peer = firstString(fields, 'peer', 'to');
   const address = firstString(subject, 'address', 'content');

@@ -8,6 +8,7 @@ import type { HttpBinding } from './core/operation.ts';
 import { accessRoutes } from './operations/access.ts';
 import { approvalRoutes } from './operations/approvals.ts';
 import { auditRoutes } from './operations/audit.ts';
+import { authorityRoutes } from './operations/authorities.ts';
 import { backendRoutes } from './operations/backends.ts';
 import { channelRoutes } from './operations/channels.ts';
 import { decryptionRoutes } from './operations/decryption.ts';
@@ -38,6 +39,7 @@ const TABLE = {
   ...leaderRoutes,
   ...keyRoutes,
   ...keyChangeRoutes,
+  ...authorityRoutes,
   ...recoveryRoutes,
   ...decryptionRoutes,
   ...sessionRoutes,

@@ -20,7 +20,8 @@ import type { Call } from './operation.ts';
 /** Every permission for the key in the route's path includes using its public half. */
 export const NAMED_KEY = {
   with: 'key',
-  check({ node }: NodeContext, { grant, params: { name = '' } }: Call): void {
+  check({ node }: NodeContext, { grant, params }: Call): void {
+    const name = params.name ?? params.key ?? '';
     const login = limitedReader(grant);
     if (login !== undefined && !maySeeKey(grant, node.party.findKey(name).keyId))
       throw userLacks(login, `reading key ${name}`, 'read');

@@ -1,0 +1,167 @@
+/**
+ * Operations that read managed certificate authorities (CAs), and the helpers of all CA operations.
+ * @module
+ */
+import { z } from 'zod';
+import { maySeeKey } from '../../auth/scope.ts';
+import { text } from '../../base/api-schemas.ts';
+import type { KeyId } from '../../base/brands.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { toHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Authority } from '../../ca/service/authority.ts';
+import type { CaState } from '../../ca/state/ca-state.ts';
+import type { Entry } from '../../ca/types.ts';
+import { pemText } from '../../ca/x509/pem.ts';
+import { caToJson } from '../../mpc/ca-json.ts';
+import { ruleText } from '../../mpc/policy/formats/rule-text.ts';
+import type { Node } from '../../node/node.ts';
+import * as s from '../../node/schemas/ca-schemas.ts';
+import type { NodeContext } from '../core/context.ts';
+import { countParam } from '../core/input.ts';
+import { type Call, operation, type RouteTable } from '../core/operation.ts';
+import { NAMED_KEY } from '../core/user-access.ts';
+
+const PAGE_ROWS = 2_000;
+
+/** @throws NOT_FOUND unless the key exists and is a managed CA. */
+export async function authorityOf(node: Node, nameOrId: string): Promise<Authority> {
+  const { keyId, name } = node.party.findKey(nameOrId);
+  return node.authorities.get(keyId as KeyId).catch((error: unknown) => {
+    if (node.party.key(keyId).ca !== undefined) throw error;
+    throw new BzzzError('NOT_FOUND', `key ${name} is not a managed CA`, {
+      hint: `convert it with \`bzzz cert adopt ${name}\`, or list the CAs with \`bzzz cert ls\``,
+    });
+  });
+}
+
+/** The `target` of an operation on the CA in the route's path. */
+export const caTarget = ({ node }: NodeContext, { params: { key = '' } }: Call) => ({
+  key: node.party.findKey(key).keyId as KeyId,
+  name: key,
+});
+
+/** Prefers the key ID that was authorized, because the name may refer to another key by now. */
+export const calledAuthority = (node: Node, { target, params }: Call): Promise<Authority> =>
+  authorityOf(node, target && 'key' in target ? target.key : (params.key ?? ''));
+
+/** Admits readers, tokens that may sign with the key, and users with any permission for it. */
+export const READS_CA = {
+  scope: 'read',
+  keyScope: 'sign',
+  target: caTarget,
+  users: NAMED_KEY,
+} as const;
+
+const isoTime = (ms: number): string => new Date(ms).toISOString();
+
+export function authorityView({ state }: Authority): s.AuthorityView {
+  const { key, chain, lists, inventory, isWaiting } = state;
+  const { newest } = lists.state;
+  return {
+    name: key.name,
+    keyId: key.keyId,
+    suite: key.suite,
+    publicKey: toHex(key.groupKey),
+    ca: caToJson(key.ca),
+    allow: (key.allow ?? []).map((rule) => ruleText(rule)),
+    isAdopted: key.isAdopted,
+    isRetired: key.isRetired,
+    isWaiting,
+    chain: chain
+      ? {
+          pem: chain.certificates.map((one) => pemText('certificate', one)).join(''),
+          until: isoTime(chain.until),
+        }
+      : null,
+    list: newest
+      ? {
+          number: String(newest.number),
+          from: isoTime(newest.from),
+          until: isoTime(newest.until),
+          entries: newest.entries.size,
+        }
+      : null,
+    usage: inventory.usage,
+  };
+}
+
+function stateOf({ lists }: CaState, entry: Entry, wallMs: number): s.CertificateEntry['state'] {
+  if (lists.state.entries.has(entry.serial)) return 'revoked';
+  if (entry.until <= wallMs) return 'expired';
+  return entry.isSigned ? 'valid' : 'possibly-issued';
+}
+
+export function entryView(
+  ca: CaState,
+  entry: Entry & { readonly isDisputed?: boolean },
+  wallMs: number,
+): s.CertificateEntry {
+  const { id, serial, subject, names, role, source, via, by, isDisputed = false } = entry;
+  const [from, until] = [isoTime(entry.from), isoTime(entry.until)];
+  const state = stateOf(ca, entry, wallMs);
+  return { id, serial, subject, names, role, from, until, state, isDisputed, source, via, by };
+}
+
+const listAuthorities = operation({
+  summary: 'List the managed certificate authorities',
+  scope: 'read',
+  users: { with: 'key' },
+  budget: API_BUDGETS.read,
+  response: z.array(s.authority),
+  run: ({ node }, { grant }) =>
+    node.authorities
+      .list()
+      .filter(({ state }) => maySeeKey(grant, state.key.keyId))
+      .map(authorityView),
+});
+
+const getAuthority = operation({
+  summary: "Get a managed CA's configuration, certificate and status",
+  ...READS_CA,
+  budget: API_BUDGETS.read,
+  response: s.authority,
+  run: async ({ node }, call) => authorityView(await calledAuthority(node, call)),
+});
+
+const unixMs = countParam(Number.MAX_SAFE_INTEGER).optional().meta({ description: 'Unix ms' });
+
+const listCertificates = operation({
+  summary: "Search a managed CA's inventory on all holders",
+  ...READS_CA,
+  budget: API_BUDGETS.scan,
+  query: z.strictObject({
+    name: text(256).optional(),
+    user: text(64).optional(),
+    serial: text(64).optional(),
+    expiresAfter: unixMs,
+    expiresBefore: unixMs,
+    after: z
+      .string()
+      .regex(/^(?:[0-9a-f]{64})?$/, 'the `next` field of the previous page')
+      .default(''),
+    limit: countParam(PAGE_ROWS)
+      .refine((rows) => rows > 0, { message: 'at least 1' })
+      .optional(),
+  }),
+  response: s.certificatePage,
+  async run({ node, clock }, call) {
+    const { after, limit = PAGE_ROWS, ...filter } = call.query;
+    const authority = await calledAuthority(node, call);
+    const { state } = authority;
+    if (filter.serial !== undefined && !state.format.isSerial(filter.serial)) {
+      throw new BzzzError('BAD_REQUEST', `invalid serial number ${JSON.stringify(filter.serial)}`, {
+        hint: 'use lowercase hex without leading zero bytes for X.509, and decimal for SSH',
+      });
+    }
+    const { entries, next = null, ...coverage } = await authority.search({ filter, after, limit });
+    const now = clock.wallMs();
+    return { entries: entries.map((entry) => entryView(state, entry, now)), next, ...coverage };
+  },
+});
+
+export const authorityRoutes = {
+  'GET /v1/ca': { operation: listAuthorities },
+  'GET /v1/ca/:key': { operation: getAuthority },
+  'GET /v1/ca/:key/certificates': { operation: listCertificates },
+} satisfies RouteTable;

@@ -1,0 +1,126 @@
+/**
+ * Turns the options of `cert init` and `cert adopt` into a key's signing rules and URL. Pure.
+ * @module
+ */
+import { BzzzError } from '../base/errors.ts';
+import { limitOf } from '../mpc/policy/formats/limits.ts';
+import { parseRules, ruleText } from '../mpc/policy/formats/rule-text.ts';
+
+/** What a CA may issue. Lifetimes have the syntax of the limit `max`, such as `90d`. */
+export interface Issuance {
+  readonly names?: readonly string[] | undefined;
+  readonly principals?: readonly string[] | undefined;
+  readonly max?: string | undefined;
+  readonly acme?: string | undefined;
+  readonly challenges?: readonly string[] | undefined;
+  readonly wildcards?: boolean | undefined;
+  /** Further signing rules. */
+  readonly allow?: readonly string[] | undefined;
+}
+
+const invalid = (message: string, hint: string): BzzzError =>
+  new BzzzError('BAD_REQUEST', message, { hint });
+
+/** Writes one limit for each value of an option. */
+function limitsOf(form: string, name: string, option: string, values: readonly string[]): string[] {
+  const limit = limitOf(form, name);
+  const expects = name === 'max' ? 'a duration such as 8h or 30d' : limit?.expects;
+  // A rule without this limit would allow everything.
+  if (values.length === 0) throw invalid(`${option} is empty`, `specify ${expects}`);
+  return [...new Set(values)].map((value) => {
+    if (limit?.isValid(value) && `${name}=${value}` !== 'max=any') return `${name}=${value}`;
+    throw invalid(`invalid value ${JSON.stringify(value)} for ${option}`, `specify ${expects}`);
+  });
+}
+
+function x509Rules(names: readonly string[], options: Issuance): readonly string[] {
+  const { acme, max = acme === undefined ? '90d' : undefined, challenges = ['any'] } = options;
+  const misplaced = names.find((name) => name.replace(/^\*\.(?=.)/, '').includes('*'));
+  if (misplaced !== undefined) {
+    const hint = "a * must be the whole first label, as in '*.lab', and matches one label";
+    throw invalid(`invalid value ${JSON.stringify(misplaced)} for --names`, hint);
+  }
+  const rule = (option: string, lifetime: string, ...more: readonly string[]): string =>
+    `x509:${[
+      ...limitsOf('x509', 'dns', '--names', names),
+      `wildcard=${options.wildcards ? 'yes' : 'no'}`,
+      ...limitsOf('x509', 'max', option, [lifetime]),
+      'purpose=server',
+      ...more,
+    ].join()}`;
+  const validation = limitsOf('x509', 'acme', '--challenges', challenges);
+  return [
+    ...(acme === undefined ? [] : [rule('--acme', acme, ...validation)]),
+    ...(max === undefined ? [] : [rule('--max', max, 'purpose=client')]),
+  ];
+}
+
+const sshRule = (principals: readonly string[], { max = '8h' }: Issuance): string =>
+  `ssh-cert:${[
+    'kind=user',
+    ...limitsOf('ssh-cert', 'principal', '--principals', principals),
+    ...limitsOf('ssh-cert', 'max', '--max', [max]),
+  ].join()}`;
+
+/**
+ * Returns the signing rules in canonical form. There are none if no option is set.
+ * @throws BAD_REQUEST.
+ */
+export function rulesFor(options: Issuance): readonly string[] {
+  const { names, principals, max, acme, challenges, wildcards, allow = [] } = options;
+  const dependencies = [
+    ['--acme', acme, '--names', names],
+    ['--wildcards', wildcards || undefined, '--names', names],
+    ['--challenges', challenges, '--acme', acme],
+    ['--max', max, '--names or --principals', names ?? principals],
+  ] as const;
+  for (const [option, value, other, otherValue] of dependencies) {
+    if (value !== undefined && otherValue === undefined)
+      throw invalid(`${option} requires ${other}`, `add ${other}, or remove ${option}`);
+  }
+  return parseRules([
+    ...(names ? x509Rules(names, options) : []),
+    ...(principals ? [sshRule(principals, options)] : []),
+    ...allow,
+  ]).map((rule) => ruleText(rule));
+}
+
+const RULES_HINT =
+  "specify --names '*.lab' --max 90d for X.509, --principals deploy --max 8h for SSH, or rules with --allow";
+
+/**
+ * Determines the kind of CA from its rules.
+ * @throws BAD_REQUEST unless they all are for one kind of certificate, and limit its lifetime.
+ */
+export function kindOf(name: string, allow: readonly string[]): 'x509' | 'ssh' {
+  const rules = parseRules(allow);
+  const forms = [...new Set(rules.map(({ form }) => form))].join(' and ');
+  if (forms === '') throw invalid(`CA ${name} needs rules for what it may issue`, RULES_HINT);
+  if (forms !== 'x509' && forms !== 'ssh-cert') {
+    const message = `a managed CA signs either x509 or ssh-cert, but the rules of ${name} allow ${forms}`;
+    throw invalid(message, RULES_HINT);
+  }
+  for (const rule of rules) {
+    const lifetimes = rule.limits.filter(([limit]) => limit === 'max');
+    if (lifetimes.length > 0 && lifetimes.every(([, value]) => value !== 'any')) continue;
+    throw new BzzzError('BAD_REQUEST', `rule ${ruleText(rule)} has no maximum lifetime`, {
+      why: 'a managed CA stores each certificate until it expires, so every rule needs max=DURATION',
+      hint: RULES_HINT,
+    });
+  }
+  return forms === 'x509' ? 'x509' : 'ssh';
+}
+
+export const servesAcme = (allow: readonly string[]): boolean =>
+  allow.some((rule) => /^x509:(?:.*,)?acme=/.test(rule));
+
+/** Accepts an origin as people type it, and returns its canonical form. @throws BAD_REQUEST. */
+export function parseCaUrl(text: string): string {
+  const full = text.includes('://') ? text : `https://${text}`;
+  const url = URL.canParse(full) ? new URL(full) : undefined;
+  if (url?.protocol === 'https:' && url.href === `${url.origin}/`) return url.origin;
+  throw invalid(
+    `invalid value ${JSON.stringify(text)} for --url`,
+    'specify https://NAME:PORT without a path, such as https://ca.lab:4750',
+  );
+}

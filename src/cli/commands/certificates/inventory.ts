@@ -1,0 +1,128 @@
+/**
+ * Reads a managed CA's inventory. One host could hide or invent rows, so a login asks all of its
+ * witnesses (terminal/quorum-read.ts) and merges their results.
+ * @module
+ */
+import { z } from 'zod';
+import { compareText } from '../../../base/bytes.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import type { Filter } from '../../../ca/service/messages.ts';
+import { mostTelling } from '../../../client/retry-policy.ts';
+import {
+  type CertificateEntry,
+  certificateEntry,
+  certificatePage,
+} from '../../../node/schemas/ca-schemas.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+
+/** The most that one host may send in one search. */
+const MAX = { rows: 100_000, pages: 200, characters: 128 * 1_048_576 } as const;
+/** Once two hosts have a complete result, the others get as long again, plus this time. */
+const GRACE_MS = 2_000;
+/** A host waits up to 30 s for the holders. */
+const PAGE_TIMEOUT_MS = 40_000;
+
+/** Ignores the fields that a later release may add. */
+const pageSchema = z.object({
+  ...certificatePage.shape,
+  entries: z.array(z.object(certificateEntry.shape)),
+  silent: certificatePage.shape.silent.max(256),
+});
+
+export interface Listing {
+  /** Ascending by expiry. */
+  readonly entries: readonly CertificateEntry[];
+  /** The peer IDs of the holders that did not respond. */
+  readonly silent: readonly string[];
+  /** False if certificates may be missing. */
+  readonly isComplete: boolean;
+}
+
+async function readPages(host: ControlClient, key: string, filter: Filter): Promise<Listing> {
+  const entries = new Map<string, CertificateEntry>();
+  const silent = new Set<string>();
+  let [after, characters, isComplete] = ['', 0, true];
+  for (let pages = 0; pages < MAX.pages; pages++) {
+    const response = await host.invoke('GET /v1/ca/:key/certificates', {
+      params: { key },
+      query: { ...filter, after },
+      timeoutMs: PAGE_TIMEOUT_MS,
+    });
+    const page = pageSchema.safeParse(response).data;
+    if (page === undefined || (page.next !== null && page.next <= after))
+      throw new BzzzError('BAD_MESSAGE', `${host.name} sent an invalid list of certificates`);
+    for (const entry of page.entries) entries.set(rowOf(entry), entry);
+    for (const holder of page.silent) silent.add(holder);
+    isComplete &&= page.isComplete;
+    characters += JSON.stringify(page).length;
+    if (entries.size > MAX.rows || characters > MAX.characters) break;
+    if (page.next === null)
+      return { entries: [...entries.values()], silent: [...silent], isComplete };
+    after = page.next;
+  }
+  throw new BzzzError('TOO_LARGE', `${host.name} lists too many certificates`, {
+    hint: 'select fewer, for example with --name or --user',
+  });
+}
+
+const rowOf = ({ id, serial }: CertificateEntry): string => `${id} ${serial}`;
+
+const isEnded = ({ state }: CertificateEntry): boolean =>
+  state === 'revoked' || state === 'expired';
+
+const factsOf = (entry: CertificateEntry): string =>
+  JSON.stringify([entry.subject, entry.names, entry.role, entry.until, isEnded(entry)]);
+
+/** Takes the union. A row is disputed unless two hosts agree on it, or only one has responded. */
+function mergeEntries(listings: readonly Listing[]): readonly CertificateEntry[] {
+  const rows = new Map<string, readonly CertificateEntry[]>();
+  for (const entry of listings.flatMap(({ entries }) => entries))
+    rows.set(rowOf(entry), [...(rows.get(rowOf(entry)) ?? []), entry]);
+  return [...rows.values()].flatMap((reports) => {
+    if (listings.length === 1) return reports;
+    const agreed = reports
+      .filter(({ isDisputed }) => !isDisputed)
+      .find((one, i, all) => all.slice(0, i).some((other) => factsOf(other) === factsOf(one)));
+    // One host's word must not make a certificate look harmless.
+    const cautious = reports.find((one) => !isEnded(one)) ?? reports[0];
+    return agreed ?? (cautious ? { ...cautious, isDisputed: true } : []);
+  });
+}
+
+/**
+ * Returns all certificates that match the filter.
+ * @throws the most telling error if no host responds; INTERRUPTED.
+ */
+export async function findCertificates(
+  client: ControlClient,
+  keyId: string,
+  filter: Filter,
+): Promise<Listing> {
+  const witnesses = await client.witnesses();
+  const hosts = witnesses?.length ? witnesses : [client];
+  const listings: Listing[] = [];
+  const errors: BzzzError[] = [];
+  const isComplete = (): boolean =>
+    listings.filter((one) => one.isComplete).length >= Math.min(2, hosts.length);
+  const late = new AbortController();
+  const startedAt = performance.now();
+  let grace: NodeJS.Timeout | undefined;
+  const ask = async (host: ControlClient): Promise<void> => {
+    try {
+      listings.push(await readPages(host.until(late.signal), keyId, filter));
+      if (isComplete())
+        grace ??= setTimeout(() => late.abort(), performance.now() - startedAt + GRACE_MS);
+    } catch (thrown) {
+      if (!late.signal.aborted) errors.push(toBzzzError(thrown));
+    }
+  };
+  await Promise.all(hosts.map(ask));
+  clearTimeout(grace);
+  const interruption = errors.find(({ code }) => code === 'INTERRUPTED');
+  if (interruption || listings.length === 0) throw interruption ?? mostTelling(errors);
+  return {
+    entries: mergeEntries(listings).toSorted((a, b) => compareText(a.until, b.until)),
+    silent: [...new Set(listings.flatMap(({ silent }) => silent))],
+    isComplete: isComplete(),
+  };
+}
