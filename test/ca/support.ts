@@ -72,7 +72,11 @@ export function testManagedKey<Config extends CaConfig>(
     suite,
     groupKey,
     threshold: 2,
-    parties: [1, 2, 3].map((index) => ({ peerId: peer(index), index, role: 'signer' })),
+    parties: [1, 2, 3].map((index) => ({
+      peerId: peer(index),
+      index,
+      role: 'persistent' as const,
+    })),
     commitments: [groupKey],
     verifyingShares: [],
     purpose: '',

@@ -94,11 +94,11 @@ function canonicalHost(name: string): string {
 }
 
 /** A certificate for the URL's host would let its owner impersonate the CA's listeners. */
-function reservedNameProblem(key: X509Key, certificate: Certificate): string | undefined {
+export function reservedNameProblem(key: X509Key, names: readonly string[]): string | undefined {
   const host = urlHostOf(key);
   if (host === undefined) return undefined;
   const reserved = canonicalHost(host);
-  for (const name of namesOf(certificate) ?? []) {
+  for (const name of names) {
     // A client may know a string type that `readName` leaves in hex.
     if (/^#(?:[0-9a-f]{2}){4,}$/.test(name)) return 'the common name has an unusual string type';
     const [first = '', ...parent] = canonicalHost(name).split('.');
@@ -128,7 +128,10 @@ export function leafProblem(key: X509Key, message: Uint8Array): string | undefin
   const point = url === undefined ? undefined : crlDistributionPoint(url);
   if (!hasExactly(certificate, EXTENSION.crlDistributionPoints, point))
     return url ? `the CRL URL must be ${url}` : 'it has a CRL URL, but the CA has no URL';
-  return certificateProblem(certificate, caPublicKey(key)) ?? reservedNameProblem(key, certificate);
+  return (
+    certificateProblem(certificate, caPublicKey(key)) ??
+    reservedNameProblem(key, namesOf(certificate) ?? [])
+  );
 }
 
 /** Whether the validity started within the last hour, and has not ended. */

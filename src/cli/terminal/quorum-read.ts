@@ -59,10 +59,19 @@ export async function quorumRead<T>(
   return value;
 }
 
-/** Looks up a key whose public key the user will rely on. */
+/**
+ * Looks up a key whose public key the user will rely on. For a managed CA, the hosts must also agree
+ * on its configuration, rules, threshold and holders.
+ */
 export const confirmedKey = (client: ControlClient, name: string) =>
   quorumRead(
     client,
     (host) => host.invoke('GET /v1/keys/:name', { params: { name } }),
-    (key) => [key.name, key.keyId, key.suite, key.publicKey],
+    (key) => [
+      key.name,
+      key.keyId,
+      key.suite,
+      key.publicKey,
+      key.ca && [key.ca, key.allow, key.threshold, key.parties.map(({ peerId }) => peerId)],
+    ],
   );

@@ -20,6 +20,10 @@ export interface CaKey extends SigningKey {
   /** The key's SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
   readonly client: ControlClient;
+  /** See {@link confirmedKey} for the fields that can be trusted. */
+  readonly view: Awaited<ReturnType<typeof confirmedKey>>;
+  /** Requests a threshold signature, and verifies it. */
+  rawSign(message: Uint8Array): Promise<Uint8Array>;
   /** Requests a threshold signature, and returns the complete certificate, list or request. */
   sign(body: Uint8Array): Promise<Uint8Array>;
 }
@@ -41,21 +45,24 @@ export async function findCaKey(context: Context, key: string, meta?: string): P
     });
   }
   const signingKey = { suite, groupKey: Buffer.from(view.publicKey, 'hex') };
+  const rawSign = async (body: Uint8Array): Promise<Uint8Array> => {
+    const pinned = { ...request, publicKey: view.publicKey };
+    const { signature } = await requestSignature(context, client, pinned, body);
+    const bytes = Buffer.from(signature, 'hex');
+    // A host could otherwise replace the user's revocation list with one that nobody accepts.
+    if (isSignedBy(signingKey, body, bytes)) return bytes;
+    throw new BzzzError('BAD_MESSAGE', 'the host returned an invalid signature', {
+      hint: 'tell an administrator, because the host may be compromised',
+    });
+  };
   return {
     ...signingKey,
     name,
     publicKey: publicKeyInfo(signingKey),
     client,
-    async sign(body) {
-      const pinned = { ...request, publicKey: view.publicKey };
-      const { signature } = await requestSignature(context, client, pinned, body);
-      const bytes = Buffer.from(signature, 'hex');
-      // A host could otherwise replace the user's revocation list with one that nobody accepts.
-      if (isSignedBy(signingKey, body, bytes)) return encodeSigned(signingKey, body, bytes);
-      throw new BzzzError('BAD_MESSAGE', 'the host returned an invalid signature', {
-        hint: 'tell an administrator, because the host may be compromised',
-      });
-    },
+    view,
+    rawSign,
+    sign: async (body) => encodeSigned(signingKey, body, await rawSign(body)),
   };
 }
 
