@@ -68,8 +68,10 @@ export function createProbes(
       try {
         return await new Probe(challenge, settings.current, dial, timeout.signal).run();
       } finally {
-        timeout.abort();
         timeout.end();
+        // This may run inside OpenSSL's handshake callback, where Node 24 crashes if both a TLS
+        // socket and the socket below it are destroyed.
+        setImmediate(timeout.abort);
       }
     },
   };
