@@ -173,6 +173,10 @@ function addManifest(stage: Stage): void {
   stage.write('package.json', `${JSON.stringify(own, undefined, 2)}\n`);
   stage.copy(join(root, 'packaging/client/README.md'), 'README.md');
   stage.copy(join(root, 'packaging/bzzz-agent.service'), 'bzzz-agent.service');
+  for (const suffix of ['', '.service', '.timer']) {
+    const file = `packaging/bzzz-ssh-revoked${suffix}`;
+    stage.copy(join(root, file), file);
+  }
   for (const name of ['LICENSE-APACHE', 'LICENSE-MIT']) stage.copy(join(root, name), name);
 }
 

@@ -13,7 +13,7 @@ import { gzipSync } from 'node:zlib';
 import { buildProgram } from '../../src/cli/run.ts';
 import { completionScript } from '../../src/cli/terminal/completion.ts';
 import { runMain } from '../program.ts';
-import { ageManualPage, gitManualPage, manualPage } from './manual.ts';
+import { ageManualPage, gitManualPage, manualPage, revokedManualPage } from './manual.ts';
 import {
   bundledPackages,
   type Installed,
@@ -82,6 +82,8 @@ async function addGenerated(stage: Stage): Promise<void> {
   stage.write('usr/share/man/man1/bzzz-git.1.gz', gzipSync(gitManual, { level: 9 }));
   const ageManual = ageManualPage(manifest.version);
   stage.write('usr/share/man/man1/age-plugin-bzzz.1.gz', gzipSync(ageManual, { level: 9 }));
+  const revokedManual = revokedManualPage(manifest.version);
+  stage.write('usr/share/man/man8/bzzz-ssh-revoked.8.gz', gzipSync(revokedManual, { level: 9 }));
   const bash = completionScript(program, 'bash');
   stage.write('usr/share/bash-completion/completions/bzzz', bash);
   const zsh = completionScript(program, 'zsh');
@@ -134,7 +136,7 @@ Architecture: ${architecture}
 Maintainer: ${options.maintainer}
 Installed-Size: ${Math.ceil(bytes / 1_024)}
 Depends: libc6 (>= 2.28), libstdc++6, libgcc-s1, passwd, procps
-Suggests: openssh-client
+Suggests: curl, openssh-client
 Section: net
 Priority: optional
 Description: threshold signing without a coordinator
@@ -166,7 +168,13 @@ async function build(architecture: string, cpu: string, scratch: string): Promis
   addProgram(stage, cpu, scratch);
   await addGenerated(stage);
   addDocuments(stage);
-  for (const unit of ['bzzz.service', 'bzzz-agent.service']) {
+  stage.write('usr/sbin/bzzz-ssh-revoked', read('packaging/bzzz-ssh-revoked'), 0o755);
+  for (const unit of [
+    'bzzz.service',
+    'bzzz-agent.service',
+    'bzzz-ssh-revoked.service',
+    'bzzz-ssh-revoked.timer',
+  ]) {
     stage.copy(join(root, 'packaging', unit), `usr/lib/systemd/system/${unit}`);
   }
   stage.copy(join(root, 'packaging/sysusers.conf'), 'usr/lib/sysusers.d/bzzz.conf');

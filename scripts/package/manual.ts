@@ -119,6 +119,23 @@ its author and subject before they approve. All other calls are passed to ssh\\-
 .I /usr/share/doc/bzzz/docs/how-to/sign-commits.md
 `;
 
+/** @returns bzzz-ssh-revoked(8). */
+export const revokedManualPage = (
+  version: string,
+): string => `.TH BZZZ\\-SSH\\-REVOKED 8 "" "bzzz ${version}"
+.SH NAME
+bzzz\\-ssh\\-revoked \\- update sshd's list of revoked certificates
+.SH SYNOPSIS
+.B bzzz\\-ssh\\-revoked
+[CONFIG [OUTPUT]]
+.SH DESCRIPTION
+Downloads and verifies the revocation lists of SSH certificate authorities, and compiles them into
+one file for RevokedKeys. The option \\-\\-help describes the configuration.
+.SH SEE ALSO
+.BR sshd_config (5),
+.I /usr/share/doc/bzzz/docs/reference/ssh-ca.md
+`;
+
 /** @returns age-plugin-bzzz(1). */
 export const ageManualPage = (
   version: string,

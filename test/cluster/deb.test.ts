@@ -60,6 +60,8 @@ describe.skipIf(!hasDpkg)('the packages', () => {
     expect(common(arm64.names)).toEqual(common(amd64.names));
     expect(amd64.names).toContain('usr/lib/systemd/system/bzzz.service');
     expect(amd64.names).toContain('usr/lib/systemd/system/bzzz-agent.service');
+    expect(amd64.names).toContain('usr/lib/systemd/system/bzzz-ssh-revoked.timer');
+    expect(amd64.names).toContain('usr/sbin/bzzz-ssh-revoked');
   });
 
   it('follow Debian policy on dependencies, documents and scripts', () => {

@@ -1,5 +1,5 @@
 /**
- * Lists the public keys of the user's ssh-agent (RFC 9987).
+ * Sends requests to the user's ssh-agent (RFC 9987), and lists its public keys.
  * @module
  */
 import { connect } from 'node:net';
@@ -16,7 +16,7 @@ const TIMEOUT_MS = 5_000;
  * Returns an empty response if the agent fails, because a stale `SSH_AUTH_SOCK` is common. Each
  * request has its own connection, since some agents disconnect after an unknown request.
  */
-function ask(path: string, request: SshWriter): Promise<SshReader> {
+export function askAgent(path: string, request: SshWriter): Promise<SshReader> {
   return new Promise((done) => {
     let received = Buffer.alloc(0);
     const socket = connect({ path, signal: AbortSignal.timeout(TIMEOUT_MS) });
@@ -31,19 +31,32 @@ function ask(path: string, request: SshWriter): Promise<SshReader> {
   });
 }
 
+export async function isBzzzAgent(path: string): Promise<boolean> {
+  const identify = new SshWriter().u8(TYPE.extension).string(IDENTIFY_EXTENSION);
+  return (await askAgent(path, identify)).u8() === TYPE.success;
+}
+
+interface Identity {
+  /** In the SSH wire format. */
+  readonly key: Uint8Array;
+  readonly comment: string;
+}
+
+/** Returns undefined if the agent fails. */
+export async function agentIdentities(path: string): Promise<readonly Identity[] | undefined> {
+  const reader = await askAgent(path, new SshWriter().u8(TYPE.list));
+  if (reader.u8() !== TYPE.listed) return undefined;
+  const found: Identity[] = [];
+  for (let left = reader.u32(); left > 0 && reader.remaining > 0; left--)
+    found.push({ key: reader.string(), comment: Buffer.from(reader.string()).toString() });
+  return found;
+}
+
 /**
  * Returns the keys in the SSH wire format. An agent of bzzz is not asked for its keys: they are the
  * cluster's, and the agent may itself be waiting for the login that is being renewed.
  */
 export async function agentKeys(path: string): Promise<readonly Uint8Array[]> {
-  const identify = new SshWriter().u8(TYPE.extension).string(IDENTIFY_EXTENSION);
-  if ((await ask(path, identify)).u8() === TYPE.success) return [];
-  const reader = await ask(path, new SshWriter().u8(TYPE.list));
-  if (reader.u8() !== TYPE.listed) return [];
-  const keys: Uint8Array[] = [];
-  for (let left = reader.u32(); left > 0 && reader.remaining > 0; left--) {
-    keys.push(reader.string());
-    reader.string(); // the comment
-  }
-  return keys;
+  if (await isBzzzAgent(path)) return [];
+  return (await agentIdentities(path))?.map(({ key }) => key) ?? [];
 }

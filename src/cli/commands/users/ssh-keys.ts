@@ -27,29 +27,36 @@ const invalid = (message: string, why: string, hint = ASK): BzzzError =>
 export const isPastedKey = (text: string): boolean =>
   text.search(KEY_LINE) >= 0 || PRIVATE_KEY.test(text) || /(?:^|\s)(?:SHA256|MD5):|\n/.test(text);
 
+/** Like {@link readSshKeys}, but returns only fingerprints, without duplicates. */
+export const sshFingerprints = (text: string, source: string): readonly string[] => [
+  ...new Set(
+    readSshKeys(text, source).map((key) => (typeof key === 'string' ? key : keyFingerprint(key))),
+  ),
+];
+
 /**
- * Returns the fingerprints of all keys in a text.
+ * Returns all keys in a text in the SSH wire format, and all fingerprints as strings.
  * @param source names the text in errors.
  * @throws BAD_REQUEST if there is no key, or if any line is unusable.
  */
-export function sshFingerprints(text: string, source: string): readonly string[] {
+export function readSshKeys(text: string, source: string): readonly (Uint8Array | string)[] {
   if (PRIVATE_KEY.test(text)) {
     throw invalid(
       `${source} contains a private key`,
-      'the access list needs only the public key, and a private key should stay with its owner',
+      'bzzz needs only the public key, and a private key should stay with its owner',
       'specify the .pub file; `ssh-keygen -y -f FILE` prints the public key of a private key',
     );
   }
   const lines = text
     .split(/\r\n?|\n/)
     .map((line) => line.replaceAll('\u200b', '').replaceAll(/\s/g, ' ').trim());
-  const found = new Set<string>();
+  const found: (Uint8Array | string)[] = [];
   for (let i = 0; i < lines.length; i++) {
     const line = lines[i] ?? '';
     if (/^(?:#|```\w*$|$)/.test(line)) continue;
     const where = lines.length > 1 ? `line ${i + 1} of ${source}` : source;
     if (line !== BEGIN) {
-      found.add(readLine(line, where));
+      found.push(readLine(line, where));
       continue;
     }
     const end = lines.indexOf(END, i);
@@ -60,14 +67,14 @@ export function sshFingerprints(text: string, source: string): readonly string[]
       .join('\n')
       .replaceAll('\\\n', '')
       .split('\n');
-    found.add(fingerprintOf(body.filter((one) => !one.includes(':')).join(''), where));
+    found.push(decodeKey(body.filter((one) => !one.includes(':')).join(''), where));
     i = end;
   }
-  if (found.size > 0) return [...found];
+  if (found.length > 0) return found;
   throw invalid(`${source} contains no SSH public key`, 'it is empty, or has only comments');
 }
 
-function readLine(line: string, where: string): string {
+function readLine(line: string, where: string): Uint8Array | string {
   const [, fingerprint] = FINGERPRINT.exec(line) ?? [];
   if (fingerprint !== undefined) return fingerprint;
   const keys = [...line.matchAll(KEY_LINE)];
@@ -82,7 +89,7 @@ function readLine(line: string, where: string): string {
       'ssh would read the second as a comment',
       'put each key on its own line',
     );
-  if (keys[0] !== undefined) return fingerprintOf(keys[0][1] ?? '', where);
+  if (keys[0] !== undefined) return decodeKey(keys[0][1] ?? '', where);
   if (/SHA256:|MD5:/.test(line)) {
     throw invalid(
       `${where} is not a valid fingerprint`,
@@ -97,14 +104,14 @@ function readLine(line: string, where: string): string {
   );
 }
 
-function fingerprintOf(base64: string, where: string): string {
+function decodeKey(base64: string, where: string): Uint8Array {
   const blob = new Uint8Array(Buffer.from(base64, 'base64'));
-  if (isSupportedSshKey(blob)) return keyFingerprint(blob);
+  if (isSupportedSshKey(blob)) return blob;
   const type = new SshReader(blob).text();
   if (type.includes('-cert-')) {
     throw invalid(
       `${where} is an SSH certificate`,
-      'users are identified by their keys, and no certificate authority is trusted',
+      'this command needs a plain public key',
       'specify the certified key, which is usually in the file without "-cert" in its name',
     );
   }
