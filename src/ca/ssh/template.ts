@@ -48,7 +48,7 @@ function allowed(rules: readonly FormatRule[], name: string): readonly string[] 
 }
 
 function longestMs(rules: readonly FormatRule[]): number {
-  const limits = rules.flatMap((rule) => lifetimeOf(rule) ?? []);
+  const limits = rules.map(lifetimeOf).filter(Number.isFinite);
   return limits.length > 0 ? Math.min(...limits) : HOUR_MS;
 }
 
