@@ -9,6 +9,7 @@ import { counted } from '../base/counted.ts';
 import type { Connector } from '../client/types.ts';
 import { PendingApprovals } from './approvals.tsx';
 import { AuditView } from './audit.tsx';
+import { CertificatesView } from './certificates.tsx';
 import { ClusterContext, useCluster } from './cluster.tsx';
 import { FilesView } from './files.tsx';
 import { HostView } from './host-view.tsx';
@@ -45,6 +46,7 @@ interface Props {
 const NAVIGATION = {
   '': 'Overview',
   keys: 'Keys',
+  certificates: 'Certificates',
   hosts: 'Hosts',
   files: 'Files',
   audit: 'Audit log',
@@ -253,6 +255,8 @@ function View(props: {
           {keys}
         </>
       );
+    case 'certificates':
+      return <CertificatesView {...route} />;
     case 'hosts':
       if (route.id !== '') return <HostView {...route} />;
       return (

@@ -67,6 +67,27 @@ export function mayOpen(user: User | null, view: string): boolean {
   return view === 'audit' ? user.may.includes('audit') : view !== 'users';
 }
 
+export type Authority = Routes['GET /v1/ca']['result'][number];
+
+/** Names the most urgent problem of a certificate authority. */
+export function authorityLabel(authority: Authority, now: string): Label {
+  const { ca, chain, list, usage, isRetired, isWaiting } = authority;
+  const daysUntil = (time: string): number => (Date.parse(time) - Date.parse(now)) / 86_400_000;
+  const problems: readonly (readonly [applies: boolean | null, tone: Tone, text: string])[] = [
+    [isRetired, 'warn', 'Retired'],
+    [ca.kind === 'x509' && !chain, 'bad', 'No CA certificate'],
+    [chain && daysUntil(chain.until) <= 0, 'bad', 'CA certificate expired'],
+    [list && daysUntil(list.until) <= 0, 'bad', 'Revocation list expired'],
+    [isWaiting, 'warn', 'Restored, may lack revocations'],
+    [!list, 'warn', 'No revocation list'],
+    [list && daysUntil(list.from) < -2, 'warn', 'Revocation list overdue'],
+    [usage.fraction >= 0.8, 'warn', 'Inventory almost full'],
+    [chain && daysUntil(chain.until) < 90, 'warn', 'CA certificate expires soon'],
+  ];
+  const [, tone = 'good', text = 'Up to date'] = problems.find(([applies]) => applies) ?? [];
+  return { tone, text };
+}
+
 type Token = Routes['GET /v1/tokens']['result'][number];
 
 /** Describes an API token's status, as `token ls` reports it, and its expiry relative to `now`. */

@@ -7,7 +7,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import { encodeSshCertificate, KINDS, parseSshCertificate } from '../../mpc/formats/ssh-cert.ts';
 import { CERTIFICATE_TYPES, sshKeyBlob } from '../../mpc/formats/ssh-key.ts';
-import type { SigningKey } from '../../mpc/formats/types.ts';
+import type { ParsedMessage, SigningKey } from '../../mpc/formats/types.ts';
 import { lifetimeOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { covers } from '../../mpc/policy/formats/limits.ts';
 import { whyNotAllowed } from '../../mpc/policy/formats/rules.ts';
@@ -102,16 +102,16 @@ export function sshMessage(
 }
 
 /**
- * Returns the part to sign, under the first pair of rules that allows the request.
+ * Returns the part to sign and its fields, under the first pair of rules that allows the request.
  * @param userRules empty unless the user's permission is limited.
  * @throws REFUSED_BY_POLICY, BAD_REQUEST.
  */
 export function allowedSshMessage(
-  ca: SigningKey & { readonly name: string; readonly rules: readonly FormatRule[] },
+  ca: SigningKey & { readonly name: string; readonly allow: readonly FormatRule[] },
   userRules: readonly FormatRule[],
   request: SshRequest,
-): Uint8Array {
-  const pairs = ca.rules
+): Pick<ParsedMessage, 'fields'> & { readonly message: Uint8Array } {
+  const pairs = ca.allow
     .filter((rule) => covers(rule, 'ssh-cert'))
     .flatMap((rule) => (userRules.length > 0 ? userRules.map((own) => [own, rule]) : [[rule]]))
     .filter((rules) => allowed(rules, 'principal')?.length !== 0);
@@ -122,7 +122,7 @@ export function allowedSshMessage(
     if (parsed === undefined)
       throw new BzzzError('BAD_REQUEST', 'too many principals or extensions for one certificate');
     const [why] = rules.flatMap((rule) => whyNotAllowed([rule], parsed, request.wallMs) ?? []);
-    if (why === undefined) return message;
+    if (why === undefined) return { message, fields: parsed.fields };
     reasons.add(why);
   }
   const why = [...reasons].join('; under another rule, ') || 'it allows none of your principals';

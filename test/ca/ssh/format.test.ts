@@ -4,11 +4,7 @@ import { allowedSshMessage, type SshRequest } from '../../../src/ca/ssh/template
 import { nextList, readList } from '../../../src/ca/state/revocations.ts';
 import { timeField } from '../../../src/ca/state/rows.ts';
 import { CA_LIMITS, HOUR_MS } from '../../../src/ca/types.ts';
-import {
-  decode,
-  encodeSshCertificate,
-  parseSshCertificate,
-} from '../../../src/mpc/formats/ssh-cert.ts';
+import { decode, encodeSshCertificate } from '../../../src/mpc/formats/ssh-cert.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';
 import { listOf, localCa, requestOf } from './support.ts';
 
@@ -76,11 +72,11 @@ describe.each(['ed25519', 'ecdsa-p256'] as const)('an SSH CA of suite %s', (suit
 describe('the defaults of an SSH certificate', () => {
   const rulesOf = (limits: string[]) => parseRules(limits.map((text) => `ssh-cert:${text}`));
   function issue(rules: string[], own: string[] = [], fields: Partial<SshRequest> = {}) {
-    const ca = { ...localCa(), name: 'staff', rules: rulesOf(rules) };
+    const ca = { ...localCa(), name: 'staff', allow: rulesOf(rules) };
     const request = requestOf({ wallMs: Date.UTC(2030, 0), ...fields });
-    const message = allowedSshMessage(ca, rulesOf(own), request);
+    const { message, fields: found } = allowedSshMessage(ca, rulesOf(own), request);
     const hours = ((ca.format.readLeaf(message)?.until ?? 0) - request.wallMs) / HOUR_MS;
-    return { ...parseSshCertificate({ ...ca, message })?.fields, hours };
+    return { ...found, hours };
   }
 
   it("are the user's name and ssh-keygen's extensions if the rule lists none", () => {

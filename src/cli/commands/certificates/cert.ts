@@ -13,6 +13,7 @@ import { commaList, repeated } from '../../terminal/input.ts';
 import type { RequestOptions, RootOptions } from './authority.ts';
 import type { IssueOptions } from './issue.ts';
 import type { RevokeOptions } from './revoke.ts';
+import { addSshCommand } from './ssh-command.ts';
 
 const MAX_DAYS = 36_500;
 
@@ -113,4 +114,5 @@ export function addCertificates(program: Command, act: Act): void {
         ),
       ),
     );
+  addSshCommand(cert, act);
 }
