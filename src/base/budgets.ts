@@ -160,6 +160,8 @@ export const API_BUDGETS = {
   /** Unauthenticated clients can make these two calls, so the rates apply to each IP address. */
   login: row(size(16 * KIB, 128), ANSWER, RARE),
   accessList: row(size(192 * KIB, 128), ANSWER, rate(1_024, 32)),
+  /** A CA's public files. Each IP address can download 2 MiB per second. */
+  caFile: row(NONE, ANSWER, RARE),
   admin: {
     ...row(BODY, ANSWER, RARE),
     shared: { name: 'administrative calls', rate: rate(8_192, 16) },

@@ -119,6 +119,7 @@ async function run(
     check: async (bearer, queuedBy) =>
       authenticate(requireNode(await context()).node, bearer, queuedBy),
     hostsDigest: () => node && hostsDigest(hostsOf(node)),
+    caSites: () => node?.listenerCertificates,
   };
   let access = await openNetworkAccess(config, accessDeps);
   const control = createControlServer(

@@ -46,6 +46,9 @@ const write = body((n) => ({ address: page(n), bytes: hex(n) }), {
 
 export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<string, RouteRow>> = {
   'GET /': plain,
+  'GET /ca/:keyId/cert': plain,
+  'GET /ca/:keyId/crl': plain,
+  'GET /ca/:keyId/revoked': plain,
   'GET /livez': plain,
   'GET /metrics': plain,
   'GET /openapi.json': plain,

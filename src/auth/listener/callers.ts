@@ -24,13 +24,19 @@ import { tokenOfGrant } from '../token-store.ts';
 import { parseAuthorization, parseVaultToken } from './authorization.ts';
 import type { ConnectionRateLimiter } from './connection-rate.ts';
 import { checkHostAndOrigin, type HostNames } from './host-names.ts';
-import type { HttpListener } from './listener.ts';
+import type { HttpListener, ListenerDeps } from './listener.ts';
 import { type RequestKind, RequestSlots } from './request-slots.ts';
 
 export type ConnectionOrigin = 'owner' | 'group' | 'network';
 
+/**
+ * The services of managed CAs, which ignore tokens. `acme` also accepts the CAs' names as `Host`.
+ * `files` accepts any name, because certificates keep their CRL URL when the CA's URL changes.
+ */
+export type CaService = 'files' | 'acme';
+
 /** The parts that exist only if the daemon listens on the network. */
-export interface NetworkCallers {
+export interface NetworkCallers extends Pick<ListenerDeps, 'caSites'> {
   readonly names: HostNames;
   readonly rateLimiter: ConnectionRateLimiter;
   readonly listener: Pick<HttpListener, 'connections'>;
@@ -125,9 +131,13 @@ export class Callers {
    * @throws UNAUTHORISED if `Host` or `Origin` is wrong; NO_TOKEN if the token is invalid; BUSY if
    * the connection exceeds a limit.
    */
-  async grantOf(incoming: IncomingMessage, outgoing: ServerResponse): Promise<Grant> {
+  async grantOf(
+    incoming: IncomingMessage,
+    outgoing: ServerResponse,
+    service?: CaService,
+  ): Promise<Grant> {
     try {
-      return await this.#grantOf(incoming, outgoing);
+      return await this.#grantOf(incoming, outgoing, service);
     } catch (thrown) {
       if (thrown instanceof BzzzError && thrown.code === 'BUSY') outgoing.shouldKeepAlive = false;
       throw thrown;
@@ -143,7 +153,11 @@ export class Callers {
     return typeof grant === 'string' ? NO_RELEASE : this.#slots.take(grant.token, kind);
   }
 
-  async #grantOf(incoming: IncomingMessage, outgoing: ServerResponse): Promise<Grant> {
+  async #grantOf(
+    incoming: IncomingMessage,
+    outgoing: ServerResponse,
+    service: CaService | undefined,
+  ): Promise<Grant> {
     const { socket } = incoming;
     if (this.#overLimit.has(socket)) {
       throw new BzzzError('BUSY', 'too many connections to the control socket', {
@@ -158,7 +172,11 @@ export class Callers {
     const { connections } = network.listener;
     let grant: TokenGrant | undefined;
     try {
-      grant = await tokenOf(incoming, network);
+      if (service === undefined) grant = await tokenOf(incoming, network);
+      else if (service === 'acme') {
+        const { names = [] } = network.caSites?.() ?? {};
+        checkHostAndOrigin(incoming, [...names, ...network.names.list]);
+      }
     } finally {
       // An invalid token counts as no token. A BUSY error from this call replaces the token's
       // error.

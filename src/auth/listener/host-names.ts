@@ -47,6 +47,10 @@ export class HostNames {
     this.#list = [...new Set([...configured, ...localNames(), ...addresses()])];
     return this.#list;
   }
+
+  has(name: string): boolean {
+    return this.list.some((own) => matchesName(own, name));
+  }
 }
 
 /** Returns the lower-case name from `name` or `name:port`, or undefined if it is malformed. */

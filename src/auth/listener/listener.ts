@@ -5,7 +5,13 @@
  * @module
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
+import {
+  createServer as createTlsServer,
+  type SecureContext,
+  TLSSocket,
+  type TlsOptions,
+  type Server as TlsServer,
+} from 'node:tls';
 import { errorText, systemCode } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { type HttpListenAddress, isLoopback } from '../../config/http-listen.ts';
@@ -13,7 +19,6 @@ import { connectionPoolSize, LISTEN_BACKLOG } from '../../system/open-files.ts';
 import type { ConnectionRateLimiter } from './connection-rate.ts';
 import { Connections } from './connections.ts';
 import type { HostNames } from './host-names.ts';
-import { linger } from './lingering-close.ts';
 import { type Protocol, ProtocolSniffer } from './protocol-sniffer.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
@@ -27,7 +32,15 @@ export interface ListenerOptions {
   readonly setupMs?: number | undefined;
 }
 
+/** The host names in the URLs of managed CAs. Any member can add one, so they never open the API. */
+export interface CaSites {
+  readonly names: readonly string[];
+  /** Returns the certificate that a CA issued to this host for a name. Never rejects. */
+  contextFor(name: string): Promise<SecureContext | undefined>;
+}
+
 export interface ListenerDeps {
+  readonly caSites?: (() => CaSites | undefined) | undefined;
   readonly identity: () => TlsIdentity;
   readonly names: HostNames;
   readonly rateLimiter: ConnectionRateLimiter;
@@ -46,9 +59,6 @@ const LISTEN_RETRY_MS = 5_000;
 const RENEW_MS = 60_000;
 /** A self-generated certificate is reissued at this age, long before it expires. */
 const REISSUE_AGE_MS = 365 * 86_400_000;
-const NO_TLS =
-  'HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n' +
-  'remote clients must use HTTPS on this port\n';
 
 /** The inputs from which the current certificate was issued. */
 interface IssuedCertificate {
@@ -79,7 +89,15 @@ export class HttpListener {
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
       this.#sniffer.sniff(socket, (protocol) => this.#admit(socket, protocol)),
     );
-    this.#tls = createTlsServer({ handshakeTimeout: setupMs }, (socket) => this.#handOver(socket));
+    const tls: TlsOptions = {
+      handshakeTimeout: setupMs,
+      SNICallback(name, done) {
+        const sites = deps.caSites?.();
+        if (sites === undefined) done(null);
+        else void sites.contextFor(name.toLowerCase()).then((context) => done(null, context));
+      },
+    };
+    this.#tls = createTlsServer(tls, (socket) => this.#handOver(socket));
     this.#tls.on('tlsClientError', (error: Error, socket) => {
       deps.log.debug({ error: error.message }, 'TLS handshake with client failed');
       // Node leaves the socket open after a handshake timeout.
@@ -165,6 +183,12 @@ export class HttpListener {
     else socket.destroy();
   }
 
+  /** Whether a connection may use the API. Others can only download the public files of CAs. */
+  isSecure(socket: Socket): boolean {
+    if (socket instanceof TLSSocket) return true;
+    return this.#options.listen.isPlain || isLoopback(socket.remoteAddress ?? '');
+  }
+
   #handOver(socket: Socket): void {
     if (this.#accept === undefined) socket.destroy();
     else this.#accept(socket);
@@ -181,15 +205,7 @@ export class HttpListener {
     if (protocol === 'tls') {
       this.#renew();
       this.#tls.emit('connection', socket);
-    } else if (this.#mayBePlain(socket)) this.#handOver(socket);
-    else {
-      socket.write(NO_TLS);
-      linger(socket.resume());
-    }
-  }
-
-  #mayBePlain(socket: Socket): boolean {
-    return this.#options.listen.isPlain || isLoopback(socket.remoteAddress ?? '');
+    } else this.#handOver(socket);
   }
 
   /**

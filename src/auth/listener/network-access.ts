@@ -25,7 +25,8 @@ export interface NetworkAccess extends NetworkCallers {
   readonly acceptShared: HttpListener['acceptShared'] | undefined;
 }
 
-export interface NetworkAccessDeps extends Pick<NetworkCallers, 'check' | 'hostsDigest'> {
+export interface NetworkAccessDeps
+  extends Pick<NetworkCallers, 'check' | 'hostsDigest' | 'caSites'> {
   readonly clock: Clock;
   readonly log: Logger;
   /** Needed if the host's keys are encrypted. */
@@ -56,8 +57,9 @@ export async function openNetworkAccess(
     Config,
     'dataDir' | 'httpListen' | 'httpNames' | 'httpCertificate' | 'httpKey' | 'listen'
   >,
-  { clock, log, check, hostsDigest, source, limits, setupMs, peerAddresses }: NetworkAccessDeps,
+  deps: NetworkAccessDeps,
 ): Promise<NetworkAccess | undefined> {
+  const { clock, log, check, hostsDigest, caSites, source, limits, setupMs, peerAddresses } = deps;
   const listenAddress = peerAddresses ? PEER_PORTS : parseHttpListen(config.httpListen);
   if (listenAddress === undefined) return undefined;
   const watch = await TlsIdentityWatcher.open(
@@ -80,7 +82,7 @@ export async function openNetworkAccess(
   const isShared = peerAddresses !== undefined || sharesPort(listenAddress, config.listen);
   const listener = new HttpListener(
     { listen: listenAddress, isShared, endpoints, setupMs },
-    { identity, names, rateLimiter, clock, log },
+    { identity, names, caSites, rateLimiter, clock, log },
   );
   return {
     names,
@@ -88,6 +90,7 @@ export async function openNetworkAccess(
     listener,
     check,
     hostsDigest,
+    caSites,
     identity,
     reloadOwnKey: (current) => watch.reloadOwnKey(current),
     acceptShared: isShared ? listener.acceptShared.bind(listener) : undefined,

@@ -13,7 +13,7 @@ import { admitCaller } from '../../api/core/admission.ts';
 import { type Operation, operation } from '../../api/core/operation.ts';
 import { logIn } from '../../api/operations/login.ts';
 import { ROUTES, type Route } from '../../api/routes.ts';
-import type { Callers } from '../../auth/listener/callers.ts';
+import type { Callers, CaService } from '../../auth/listener/callers.ts';
 import { closeIfUnread } from '../../auth/listener/lingering-close.ts';
 import { checkScope } from '../../auth/scope.ts';
 import { UNKNOWN_BUDGET } from '../../base/budgets.ts';
@@ -57,6 +57,7 @@ interface Endpoint {
   readonly envelope?: 'ucxi' | undefined;
   /** Whether clients need no token. */
   readonly isPublic?: boolean;
+  readonly caService?: CaService;
 }
 
 /** Requests for unknown routes do nothing, but still count against a rate limit. */
@@ -109,14 +110,15 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
 
 async function handle(
   deps: AppDeps,
-  { name, operation, envelope, isPublic = false }: Endpoint,
+  endpoint: Endpoint,
   c: HttpContext,
   serve: () => Promise<Response>,
 ): Promise<Response> {
+  const { name, operation, envelope } = endpoint;
   c.set('grant', 'anyone');
   if (operation.isSecret) c.env.outgoing.setHeader('cache-control', 'no-store');
   try {
-    await admit(deps, c, isPublic);
+    await admit(deps, c, endpoint);
   } catch (thrown) {
     deps.api.reportRejection(
       operation,
@@ -140,9 +142,10 @@ const RAW_BY_PATH = new Map<string, RawRoute>(RAW_ROUTES.map((route) => [route.p
  * Authenticates the client and takes one of its token's concurrency slots. An unauthenticated
  * client gets 401 for every path that is not public, so it cannot discover which routes exist.
  */
-async function admit({ callers }: AppDeps, c: HttpContext, isPublic: boolean): Promise<void> {
+async function admit({ callers }: AppDeps, c: HttpContext, endpoint: Endpoint): Promise<void> {
+  const { caService, isPublic = caService !== undefined } = endpoint;
   const { incoming, outgoing } = c.env;
-  const grant = await callers.grantOf(incoming, outgoing);
+  const grant = await callers.grantOf(incoming, outgoing, caService);
   c.set('grant', grant);
   const { method, path } = c.req;
   const raw = RAW_BY_PATH.get(path);

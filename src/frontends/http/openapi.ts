@@ -6,6 +6,7 @@
  */
 import { z } from 'zod';
 import { flagParam, NO_QUERY } from '../../api/core/input.ts';
+import { CA_FILES } from '../../api/operations/ca-files.ts';
 import { eventQuery } from '../../api/operations/event-filter.ts';
 import type { Route } from '../../api/routes.ts';
 import type { Scope } from '../../auth/scope.ts';
@@ -36,7 +37,7 @@ const templateOf = (path: string): string => path.replaceAll(/:(\w+)/g, '{$1}');
  * Converts `POST /v1/keys/:name/refresh` to `postKeysByNameRefresh`. Code generators name their
  * functions after this id, so it must not change for a released route.
  */
-const operationIdOf = ({ method, path }: Route): string =>
+const operationIdOf = ({ method, path }: Pick<Route, 'method' | 'path'>): string =>
   method.toLowerCase() +
   path
     .replace(/^\/v1/, '')
@@ -83,7 +84,7 @@ const idempotencyKey = {
   schema: { type: 'string' },
 };
 
-function parametersOf(route: Route): object[] {
+function parametersOf(route: Pick<Route, 'path' | 'operation'>): object[] {
   const inPath = [...route.path.matchAll(/:(\w+)/g)].map(([, name]) => ({
     name,
     in: 'path',
@@ -249,6 +250,20 @@ const prometheus = {
   },
 };
 
+const caFile = (file: (typeof CA_FILES)[number]): object => ({
+  operationId: operationIdOf({ method: 'GET', path: file.path }),
+  summary: file.operation.summary,
+  ...accessOf(file.operation.scope),
+  parameters: parametersOf(file),
+  responses: {
+    200: {
+      description: 'The file',
+      content: { [file.type]: { schema: { type: 'string', format: 'binary' } } },
+    },
+    default: refused,
+  },
+});
+
 export function openApiDocument(routes: readonly Route[], version: string): object {
   const paths: Record<string, Record<string, object>> = {
     '/v1/events': { get: stream },
@@ -259,6 +274,7 @@ export function openApiDocument(routes: readonly Route[], version: string): obje
     '/readyz': { get: readinessProbe },
     '/metrics': { get: prometheus },
   };
+  for (const file of CA_FILES) paths[templateOf(file.path)] = { get: caFile(file) };
   for (const route of routes) {
     const path = templateOf(route.path);
     paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf(route) };

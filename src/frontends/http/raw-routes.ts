@@ -1,6 +1,6 @@
 /**
  * The GET routes that format their own responses: event streams, downloads, the readiness probe,
- * Prometheus metrics, the OpenAPI document and the files of the web UI.
+ * Prometheus metrics, the OpenAPI document, the public files of CAs and the files of the web UI.
  * @module
  */
 
@@ -8,10 +8,12 @@ import { z } from 'zod';
 import type { Api } from '../../api/api.ts';
 import { type Operation, operation } from '../../api/core/operation.ts';
 import { getPrometheusMetrics } from '../../api/operations/backends.ts';
+import { CA_FILES } from '../../api/operations/ca-files.ts';
 import { subscribeToChannel } from '../../api/operations/channels.ts';
 import { followEvents, getReadiness } from '../../api/operations/node.ts';
 import { readContent, watchRecords } from '../../api/operations/records.ts';
 import { downloadSnapshot } from '../../api/operations/snapshots.ts';
+import type { CaService } from '../../auth/listener/callers.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
@@ -36,6 +38,7 @@ interface RawOptions {
   readonly envelope?: 'ucxi';
   /** Whether the response is a long-lived stream of server-sent events. */
   readonly isEventStream?: true;
+  readonly caService?: CaService;
 }
 
 export interface RawRoute extends RawOptions {
@@ -167,6 +170,16 @@ export const RAW_ROUTES: readonly RawRoute[] = [
     c.body(text, 200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }),
   ),
   rawRoute('/openapi.json', staticContent('read'), {}, (c, _, { openApi }) => c.json(openApi)),
+  ...CA_FILES.map(({ path, type, operation }) =>
+    rawRoute(path, operation, { caService: 'files' }, (c, bytes) =>
+      c.body(bytes as Uint8Array<ArrayBuffer>, 200, {
+        'content-type': type,
+        'content-length': String(bytes.length),
+        'cache-control': 'no-cache',
+        'x-content-type-options': 'nosniff',
+      }),
+    ),
+  ),
   ...PAGE_PATHS.map((path) =>
     rawRoute(path, staticContent('open'), {}, async (c) => {
       const { bytes, headers } = await pageFile(path, c.req.header('accept-encoding'));

@@ -57,11 +57,13 @@ export interface ControlDeps {
 }
 
 interface NetworkEntry extends NetworkCallers {
-  readonly listener: Pick<HttpListener, 'start' | 'stop' | 'connections'>;
+  readonly listener: Pick<HttpListener, 'start' | 'stop' | 'connections' | 'isSecure'>;
 }
 
 const MAX_HEADER_BYTES = 16_384;
 const MAX_CONNECTIONS = 256;
+/** Clients fetch revocation lists without TLS. This matches the raw URL, so `..` cannot pass. */
+const PLAIN_REQUEST = /^(?:GET|HEAD) \/ca\/\w+\/(?:cert|crl|revoked)(?:\?|$)/;
 /** Imitates the error that Node reports for a header timeout. */
 const TOO_SLOW = Object.assign(new Error('timed out waiting for the request'), {
   code: 'ERR_HTTP_REQUEST_TIMEOUT',
@@ -109,6 +111,12 @@ export function createControlServer(options: ControlOptions, deps: ControlDeps):
     if (callers.isFromNetwork(socket) && requestLimit?.admits(incoming, outgoing) === false) return;
     if (singleUse.has(socket)) outgoing.shouldKeepAlive = false;
     lingerIfUnread(incoming, outgoing, options.linger);
+    const isInsecure = callers.isFromNetwork(socket) && !network?.listener.isSecure(socket);
+    if (isInsecure && !PLAIN_REQUEST.test(`${incoming.method} ${incoming.url}`)) {
+      outgoing.writeHead(400, { connection: 'close', 'content-type': 'text/plain' });
+      outgoing.end('remote clients must use HTTPS on this port\n');
+      return;
+    }
     const watch = (): void =>
       watchBody(incoming, outgoing, bodyMs, () => {
         if (outgoing.headersSent) socket.destroy();

@@ -1,6 +1,7 @@
 /**
- * Serves the API on the peer port once this host has an access list, unless `BZZZ_HTTP_LISTEN` is
- * set. It opens no socket of its own, so it is reachable exactly where libp2p is.
+ * Serves the API on the peer port once this host has an access list or a managed CA that clients
+ * need to reach, unless `BZZZ_HTTP_LISTEN` is set. It opens no socket of its own, so it is
+ * reachable exactly where libp2p is.
  * @module
  */
 import type { AccessLists } from '../../access/replication/service.ts';
@@ -8,17 +9,23 @@ import { errorText } from '../../base/errors.ts';
 import type { Env } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { Timer } from '../../base/task.ts';
+import type { Authorities } from '../../ca/service/authorities.ts';
+import type { Authority } from '../../ca/service/authority.ts';
 
 const RETRY_MS = 30_000;
 
 interface Deps extends Pick<Env, 'clock' | 'log'> {
   readonly lists: Pick<AccessLists, 'current' | 'onChange' | 'announce'>;
+  readonly authorities: Pick<Authorities, 'list' | 'onChange'>;
   readonly isListening: () => boolean;
   /** Undefined if `BZZZ_HTTP_LISTEN` is set. */
   readonly listen: (() => Promise<void>) | undefined;
   /** Called when the TLS key may have been created. */
   readonly onListening: () => void;
 }
+
+const hasClients = ({ state: { key } }: Authority): boolean =>
+  key.ca.kind === 'ssh' || key.ca.url !== undefined;
 
 export class UserListener {
   readonly #deps: Deps;
@@ -31,6 +38,9 @@ export class UserListener {
     this.#deps = deps;
     this.#retry = new Timer(deps.clock);
     deps.lists.onChange(() => void this.update());
+    deps.authorities.onChange((_, change) => {
+      if (change === 'key') void this.update();
+    });
   }
 
   /** Warnings for `bzzz status` and `bzzz access init`. */
@@ -52,9 +62,11 @@ export class UserListener {
 
   /** Starts listening if necessary. A failure becomes a warning, because peers still need this host. */
   update(): Promise<void> {
-    const { lists, isListening, listen, onListening } = this.#deps;
+    const { lists, authorities, isListening, listen, onListening } = this.#deps;
     return this.#queue.run(async () => {
-      if (!this.#isRunning || lists.current === undefined || isListening()) return;
+      if (!this.#isRunning || isListening()) return;
+      const isForCa = listen !== undefined && authorities.list().some(hasClients);
+      if (lists.current === undefined && !isForCa) return;
       if (listen === undefined)
         return this.#warn('BZZZ_HTTP_LISTEN is off; remove that setting, and restart the daemon');
       try {
@@ -70,7 +82,10 @@ export class UserListener {
   }
 
   #warn(reason: string): void {
-    const warning = `users cannot log in to this host: ${reason}`;
+    const effect = this.#deps.lists.current
+      ? 'users cannot log in to this host'
+      : 'this host cannot serve the clients of its CAs';
+    const warning = `${effect}: ${reason}`;
     if (warning !== this.#warning) this.#deps.log.warn({}, warning);
     this.#warning = warning;
   }
