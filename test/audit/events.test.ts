@@ -16,6 +16,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { encodeJws } from '../../src/mpc/formats/jws.ts';
 import { parseMessage } from '../../src/mpc/formats/parse-message.ts';
 import type { ParsedMessage } from '../../src/mpc/formats/types.ts';
+import { CA_CONFLICTS } from '../../src/mpc/policy/authority.ts';
 import { OWNER, runAs } from '../../src/system/limits/sender.ts';
 import { EventLog } from '../../src/system/log/events.ts';
 import { signed } from '../mpc/formats/vectors/vectors.ts';
@@ -237,6 +238,14 @@ describe('the recorder', () => {
     expect(recorder.violations.of(BOB)).toMatchObject({ shares: 1, votes: 1, requests: 1 });
     const message = 'denied by an operator: not today';
     events.emit('session.refused', { sessionId: 'aa', code: 'REFUSED_BY_POLICY', message });
+    expect(recorder.violations.of(BOB)).toMatchObject({ requests: 1 });
+  });
+
+  it('counts no violation for an outdated revocation list', () => {
+    const { events, recorder, attach } = world();
+    attach();
+    for (const message of ['no', CA_CONFLICTS.get('ca-outdated')])
+      events.emit('session.refused', { sessionId: 'aa', code: 'REFUSED_BY_POLICY', message });
     expect(recorder.violations.of(BOB)).toMatchObject({ requests: 1 });
   });
 

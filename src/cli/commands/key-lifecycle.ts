@@ -21,6 +21,7 @@ import {
   NAMED_TOKENS,
   type RuleOptions,
   ruleList,
+  warningsFor,
 } from './key-options.ts';
 import { printKey, reportConfirmation } from './key-result.ts';
 import { addKeyRetire } from './key-retire.ts';
@@ -50,8 +51,9 @@ async function change(
   });
   if (key.unconfirmedBy !== undefined && !context.json)
     context.io.err.write(unconfirmedText(key.unconfirmedBy, await fetchNames(context, client)));
-  // New rules have had their warnings before the request.
-  if (verb === 'rules' && !('allow' in body)) context.warn(key.ruleWarnings ?? []);
+  // New rules have had their own warnings before the request.
+  const shown = 'allow' in body ? warningsFor(key.allow ?? []) : [];
+  if (verb === 'rules') context.warn(key.ruleWarnings?.filter((one) => !shown.includes(one)) ?? []);
   if (verb === 'rules') await reportConfirmation(context, client, key);
   await printKey(context, client, key);
 }

@@ -33,7 +33,7 @@ export interface RuleOptions {
   readonly yes?: boolean;
 }
 
-function warningsFor(rules: readonly string[]): readonly string[] {
+export function warningsFor(rules: readonly string[]): readonly string[] {
   try {
     return ruleWarnings(parseRules(rules));
   } catch (thrown) {

@@ -152,7 +152,8 @@ const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
   return edits.length === 0 ? [summary] : [summary, listRow('rule limits', edits)];
 };
 
-function caLines(config: ConfigView['ca']): readonly string[] {
+/** Describes a managed CA, escaped for display. */
+export function caLines(config: ConfigView['ca']): readonly string[] {
   if (config === undefined) return [];
   if (config.kind === 'ssh') return ['SSH CA (permanent)'];
   const { subject, url, root, keyIdentifier } = config;

@@ -15,7 +15,7 @@ import { ethereumAddress } from '../keys/public-formats.ts';
 import type { EcdsaRequest } from '../policy/ecdsa-request.ts';
 import type { DecodingKey, SigningRequest } from '../policy/request.ts';
 import { formatPath } from '../suites/ecdsa-encoding.ts';
-import { contentRows, type Detail, row } from './detail.ts';
+import { contentRows, type Detail, listRow, row } from './detail.ts';
 import { personalMessageDetails, transactionDetails, typedDataDetails } from './ethereum.ts';
 import { jwsDetails } from './jws.ts';
 import { minisignDetails } from './minisign.ts';
@@ -88,7 +88,11 @@ export function requestDetails({
   if (message instanceof Uint8Array) {
     const { suite, groupKey } = key;
     const input = { message, preimage, groupKey, ...(isStandardSuite(suite) ? { suite } : {}) };
-    const details = messageDetails(input, parsed());
+    const { revoking } = parsed().fields;
+    const details = [
+      ...(Array.isArray(revoking) ? [listRow('revoking', revoking)] : []),
+      ...messageDetails(input, parsed()),
+    ];
     return ecdsa === undefined ? details : [...details, ...ecdsaRows(ecdsa, parsed())];
   }
   return [

@@ -116,7 +116,9 @@ export class SessionReports {
   end(session: ActiveSession, end: Ended<object>): void {
     const { sid, signed } = session;
     const { self, keyring, log, emit, gossip, background } = this.#deps;
-    this.meter.end(sid, signed.proposal.kind, end);
+    // Concurrent revocation lists lose to each other routinely, which must not raise an alert.
+    const hasLost = end.state === 'failed' && end.error.details?.rule === 'ca-outdated';
+    this.meter.end(sid, signed.proposal.kind, hasLost ? { ...end, state: 'cancelled' } : end);
     const [own, isUnreported] = [signed.proposal.proposer === self, this.#cancelDelayed(sid)];
     if (isUnreported && own) gossip.proposal(signed);
     if (end.state === 'completed') {
@@ -129,7 +131,7 @@ export class SessionReports {
     }
     const { culprits, silent } = end;
     const { code, message } = end.error;
-    log.warn({ sessionId: sid, code, culprits, silent }, message);
+    log[hasLost ? 'info' : 'warn']({ sessionId: sid, code, culprits, silent }, message);
     this.add(sid, end.state, { code, message: message.slice(0, 512), culprits, silent }, session);
     if (culprits.includes(self)) this.#accuse(sid);
   }

@@ -230,6 +230,11 @@ export const topics: Record<string, Samples> = {
       ({ first, ...body }) => wire.propose(body, first),
       wire.readPropose,
     ),
+    'request with claim': sample(
+      { ...proposeBody, claim: bytes(5), first: bytes(4) },
+      ({ first, ...body }) => wire.propose(body, first),
+      wire.readPropose,
+    ),
     'request with evidence': sample(
       { ...proposeBody, evidence, first: bytes(4) },
       ({ first, ...body }) => wire.propose(body, first),
@@ -674,6 +679,18 @@ export const payloads: Record<string, Samples> = {
   proposal: {
     keygen: proposal({ ...creation, limits: rules.limits, ephemeral: true }),
     'keygen, version 2': proposal({ ...creation, ...rules, v: 2, meta: 'team=web' }),
+    'keygen, SSH CA': proposal({ ...creation, v: 2, ca: { kind: 'ssh' } }),
+    'keygen, X.509 CA': proposal({
+      ...creation,
+      v: 2,
+      ca: {
+        kind: 'x509',
+        subject: bytes(9),
+        url: 'https://ca.lab',
+        root: bytes(32),
+        keyIdentifier: bytes(20),
+      },
+    }),
     'keygen, guarded': proposal({ ...creation, v: 2, guard: { approvals: 2 } }),
     'keygen, named tokens': proposal({ ...creation, limits: { namedTokens: true } }),
     'keygen, commitment round': proposal(withFlag({ ...creation, suite: 'tdh2' }, 'commit')),
@@ -730,6 +747,11 @@ export const payloads: Record<string, Samples> = {
     ),
     origin: sample(
       { by: 'token ci', remainingMs: 3_600_000 },
+      (origin) => signOrigin(origin, created, ada),
+      (envelope) => openOrigin(envelope, created, quietLogger),
+    ),
+    'origin with claim': sample(
+      { by: 'ca', remainingMs: 30_000, claimHash: bytes(32) },
       (origin) => signOrigin(origin, created, ada),
       (envelope) => openOrigin(envelope, created, quietLogger),
     ),

@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { syncRpc } from '../../../src/access/replication/wire.ts';
 import { sha256 } from '../../../src/base/bytes.ts';
+import { configToJson } from '../../../src/mpc/ca-json.ts';
 import { requireListsToGuard } from '../../../src/mpc/changes/same-list.ts';
 import { checkHolderSupport } from '../../../src/mpc/policy/holder-support.ts';
 import { changeDetails } from '../../../src/mpc/review/change.ts';
@@ -34,15 +35,15 @@ function skipComparison(...nodes: TestNode[]): void {
 describe('adding a guard', () => {
   it('validates, shows and removes its approvals', async () => {
     const { a } = await start(undefined, { policy: 'approve' });
-    const before = entryAt(a).key;
+    const before = configToJson(entryAt(a).key);
     await expect(rules(a, { guard: { approvals: 1 } })).rejects.toThrow('both --approvals and');
     for (const approvals of [-1, 1.5, 17])
       await expect(rules(a, { guard: { approvals } })).rejects.toThrow('invalid number of');
     const { guardWarnings } = await rules(a, { guard: { approvals: 3 }, policy: 'auto' });
     expect(guardWarnings?.join()).toMatch(/but 2 users can approve.*quorum is 1/);
-    expect(JSON.stringify(changeDetails({ before, after: entryAt(a).key }, String))).toContain(
-      '3 other users must approve it; was none',
-    );
+    expect(
+      JSON.stringify(changeDetails({ before, after: configToJson(entryAt(a).key) }, String)),
+    ).toContain('3 other users must approve it; was none');
     expect((await rules(a, { guard: {} })).guard).toEqual({ approvals: 3 });
     expect((await rules(a, { limits: { perMinute: 9 } })).guard).toEqual({ approvals: 3 });
     expect(await rules(a, { guard: null })).not.toHaveProperty('guard');

@@ -45,7 +45,8 @@ export async function start(
     const verifier = new StatementVerifier(clusterId, () =>
       Promise.reject(new Error('no ID tokens')),
     );
-    return { ...deps, access: { lists, verifier } };
+    const patched = { ...deps, access: { lists, verifier } };
+    return setup?.patchDeps?.(name, patched) ?? patched;
   };
   const hosts = await startHosts(4, { suite: 'ed25519', ...rules }, { ...setup, patchDeps });
   const { a, b, c, cluster } = hosts;

@@ -25,6 +25,7 @@ export const configRows = (
     limits = {},
     allow = [],
     guard,
+    ca,
   }: RecoveryReview['config'],
   suite: KeyView['suite'],
   nameOf: NameLookup,
@@ -38,7 +39,9 @@ export const configRows = (
   ),
   row('requesters', hostList(requesters, nameOf)),
   row('policy', policy),
-  ...limitRows({ limits, suite, ...(guard && { guard }) }).map(([label, text]) => row(label, text)),
+  ...limitRows({ limits, suite, ...(guard && { guard }), ...(ca && { ca }) }).map(([label, text]) =>
+    row(label, text),
+  ),
   ...allow.map((rule) => row('may sign', ruleText(rule, quoteIfOdd))),
 ];
 

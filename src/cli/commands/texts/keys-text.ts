@@ -12,6 +12,7 @@ import {
   PROTECTION_TEXTS,
   SHARE_CONDITIONS,
 } from '../../../mpc/redundancy/health-labels.ts';
+import { caLines } from '../../../mpc/review/change.ts';
 import { guardText } from '../../../mpc/review/guard.ts';
 import { isDecryptionSuite } from '../../../mpc/types.ts';
 import type { Named } from '../../../net/members/reference.ts';
@@ -26,7 +27,8 @@ export const limitRows = ({
   limits,
   suite,
   guard,
-}: Pick<KeyView, 'limits' | 'suite' | 'guard'>): readonly (readonly [string, string])[] => [
+  ca,
+}: Pick<KeyView, 'limits' | 'suite' | 'guard' | 'ca'>): readonly (readonly [string, string])[] => [
   ...(limits.messageBytes === undefined
     ? []
     : [['max message', counted(limits.messageBytes, 'byte')] as const]),
@@ -40,6 +42,7 @@ export const limitRows = ({
       ]),
   ...(limits.namedTokens ? [['clients', 'only named tokens'] as const] : []),
   ...(guard ? [['guard', guardText(guard)] as const] : []),
+  ...(ca ? [['managed CA', caLines(ca).join('; ')] as const] : []),
 ];
 
 const changeHint = (id: string): string =>

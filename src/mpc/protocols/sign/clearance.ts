@@ -87,7 +87,7 @@ export function withClearance(
   const revoking = basis.kind === 'revocation' ? basis.serials : undefined;
   const parsed: ParsedMessage = {
     ...what,
-    ...(revoking && { text: `revocation of ${listOrCount(revoking, 'certificates')}` }),
+    ...(revoking && { text: `${what.text}, revoking ${listOrCount(revoking, 'certificates')}` }),
     fields: {
       ...what.fields,
       basis: basis.kind,
