@@ -17,6 +17,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [/^audit\//, 'archiving deletes entries from the audit log'],
   [/^backup\b/, "a backup contains this host's identity and key shares"],
   [/^snapshot\b/, 'a snapshot contains the sealed key shares and all stored files'],
+  [/^ca\//, 'the operation permanently changes what the key signs'],
   [/^config\b/, 'settings decide who can reach this host and what it signs'],
   [/^keys\/import/, 'an import gives the hosts key material that they did not generate'],
   [/^keys\/:name\/share/, 'the operation reveals a key share'],

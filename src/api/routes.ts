@@ -9,6 +9,7 @@ import { accessRoutes } from './operations/access.ts';
 import { approvalRoutes } from './operations/approvals.ts';
 import { auditRoutes } from './operations/audit.ts';
 import { authorityRoutes } from './operations/authorities.ts';
+import { authoritySetupRoutes } from './operations/authority-setup.ts';
 import { backendRoutes } from './operations/backends.ts';
 import { channelRoutes } from './operations/channels.ts';
 import { decryptionRoutes } from './operations/decryption.ts';
@@ -40,6 +41,7 @@ const TABLE = {
   ...keyRoutes,
   ...keyChangeRoutes,
   ...authorityRoutes,
+  ...authoritySetupRoutes,
   ...recoveryRoutes,
   ...decryptionRoutes,
   ...sessionRoutes,

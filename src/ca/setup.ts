@@ -1,10 +1,17 @@
 /**
- * Turns the options of `cert init` and `cert adopt` into a key's signing rules and URL. Pure.
+ * Turns the options of `cert init` and `cert adopt` into a key's signing rules and CA
+ * configuration. Pure.
  * @module
  */
+
+import { toHex } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
+import type { CaJson } from '../mpc/ca-json.ts';
+import { CA_BYTES } from '../mpc/key-config.ts';
+import { lifetimeOf } from '../mpc/policy/formats/limit.ts';
 import { limitOf } from '../mpc/policy/formats/limits.ts';
 import { parseRules, ruleText } from '../mpc/policy/formats/rule-text.ts';
+import { parseSubject } from './x509/names.ts';
 
 /** What a CA may issue. Lifetimes have the syntax of the limit `max`, such as `90d`. */
 export interface Issuance {
@@ -101,8 +108,7 @@ export function kindOf(name: string, allow: readonly string[]): 'x509' | 'ssh' {
     throw invalid(message, RULES_HINT);
   }
   for (const rule of rules) {
-    const lifetimes = rule.limits.filter(([limit]) => limit === 'max');
-    if (lifetimes.length > 0 && lifetimes.every(([, value]) => value !== 'any')) continue;
+    if (lifetimeOf(rule) !== Infinity) continue;
     throw new BzzzError('BAD_REQUEST', `rule ${ruleText(rule)} has no maximum lifetime`, {
       why: 'a managed CA stores each certificate until it expires, so every rule needs max=DURATION',
       hint: RULES_HINT,
@@ -124,3 +130,53 @@ export function parseCaUrl(text: string): string {
     'specify https://NAME:PORT without a path, such as https://ca.lab:4750',
   );
 }
+
+/** @throws BAD_REQUEST if any of these options is set. */
+export function rejectForSsh(options: Readonly<Record<string, unknown>>): void {
+  for (const [option, value] of Object.entries(options))
+    if (value !== undefined)
+      throw invalid(`${option} does not apply to an SSH CA`, `remove ${option}`);
+}
+
+export interface NewCa extends Issuance {
+  readonly name: string;
+  readonly suite?: string | undefined;
+  readonly subject?: string | undefined;
+  readonly url?: string | undefined;
+}
+
+export interface CaPlan {
+  readonly suite: string;
+  readonly allow: readonly string[];
+  readonly ca: CaJson;
+}
+
+/** The configuration of a new CA. @throws BAD_REQUEST; BAD_USAGE for the subject. */
+export function planCa(options: NewCa): CaPlan {
+  const { name, suite, subject, url } = options;
+  const allow = rulesFor(options);
+  if (kindOf(name, allow) === 'ssh') {
+    rejectForSsh({ '--subject': subject, '--url': url });
+    return { suite: suite ?? 'ed25519', allow, ca: { kind: 'ssh' } };
+  }
+  if (url === undefined && servesAcme(allow)) {
+    const hint = 'add --url https://NAME:PORT, with a name that resolves to the holders';
+    throw invalid('ACME requires --url', hint);
+  }
+  const encoded = parseSubject(subject ?? `CN=${name.slice(0, 61)} CA`);
+  if (encoded.length > CA_BYTES.subject)
+    throw invalid(`--subject exceeds ${CA_BYTES.subject} bytes`, 'specify a shorter name');
+  const ca = { subject: toHex(encoded), ...(url !== undefined && { url: parseCaUrl(url) }) };
+  // Browsers do not accept Ed25519.
+  return { suite: suite ?? 'ecdsa-p256', allow, ca: { kind: 'x509', ...ca } };
+}
+
+const sortedJson = (value: unknown): string =>
+  JSON.stringify(value instanceof Object ? Object.entries(value).sort() : value);
+
+/** Returns the first field that `wanted` sets, and in which the key differs. */
+export const differingField = (key: object, wanted: object): string | undefined =>
+  Object.entries(wanted).find(
+    ([field, value]) =>
+      value !== undefined && sortedJson(value) !== sortedJson(Reflect.get(key, field)),
+  )?.[0];

@@ -133,7 +133,7 @@ export function isHostRefusal(path: string, error: BzzzError): boolean {
   if (details.sent === false || (details.access ?? details.own) !== undefined) return true;
   if (code === 'UNAUTHORISED') return details.scope !== 'owner';
   if (code === 'NOT_FOUND')
-    return isKeyOperation(path) || /^\/v1\/(?:keys|invitations)\//.test(path);
+    return isKeyOperation(path) || /^\/v1\/(?:keys|invitations|ca)\//.test(path);
   if (code === 'NOT_A_VOTER') return true;
   if (code === 'REFUSED_BY_POLICY' && details.rule === 'stopped') return failedBeforeHolders(error);
   return code === 'NOT_A_READER' || code === 'NOT_A_MEMBER' || isRequesterRejected(error);

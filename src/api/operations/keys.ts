@@ -91,7 +91,7 @@ function describeSignature(
  * Replaces member names by peer ids. Unknown names are left as they are, and are rejected later
  * when the key is created or imported.
  */
-function resolvePeers<R extends Pick<r.CreateKeyRequest, 'participants' | 'requesters'>>(
+export function resolvePeers<R extends Pick<r.CreateKeyRequest, 'participants' | 'requesters'>>(
   node: Node,
   request: R,
 ): R {

@@ -12,6 +12,7 @@ import type { Command } from '../../terminal/examples.ts';
 import { commaList, repeated } from '../../terminal/input.ts';
 import type { RequestOptions, RootOptions } from './authority.ts';
 import type { IssueOptions } from './issue.ts';
+import { addManagedCommands } from './managed-commands.ts';
 import type { RevokeOptions } from './revoke.ts';
 import { addSshCommand } from './ssh-command.ts';
 
@@ -37,7 +38,8 @@ const addIssuer = (command: Command): Command =>
     );
 
 export function addCertificates(program: Command, act: Act): void {
-  const cert = program.command('cert').description('Issue and revoke X.509 certificates');
+  const cert = program.command('cert').description('Issue and revoke X.509 and SSH certificates');
+  addManagedCommands(cert, act);
   cert
     .command('ca')
     .description('Create a self-signed root certificate for a key')

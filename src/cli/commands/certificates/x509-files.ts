@@ -42,7 +42,7 @@ export type Summary = Readonly<Record<string, string | number | readonly string[
   readonly warnings?: readonly string[];
 };
 
-export function printSummary(context: Context, file: string, summary: Summary): void {
+export function printSummary(context: Context, file: string | undefined, summary: Summary): void {
   const { warnings = [], ...facts } = summary;
   context.warn(warnings);
   const rows = Object.entries(facts).map(([name, value]): [string, string] => [
@@ -51,8 +51,8 @@ export function printSummary(context: Context, file: string, summary: Summary): 
   ]);
   context.result(
     { ...summary, file },
-    () => `${fields(rows)}written to ${visible(file)}\n`,
-    () => [file],
+    () => fields(rows) + (file === undefined ? '' : `written to ${visible(file)}\n`),
+    () => (file === undefined ? [] : [file]),
   );
 }
 

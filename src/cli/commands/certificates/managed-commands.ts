@@ -1,0 +1,74 @@
+/**
+ * Registers the commands that set up and inspect managed certificate authorities (CAs).
+ * @module
+ */
+import type { Act } from '../../terminal/command.ts';
+import type { Command } from '../../terminal/examples.ts';
+import { commaList } from '../../terminal/input.ts';
+import { addNewKeyOptions, THRESHOLD } from '../key-options.ts';
+import type { InitOptions } from './init.ts';
+import type { ListOptions } from './list.ts';
+
+const addIssuanceOptions = (command: Command): Command =>
+  command
+    .option('--names <list>', "Names that an X.509 CA may certify, such as '*.lab'", commaList)
+    .option('--principals <list>', 'Login names that an SSH CA may certify', commaList)
+    .option('--max <duration>', 'Longest lifetime (default: 8h for SSH, 90d without --acme)')
+    .option('--url <url>', 'Address at which clients reach the holders, for ACME and the CRL')
+    .option('--acme <duration>', 'Serve ACME, and issue certificates with this lifetime')
+    .option('--challenges <list>', 'Accept only these of http-01, tls-alpn-01, dns-01', commaList)
+    .option('--wildcards', 'Allow wildcard certificates');
+
+export function addManagedCommands(cert: Command, act: Act): void {
+  const init = addIssuanceOptions(cert.command('init'))
+    .description('Create a CA that records its certificates and renews its revocation list')
+    .examples(
+      "bzzz cert init tls --names '*.lab' --url https://ca.lab:4750 --acme 7d",
+      "bzzz cert init internal --names '*.lab,10.0.0.5' --max 90d",
+      'bzzz cert init staff --principals deploy --max 8h',
+    )
+    .argument('<name>', 'Name of the new key')
+    .option('--subject <name>', 'Name of an X.509 CA (default: "CN=NAME CA")')
+    .option('--out <file>', 'File to write, or - for stdout (default: NAME.crt or NAME.pub)')
+    .option('--suite <suite>', 'ecdsa-p256 (default for X.509) or ed25519 (default for SSH)')
+    .option(...THRESHOLD);
+  addNewKeyOptions(init)
+    .addHelpText(
+      'after',
+      '\nBy default, up to five persistent members hold the key, and a majority of them must sign.\n' +
+        'With --acme, `bzzz cert issue` works only if you also specify --max.\n' +
+        'If the command is interrupted, run it again on the same host.',
+    )
+    .action(
+      act<InitOptions>(async (context, options, [name = '']) =>
+        (await import('./init.ts')).init(context, name, options),
+      ),
+    );
+  cert
+    .command('ls')
+    .alias('list')
+    .description('List the managed CAs, or their certificates')
+    .examples('bzzz cert ls', 'bzzz cert ls --ca tls --expiring 14d', 'bzzz cert ls --user ada')
+    .option('--ca <key>', 'List the certificates of this CA (default with a filter: all CAs)')
+    .option('--expiring <duration>', 'Only unrevoked certificates that expire within this time')
+    .option('--name <name>', 'Only certificates with exactly this name or principal')
+    .option('--user <name>', 'Only certificates that this user requested')
+    .option('--serial <number>', 'Only this serial number: hex for X.509, decimal for SSH')
+    .option('--all', 'Include certificates that expired in the last week')
+    .action(
+      act<ListOptions>(async (context, options) =>
+        (await import('./list.ts')).list(context, options),
+      ),
+    );
+  cert
+    .command('show')
+    .description('Show a managed CA, or save its certificate or SSH public key')
+    .examples('bzzz cert show tls', 'bzzz cert show tls --out tls.crt')
+    .argument('<key>', 'Key name or ID')
+    .option('--out <file>', 'File to write, or - for stdout')
+    .action(
+      act<{ out?: string }>(async (context, { out }, [key = '']) =>
+        (await import('./show.ts')).show(context, key, out),
+      ),
+    );
+}
