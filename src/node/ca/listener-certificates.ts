@@ -4,6 +4,7 @@
  * @module
  */
 import { createPublicKey } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { HostNames } from '../../auth/listener/host-names.ts';
 import type { CaSites } from '../../auth/listener/listener.ts';
@@ -72,10 +73,16 @@ export class ListenerCertificates implements CaSites {
 
   /** Why this host cannot obtain its certificate from a CA. */
   problemOf(keyId: KeyId): string | undefined {
-    const authority = this.#deps.authorities.list().find(({ state }) => state.key.keyId === keyId);
-    const site = authority && this.#sites.get(nameOf(authority) ?? '');
-    if (site === undefined || site.authority === authority) return site?.problem;
+    const site = this.#siteOf(keyId);
+    if (site === undefined || site.authority.state.key.keyId === keyId) return site?.problem;
     return `CA ${site.authority.state.key.name} already uses the name ${site.name}`;
+  }
+
+  /** Wakes the CA's task, and waits for its attempt. It never rejects. */
+  async ensure(keyId: KeyId): Promise<void> {
+    await this.update();
+    await setImmediate();
+    await this.#siteOf(keyId)?.attempt;
   }
 
   start(): Promise<void> {
@@ -96,6 +103,11 @@ export class ListenerCertificates implements CaSites {
       .catch((error: unknown) => {
         this.#deps.log.error({ error: errorText(error) }, "failed to store the CAs' host names");
       });
+  }
+
+  #siteOf(keyId: KeyId): Site | undefined {
+    const authority = this.#deps.authorities.list().find(({ state }) => state.key.keyId === keyId);
+    return authority && this.#sites.get(nameOf(authority) ?? '');
   }
 
   async #assignNames(): Promise<void> {
@@ -131,10 +143,10 @@ class Site {
   readonly authority: Authority;
   readonly task: Task;
   problem: string | undefined;
+  attempt: Promise<void> | undefined;
   readonly #deps: Deps;
   #served: { readonly context: SecureContext; readonly pin: string } | undefined;
   #draft: Uint8Array | undefined;
-  #attempt: Promise<void> | undefined;
 
   constructor(name: string, authority: Authority, deps: Deps) {
     this.name = name;
@@ -151,14 +163,14 @@ class Site {
       this.task.wake();
     }
     // A client that connects right after `cert init` waits for the first certificate.
-    if (this.#served === undefined && this.problem === undefined) await this.#attempt;
+    if (this.#served === undefined && this.problem === undefined) await this.attempt;
     return this.#served?.context;
   }
 
   async #keepCurrent({ wait, signal }: TaskContext): Promise<void> {
     let failures = 0;
     do {
-      this.#attempt = this.#refresh(signal).then(
+      this.attempt = this.#refresh(signal).then(
         (problem) => {
           this.problem = problem;
           failures = 0;
@@ -170,7 +182,7 @@ class Site {
           this.#deps.log.warn(fields, "failed to obtain a certificate for the CA's URL; retrying");
         },
       );
-      await this.#attempt;
+      await this.attempt;
     } while (await wait(failures === 0 ? HOUR_MS : backoff(failures, 250, 5 * MINUTE_MS)));
   }
 
