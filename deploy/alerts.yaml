@@ -216,6 +216,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees a host whose access list is {{ $labels.problem }}"
           runbook: "Run `bzzz doctor`, which names the host"
+      - alert: BzzzRevocationListOld
+        expr: bzzz_ca_problems{problem="list"} > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "A CA's revocation list on {{ $labels.instance }} is not being renewed"
+          runbook: "Run `bzzz doctor` on a holder, which shows the cause and the list's expiry"
+      - alert: BzzzCaProblem
+        expr: bzzz_ca_problems{problem!="list"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports the finding ca-{{ $labels.problem }}"
+          runbook: "Run `bzzz doctor`, which names the CA and the remedy"
       # An idle host loses no further entries, so the second condition covers a disk that is still failing.
       - alert: BzzzAuditLost
         expr: |

@@ -22,6 +22,7 @@ const IGNORABLE_WARNINGS = [
   'no-snapshot',
   'snapshot-old',
   'key-unprotected',
+  'ca-overdue',
 ] as const;
 export type IgnorableWarning = (typeof IGNORABLE_WARNINGS)[number];
 

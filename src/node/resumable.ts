@@ -9,8 +9,10 @@ import { credentialText } from '../access/list-rules.ts';
 import type { User } from '../access/types.ts';
 import { permissionText } from '../auth/scope.ts';
 import { scopeLabel } from '../auth/scope-label.ts';
+import type { KeyId } from '../base/brands.ts';
 import { counted } from '../base/counted.ts';
 import { isoTime } from '../base/iso-time.ts';
+import type { CaState } from '../ca/state/ca-state.ts';
 import type { Node } from './node.ts';
 
 export interface SuspendedItem {
@@ -79,7 +81,38 @@ const accessList = ({ accessLists: lists }: Node): Resumable => ({
   resume: (hash) => lists.resume(hash),
 });
 
+function authorityItem({ key, lists, inventory, savedAtMs }: CaState): SuspendedItem {
+  const { newest, entries } = lists.state;
+  const list = newest ? `newest list from ${isoTime(newest.from)}` : 'no list';
+  const saved = savedAtMs === undefined ? 'the snapshot or backup' : isoTime(savedAtMs);
+  return {
+    id: key.keyId,
+    name: key.name,
+    detail: `${list}, ${counted(entries.size, 'revocation')}`,
+    parts: [
+      `the inventory has ${counted(inventory.usage.rows, 'certificate')}; those issued after ${saved} may be missing, and can then be revoked only by file or serial number`,
+    ],
+  };
+}
+
+const managedCas = ({ authorities }: Node): Resumable => ({
+  kind: 'ca',
+  warnings: [
+    'resuming a CA undoes any revocations that its newest list lacks; get the latest list from a server or from whoever last ran `bzzz cert revoke`, and run `bzzz resume FILE...`',
+  ],
+  suspended: () =>
+    authorities
+      .list()
+      .flatMap(({ state }) =>
+        state.isWaiting && !state.key.isRetired ? authorityItem(state) : [],
+      ),
+  isActive: (id) =>
+    authorities.list().some(({ state }) => state.key.keyId === id && !state.isWaiting),
+  resume: async (id) => (await authorities.get(id as KeyId)).state.resume(),
+});
+
 export const resumablesOf = (node: Node): readonly Resumable[] => [
   accessList(node),
   apiTokens(node),
+  managedCas(node),
 ];

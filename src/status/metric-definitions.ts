@@ -9,6 +9,7 @@ import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { memoizeWeak } from '../base/memoize.ts';
 import { graceMs } from '../base/overload.ts';
+import { CA_PROBLEMS } from '../ca/health.ts';
 import { type KeyAge, olderThan, oldestAgeMs } from '../mpc/keys/key-age.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import { keysWithoutBackup } from '../node/backup/last-backup.ts';
@@ -16,6 +17,7 @@ import type { Node } from '../node/node.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
 import { ACCESS_PROBLEMS } from './access-facts.ts';
 import { dueUsers, EXPIRY_STATES, staleKeys } from './access-risks.ts';
+import { caProblemsOf } from './ca-facts.ts';
 import { keysAtRisk } from './key-risks.ts';
 import { accessOf, keysOf, riskFacts } from './risk-facts.ts';
 import { differingSettings } from './settings-drift.ts';
@@ -407,6 +409,28 @@ export const METRICS: readonly MetricDefinition[] = [
         ]),
       ),
     'state',
+  ),
+  // Certificate authorities
+  gauge(
+    'ca_certificates',
+    'Number of certificates in the inventories of all managed CAs',
+    ({ authorities }) =>
+      authorities.list().reduce((sum, { state }) => sum + state.inventory.usage.rows, 0),
+  ),
+  gauge(
+    'ca_revocations',
+    'Number of entries in the revocation lists of all managed CAs',
+    ({ authorities }) =>
+      authorities.list().reduce((sum, { state }) => sum + state.lists.state.entries.size, 0),
+  ),
+  gauge(
+    'ca_problems',
+    'Number of warnings about managed CAs, by problem',
+    (node) => {
+      const found = Map.groupBy(caProblemsOf(node), ({ kind }) => kind);
+      return new Map(CA_PROBLEMS.map((kind) => [kind, found.get(kind)?.length ?? 0]));
+    },
+    'problem',
   ),
   // Audit log
   counter(

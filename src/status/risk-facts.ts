@@ -6,6 +6,7 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { memoizeWeak } from '../base/memoize.ts';
+import type { CaProblem } from '../ca/health.ts';
 import type { KeyAge } from '../mpc/keys/key-age.ts';
 import type { Naming } from '../mpc/redundancy/remedy-text.ts';
 import type { RestoreStage } from '../net/announcement.ts';
@@ -17,6 +18,7 @@ import { keysWithoutBackup, namesOfKeys } from '../node/backup/last-backup.ts';
 import type { KeyAvailability, OnlineMembers } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
 import { type AccessFacts, accessFacts } from './access-facts.ts';
+import { caProblemsOf } from './ca-facts.ts';
 import type { BackupMethod } from './risk-text.ts';
 
 /** A member of the cluster, possibly this host. */
@@ -57,6 +59,7 @@ export interface RiskFacts extends Naming, BackupMethod {
   /** Why this host's last automatic snapshot failed. */
   readonly snapshotFailure?: Advice | undefined;
   readonly access?: AccessFacts;
+  readonly caProblems?: readonly CaProblem[];
   /** The setting `node.ignore_warnings`. */
   readonly ignored: readonly string[];
 }
@@ -148,6 +151,7 @@ export function riskFacts(node: Node): RiskFacts {
     snapshotAtMs: party.sealSets.newestSnapshotMs,
     snapshotFailure: node.snapshotSchedule.failure,
     access: accessOf(node, peers),
+    caProblems: caProblemsOf(node),
     ignored: node.liveSettings.current.ignoreWarnings,
   };
 }

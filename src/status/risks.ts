@@ -8,6 +8,7 @@
  */
 
 import { counted } from '../base/counted.ts';
+import type { CaProblem } from '../ca/health.ts';
 import type { Risk } from '../net/diagnostics/types.ts';
 import { majority } from '../roster/entry.ts';
 import { accessRisks } from './access-risks.ts';
@@ -29,8 +30,14 @@ export function risksOf(facts: RiskFacts): readonly Risk[] {
   const [kept, redundant] =
     facts.snapshotAtMs === undefined ? [ofBackups, ofSnapshots] : [ofSnapshots, ofBackups];
   const distinct = shown.filter((risk) => kept.length === 0 || !redundant.includes(risk));
-  return [...accessRisks(facts), ...distinct, ...refreshRisks(facts)];
+  const ofCas = shownCaProblems(facts).map(
+    ({ kind, text, remedy }): Risk => ({ id: `ca-${kind}`, text, remedy }),
+  );
+  return [...accessRisks(facts), ...distinct, ...refreshRisks(facts), ...ofCas];
 }
+
+export const shownCaProblems = (facts: RiskFacts): readonly CaProblem[] =>
+  (facts.caProblems ?? []).filter(({ kind }) => !isIgnored(`ca-${kind}`, facts));
 
 /** Hosts that have yet to roll back appear offline, so the usual remedies would not help. */
 const duringRollback = (risk: Risk): Risk =>

@@ -172,6 +172,15 @@ const SCENARIOS: readonly Scenario[] = [
     firing: during('BzzzAccessFork', 'BzzzUsersRefused'),
   },
   {
+    name: "a CA's list is not renewed and its certificate expires, until both are fixed",
+    series: {
+      ...RUNNING,
+      [`bzzz_ca_problems${on('a', ',problem="list"')}`]: outage(0, 1),
+      [`bzzz_ca_problems${on('a', ',problem="certificate"')}`]: outage(0, 1),
+    },
+    firing: during('BzzzCaProblem', 'BzzzRevocationListOld'),
+  },
+  {
     name: 'events keep occurring, and then stop',
     series: {
       ...RUNNING,

@@ -5,7 +5,13 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
-import { beginRun, formatFile, lastRun, NEWEST_FORMAT } from '../../src/storage/format.ts';
+import {
+  beginRun,
+  encodeFormatRow,
+  formatFile,
+  lastRun,
+  NEWEST_FORMAT,
+} from '../../src/storage/format.ts';
 import { DATA_FORMAT, inNamespace, type Migration } from '../../src/storage/migrations.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { memoryKeyValue } from '../support/world.ts';
@@ -17,6 +23,11 @@ beforeEach(async () => {
   file = formatFile(join(root, 'db'));
 });
 afterEach(() => rm(root, { recursive: true, force: true }));
+
+it('fits all features into the 64 bytes that older releases read', () => {
+  const features = ['identity', 'recovery', 'blocks', 'access', 'ca'];
+  expect(encodeFormatRow(Number.MAX_SAFE_INTEGER, features).length).toBeLessThanOrEqual(64);
+});
 
 /** A migration that marks every key with the number of times that it has run. */
 const marking: Migration = {

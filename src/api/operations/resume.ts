@@ -24,7 +24,7 @@ const item = z.strictObject({
     .array(z.string())
     .readonly()
     .optional()
-    .meta({ description: 'The users of an access list' }),
+    .meta({ description: "The users of an access list, or the gap in a CA's inventory" }),
 });
 
 const listSuspended = operation({

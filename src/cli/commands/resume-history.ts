@@ -3,7 +3,7 @@
  * daemon verifies every list again; the checks here explain a wrong file before anything changes.
  * @module
  */
-import { HISTORY_FILE_BYTES, parseHistory } from '../../access/history-file.ts';
+import { parseHistory } from '../../access/history-file.ts';
 import { decodeSignedList, encodeSignedList, type SignedList } from '../../access/list.ts';
 import { PAGE_LISTS } from '../../access/replication/wire.ts';
 import type { ListHash } from '../../access/types.ts';
@@ -11,12 +11,8 @@ import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId } from '../../base/brands.ts';
 import { joinNames } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { fileText } from '../../base/file-text.ts';
-import { limitText } from '../../base/size-text.ts';
 import { INSTALL_LIST } from '../../node/users/advice.ts';
 import type { ControlClient } from '../terminal/client.ts';
-import type { Context } from '../terminal/context.ts';
-import { checkOneStdin, readFileOrStdin } from '../terminal/input.ts';
 import { ListGraph } from './users/list-graph.ts';
 
 /** The lists in each file. */
@@ -58,27 +54,18 @@ export async function laterLists(
   );
 }
 
-const tooLarge = (file: string): BzzzError =>
-  new BzzzError('TOO_LARGE', `${file} is larger than ${limitText(HISTORY_FILE_BYTES)}`, {
-    hint: 'specify a file created by `bzzz access export --history`',
-  });
-
 /** @returns the number of lists that were applied. */
 export async function applyHistories(
-  { io }: Context,
   client: ControlClient,
-  files: readonly string[],
+  texts: ReadonlyMap<string, string>,
 ): Promise<number> {
-  checkOneStdin(files);
   const access = await client.invoke('GET /v1/access');
   const clusterId = access.clusterId as ClusterId;
   const histories = new Map<string, readonly SignedList[]>();
-  for (const file of files) {
-    const bytes = await readFileOrStdin(file, io.stdin, HISTORY_FILE_BYTES, tooLarge);
-    histories.set(file, parseHistory(fileText(bytes), clusterId, file));
-  }
+  for (const [file, text] of texts) histories.set(file, parseHistory(text, clusterId, file));
   if (access.list === null) {
-    throw new BzzzError('CONFLICT', `this host has no access list for ${files[0]} to continue`, {
+    const [file] = texts.keys();
+    throw new BzzzError('CONFLICT', `this host has no access list for ${file} to continue`, {
       hint: INSTALL_LIST,
     });
   }

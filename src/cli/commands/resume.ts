@@ -23,8 +23,12 @@ type Item = Readonly<Record<'kind' | 'id' | 'name' | 'detail', string>> & {
 /** The default timeout. Each item takes a synced write. */
 const RESUME_MS = 120_000;
 
-const UNREVIEWED =
-  'the access list may lack recent removals; check its users, and repeat any `bzzz user remove` that is missing';
+/** By kind of item, the warning for a resume without a prompt. */
+const UNREVIEWED = {
+  access:
+    'the access list may lack recent removals; check its users, and repeat any `bzzz user remove` that is missing',
+  ca: 'a CA may lack recent revocations; pass any later list to `bzzz resume FILE`, or repeat `bzzz cert revoke`',
+} as const;
 
 const labelOf = ({ kind, name }: Item): string => `${kind}:${name}`;
 
@@ -44,7 +48,7 @@ function select(all: readonly Item[], labels: readonly string[]): readonly Item[
   if (unknown !== undefined) {
     throw new BzzzError('NOT_FOUND', `no file or suspended item is named ${unknown}`, {
       why: 'nothing was resumed',
-      hint: 'specify history files, or items as `bzzz resume --list` shows them, such as token:ci',
+      hint: 'specify history files, revocation lists, or items as `bzzz resume --list` shows them, such as token:ci',
     });
   }
   return labels.length === 0 ? all : all.filter((item) => labels.includes(labelOf(item)));
@@ -89,23 +93,27 @@ async function resume(
   const files = args.filter((arg) => !known.has(arg) && (arg === '-' || existsSync(arg)));
   const labels = args.filter((arg) => !files.includes(arg));
   let chosen = list ? [] : select(state.suspended, labels);
-  let applied = 0;
+  let counts = { applied: 0, merged: 0 };
   if (files.length > 0) {
-    applied = await (await import('./resume-history.ts')).applyHistories(context, client, files);
-    if (!context.json && !context.quiet)
-      context.io.err.write(`applied ${counted(applied, 'later version')} of the access list\n`);
+    counts = await (await import('./resume-files.ts')).applyFiles(context, client, files);
     state = await client.invoke('GET /v1/resume');
-    chosen = select(state.suspended, labels);
+    // An item may have caught up in the meantime.
+    chosen = state.suspended.filter(
+      (item) => labels.length === 0 || labels.includes(labelOf(item)),
+    );
   }
   if (chosen.length > 0) {
     if (!yes && labels.length === 0) await confirmAll(context, chosen, state.warnings);
-    else if (chosen.some(({ kind }) => kind === 'access')) context.warn([UNREVIEWED]);
+    else {
+      for (const [kind, warning] of Object.entries(UNREVIEWED))
+        if (chosen.some((item) => item.kind === kind)) context.warn([warning]);
+    }
     const json = { items: chosen.map(({ kind, id }) => ({ kind, id })) };
     await client.invoke('POST /v1/resume', { json, timeoutMs: context.timeoutMs ?? RESUME_MS });
     state = await client.invoke('GET /v1/resume');
   }
   context.result(
-    { resumed: chosen, applied, ...state },
+    { resumed: chosen, ...counts, ...state },
     ({ resumed, suspended, warnings, restore }) =>
       itemsText('resumed', resumed) +
       (itemsText('suspended', suspended) || 'nothing is suspended\n') +
@@ -120,16 +128,16 @@ async function resume(
 export function addResume(program: Command, act: Act): void {
   program
     .command('resume')
-    .description('Review and reactivate the users and API tokens that a restore suspended')
+    .description('Review and reactivate the users, API tokens and CAs that a restore suspended')
     .examples(
       'bzzz resume',
       'bzzz resume --list',
-      'bzzz resume team.history',
+      'bzzz resume team.history tls.crl',
       'bzzz resume token:vault token:ci',
     )
     .argument(
       '[items...]',
-      'Items to resume, such as token:ci (default: all, after a prompt), and files from `access export --history` to apply first',
+      'Items to resume, such as token:ci (default: all, after a prompt), and files to apply first: revocation lists, or the output of `access export --history`',
     )
     .option('--list', 'Only show the suspended items and the progress of the restore')
     .option('--yes', 'Resume all items without a prompt')

@@ -221,7 +221,11 @@ export async function runRestore(
   else if (force) await confirm(context, flags.yes, () => restorePrompt(config.dataDir, cluster));
 
   const paths = await prepareDataDir(config.dataDir);
-  const { replaced = null, unopened } = await restoreSnapshot(paths, restore, {
+  const {
+    replaced = null,
+    unopened,
+    skipped,
+  } = await restoreSnapshot(paths, restore, {
     random: systemRandom,
     clock: systemClock,
     log: SILENT,
@@ -231,7 +235,7 @@ export async function runRestore(
   });
   for (const [why, keys] of Map.groupBy(unopened, ([, reason]) => reason))
     warn(`cannot open this host's share of ${keys.map(([name]) => name).join(', ')}: ${why}`);
-  warn(...restoreWarnings(state, config));
+  warn(...skipped, ...restoreWarnings(state, config));
   const result = {
     host: snapshot.nameOf(state.peerId),
     peerId: state.peerId,

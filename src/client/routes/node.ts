@@ -222,6 +222,74 @@ export interface NodeRoutes {
   'POST /v1/shutdown': { result: { stopping: true } };
   'GET /livez': { query: { verbose?: Flag }; result: { live: true } };
   'POST /v1/snapshot/kept': { body: { digest: string }; result: { digest: string } };
+  'GET /v1/ca': {
+    result: {
+      name: string;
+      keyId: string;
+      suite: Suite;
+      publicKey: string;
+      ca:
+        | { kind: 'ssh' }
+        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+      allow: string[];
+      isAdopted: boolean;
+      isRetired: boolean;
+      isWaiting: boolean;
+      chain: { pem: string; until: string } | null;
+      list: { number: string; from: string; until: string; entries: number } | null;
+      usage: { rows: number; bytes: number; fraction: number };
+    }[];
+  };
+  'GET /v1/ca/{key}': {
+    path: { key: string };
+    result: {
+      name: string;
+      keyId: string;
+      suite: Suite;
+      publicKey: string;
+      ca:
+        | { kind: 'ssh' }
+        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+      allow: string[];
+      isAdopted: boolean;
+      isRetired: boolean;
+      isWaiting: boolean;
+      chain: { pem: string; until: string } | null;
+      list: { number: string; from: string; until: string; entries: number } | null;
+      usage: { rows: number; bytes: number; fraction: number };
+    };
+  };
+  'GET /v1/ca/{key}/certificates': {
+    path: { key: string };
+    query: {
+      name?: string;
+      user?: string;
+      serial?: string;
+      expiresAfter?: string;
+      expiresBefore?: string;
+      after?: string;
+      limit?: string;
+    };
+    result: {
+      entries: {
+        id: string;
+        serial: string;
+        subject: string;
+        names: string[];
+        role: 'client' | 'server';
+        from: string;
+        until: string;
+        state: 'valid' | 'expired' | 'revoked' | 'possibly-issued';
+        isDisputed: boolean;
+        source: 'manual' | 'acme' | 'listener' | 'import';
+        via: string;
+        by: string;
+      }[];
+      next: string | null;
+      silent: string[];
+      isComplete: boolean;
+    };
+  };
   'GET /v1/recovery': {
     result: {
       clusterId: string;

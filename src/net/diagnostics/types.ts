@@ -4,8 +4,10 @@
  * JSON, so their field names are fixed.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
+import type { CaProblem } from '../../ca/health.ts';
 import type { IgnorableWarning } from '../../config/settings-host.ts';
 
 /**
@@ -203,6 +205,7 @@ export interface Risk extends Advice {
     | 'access-suspended'
     | 'snapshot-failed'
     | 'recovery-mismatch'
+    | `ca-${CaProblem['kind']}`
     | IgnorableWarning;
 }
 

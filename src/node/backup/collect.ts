@@ -21,12 +21,14 @@ import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { KeyId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock, KeyValue } from '../../base/ports.ts';
+import type { CaState } from '../../ca/state/ca-state.ts';
 import type { Keystore, StoredShare } from '../../mpc/keys/keystore.ts';
 import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';
 import { SEALS_TABLE } from '../../mpc/redundancy/seal-rows.ts';
 import { SESSION_PREFIXES } from '../../mpc/sessions/store.ts';
 import type { RosterService } from '../../roster/service.ts';
 import type { NodeFiles } from '../../storage/cluster.ts';
+import { caItems } from './authorities.ts';
 import { type Backup, type BackupItem, type BackupShare, STOPPED } from './contents.ts';
 
 /** The node components that a backup reads. */
@@ -42,7 +44,8 @@ export interface CollectDeps {
   readonly boot: number;
   readonly clock: Clock;
   /** Supplies the TLS key and the tokens. Undefined for a simulated host, which has no API. */
-  readonly hostState?: { backupItems(): AsyncIterable<BackupItem> };
+  readonly hostState?: { backupItems(hasCa: boolean): AsyncIterable<BackupItem> };
+  readonly authorities?: { list(): readonly { readonly state: CaState }[] };
 }
 
 /**
@@ -65,6 +68,8 @@ const ROWS: readonly (readonly [table: string, prefix: string])[] = [
   ['changes', ''],
   // Seal sets and host seals, which only recovery keys can open.
   [SEALS_TABLE, ''],
+  // The CA to which each name of the listener belongs.
+  ['ca-names', ''],
   // Members' addresses.
   ['network', ''],
 ];
@@ -94,7 +99,7 @@ export function collect(deps: CollectDeps, onCorrupt?: OnCorrupt): Backup {
 }
 
 async function* itemsOf(
-  { store, keystore, roster, hostState }: CollectDeps,
+  { store, keystore, roster, hostState, authorities }: CollectDeps,
   onCorrupt: OnCorrupt | undefined,
 ): AsyncGenerator<BackupItem> {
   const sessions = store.sub('sessions');
@@ -107,7 +112,8 @@ async function* itemsOf(
       if (table === 'sessions' && prefix === 'k/') yield* sessionOf(sessions, key.slice(2));
     }
   }
-  yield* hostState?.backupItems() ?? [];
+  const managed = authorities?.list() ?? [];
+  yield* hostState?.backupItems(managed.length > 0) ?? [];
   const written = new Set<SessionId>();
   async function* pendingShares(): AsyncGenerator<BackupItem> {
     for (const id of await keystore.pendingSessions()) {
@@ -125,6 +131,7 @@ async function* itemsOf(
     yield* shareOf('active', id, () => keystore.disabledShare(id), onCorrupt);
   }
   yield* pendingShares();
+  for (const { state } of managed) yield* caItems(store, state);
 }
 
 async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {

@@ -10,6 +10,7 @@ import type { ClusterId } from '../../base/brands.ts';
 import { decode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { CA_LIMITS } from '../../ca/types.ts';
 import { Secret } from '../../mpc/secret.ts';
 import type { BackupResponse } from '../schemas/schemas.ts';
 
@@ -57,8 +58,11 @@ export const headSchema = z.strictObject(headFields);
 /** The backup's header, which identifies the node. `identity` is secret. */
 export type BackupHead = Readonly<z.infer<typeof headSchema>>;
 
+/** The largest row is a CA's revocation list. Releases before 0.4 accept only 256 KiB. */
+export const ROW_BYTES = CA_LIMITS.listBytes;
+
 /** A key and value from the embedded store. */
-export const rowSchema = z.tuple([z.string().max(1_024), bytes(2 * LIMITS.recordBytes)]);
+export const rowSchema = z.tuple([z.string().max(1_024), bytes(ROW_BYTES)]);
 
 export const tableName = z.string().max(64);
 

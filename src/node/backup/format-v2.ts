@@ -17,7 +17,6 @@
 import { z } from 'zod';
 import { decode, encode } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
 import { wipe } from '../../mpc/keys/sharefile.ts';
 import { reveal } from '../../mpc/secret.ts';
 import { decryptChunks, encryptChunks } from './chunks.ts';
@@ -28,6 +27,7 @@ import {
   type DecryptedBackup,
   decodePart,
   headSchema,
+  ROW_BYTES,
   rowSchema,
   shareSchema,
   tableName,
@@ -48,7 +48,7 @@ const VERSION = 2;
  * The maximum size of an entry: the largest row value, plus room for the table name, the row's key
  * and the CBOR encoding. A share is smaller.
  */
-const ENTRY_BYTES = 2 * LIMITS.recordBytes + 2_048;
+const ENTRY_BYTES = ROW_BYTES + 2_048;
 
 const headerSchema = z.strictObject({
   v: z.literal(VERSION),

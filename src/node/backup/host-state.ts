@@ -170,7 +170,7 @@ export class HostStateReader {
   }
 
   /** Yields the rows that a backup adds for the listener, the access lists and all tokens. */
-  async *backupItems(): AsyncGenerator<BackupItem> {
+  async *backupItems(hasCa = false): AsyncGenerator<BackupItem> {
     const { files, tokens, accessLists, random } = this.#deps;
     const listener = await this.#listener();
     const [plain, identity] = [encode(listener), privateKeyToProtobuf(files.key)];
@@ -183,6 +183,7 @@ export class HostStateReader {
     // Releases 0.2 and 0.3 would ignore these features. This row keeps their daemons from starting.
     const features = hasList(await this.#recoveryRows()) ? ['recovery'] : [];
     if (lists.length > 0) features.push('access');
+    if (hasCa) features.push('ca');
     if (features.length > 0) yield { table: 'node', row: ['format', encodeFormatRow(0, features)] };
   }
 

@@ -42,7 +42,9 @@ export async function openAuthorities(deps: Deps): Promise<Authorities> {
     keys.set(key.keyId, key);
     return true;
   };
-  for (const entry of keyring.list()) track(entry);
+  // After a restore, older CAs take precedence for their creator's quota and for their URL.
+  for (const entry of keyring.list().toSorted((a, b) => a.knownSinceMs - b.knownSinceMs))
+    track(entry);
   const authorities = await Authorities.open({
     ...rest,
     kv,

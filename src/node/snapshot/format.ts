@@ -21,7 +21,8 @@ import type { Signer } from '../../base/ports.ts';
 import { limitText } from '../../base/size-text.ts';
 import { filesSummarySchema } from './files.ts';
 
-const VERSION = 1;
+/** Version 2 adds managed CAs. A snapshot without them has version 1. */
+const VERSION = 2;
 const DOMAIN = 'bzzz/snapshot/1';
 const HEAD = 'bzzz-snapshot.json';
 const MANIFEST = 'manifest.json';
@@ -32,7 +33,7 @@ const END = new Uint8Array(2 * BLOCK);
 const NAME = /^\w[\w.-]*(?:\/\w[\w.-]*)*$/;
 const NAME_BYTES = 100;
 const ENTRY_BYTES = 4 * 1_048_576;
-/** The total size of the entries other than stored files. A reader keeps these in memory. */
+/** The total size of the entries other than stored files and CAs. A reader keeps these in memory. */
 const METADATA_BYTES = 256 * 1_048_576;
 
 export interface Entry {
@@ -65,10 +66,11 @@ export interface Manifest extends Head, Outcome {
 }
 
 export const isStoredFile = ({ name }: Entry): boolean => name.startsWith('files/');
+export const isCaEntry = ({ name }: Entry): boolean => name.startsWith('ca/');
 
 const paddingOf = (size: number): Uint8Array => END.subarray(0, -size & (BLOCK - 1));
 const metadataBytes = (entry: Entry): number =>
-  isStoredFile(entry) ? 0 : BLOCK + entry.bytes.length;
+  isStoredFile(entry) || isCaEntry(entry) ? 0 : BLOCK + entry.bytes.length;
 const octal = (value: number, digits: number): string =>
   `${value.toString(8).padStart(digits, '0')}\0`;
 
@@ -100,8 +102,8 @@ export class ArchiveWriter {
     this.#head = head;
   }
 
-  start(): Uint8Array {
-    return this.add(jsonEntry(HEAD, { version: VERSION, ...this.#head }));
+  start(hasCa = false): Uint8Array {
+    return this.add(jsonEntry(HEAD, { version: hasCa ? VERSION : 1, ...this.#head }));
   }
 
   /** @throws TOO_LARGE if no reader would accept the archive. */
@@ -172,7 +174,7 @@ export class ArchiveReader implements AsyncDisposable {
     }
     const entry = await this.#next();
     const { version } = this.#parse(entry, wireObject({ version: z.int().min(1) }));
-    if (version !== VERSION) {
+    if (version > VERSION) {
       throw new BzzzError('SCHEMA_TOO_NEW', `snapshot ${this.#file} has an unknown format`, {
         why: `its format version is ${version}, so it is from a newer release or was modified`,
         hint: 'use the version of bzzz that saved it',

@@ -1,6 +1,6 @@
 /**
- * Reads and verifies a snapshot without a daemon. Stored files are checked as they stream past.
- * The other entries are buffered, and parsed only after the signature has been verified.
+ * Reads and verifies a snapshot without a daemon. Stored files and CAs are checked as they stream
+ * past. The other entries are buffered, and parsed only after the signature has been verified.
  * @module
  */
 import { setImmediate } from 'node:timers/promises';
@@ -19,6 +19,7 @@ import { SAVED_LISTS } from '../backup/access-lists.ts';
 import { rowSchema } from '../backup/contents.ts';
 import { fileSource } from '../backup/file-io.ts';
 import { scratchStore } from '../backup/scratch-store.ts';
+import { caPart } from './authorities.ts';
 import {
   type CheckedHostSeal,
   Completeness,
@@ -31,6 +32,7 @@ import {
   ArchiveReader,
   damagedSnapshot,
   type Entry,
+  isCaEntry,
   isStoredFile,
   type Manifest,
 } from './format.ts';
@@ -54,8 +56,11 @@ export interface SnapshotContents {
 }
 
 export interface Snapshot extends SnapshotContents {
-  /** Reads the stored files again. If the file has changed, it throws before it ends. */
-  files(): AsyncGenerator<Entry>;
+  /**
+   * Reads the stored files again. If the file has changed, it throws before it ends.
+   * @param onCaEntry receives the CAs' entries in the same pass. Only their syntax has been checked.
+   */
+  files(onCaEntry?: (entry: Entry) => Promise<void>): AsyncGenerator<Entry>;
 }
 
 interface ReadOptions {
@@ -76,12 +81,15 @@ export async function openSnapshot(
   const contents = await readSnapshot(path, source(), options);
   return {
     ...contents,
-    async *files() {
+    async *files(onCaEntry) {
       await using reader = new ArchiveReader(
         watched(path, source(), { ...options, onProgress() {} }),
         path,
       );
-      for await (const entry of reader.entries()) if (isStoredFile(entry)) yield entry;
+      for await (const entry of reader.entries()) {
+        if (isStoredFile(entry)) yield entry;
+        else if (isCaEntry(entry)) await onCaEntry?.(entry);
+      }
       if ((await reader.manifest()).digest === contents.manifest.digest) return;
       throw new BzzzError('CONFLICT', `snapshot ${path} was replaced while it was being read`, {
         hint: 'run the command again',
@@ -108,7 +116,8 @@ export async function readSnapshot(
   const files = new FilesChecker(await reader.head());
   const entries = new BufferedEntries();
   for await (const entry of reader.entries()) {
-    await verifying(() => (isStoredFile(entry) ? files : entries).add(entry));
+    if (isCaEntry(entry)) await verifying(() => caPart.decode(entry.bytes));
+    else await verifying(() => (isStoredFile(entry) ? files : entries).add(entry));
   }
   const manifest = await reader.manifest();
   await verifying(() => files.finish(manifest.files));

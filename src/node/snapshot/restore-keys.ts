@@ -91,7 +91,11 @@ export function planKeyRecovery(
 }
 
 /** A host that rejoins starts from a proven state, and learns the rest from the other holders. */
-function initialEntry({ entry, sets }: SnapshotKey, self: PeerId, isRejoining: boolean): KeyEntry {
+export function initialEntry(
+  { entry, sets }: SnapshotKey,
+  self: PeerId,
+  isRejoining: boolean,
+): KeyEntry {
   const proven = isRejoining && !entry.retirement ? sets.find(isProven)?.entry : undefined;
   const { key, state, isPortable, retirement } = proven ?? entry;
   if (!retirement && !sameHolders(state.config, key)) {

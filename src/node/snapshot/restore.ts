@@ -6,6 +6,9 @@ import { ACCESS_TABLE } from '../../access/replication/store.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyValue } from '../../base/ports.ts';
+import { formatOf } from '../../ca/format.ts';
+import { managedKeyOf } from '../../ca/managed-key.ts';
+import { CA_TABLE } from '../../ca/state/rows.ts';
 import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';
 import type { RecoveryKey } from '../../mpc/protection/recovery-key.ts';
 import type { RecoveryEntry } from '../../mpc/protection/recovery-list.ts';
@@ -17,6 +20,7 @@ import type { DataDirPaths } from '../../storage/datadir.ts';
 import { formatFile, raiseFormat } from '../../storage/format.ts';
 import { markRestored } from '../backup/abstention.ts';
 import { suspendedRows } from '../backup/access-lists.ts';
+import { markAuthoritiesRestored } from '../backup/authorities.ts';
 import type { HostState } from '../backup/host-state.ts';
 import {
   foreignData,
@@ -24,11 +28,12 @@ import {
   restoreHost,
   type SavedHost,
 } from '../backup/restore.ts';
+import { CaImporter } from './authorities.ts';
 import { isOwnRow } from './contents.ts';
 import { importFiles } from './files-import.ts';
 import type { Snapshot } from './read.ts';
 import type { AccessRestore } from './restore-access.ts';
-import { type KeyDeps, restoreKeys } from './restore-keys.ts';
+import { initialEntry, type KeyDeps, restoreKeys } from './restore-keys.ts';
 
 /** What the owner has reviewed. */
 export interface SnapshotRestore {
@@ -60,24 +65,45 @@ export async function checkTarget(
 }
 
 /**
- * @returns the folder with the previous data, and the seals that did not open (see `restoreKeys`).
+ * @returns the folder with the previous data, the seals that did not open (see `restoreKeys`), and
+ * the CA state that did not verify.
  * @throws the errors of `restoreHost`; BAD_MESSAGE or CONFLICT if the file has changed.
  */
 export async function restoreSnapshot(
   paths: DataDirPaths,
   restore: SnapshotRestore,
   options: RestoreOptions & Pick<KeyDeps, 'clock' | 'log'>,
-): Promise<{ replaced: string | undefined; unopened: ReadonlyMap<string, string> }> {
+): Promise<{
+  replaced: string | undefined;
+  unopened: ReadonlyMap<string, string>;
+  skipped: readonly string[];
+}> {
   const { snapshot, state, access, list, recoveryKeys, hosts, isInDoubt } = restore;
   const { clusterId, createdAtMs, digest } = snapshot.manifest;
   const self = state.peerId;
   let unopened: ReadonlyMap<string, string> = new Map();
+  let skipped: readonly string[] = [];
   const fill: SavedHost['fill'] = async (root, source, staged) => {
     await raiseFormat(root, formatFile(staged.db), 'recovery');
     await restoreRoster(root, restore);
     const files = blockFiles(staged.db, root);
     const target = { ...options, view: snapshot.chain.view, self, files };
-    await importFiles(root, snapshot.files(), target);
+    const keys = [...snapshot.keys.values()];
+    const entries = keys.map((key) => initialEntry(key, self, hosts === undefined));
+    const managed = entries.flatMap((entry) => managedKeyOf(entry) ?? []);
+    const importer = new CaImporter(managed, { ...options, kv: root.sub(CA_TABLE), formatOf });
+    await importFiles(
+      root,
+      snapshot.files((entry) => importer.add(entry)),
+      target,
+    );
+    skipped = importer.warnings;
+    // A key may be managed only in its newest state, which this host learns later.
+    await markAuthoritiesRestored(
+      root,
+      [...entries, ...keys.map(({ entry }) => entry)],
+      createdAtMs,
+    );
     for (const { state: proof, host, recipient, seal } of snapshot.hostSeals.values()) {
       if (proof !== 'disputed')
         await restoreHostSeal(root.sub(SEALS_TABLE), { host, recipient, seal });
@@ -85,7 +111,6 @@ export async function restoreSnapshot(
     for (const row of state.recoveryList) await root.sub(RECOVERY_TABLE).put(...row);
     for (const row of suspendedRows(access.chain)) await root.sub(ACCESS_TABLE).put(...row);
     // The keys come last, because the lifetime of the pass begins with them.
-    const keys = [...snapshot.keys.values()];
     const saved = { clusterId, self, createdAtMs, list, hosts, keys, isInDoubt };
     unopened = await restoreKeys(root, saved, recoveryKeys, { ...options, source });
   };
@@ -96,7 +121,7 @@ export async function restoreSnapshot(
     boot: 0,
     fill,
   };
-  return { replaced: await restoreHost(paths, host, options), unopened };
+  return { replaced: await restoreHost(paths, host, options), unopened, skipped };
 }
 
 async function restoreRoster(

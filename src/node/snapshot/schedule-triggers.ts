@@ -1,10 +1,13 @@
 /**
  * Decides which changes in the cluster call for an automatic snapshot. Refreshes and stored files do
- * not: a snapshot outlives refreshes, and files are saved daily.
+ * not: a snapshot outlives refreshes, and files are saved daily. The same goes for issued
+ * certificates and renewed revocation lists.
  * @module
  */
 import { sha256, toHex } from '../../base/bytes.ts';
 import { encode } from '../../base/codec.ts';
+import type { Authorities } from '../../ca/service/authorities.ts';
+import type { CaState } from '../../ca/state/ca-state.ts';
 import type { LiveSettings } from '../../config/live-settings.ts';
 import type { Keyring } from '../../mpc/keys/keyring.ts';
 import type { Party } from '../../mpc/service/party.ts';
@@ -15,22 +18,38 @@ interface TriggerDeps {
   readonly roster: RosterService;
   readonly keyring: Keyring;
   readonly party: Pick<Party, 'protection' | 'sealSets'>;
+  readonly authorities: Pick<Authorities, 'list' | 'onChange'>;
   readonly settings: LiveSettings;
 }
 
 const hashOf = (value: unknown): string => toHex(sha256(encode(value)));
 
+export const caFingerprint = ({ key, chain, lists: { state } }: CaState): string =>
+  hashOf([
+    key.keyId,
+    chain?.certificates ?? [],
+    state.newest !== undefined,
+    [...state.entries.keys()].sort(),
+  ]);
+
 export function snapshotTriggers({
   roster,
   keyring,
   party,
+  authorities,
   settings,
 }: TriggerDeps): Pick<ScheduleDeps, 'fingerprint' | 'subscribe' | 'settings'> {
   const { protection, sealSets } = party;
   return {
     settings: () => settings.current,
-    subscribe: (listener) =>
-      [roster, keyring, protection, sealSets, settings].map((source) => source.onChange(listener)),
+    subscribe: (listener) => [
+      ...[roster, keyring, protection, sealSets, settings].map((source) =>
+        source.onChange(listener),
+      ),
+      authorities.onChange((_, change) => {
+        if (change !== 'inventory') listener();
+      }),
+    ],
     fingerprint() {
       if (roster.status !== 'member') return undefined;
       const keys = keyring.list().filter(({ retirement }) => retirement === undefined);
@@ -46,6 +65,10 @@ export function snapshotTriggers({
         protection.list,
         // A host seal changes with its host's tokens and access list.
         protection.list.map(({ peerId }) => sealSets.hosts.get(peerId)?.seal ?? null),
+        ...authorities
+          .list()
+          .map(({ state: ca }) => caFingerprint(ca))
+          .sort(),
       ]);
       return { state, uncovered: uncovered.length === 0 ? '' : hashOf(uncovered.sort()) };
     },

@@ -7,6 +7,8 @@
 import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Clock, KeyValue, KeyValueRow, Logger, Signer } from '../../base/ports.ts';
+import type { Authorities } from '../../ca/service/authorities.ts';
+import { CA_TABLE } from '../../ca/state/rows.ts';
 import { verifySealSet } from '../../mpc/redundancy/seal-set.ts';
 import type { Party } from '../../mpc/service/party.ts';
 import type { RosterService } from '../../roster/service.ts';
@@ -14,6 +16,7 @@ import { loadRoster } from '../../roster/store.ts';
 import { type ListSource, recentLists } from '../backup/access-lists.ts';
 import { scratchStore } from '../backup/scratch-store.ts';
 import type { Records } from '../records/records.ts';
+import { caEntries } from './authorities.ts';
 import {
   accessEntries,
   Completeness,
@@ -32,6 +35,7 @@ export interface SnapshotDeps {
   readonly roster: Pick<RosterService, 'view' | 'exclusive'>;
   readonly party: Pick<Party, 'protection' | 'sealSets' | 'redundancy'>;
   readonly accessLists: ListSource;
+  readonly authorities: Pick<Authorities, 'list'>;
   readonly records: Records;
   readonly signer: Signer;
   readonly clock: Clock;
@@ -117,7 +121,8 @@ export class SnapshotMaker {
     });
     const pack = (entries: readonly Entry[]): Uint8Array =>
       Buffer.concat(entries.map((entry) => writer.add(entry)));
-    yield writer.start();
+    const authorities = this.#deps.authorities.list();
+    yield writer.start(authorities.length > 0);
     const addresses = await this.#rows('network');
     yield pack([...rowEntries('roster', rosterRows), ...rowEntries('network', addresses)]);
 
@@ -136,6 +141,10 @@ export class SnapshotMaker {
       yield pack(hostEntries(hostSeal));
     }
     yield pack(accessEntries(await recentLists(this.#deps.accessLists)));
+    for (const { state } of authorities) {
+      for await (const entry of caEntries(this.#deps.store.sub(CA_TABLE), state))
+        yield writer.add(entry);
+    }
 
     await using _closed = files;
     let next = await files.next();

@@ -6,6 +6,7 @@
  */
 import { clockOffsetText } from '../../base/duration-text.ts';
 import { UPGRADE_PATH } from '../../base/hints.ts';
+import { CA_PROBLEMS } from '../../ca/health.ts';
 import { voterWarnings } from '../../election/status.ts';
 import { majorityOffset } from '../../net/clock-skew.ts';
 import type {
@@ -218,6 +219,7 @@ export const CLUSTER_RULES: readonly Rule[] = [
   risk('snapshot-failed', 'warning'),
   risk('no-snapshot', 'warning'),
   risk('snapshot-old', 'warning'),
+  ...CA_PROBLEMS.map((kind) => risk(`ca-${kind}`, 'warning')),
   {
     id: 'status',
     level: 'warning',

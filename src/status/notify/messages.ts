@@ -11,6 +11,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
 import { unidentifiedWarning } from '../../base/named-token.ts';
+import type { CaProblem } from '../../ca/health.ts';
 import { type Naming, remedyText } from '../../mpc/redundancy/remedy-text.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { Note, Risk } from '../../net/diagnostics/types.ts';
@@ -48,6 +49,8 @@ export const RISK_EVENTS = {
 } as const satisfies Record<string, Risk['id'] | `access-${string}`>;
 export type RiskEvent = keyof typeof RISK_EVENTS;
 
+type CaEvent = `ca.${CaProblem['kind']}`;
+
 export interface Notification {
   readonly event:
     | 'approval.pending'
@@ -57,6 +60,7 @@ export interface Notification {
     | 'token.expiring'
     | 'token.expired'
     | `user.${ExpiryState}`
+    | CaEvent
     | KeyEvent
     | RiskEvent;
   readonly text: string;
@@ -232,8 +236,8 @@ export function keyNotification(
 }
 
 export function riskNotification(
-  event: RiskEvent,
-  risks: readonly Note[],
+  event: RiskEvent | CaEvent,
+  risks: readonly Pick<Note, 'text'>[],
   observer: string,
 ): Notification {
   // The cause of a failure can contain the names of stored files.

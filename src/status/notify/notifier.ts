@@ -18,6 +18,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every, Timer } from '../../base/task.ts';
+import type { CaProblem } from '../../ca/health.ts';
 import type { PendingApproval } from '../../mpc/runtime/decisions.ts';
 import type { NotifyState } from '../../net/announcement.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
@@ -28,7 +29,7 @@ import { accessNotes, accessRisks, dueUsers, EXPIRY_STATES } from '../access-ris
 import { keysAtRisk } from '../key-risks.ts';
 import type { RiskFacts } from '../risk-facts.ts';
 import { riskFacts } from '../risk-facts.ts';
-import { isIgnored } from '../risks.ts';
+import { isIgnored, shownCaProblems } from '../risks.ts';
 import { snapshotRisks } from '../snapshot-risks.ts';
 import { Debouncer } from './debouncer.ts';
 import { type Body, type BodyFormat, encodeBody, formatFor } from './formats.ts';
@@ -57,6 +58,9 @@ const RETAINED_MS = 3_600_000;
  * changes get longer, because replacing a host proposes one for each of its keys.
  */
 const BATCH = { quietMs: 200, changeQuietMs: 2_000, maxMs: 10_000, requests: 8_192 } as const;
+
+/** Leaves time to finish setting up a CA, and for a host to catch up after a start. */
+const CA_DELAY_MS = 600_000;
 
 /** These delays leave time for retries, and for an operator to set the list on every host. */
 const RISK_DELAYS: readonly (readonly [RiskEvent, ms: number])[] = [
@@ -93,6 +97,7 @@ export class OutageTracker {
   readonly #down = new Debouncer();
   readonly #keys = new Map<KeyEvent, Debouncer>();
   readonly #risks = new Map<RiskEvent, Debouncer>();
+  readonly #cas = new Debouncer();
   readonly #users = { expiring: new Debouncer(), expired: new Debouncer() };
 
   /**
@@ -167,7 +172,27 @@ export class OutageTracker {
       ...report('key.old-shares', retaining, RETAINED_MS),
       ...ofRisks,
       ...ofUsers,
+      ...this.#observeCas(facts, nowMs, delayMs, sends).map(([kind, found]) =>
+        riskNotification(`ca.${kind}`, found.slice(0, MAX_LISTED), self),
+      ),
     ].filter(({ count }) => count > 0);
+  }
+
+  /** Returns the new problems by kind. Only the affected host knows of a restore or its listener. */
+  #observeCas(
+    facts: RiskFacts,
+    nowMs: number,
+    delayMs: number,
+    isSender: boolean,
+  ): readonly [CaProblem['kind'], CaProblem[]][] {
+    const problems = shownCaProblems(facts);
+    const holding = new Set(problems.map(({ occurrence }) => occurrence));
+    const { raised } = this.#cas.observe(holding, nowMs, Math.max(delayMs, CA_DELAY_MS));
+    const due = problems.filter(
+      ({ kind, occurrence }) =>
+        raised.has(occurrence) && (isSender || kind === 'restored' || kind === 'listener'),
+    );
+    return [...Map.groupBy(due, ({ kind }) => kind)];
   }
 }
 

@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { CA_PROBLEMS } from '../../../src/ca/health.ts';
 import type { Facts, Reach, Risk } from '../../../src/net/diagnostics/types.ts';
 import { badSettings, diagnose, RULES } from '../../../src/status/doctor/diagnose.ts';
 import { member, running, stopped } from './facts.ts';
@@ -86,6 +87,7 @@ const CASES: readonly (readonly [Facts, ...string[]])[] = [
   ...(['key-needs-all', 'no-backup', 'backup', 'key-backups'] as const).map(atRisk),
   ...(['recovery-mismatch', 'key-unprotected'] as const).map(atRisk),
   ...(['snapshot-failed', 'no-snapshot', 'snapshot-old'] as const).map(atRisk),
+  ...CA_PROBLEMS.map((kind) => atRisk(`ca-${kind}`)),
   [running({ warnings: ['settings differ; see `bzzz config diff`'] }), 'status'],
 ];
 

@@ -1,0 +1,157 @@
+/**
+ * Finds the conditions of a managed CA that need an operator, each with its remedy. Pure. The texts
+ * count certificates instead of naming them, because they go into support bundles and chat rooms.
+ * @module
+ */
+import { counted } from '../base/counted.ts';
+import { durationText } from '../base/duration-text.ts';
+import { escapeText } from '../base/escape.ts';
+import { isoTime } from '../base/iso-time.ts';
+import {
+  CA_LIMITS,
+  DAY_MS,
+  type Entry,
+  type ListContent,
+  type ManagedKey,
+  type Revocations,
+} from './types.ts';
+
+export const CA_PROBLEMS = [
+  'certificate',
+  'restored',
+  'list',
+  'full',
+  'listener',
+  'overdue',
+] as const;
+
+export interface CaProblem {
+  readonly kind: (typeof CA_PROBLEMS)[number];
+  /** Changes when the problem deserves another notification. */
+  readonly occurrence: string;
+  readonly text: string;
+  readonly remedy: string;
+}
+
+export interface CaFacts {
+  readonly key: Pick<ManagedKey, 'keyId' | 'name' | 'ca' | 'isRetired'>;
+  readonly chainUntil: number | undefined;
+  readonly list: ListContent | undefined;
+  readonly inventoryFraction: number;
+  /** The result of {@link overdueCertificates}. */
+  readonly overdue: readonly Entry[];
+  readonly isWaitingHolder: boolean;
+  readonly renewalError: string | undefined;
+  readonly listenerProblem: string | undefined;
+}
+
+const EXPIRY_NOTICE_MS = 90 * DAY_MS;
+const MAX_LIST_AGE_MS = 2 * DAY_MS;
+const NEARLY_FULL = 0.8;
+
+/** Renewal is due after two thirds of the lifetime. A timer gets half of the rest to act. */
+const overdueAt = ({ from, until }: Entry): number => until - (until - from) / 6;
+
+const usesOf = ({ role, names, subject }: Entry): readonly string[] =>
+  (names.length > 0 ? names : [subject]).map((name) => `${role} ${name}`);
+
+/**
+ * Returns the manual certificates that should have been renewed, in the order in which they became
+ * overdue. Those for less than two days are assumed to be for a single use.
+ */
+export function overdueCertificates(
+  entries: readonly Entry[],
+  revoked: Revocations,
+  wallMs: number,
+): readonly Entry[] {
+  const issued = entries.filter(({ isSigned, serial }) => isSigned && !revoked.has(serial));
+  const late = issued.filter(
+    (one) =>
+      (one.source === 'manual' || one.source === 'import') &&
+      one.until - one.from >= 2 * DAY_MS &&
+      overdueAt(one) <= wallMs,
+  );
+  if (late.length === 0) return [];
+  const lastExpiry = new Map<string, number>();
+  for (const one of issued) {
+    for (const use of usesOf(one))
+      lastExpiry.set(use, Math.max(one.until, lastExpiry.get(use) ?? 0));
+  }
+  return late
+    .filter((one) => usesOf(one).some((use) => lastExpiry.get(use) === one.until))
+    .sort((a, b) => overdueAt(a) - overdueAt(b));
+}
+
+export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[] {
+  const { key, chainUntil, list, overdue, renewalError, listenerProblem } = facts;
+  const { name, ca } = key;
+  if (key.isRetired) return [];
+  const found: CaProblem[] = [];
+  const add = (kind: CaProblem['kind'], text: string, remedy: string, stage = ''): void => {
+    found.push({ kind, occurrence: `${key.keyId} ${kind} ${stage}`, text, remedy });
+  };
+  if (ca.kind === 'x509') {
+    const renew =
+      ca.root === undefined
+        ? `run \`bzzz cert ca ${name} --out FILE\`, and distribute the new root to clients`
+        : `have the parent CA sign the output of \`bzzz cert request ${name}\`, then run \`bzzz cert adopt ${name} --ca-cert FILE\``;
+    if (chainUntil === undefined) add('certificate', `CA ${name} has no certificate`, renew);
+    else if (chainUntil <= wallMs + EXPIRY_NOTICE_MS) {
+      const verb = chainUntil <= wallMs ? 'expired' : 'expires';
+      add(
+        'certificate',
+        `the certificate of CA ${name} ${verb} at ${isoTime(chainUntil)}`,
+        renew,
+        verb,
+      );
+    }
+  }
+  if (facts.isWaitingHolder) {
+    add(
+      'restored',
+      `this host signs no revocation list for CA ${name}, because a restore may have undone revocations`,
+      'start the other holders, or run `bzzz resume FILE` with the latest revocation list',
+    );
+  }
+  const cause = renewalError === undefined ? '' : ` (${escapeText(renewalError)})`;
+  const checkHolders = `check the holders with \`bzzz key show ${name}\`, and run \`bzzz doctor\` on each`;
+  if (list === undefined) {
+    // A new CA has no list for a few seconds.
+    if (cause !== '') add('list', `CA ${name} has no revocation list${cause}`, checkHolders);
+  } else if (wallMs - list.from > MAX_LIST_AGE_MS) {
+    const verb = list.until <= wallMs ? 'expired' : 'expires';
+    const age = `is ${durationText(wallMs - list.from)} old and ${verb} at ${isoTime(list.until)}`;
+    add('list', `the revocation list of CA ${name} ${age}${cause}`, checkHolders, verb);
+  }
+  const checkQuota = (what: string, fraction: number, remedy: string): void => {
+    const text = `the ${what} of CA ${name} has reached ${Math.floor(100 * fraction)}% of its limit`;
+    if (fraction >= NEARLY_FULL) add('full', text, remedy, what);
+  };
+  checkQuota(
+    'inventory',
+    facts.inventoryFraction,
+    `find the busiest requester with \`bzzz cert ls --ca ${name}\`; space is freed a week after each expiry`,
+  );
+  checkQuota(
+    'revocation list',
+    (list?.entries.size ?? 0) / CA_LIMITS.listEntries,
+    'move to a new CA with shorter lifetimes, because a full list accepts no revocations',
+  );
+  if (listenerProblem !== undefined) {
+    add(
+      'listener',
+      `this host cannot serve the URL of CA ${name} (${escapeText(listenerProblem)})`,
+      `check BZZZ_HTTP_LISTEN, and the URL and the holders in \`bzzz key show ${name}\``,
+    );
+  }
+  if (overdue.length > 0) {
+    const days = overdue.reduce((most, { until }) => Math.max(most, (until - wallMs) / DAY_MS), 1);
+    add(
+      'overdue',
+      `CA ${name} has ${counted(overdue.length, 'certificate')} overdue for renewal`,
+      `run \`bzzz cert ls --ca ${name} --expiring ${Math.ceil(days)}d\`, then renew each with \`bzzz cert renew FILE\`, or revoke it`,
+      overdue.at(-1)?.serial,
+    );
+  }
+  return found;
+}

@@ -1,0 +1,95 @@
+/**
+ * Applies the files of `bzzz resume`: histories of the access list, and CAs' revocation lists. A
+ * list's signature identifies its CA. Nothing changes unless every file is recognized.
+ * @module
+ */
+import { HISTORY_FILE_BYTES, isHistory } from '../../access/history-file.ts';
+import { toBase64 } from '../../base/base64.ts';
+import { counted } from '../../base/counted.ts';
+import { BzzzError, errorText } from '../../base/errors.ts';
+import { fileText } from '../../base/file-text.ts';
+import { limitText } from '../../base/size-text.ts';
+import { formatOf } from '../../ca/format.ts';
+import { readList } from '../../ca/state/revocations.ts';
+import { decodeOne } from '../../ca/x509/pem.ts';
+import { caFromJson } from '../../mpc/ca-json.ts';
+import type { AuthorityView } from '../../node/schemas/ca-schemas.ts';
+import type { ControlClient } from '../terminal/client.ts';
+import type { Context } from '../terminal/context.ts';
+import { checkOneStdin, readFileOrStdin } from '../terminal/input.ts';
+import { applyHistories } from './resume-history.ts';
+
+const hint =
+  'specify the output of `bzzz access export --history`, a CRL, or a signed SSH list (not the KRL that sshd reads)';
+
+const tooLarge = (file: string): BzzzError =>
+  new BzzzError('TOO_LARGE', `${file} is larger than ${limitText(HISTORY_FILE_BYTES)}`, { hint });
+
+function listIn(file: string, bytes: Uint8Array, text: string): Uint8Array {
+  if (text.includes('-----BEGIN SSH SIGNATURE-----'))
+    return Buffer.from(`${text.trim().replaceAll(/\r\n?/g, '\n')}\n`);
+  try {
+    return decodeOne(bytes, file, 'revocation list').encoded;
+  } catch (thrown) {
+    throw new BzzzError('BAD_REQUEST', `${file} has the wrong format`, {
+      why: errorText(thrown),
+      hint,
+    });
+  }
+}
+
+function signersOf(
+  file: string,
+  list: Uint8Array,
+  all: readonly AuthorityView[],
+): readonly AuthorityView[] {
+  const signers = all.filter((view) => {
+    const key = { ...view, ca: caFromJson(view.ca), groupKey: Buffer.from(view.publicKey, 'hex') };
+    return readList(formatOf(key), list) !== undefined;
+  });
+  if (signers.length > 0) return signers;
+  throw new BzzzError(
+    'BAD_REQUEST',
+    `${file} was not signed by any of this cluster's managed CAs`,
+    {
+      why: 'it belongs to another CA, or was modified; nothing was changed',
+      hint: 'omit the file, or use another copy',
+    },
+  );
+}
+
+/** @returns the numbers of access lists and of revocation lists that were new to this host. */
+export async function applyFiles(
+  context: Context,
+  client: ControlClient,
+  files: readonly string[],
+): Promise<{ readonly applied: number; readonly merged: number }> {
+  checkOneStdin(files);
+  const histories = new Map<string, string>();
+  const lists: { readonly key: string; readonly list: string }[] = [];
+  for (const file of files) {
+    const bytes = await readFileOrStdin(file, context.io.stdin, HISTORY_FILE_BYTES, tooLarge);
+    const text = fileText(bytes);
+    if (isHistory(text)) histories.set(file, text);
+    else {
+      const list = listIn(file, bytes, text);
+      for (const { keyId } of signersOf(file, list, await client.invoke('GET /v1/ca')))
+        lists.push({ key: keyId, list: toBase64(list) });
+    }
+  }
+  const report = (line: string): void => {
+    if (!context.json && !context.quiet) context.io.err.write(`${line}\n`);
+  };
+  const applied = histories.size > 0 ? await applyHistories(client, histories) : 0;
+  if (histories.size > 0) report(`applied ${counted(applied, 'later version')} of the access list`);
+  let merged = 0;
+  for (const { key, list } of lists) {
+    const { isNew } = await client.invoke('POST /v1/ca/:key/lists', {
+      params: { key },
+      json: { list },
+    });
+    if (isNew) merged++;
+  }
+  if (lists.length > 0) report(`merged ${counted(merged, 'later revocation list')}`);
+  return { applied, merged };
+}
