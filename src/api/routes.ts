@@ -25,6 +25,7 @@ import { recordRoutes } from './operations/records.ts';
 import { recoveryRoutes } from './operations/recovery.ts';
 import { replacementRoutes } from './operations/replacements.ts';
 import { resumeRoutes } from './operations/resume.ts';
+import { revocationRoutes } from './operations/revocations.ts';
 import { rosterRoutes } from './operations/roster.ts';
 import { sessionRoutes } from './operations/sessions.ts';
 import { setupRoutes } from './operations/setup.ts';
@@ -43,6 +44,7 @@ const TABLE = {
   ...authorityRoutes,
   ...authoritySetupRoutes,
   ...recoveryRoutes,
+  ...revocationRoutes,
   ...decryptionRoutes,
   ...sessionRoutes,
   ...approvalRoutes,

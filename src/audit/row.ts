@@ -50,7 +50,12 @@ export type Head = ViewOf<typeof head>;
 export const CONTRIBUTED = 'key.contributed';
 
 /** The serving host logs these actions, with the client as the actor. */
-export const REQUESTED: readonly string[] = ['key.sign', 'key.decrypt', 'key.decrypt-age'];
+export const REQUESTED: readonly string[] = [
+  'key.sign',
+  'key.decrypt',
+  'key.decrypt-age',
+  'key.revoke-certificates',
+];
 /** A holder logs these actions, with the requesting host as the actor. */
 export const SERVED: readonly string[] = ['key.signed', 'key.decrypted'];
 

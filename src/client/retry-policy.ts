@@ -81,14 +81,15 @@ export const shouldFailOver = (kind: CallKind, error: BzzzError): boolean =>
 
 /** Whether a request makes the holders of a key sign or decrypt. */
 export const isKeyOperation = (path: string): boolean =>
-  /^\/v1\/(?:sign|decrypt|decrypt\/age)(?:\?|$)/.test(path);
+  /^\/v1\/(?:sign|decrypt|decrypt\/age|ca\/[^/]+\/revoke)(?:\?|$)/.test(path);
 
 /** Whether a route accepts an idempotency key. */
 export const isWrite = (method: string, path: string): boolean =>
   /^(?:POST \/v1\/records\/(?:put|post)|DELETE \/v1\/records)(?:\?|$)/.test(`${method} ${path}`);
 
-/** These POST routes change nothing. */
-const READ_ONLY = /^\/v1\/(?:keys\/[^/]+\/(?:verify|encrypt)|records\/unseal)(?:\?|$)/;
+/** These POST routes change nothing, or nothing more when they are repeated. */
+const READ_ONLY =
+  /^\/v1\/(?:keys\/[^/]+\/(?:verify|encrypt)|records\/unseal|ca\/[^/]+\/lists)(?:\?|$)/;
 /** These routes act on the serving host alone. */
 const HOST_SPECIFIC =
   /^(?:GET \/v1\/leader\/lease|POST \/v1\/(?:backends|keys\/[^/]+\/(?:stop|start)))\b/;

@@ -1,11 +1,16 @@
 /**
- * Adds *evidence* to a logged-in client's requests for signatures and decryptions: the user's
+ * Adds *evidence* to a logged-in client's requests to sign, decrypt and revoke: the user's
  * signature of the operation, which the holders of a guarded key verify. It is derived from the
  * outgoing HTTP request alone, so every front end gets it and no host has a say in it.
  * @module
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { type LoginKey, type Subject, signStatement } from '../../access/statements.ts';
+import {
+  type LoginKey,
+  type Subject,
+  serialsHash,
+  signStatement,
+} from '../../access/statements.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { KEY_NAME_HEADER, PUBLIC_KEY_HEADER } from '../key-selection.ts';
@@ -69,11 +74,21 @@ async function signSubject(fields: Fields, request: OutgoingRequest): Promise<Su
     ...(publicKey !== undefined && { publicKey: Buffer.from(publicKey, 'hex') }),
     ...(isText(hash) && { hash }),
     ...(isText(path) && { path }),
-    // The daemon rejects a longer note, with a better error than for invalid evidence.
-    ...(isText(meta) &&
-      meta !== '' &&
-      Buffer.byteLength(meta) <= LIMITS.metaBytes && { note: meta }),
+    ...noteOf(meta),
   };
+}
+
+/** The daemon rejects a longer note, with a better error than for invalid evidence. */
+const noteOf = (meta: unknown): { readonly note?: string } =>
+  isText(meta) && meta !== '' && Buffer.byteLength(meta) <= LIMITS.metaBytes ? { note: meta } : {};
+
+/** Matches the key in the path of a CA's route. */
+const CA_KEY = /(?<=^\/v1\/ca\/)[^/]+/;
+
+function revokeSubject({ serials, meta }: Fields, { path }: OutgoingRequest): Subject | undefined {
+  const key = CA_KEY.exec(path)?.[0];
+  if (key === undefined || !Array.isArray(serials) || !serials.every(isText)) return undefined;
+  return { action: 'revoke', key, serialsHash: serialsHash(serials), ...noteOf(meta) };
 }
 
 function namedKey({ headers }: OutgoingRequest): { readonly key?: string } {
@@ -112,6 +127,7 @@ export const SUBJECTS = new Map<string, SubjectOf>([
   ['POST /v1/sign', signSubject],
   ['POST /v1/decrypt', decryptSubject],
   ['POST /v1/decrypt/age', ageSubject],
+  ['POST /v1/ca/:key/revoke', revokeSubject],
 ]);
 
 function jsonOf({ body }: OutgoingRequest): Fields | undefined {
@@ -141,7 +157,7 @@ export async function withEvidence<Request extends OutgoingRequest>(
 ): Promise<Request> {
   const { method, path } = request;
   const [route = ''] = path.split('?', 1);
-  const subjectOf = SUBJECTS.get(`${method} ${route}`);
+  const subjectOf = SUBJECTS.get(`${method} ${route.replace(CA_KEY, ':key')}`);
   if (subjectOf === undefined) return request;
   const json = isRaw(request) ? undefined : jsonOf(request);
   const fields = { ...Object.fromEntries(new URLSearchParams(path.slice(route.length))), ...json };

@@ -13,7 +13,7 @@ import { commaList, repeated } from '../../terminal/input.ts';
 import type { RequestOptions, RootOptions } from './authority.ts';
 import type { IssueOptions } from './issue.ts';
 import { addManagedCommands } from './managed-commands.ts';
-import type { RevokeOptions } from './revoke.ts';
+import type { RevokeFlags } from './revoke-managed.ts';
 import { addSshCommand } from './ssh-command.ts';
 
 const MAX_DAYS = 36_500;
@@ -94,22 +94,43 @@ export function addCertificates(program: Command, act: Act): void {
         (await import('./issue.ts')).issue(context, options),
       ),
     );
-  addIssuer(cert.command('revoke'))
-    .description('Add certificates to a revocation list (CRL), or renew the list')
+  cert
+    .command('revoke')
+    .description('Revoke certificates, or update a revocation list (CRL) in a file')
     .examples(
+      'bzzz cert revoke wiki.crt',
+      'bzzz cert revoke --ca tls --name db.lab',
       'bzzz cert revoke --ca tls --crl tls.crl --create',
-      'bzzz cert revoke --ca tls --crl tls.crl wiki.crt',
     )
-    .argument('[certificates...]', 'Certificate files; without any, the list is only renewed')
-    .requiredOption('--crl <file>', 'Revocation list to update')
-    .option('--serial <hex>', 'Serial number of a certificate to revoke (repeatable)', repeated)
+    .argument('[certificates...]', 'X.509 or SSH certificate files')
+    .option(
+      '--ca <key>',
+      'Name or ID of the CA key (default: the managed CA that signed the files)',
+    )
+    .option(
+      '--name <name>',
+      'Revoke all certificates with this name or principal (repeatable)',
+      repeated,
+    )
+    .option(
+      '--user <name>',
+      'Revoke all certificates that this user requested (repeatable)',
+      repeated,
+    )
+    .option(
+      '--serial <number>',
+      'Serial number to revoke, in hex, or decimal for SSH (repeatable)',
+      repeated,
+    )
+    .option('--crl <file>', 'Revocation list to update; required for an unmanaged key')
     .option('--create', 'Create the file, with any revocations that the cluster knows')
-    .option('--reset', 'Discard all earlier revocations')
-    .option('--days <n>', 'Validity of the list in days', parseDays, 7)
+    .option('--ca-cert <file>', "An unmanaged key's CA certificate (default: KEY.crt)")
+    .option('--reset', "Discard an unmanaged key's earlier revocations")
+    .option('--days <n>', "Validity of an unmanaged key's list in days", parseDays, 7)
     .option('--meta <text>', META)
     .action(
-      act<RevokeOptions>(async (context, options, files) =>
-        (await import('./revoke.ts')).revoke(
+      act<RevokeFlags>(async (context, options, files) =>
+        (await import('./revoke-managed.ts')).revokeCommand(
           context,
           files.flat().filter((file) => file !== undefined),
           options,

@@ -1,7 +1,7 @@
 /**
- * Implements `cert revoke`. Under the file's lock, it merges the certificate revocation list (CRL)
- * with the cluster's copy, adds serial numbers, increments the CRL number and has the result signed.
- * If another writer came first, it discards the result and starts again.
+ * Implements `cert revoke` for unmanaged keys. Under the file's lock, it merges the certificate
+ * revocation list (CRL) with the cluster's copy, adds serial numbers, increments the CRL number and
+ * has the result signed. If another writer came first, it discards the result and starts again.
  * @module
  */
 
@@ -39,8 +39,8 @@ import { updateOutput } from '../../terminal/output-file.ts';
 import { type CaKey, validFor } from './ca-key.ts';
 import { ClusterCopy } from './cluster-copy.ts';
 import { type Authority, findAuthority, type IssuerOptions } from './issuer.ts';
-import { integerBytes, parseSerials, rejectOwnSerial, serialHex, serialsIn } from './serials.ts';
-import { printSummary, readBytes } from './x509-files.ts';
+import { integerBytes, issuedIn, parseSerials, rejectOwnSerial, serialHex } from './serials.ts';
+import { printSummary, readBytes, readCertificates } from './x509-files.ts';
 
 export interface RevokeOptions extends IssuerOptions {
   readonly crl: string;
@@ -55,14 +55,17 @@ const CRL = 'revocation list';
 const RETRY = { attempts: 20, firstMs: 50, maxMs: 3_000 } as const;
 
 /** Returns undefined if the file does not exist. */
-const readListFile = (context: Context, path: string): Promise<Uint8Array | undefined> =>
+export const readListFile = (context: Context, path: string): Promise<Uint8Array | undefined> =>
   readBytes(context, path, CRL).catch((thrown: unknown) => {
     if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return undefined;
     throw thrown;
   });
 
 /** A missing file is an error, because clients would keep reading the list at the right path. */
-function checkListFile({ crl, create }: RevokeOptions, exists: boolean): void {
+export function checkListFile(
+  { crl, create }: Pick<RevokeOptions, 'crl' | 'create'>,
+  exists: boolean,
+): void {
   if (exists && create === true) {
     throw new BzzzError('CONFLICT', `${crl} already exists`, {
       hint: 'remove --create to update the list',
@@ -222,21 +225,16 @@ export async function revoke(
   options: RevokeOptions,
 ): Promise<void> {
   const path = options.crl;
-  if (path === '-') {
-    throw new BzzzError('BAD_USAGE', '--crl must be a file', {
-      hint: 'specify the path of the list',
-    });
-  }
   const typed = parseSerials(options.serial ?? []);
-  // This first read only checks the arguments and selects the CA certificate.
+  // This first read only selects the CA certificate.
   const file = await readListFile(context, path);
-  checkListFile(options, file !== undefined);
   const authority = await findAuthority(context, options, 'cRLSign');
   const { key, usable } = authority;
   const ca = file === undefined ? usable[0] : verifiedList(file, path, key, usable).ca;
-  rejectOwnSerial(typed, authority);
+  rejectOwnSerial(typed, key, authority.all);
   const sources = [typed];
-  for (const one of files) sources.push(await serialsIn(context, one, authority, ca.subject));
+  for (const one of files)
+    sources.push(issuedIn(await readCertificates(context, one), one, key, ca.subject));
   const revocation = { options, key, ca, serials: sources.flatMap(({ serials }) => serials) };
 
   const added = new Set<string>();

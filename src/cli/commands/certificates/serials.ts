@@ -10,9 +10,7 @@ import { subjectText, timeText } from '../../../ca/x509/fields.ts';
 import { isSameName } from '../../../ca/x509/names.ts';
 import { type SignedCertificate, signatureProblem } from '../../../ca/x509/pem.ts';
 import { DerReader, derInteger, TAG } from '../../../mpc/formats/der.ts';
-import { type Context } from '../../terminal/context.ts';
-import { type Authority } from './issuer.ts';
-import { readCertificates } from './x509-files.ts';
+import type { CaKey } from './ca-key.ts';
 
 export interface Serials {
   /** The contents of DER integers. */
@@ -39,7 +37,7 @@ const MAX_AMBIGUOUS_DIGITS = 42;
 const MAX_GROUP_DIGITS = 8;
 
 /** Accepts the spellings that OpenSSL, keytool, Windows and browsers display. */
-function parseSerial(text: string, warnings: string[]): Uint8Array {
+function parseSerial(text: string, warnings: string[], hasInventory: boolean): Uint8Array {
   const invalid = (hint: string): BzzzError =>
     new BzzzError('BAD_USAGE', `invalid value ${JSON.stringify(text)} for --serial`, { hint });
   // Text that is copied from the Windows certificate dialog starts with an invisible character.
@@ -67,6 +65,7 @@ function parseSerial(text: string, warnings: string[]): Uint8Array {
       `if the number is decimal, specify 0x${BigInt(typed).toString(16)}; if it is hex, add the prefix 0x`,
     );
   }
+  if (hasInventory) return integerBytes(value);
   const doubt = mayBeDecimal ? 'it is complete and in hex, not decimal' : 'it is complete';
   warnings.push(
     `--serial ${typed} is not a serial number that \`bzzz cert issue\` creates; check that ${doubt}`,
@@ -74,22 +73,30 @@ function parseSerial(text: string, warnings: string[]): Uint8Array {
   return integerBytes(value);
 }
 
+export const splitSerials = (values: readonly string[]): readonly string[] =>
+  values.flatMap((value) => value.replace(/,\s*$/, '').split(','));
+
 /**
  * Parses the values of `--serial`, each a comma-separated list.
+ * @param options.hasInventory whether the CA itself will report unknown serial numbers.
  * @throws BAD_USAGE, also for an empty value, such as an unset shell variable.
  */
-export function parseSerials(values: readonly string[]): Serials {
+export function parseSerials(values: readonly string[], { hasInventory = false } = {}): Serials {
   const warnings: string[] = [];
-  const serials = values
-    .flatMap((value) => value.replace(/,\s*$/, '').split(','))
-    .map((text) => parseSerial(text, warnings));
+  const serials = splitSerials(values).map((text) => parseSerial(text, warnings, hasInventory));
   return { serials, warnings };
 }
+
+type Signer = Pick<CaKey, 'name' | 'publicKey'>;
 
 const notRevocable = 'a CA certificate can be revoked only by the CA above it';
 
 /** @throws BAD_USAGE if a serial number is that of the key's own CA certificate. */
-export function rejectOwnSerial({ serials }: Serials, { key, all }: Authority): void {
+export function rejectOwnSerial(
+  { serials }: Serials,
+  key: Signer,
+  all: readonly SignedCertificate[],
+): void {
   const own = all.find(
     ({ publicKey, serial }) =>
       equalBytes(publicKey, key.publicKey) && serials.some((one) => equalBytes(one, serial)),
@@ -106,18 +113,16 @@ export function rejectOwnSerial({ serials }: Serials, { key, all }: Authority): 
 }
 
 /**
- * Returns the serial numbers of the certificates in a file that the key signed. The file may also
- * contain their chain.
+ * Returns the certificates in a file that the key signed. The file may also contain their chain.
  * @param listIssuer the name in the revocation list.
  * @throws BAD_USAGE if there is none, or if the list cannot revoke some other certificate in the file.
  */
-export async function serialsIn(
-  context: Context,
+export function issuedIn(
+  all: readonly SignedCertificate[],
   path: string,
-  { key }: Authority,
+  key: Signer,
   listIssuer: Uint8Array,
-): Promise<Serials> {
-  const all = await readCertificates(context, path);
+): Serials & { readonly issued: readonly SignedCertificate[] } {
   const nameOf = ({ subject, serial }: SignedCertificate): string =>
     `"${subjectText(subject)}" (serial number ${serialHex(serial)})`;
   const isOwnRoot = (one: SignedCertificate): boolean =>
@@ -159,5 +164,5 @@ export async function serialsIn(
           `${nameOf(one)} in ${path} already expired at ${timeText(one.until)}; any renewed certificate is still valid`,
       ),
   ];
-  return { serials: issued.map(({ serial }) => serial), warnings };
+  return { issued, serials: issued.map(({ serial }) => serial), warnings };
 }

@@ -6,6 +6,7 @@
 
 import { isChange, isHistory, parseChange } from '../../../access/history-file.ts';
 import type { SignedList } from '../../../access/list.ts';
+import { findUser } from '../../../access/permissions.ts';
 import type { ClusterId } from '../../../base/brands.ts';
 import { joinNames } from '../../../base/counted.ts';
 import type { AccessResponse } from '../../../node/schemas/access-schemas.ts';
@@ -97,7 +98,13 @@ async function init(
   const { link } = after;
   const status = chosen.list.hash === before.hash ? 'unchanged' : 'installed';
   const changes = differences(past.at(-1)?.list, base.list);
+  const removed = (past.at(-1)?.list.users ?? []).filter((one) => !findUser(base.list, one.name));
+  const hasCa = removed.length > 0 && (await client.invoke('GET /v1/keys')).some(({ ca }) => ca);
   const warnings = [
+    ...(hasCa ? removed : []).map(
+      (one) =>
+        `the certificates of ${one.name} remain valid; revoke them with \`bzzz cert revoke --ca KEY --user ${one.name}\``,
+    ),
     ...chosen.warnings,
     ...after.warnings,
     ...otherHostWarnings(after, chain, options),
@@ -133,7 +140,7 @@ async function apply(context: Context, path: string, options: ApplyFlags): Promi
   const { clusterId } = login.link;
   if (parsed !== undefined) checkCluster(parsed, clusterId);
   const edit = parsed ? applyFile(parsed, options) : cosign(parseChange(text, clusterId, file));
-  return runChange(context, login, edit, { ...options, asks: !options.yes });
+  return runChange(context, login, edit, { ...options, asks: !options.yes, leavers: (all) => all });
 }
 
 const RESTORE = [

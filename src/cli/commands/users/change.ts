@@ -42,6 +42,8 @@ export interface ChangeDeps extends AdminDeps {
   sign(content: Uint8Array): Promise<Uint8Array>;
   /** Runs before a signed list leaves this client. If it throws, nothing is changed. */
   readonly onSigned?: (() => Promise<void>) | undefined;
+  /** Like `onSigned`, but only for a list that has all its signatures. */
+  readonly beforeSubmit?: (list: SignedList, removed: readonly string[]) => Promise<void>;
 }
 
 export interface Outcome {
@@ -51,6 +53,10 @@ export interface Outcome {
   readonly missingSignatures: number;
   /** Also true for `unchanged`, which may repeat a withdrawal that some hosts missed. */
   readonly withdraws: boolean;
+  /** The users that `list` removes from its parents, also if it is `unchanged`. */
+  readonly removed: readonly string[];
+  /** False if no host accepted the login, as after administrators have removed themselves. */
+  readonly wasLoggedIn: boolean;
   readonly confirmed: readonly Member[];
   readonly unconfirmed: readonly (Member & { readonly reason: string })[];
   readonly warnings: readonly string[];
@@ -79,6 +85,8 @@ export async function changeList(deps: ChangeDeps, edit: Edit): Promise<Outcome>
     const parents = proposal?.parents ?? [];
     const common = {
       list,
+      removed: removedBy(list, found),
+      wasLoggedIn: found.heads.size > 0,
       missingSignatures: missingSignatures(parents, list, found),
       withdraws:
         !proposal ||
@@ -88,6 +96,7 @@ export async function changeList(deps: ChangeDeps, edit: Edit): Promise<Outcome>
     };
     if (common.missingSignatures > 0)
       return { ...common, status: 'pending', confirmed: [], unconfirmed: [] };
+    if (proposal !== undefined) await deps.beforeSubmit?.(list, common.removed);
     const result = await submit(deps, found, list, parents);
     if ('base' in result) {
       found = result;
@@ -104,6 +113,12 @@ export async function changeList(deps: ChangeDeps, edit: Edit): Promise<Outcome>
     why: `other administrators changed it ${ATTEMPTS} times while this command ran`,
     hint: 'repeat the command',
   });
+}
+
+function removedBy({ list }: SignedList, { graph }: Survey): readonly string[] {
+  const parents = graph.lists.filter(({ hash }) => list.parents.includes(hash));
+  const names = new Set(parents.flatMap((parent) => parent.list.users.map(({ name }) => name)));
+  return [...names].filter((name) => findUser(list, name) === undefined);
 }
 
 /** Adds this administrator's signature, and drops repeated and invalid ones. */

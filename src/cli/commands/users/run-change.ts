@@ -8,6 +8,7 @@ import { formatChange } from '../../../access/history-file.ts';
 import { type Link, providersOf } from '../../../access/link.ts';
 import { type SignedList, signersOf } from '../../../access/list.ts';
 import { credentialText, maySignLists } from '../../../access/list-rules.ts';
+import { findUser } from '../../../access/permissions.ts';
 import { signAsUser } from '../../../auth/credentials/ssh-keys.ts';
 import { counted, joinNames } from '../../../base/counted.ts';
 import { BzzzError, ERRORS } from '../../../base/errors.ts';
@@ -19,6 +20,7 @@ import { visible } from '../../terminal/text.ts';
 import { changeList, checkConfirmed, type Edit, type Proposal, propose } from './change.ts';
 import { connectAll } from './connect.ts';
 import { differences } from './differences.ts';
+import type { Offboarding } from './offboarding.ts';
 import { checkNewProviders } from './providers.ts';
 import { listName, survey } from './survey.ts';
 
@@ -68,6 +70,8 @@ interface Hooks {
   readonly asks?: boolean;
   /** Runs between signing and submitting. */
   readonly onSigned?: () => Promise<void>;
+  /** Selects the users whose certificates to revoke, given those that the resulting list removed. */
+  readonly leavers?: (removed: readonly string[]) => readonly string[];
   /** Adds to the output. */
   readonly describe?: (list: SignedList) => { fields: object; lines: readonly string[] };
 }
@@ -77,7 +81,7 @@ export async function runChange(
   context: Context,
   login: Login,
   edit: Edit,
-  { dryRun, skipProviderCheck, asks, onSigned, describe }: ChangeOptions & Hooks,
+  { dryRun, skipProviderCheck, asks, onSigned, leavers, describe }: ChangeOptions & Hooks,
 ): Promise<number> {
   const deps = await connectAll(context.asUser(), login);
   if (dryRun) {
@@ -106,11 +110,38 @@ export async function runChange(
     const options = { env: io.env, signal, tell, credential: login.credential, fingerprints };
     return signAsUser('list@bzzz', content, options);
   };
-  const outcome = await changeList({ ...deps, review, sign, onSigned }, edit);
+  let offboarding: Offboarding | undefined;
+  // Administrators who give up their own rights could not revoke anything afterwards.
+  const beforeSubmit = async ({ list }: SignedList, removed: readonly string[]): Promise<void> => {
+    const names = leavers?.(removed) ?? [];
+    if (names.length === 0) return;
+    const { user } = await login.signer();
+    if (findUser(list, user)?.admin) return;
+    offboarding = await offboard(context, names);
+    checkOffboarded(
+      offboarding,
+      names,
+      'the access list was not changed',
+      'ask another administrator to run',
+    );
+    if (names.some((name) => name !== user)) offboarding.warnings.push(recheck(names));
+  };
+  const outcome = await changeList({ ...deps, review, sign, onSigned, beforeSubmit }, edit);
   const { status, list, missingSignatures, confirmed, unconfirmed } = outcome;
-  context.warn(outcome.warnings);
+  const names = confirmed.length > 0 ? (leavers?.(outcome.removed) ?? []) : [];
+  // This comes before the check of the confirmations, so that an offline host does not prevent it.
+  if (names.length > 0 && outcome.wasLoggedIn) offboarding ??= await offboard(context, names);
+  const notes = [
+    ...outcome.warnings,
+    ...(offboarding?.warnings ?? (names.length > 0 ? [recheck(names)] : [])),
+  ];
+  context.warn(notes);
+  if (offboarding && unconfirmed.length > 0)
+    context.warn([...offboarding.lines, ...offboarding.problems]);
   const late = checkConfirmed(outcome);
   context.warn(late);
+  if (offboarding)
+    checkOffboarded(offboarding, names, 'the removal is in effect', 'resolve this, and run');
 
   const changeFile = status === 'pending' ? `access-${list.hash.slice(0, 8)}.change` : undefined;
   if (changeFile !== undefined) {
@@ -140,15 +171,40 @@ export async function runChange(
     confirmed,
     unconfirmed,
     ...(changeFile !== undefined && { changeFile, missingSignatures }),
+    ...(offboarding && { certificates: offboarding.certificates }),
     ...extra?.fields,
-    warnings: [...(shown?.warnings ?? []), ...outcome.warnings, ...late],
+    warnings: [...(shown?.warnings ?? []), ...notes, ...late],
   };
   context.result(
     document,
-    () => linesText([...summary, ...(extra?.lines ?? [])]),
+    () => linesText([...summary, ...(offboarding?.lines ?? []), ...(extra?.lines ?? [])]),
     () => [changeFile ?? list.hash],
   );
   return status === 'pending' ? ERRORS.NO_QUORUM.exit : 0;
+}
+
+const offboard = async (context: Context, names: readonly string[]): Promise<Offboarding> =>
+  (await import('./offboarding.ts')).revokeCertificatesOf(context.asUser(), names);
+
+const recheck = (names: readonly string[]): string =>
+  `you can no longer check for certificates; if the cluster has a managed CA, ask another administrator to run \`bzzz user remove ${names.join(' ')}\``;
+
+function checkOffboarded(
+  { problems, certificates, warnings }: Offboarding,
+  names: readonly string[],
+  state: string,
+  advice: string,
+): void {
+  if (problems.length === 0) return;
+  throw new BzzzError(
+    'NO_QUORUM',
+    `certificates of ${joinNames(names)} may still be valid; ${state}`,
+    {
+      why: problems.join('; '),
+      hint: `${advice} \`bzzz user remove ${names.join(' ')}\``,
+      details: { certificates, warnings },
+    },
+  );
 }
 
 async function askToSign({ io }: Context): Promise<void> {

@@ -206,14 +206,15 @@ export function addUsers(program: Command, act: Act): void {
   user
     .command('remove')
     .alias('rm')
-    .description('Remove users from all hosts, and cancel their requests')
+    .description('Remove users, cancel their requests and revoke their client certificates')
     .examples('bzzz user remove bob')
     .argument('<name...>', 'User names')
     .option(...DRY_RUN)
     .action(
       act<ChangeOptions>(async (context, options, args) => {
         const names = args.flatMap((name) => name ?? []);
-        return runChange(context, await requireLogin(context), removeUsers(names), options);
+        const login = await requireLogin(context);
+        return runChange(context, login, removeUsers(names), { ...options, leavers: () => names });
       }),
     );
 }

@@ -1,0 +1,160 @@
+/**
+ * Has a managed CA revoke serial numbers, without trusting the host that serves the request. The
+ * client verifies the signed list. That host could still withhold it from the others, so a login
+ * also gives it to every host, and counts the holders' confirmations (ca/service/publisher.ts).
+ * @module
+ */
+import { z } from 'zod';
+import { toBase64 } from '../../../base/base64.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import {
+  isFromFuture,
+  isLasting,
+  readList,
+  type SignedList,
+} from '../../../ca/state/revocations.ts';
+import { CA_LIMITS, type Serial } from '../../../ca/types.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import { GRACE_MS } from '../signing/request-signature.ts';
+import type { ManagedCa } from './managed.ts';
+
+const CONFIRM_MS = 10_000;
+
+const serialList = z.array(z.string()).max(CA_LIMITS.serialsPerRequest);
+const revokedSchema = z.object({
+  list: z.string(),
+  added: serialList,
+  unknown: serialList,
+  lacking: z.array(z.string().max(128)).max(LIMITS.rosterMembers),
+});
+const storedSchema = z.object({
+  floor: z
+    .string()
+    .regex(/^\d{1,32}$/)
+    .nullable(),
+});
+
+export interface ListRequest {
+  readonly serials: readonly Serial[];
+  readonly certificates: readonly Uint8Array[];
+  /** The client's own lists. The result must not fall behind any of them. */
+  readonly earlier: readonly SignedList[];
+  readonly isAdopted: boolean;
+  readonly meta: string | undefined;
+  readonly timeoutMs: number;
+}
+
+export interface ConfirmedList {
+  readonly list: SignedList;
+  readonly added: readonly Serial[];
+  readonly unknown: readonly Serial[];
+  /** The peer IDs of the hosts that may lack the list. */
+  readonly lacking: readonly string[];
+}
+
+/** Returns undefined unless the CA signed the list, and it is current and complete. */
+function verifiedList(ca: ManagedCa, request: ListRequest, base64: string): SignedList | undefined {
+  const list = readList(ca.format, Buffer.from(base64, 'base64'));
+  if (!list?.isManaged || list.until <= Date.now()) return undefined;
+  if (!request.serials.every((serial) => list.entries.has(serial))) return undefined;
+  // The client does not know the key's history, so it assumes the shortest retention.
+  const retention = { longestLifetimeMs: request.isAdopted ? undefined : 0 };
+  for (const { isManaged, number, entries } of request.earlier) {
+    if (isManaged && number > list.number && !isFromFuture(number, Date.now())) return undefined;
+    for (const [serial, date] of entries)
+      if (!list.entries.has(serial) && isLasting(date, retention, list.from)) return undefined;
+  }
+  return list;
+}
+
+async function requestList(
+  host: ControlClient,
+  ca: ManagedCa,
+  request: ListRequest,
+): Promise<ConfirmedList | BzzzError> {
+  const { serials, certificates, earlier, meta, timeoutMs } = request;
+  const params = { key: ca.key.keyId };
+  for (const { encoded } of earlier)
+    await host.invoke('POST /v1/ca/:key/lists', { params, json: { list: toBase64(encoded) } });
+  const response = await host.invoke('POST /v1/ca/:key/revoke', {
+    params,
+    json: { serials, certificates: certificates.map((one) => toBase64(one)), meta, timeoutMs },
+    timeoutMs: timeoutMs + GRACE_MS,
+  });
+  const { data } = revokedSchema.safeParse(response);
+  const list = data && verifiedList(ca, request, data.list);
+  if (data && list) return { ...data, list };
+  return new BzzzError('BAD_MESSAGE', `${host.name} returned an invalid revocation list`, {
+    why: `the list has expired, lacks a revocation, or was not signed by CA ${ca.key.name}`,
+    hint: "check this machine's clock and run the command again; if it still fails, the host may be compromised",
+  });
+}
+
+async function confirm(
+  hosts: readonly ControlClient[],
+  ca: ManagedCa,
+  request: ListRequest,
+  result: ConfirmedList,
+): Promise<ConfirmedList | BzzzError> {
+  const { list } = result;
+  const json = { list: toBase64(list.encoded), serials: request.serials };
+  const floors = new Map<string | undefined, string | null>();
+  const failures: string[] = [];
+  const handTo = async (host: ControlClient): Promise<void> => {
+    try {
+      const call = { params: { key: ca.key.keyId }, json, timeoutMs: CONFIRM_MS };
+      const { data } = storedSchema.safeParse(await host.invoke('POST /v1/ca/:key/lists', call));
+      if (data === undefined) throw new BzzzError('BAD_MESSAGE', 'invalid response');
+      floors.set(host.peerId, data.floor);
+    } catch (thrown) {
+      const { code, message } = toBzzzError(thrown);
+      if (code === 'INTERRUPTED') throw thrown;
+      failures.push(`${host.name}: ${message}`);
+    }
+  };
+  await Promise.all(hosts.map(handTo));
+  const { threshold, parties } = ca.view;
+  const confirmed = parties.filter(({ peerId }) => {
+    const floor = floors.get(peerId);
+    return typeof floor === 'string' && BigInt(floor) <= list.number;
+  }).length;
+  const needed = Math.max(threshold, parties.length - threshold + 1);
+  if (confirmed < needed) {
+    const message = `only ${confirmed} of ${needed} required holders confirmed the revocation to this client`;
+    return new BzzzError('NO_QUORUM', message, {
+      why: failures.join('; ') || 'the others are not in your login, or have signed another list',
+      hint: 'run the command again when more holders are reachable, or name a host that you trust with --endpoint NAME',
+    });
+  }
+  const all = new Set([...result.lacking, ...hosts.flatMap(({ peerId }) => peerId ?? [])]);
+  return { ...result, lacking: [...all].filter((peerId) => !floors.has(peerId)) };
+}
+
+/**
+ * Makes one request, and repeats it on the other hosts if its result is invalid or unconfirmed.
+ * @param hosts all hosts of the login, or none if the user has chosen a host to trust.
+ * @throws BAD_MESSAGE, NO_QUORUM; the host's error.
+ */
+export async function confirmedList(
+  ca: ManagedCa,
+  hosts: readonly ControlClient[],
+  request: ListRequest,
+): Promise<ConfirmedList> {
+  const attempt = async (host: ControlClient): Promise<ConfirmedList | BzzzError> => {
+    const result = await requestList(host, ca, request);
+    if (result instanceof BzzzError || hosts.length === 0) return result;
+    return confirm(hosts, ca, request, result);
+  };
+  const first = await attempt(ca.client);
+  if (!(first instanceof BzzzError)) return first;
+  for (const host of hosts.filter(({ peerId }) => peerId !== ca.client.peerId)) {
+    const result = await attempt(host).catch((thrown: unknown) => toBzzzError(thrown));
+    if (!(result instanceof BzzzError)) {
+      ca.client.warn(`${first.message}; the request succeeded on ${host.name}`);
+      return result;
+    }
+    if (result.code === 'INTERRUPTED' || result.details.decisions !== undefined) throw result;
+  }
+  throw first;
+}

@@ -1,0 +1,183 @@
+/**
+ * Implements `cert revoke` for managed CAs, and passes other keys on to revoke.ts.
+ * @module
+ */
+import { counted } from '../../../base/counted.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { readList, type SignedList } from '../../../ca/state/revocations.ts';
+import { CA_LIMITS, DAY_MS } from '../../../ca/types.ts';
+import { timeText } from '../../../ca/x509/fields.ts';
+import { decodeOne, replaceList } from '../../../ca/x509/pem.ts';
+import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
+import type { Context } from '../../terminal/context.ts';
+import { updateOutput } from '../../terminal/output-file.ts';
+import { fields, visible } from '../../terminal/text.ts';
+import { findCertificates, type Listing } from './inventory.ts';
+import { findManagedCa, type ManagedCa } from './managed.ts';
+import { type CertificateFile, namedTargets, readCertificateFile } from './managed-serials.ts';
+import { checkListFile, type RevokeOptions, readListFile, revoke } from './revoke.ts';
+import { reportedCas, revokeTargets, searchProblems, targetOf } from './revoker.ts';
+
+export interface RevokeFlags extends Partial<RevokeOptions> {
+  readonly name?: readonly string[];
+  readonly user?: readonly string[];
+}
+
+const DAYS = CA_LIMITS.listValidityMs / DAY_MS;
+
+const usage = (message: string, hint: string): BzzzError =>
+  new BzzzError('BAD_USAGE', message, { hint });
+
+/** Any member can give a CA any subject, so only the signature identifies the issuer. */
+async function issuerOf(context: Context, { path, encoded }: CertificateFile): Promise<ManagedCa> {
+  const { keyIds } = await reportedCas(await context.client({ waitForStart: true }));
+  const issuers: ManagedCa[] = [];
+  const errors: unknown[] = [];
+  for (const keyId of keyIds) {
+    const ca = await findManagedCa(context, keyId).catch((error) => void errors.push(error));
+    if (ca && encoded.some((one) => ca.format.verifyCertificate(one))) issuers.push(ca);
+  }
+  const [issuer, other] = issuers;
+  if (other) throw usage(`${path} has certificates of several CAs`, 'select one with --ca');
+  if (issuer) return issuer;
+  const hint = 'specify the key with --ca, and add --crl if it is not a managed CA';
+  throw errors[0] ?? usage(`${path} was not issued by a managed CA that you can use`, hint);
+}
+
+/** @throws NOT_FOUND if a name or user certainly has no certificate, because it may be mistyped. */
+async function search({ client, key }: ManagedCa, options: RevokeFlags): Promise<Listing[]> {
+  const listings: Listing[] = [];
+  for (const option of ['name', 'user'] as const) {
+    for (const value of options[option] ?? []) {
+      const filter = { [option]: value.trim(), expiresAfter: Date.now() };
+      const listing = await findCertificates(client, key.keyId, filter);
+      listings.push(listing);
+      if (listing.entries.length > 0 || !listing.isComplete) continue;
+      const message = `CA ${key.name} has no unexpired certificate for --${option} ${value}`;
+      throw new BzzzError('NOT_FOUND', message, {
+        why: 'nothing was revoked',
+        hint: `run \`bzzz cert ls --ca ${key.name}\` to list the certificates`,
+      });
+    }
+  }
+  return listings;
+}
+
+function listIn({ key, format }: ManagedCa, bytes: Uint8Array, path: string): SignedList {
+  const encoded = format.x509
+    ? decodeOne(bytes, path, 'revocation list').encoded
+    : Buffer.from(`${pastedText(bytes).replaceAll('\r', '').trim()}\n`, 'latin1');
+  const list = readList(format, encoded);
+  if (list !== undefined) return list;
+  const hint = 'specify an unmodified list of this CA, or a new file with --create';
+  throw usage(`${path} is not a revocation list of CA ${key.name}`, hint);
+}
+
+async function revokeManaged(
+  context: Context,
+  ca: ManagedCa,
+  files: readonly CertificateFile[],
+  options: RevokeFlags,
+): Promise<void> {
+  const { crl, meta, days = DAYS } = options;
+  if (options.reset) throw usage('a managed CA cannot discard revocations', 'remove --reset');
+  const named = await namedTargets(ca, files, options.serial ?? []);
+  const listings = await search(ca, options);
+  const found = listings.flatMap(({ entries }) => entries);
+  const targets = [...named.targets, ...found.filter((one) => !one.isDisputed).map(targetOf)];
+  const update = (path: string) =>
+    updateOutput(
+      context,
+      path,
+      { hint: 'check the path given to --crl' },
+      async (before, write) => {
+        const merge = before && listIn(ca, before, path);
+        const result = await revokeTargets(context, ca, targets, { meta, merge });
+        const { encoded } = result.list;
+        await write(ca.format.x509 ? replaceList(before, encoded) : encoded);
+        return result;
+      },
+    );
+  const result = await (crl ? update(crl) : revokeTargets(context, ca, targets, { meta }));
+
+  const { list, added, lacking, copy } = result;
+  const revoked = [...new Set(targets.map(({ serial }) => serial))];
+  const warnings = [
+    ...named.warnings,
+    ...named.targets.flatMap(({ serial }) =>
+      added.includes(serial) ? [] : `serial number ${serial} was already revoked`,
+    ),
+    ...named.typed
+      .filter((serial) => result.unknown.includes(serial))
+      .map(
+        (serial) =>
+          `serial number ${serial} is not in the inventory; check that it is complete and in ${ca.format.x509 ? 'hex' : 'decimal'}`,
+      ),
+    ...(days > DAYS
+      ? [`--days was ignored: this list expires at ${timeText(list.until)}, so update it daily`]
+      : []),
+    ...result.warnings,
+  ];
+  context.warn(warnings);
+  const disputed = found.filter(({ serial }) => !list.entries.has(serial));
+  const isComplete = listings.every((listing) => listing.isComplete);
+  const problems = searchProblems(ca, isComplete, disputed);
+  if (problems.length > 0) {
+    const message = `revoked ${counted(revoked.length, 'certificate')}, but others may match`;
+    throw new BzzzError(isComplete ? 'CONFLICT' : 'NO_QUORUM', message, {
+      why: problems.join('; '),
+      hint: 'run the command again when all hosts are online',
+      details: { revoked, disputed: disputed.map(({ serial }) => serial), warnings },
+    });
+  }
+  const facts = {
+    ca: ca.key.name,
+    added,
+    entries: list.entries.size,
+    number: String(list.number),
+    expires: timeText(list.until),
+    copy,
+  };
+  const rows = Object.entries(facts).map(([name, value]): [string, string] => [
+    name,
+    [value].flat().join(', ') || 'none',
+  ]);
+  context.result(
+    { ...facts, revoked, lacking, file: crl, warnings },
+    () => fields(rows) + (crl ? `written to ${visible(crl)}\n` : ''),
+    () => (crl ? [crl] : revoked),
+  );
+}
+
+export async function revokeCommand(
+  context: Context,
+  paths: readonly string[],
+  options: RevokeFlags,
+): Promise<void> {
+  const { ca: key, crl, name = [], user = [], serial = [] } = options;
+  const selectors = [...name, ...user];
+  if (crl === '-' || crl === '')
+    throw usage('--crl must be a file', 'specify the path of the list');
+  if (selectors.some((text) => text.trim() === ''))
+    throw usage('--name and --user cannot be empty', 'check for an unset shell variable');
+  if (crl !== undefined) checkListFile({ ...options, crl }, !!(await readListFile(context, crl)));
+  else if (options.create) throw usage('--create needs --crl', 'specify the path of the list');
+  else if (paths.length + serial.length + selectors.length === 0)
+    throw usage(
+      'nothing to revoke',
+      'specify a certificate file, --serial, --name, --user or --crl',
+    );
+
+  const named = key === undefined ? undefined : await findManagedCa(context, key, options.meta);
+  if (key !== undefined && named === undefined) {
+    const hint = `specify --crl with files or serial numbers, or run \`bzzz cert adopt ${key}\``;
+    if (crl === undefined || selectors.length > 0)
+      throw usage(`key ${key} is not a managed CA`, hint);
+    return revoke(context, paths, { days: DAYS, ...options, ca: key, crl });
+  }
+  const files: CertificateFile[] = [];
+  for (const path of paths) files.push(await readCertificateFile(context, path));
+  const ca = named ?? (files[0] && (await issuerOf(context, files[0])));
+  if (ca === undefined) throw usage('no CA was specified', 'add --ca KEY, or a certificate file');
+  return revokeManaged(context, ca, files, options);
+}

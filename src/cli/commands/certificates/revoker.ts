@@ -1,0 +1,189 @@
+/**
+ * Revokes certificates of a managed CA, for `cert revoke` and `user remove`. The client keeps the
+ * newest list and submits it with its next request, because a restore can make all hosts forget it.
+ * @module
+ */
+import { readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { z } from 'zod';
+import { field } from '../../../base/codec.ts';
+import { joinNames } from '../../../base/counted.ts';
+import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
+import { isFromFuture, readList, type SignedList } from '../../../ca/state/revocations.ts';
+import { CA_LIMITS, type Serial } from '../../../ca/types.ts';
+import { stateFolder } from '../../../client/node/home.ts';
+import { makeDirs } from '../../../client/node/make-dirs.ts';
+import { mostTelling } from '../../../client/retry-policy.ts';
+import type { CertificateEntry } from '../../../node/schemas/ca-schemas.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
+import { fetchNames } from '../../terminal/host-names.ts';
+import { updateOutput } from '../../terminal/output-file.ts';
+import { quorumRead } from '../../terminal/quorum-read.ts';
+import { signTimeouts, TERMINAL_APPROVAL_MS } from '../signing/request-signature.ts';
+import { confirmedList } from './confirmed-list.ts';
+import type { ManagedCa } from './managed.ts';
+
+const TIMEOUT_MS = 60_000;
+/** Once two hosts have listed their CAs, the others get this much longer. */
+const PATIENCE_MS = 2_000;
+const MAX_CAS = 1_024;
+/** The certificates of one request fit in one message between hosts. */
+const IMPORTS = { count: 256, bytes: 512 * 1_024 } as const;
+
+const keysSchema = z.array(z.object({ keyId: field.hash<string>(), ca: z.unknown().optional() }));
+
+/** Returns the key IDs that any witness reports as a managed CA, the most often reported first. */
+export async function reportedCas(client: ControlClient) {
+  const witnesses = await client.witnesses();
+  const hosts = witnesses?.length ? witnesses : [client];
+  const votes = new Map<string, number>();
+  const errors: BzzzError[] = [];
+  const late = new AbortController();
+  let responses = 0;
+  const ask = async (host: ControlClient): Promise<void> => {
+    const keys = keysSchema.safeParse(await host.until(late.signal).invoke('GET /v1/keys')).data;
+    const ids = new Set(keys?.flatMap(({ keyId, ca }) => (ca ? keyId : [])));
+    if (keys === undefined || ids.size > MAX_CAS)
+      throw new BzzzError('BAD_MESSAGE', `${host.name} sent an invalid list of keys`);
+    for (const id of ids) votes.set(id, (votes.get(id) ?? 0) + 1);
+    if (++responses === 2) setTimeout(() => late.abort(), PATIENCE_MS).unref();
+  };
+  await Promise.all(hosts.map((host) => ask(host).catch((e) => errors.push(toBzzzError(e)))));
+  if (responses === 0) throw mostTelling(errors);
+  const keyIds = [...votes].sort((a, b) => b[1] - a[1]).map(([keyId]) => keyId);
+  return { keyIds, isComplete: responses >= Math.min(2, hosts.length) };
+}
+
+export const confirmedStatus = ({ client, key }: ManagedCa) =>
+  quorumRead(
+    client,
+    (host) => host.invoke('GET /v1/ca/:key', { params: { key: key.keyId } }),
+    ({ isAdopted, isRetired }) => [isAdopted, isRetired],
+  );
+
+export interface Target {
+  readonly serial: Serial;
+  /** Lets the hosts recognize a serial that their inventory lacks. */
+  readonly certificate?: Uint8Array | undefined;
+  /** Set if only a holder's word says that the certificate exists. */
+  readonly isUnproven?: boolean;
+}
+
+export const targetOf = ({ serial, state }: CertificateEntry): Target => ({
+  serial,
+  isUnproven: state === 'possibly-issued',
+});
+
+/** Unproven serials go last, because invented ones could exhaust the quota and fail their request. */
+function batchesOf(targets: readonly Target[]): readonly [Target[], ...Target[][]] {
+  let batch: Target[] = [];
+  const batches: [Target[], ...Target[][]] = [batch];
+  let [count, bytes] = [0, 0];
+  const seen = new Set<Serial>();
+  for (const target of targets.toSorted((a, b) => Number(!b.isUnproven) - Number(!a.isUnproven))) {
+    if (seen.has(target.serial)) continue;
+    seen.add(target.serial);
+    const isFull =
+      batch.length === CA_LIMITS.serialsPerRequest ||
+      count === IMPORTS.count ||
+      bytes > IMPORTS.bytes;
+    if (isFull || (target.isUnproven && batch[0] && !batch[0].isUnproven)) {
+      [batch, count, bytes] = [[], 0, 0];
+      batches.push(batch);
+    }
+    batch.push(target);
+    count += target.certificate ? 1 : 0;
+    bytes += target.certificate?.length ?? 0;
+  }
+  return batches;
+}
+
+async function saveCopy(context: Context, ca: ManagedCa, path: string, list: SignedList) {
+  await makeDirs(dirname(path), 0o700);
+  await updateOutput(context, path, {}, async (before, write) => {
+    // A concurrent command may have saved a later list.
+    const saved = (before && readList(ca.format, before)?.number) ?? 0n;
+    if (saved < list.number || isFromFuture(saved, Date.now())) await write(list.encoded);
+  });
+}
+
+/**
+ * Resolves once all targets are confirmed as revoked. Without any, it gets the current list.
+ * @param options.merge a list whose entries to add.
+ * @throws the errors of {@link confirmedList}. Earlier requests remain in effect.
+ */
+export async function revokeTargets(
+  context: Context,
+  ca: ManagedCa,
+  targets: readonly Target[],
+  {
+    meta,
+    merge,
+  }: { readonly meta?: string | undefined; readonly merge?: SignedList | undefined } = {},
+) {
+  const { client, key, view } = ca;
+  const hosts = (await client.witnesses()) ? await context.clients({ waitForStart: false }) : [];
+  const { isAdopted } = await confirmedStatus(ca);
+  const waitsForPeople = view.policy === 'approve' && context.showsProgress;
+  const timeoutMs =
+    signTimeouts(context).server ?? (waitsForPeople ? TERMINAL_APPROVAL_MS : TIMEOUT_MS);
+  if (waitsForPeople && targets.length > 0)
+    context.inform(
+      `operators of CA ${key.name} must approve; \`bzzz session ls\` shows the request`,
+    );
+  const folder = stateFolder(context.io.env) ?? '/.local/state/bzzz';
+  const path = join(
+    folder,
+    `${encodeURIComponent(key.keyId)}.${ca.format.x509 ? 'crl' : 'revoked'}`,
+  );
+  // If the path is unusable, saving reports the reason.
+  const saved = await readFile(path).catch(() => undefined);
+  const [added, unknown]: [Serial[], Serial[]] = [[], []];
+  const send = async (batch: readonly Target[], lists: readonly (SignedList | undefined)[]) => {
+    const serials = batch.map(({ serial }) => serial);
+    const certificates = batch.flatMap(({ certificate }) => (certificate ? [certificate] : []));
+    const earlier = lists.filter((list) => list !== undefined);
+    const request = { serials, certificates, earlier, isAdopted, meta, timeoutMs };
+    const result = await confirmedList(ca, hosts, request);
+    added.push(...serials.filter((serial) => result.added.includes(serial)));
+    unknown.push(...serials.filter((serial) => result.unknown.includes(serial)));
+    return { ...result, notSaved: await saveCopy(context, ca, path, result.list).catch(errorText) };
+  };
+  const [first, ...others] = batchesOf(targets);
+  let result = await send(first, [merge, saved && readList(ca.format, saved)]);
+  for (const batch of others) result = await send(batch, [result.list]);
+
+  const { list, lacking, notSaved } = result;
+  const warnings = notSaved ? [`cannot keep a copy of the list in ${path}: ${notSaved}`] : [];
+  if (lacking.length > 0) {
+    const names = joinNames(lacking.map(await fetchNames(context, client)));
+    warnings.push(
+      `${names} did not confirm the list of CA ${key.name}, and may serve an older one`,
+    );
+  }
+  return { list, added, unknown, lacking, copy: notSaved ? null : path, warnings };
+}
+
+/** Describes certificates in a message. */
+export function entriesText(entries: readonly CertificateEntry[]): string {
+  const shown = entries
+    .slice(0, 10)
+    .map(({ serial, names, subject }) => `${serial} (${(names[0] ?? subject).slice(0, 253)})`);
+  const more = entries.length - shown.length;
+  return joinNames(more > 0 ? [...shown, `${more} more`] : shown);
+}
+
+/** Explains why a search does not prove that everything was revoked. */
+export const searchProblems = (
+  { key }: ManagedCa,
+  isComplete: boolean,
+  disputed: readonly CertificateEntry[],
+): readonly string[] => [
+  ...(isComplete ? [] : [`too few hosts responded to find all certificates of CA ${key.name}`]),
+  ...(disputed.length > 0
+    ? [
+        `the hosts disagree about ${entriesText(disputed)}; check with \`bzzz cert ls --ca ${key.name}\`, and revoke by --serial`,
+      ]
+    : []),
+];

@@ -1,0 +1,113 @@
+/**
+ * Revokes the client certificates of removed users on every managed CA. It only lists their server
+ * certificates, so that a removal stops no service. The client does this, and not each host, because
+ * a guarded CA needs an administrator's signed request.
+ * @module
+ */
+import { counted } from '../../../base/counted.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import type { Context } from '../../terminal/context.ts';
+import { findCertificates } from '../certificates/inventory.ts';
+import { findManagedCa, type ManagedCa } from '../certificates/managed.ts';
+import {
+  confirmedStatus,
+  entriesText,
+  reportedCas,
+  revokeTargets,
+  searchProblems,
+  targetOf,
+} from '../certificates/revoker.ts';
+
+/** Several CAs are handled at once, so that a stalled one does not delay the others. */
+const CONCURRENCY = 4;
+
+export interface Offboarding {
+  /** The serial numbers of the revoked client certificates, and of the valid server certificates. */
+  readonly certificates: { ca: string; revoked: string[]; kept: string[] }[];
+  readonly lines: string[];
+  readonly warnings: string[];
+  /** The reasons why a client certificate may still be valid. */
+  readonly problems: string[];
+}
+
+async function revokeOn(
+  context: Context,
+  ca: ManagedCa,
+  users: readonly string[],
+  report: Offboarding,
+): Promise<void> {
+  const { name, keyId } = ca.key;
+  const listings = [];
+  for (const user of users)
+    listings.push(await findCertificates(ca.client, keyId, { user, expiresAfter: Date.now() }));
+  const entries = listings.flatMap((listing) => listing.entries);
+  const isComplete = listings.every((listing) => listing.isComplete);
+  const servers = entries.filter(({ role, isDisputed }) => role === 'server' && !isDisputed);
+  // A faulty holder could report a client certificate that has the serial of a server's.
+  const serverSerials = new Set(servers.map(({ serial }) => serial));
+  const others = entries.filter((one) => one.role === 'client' || one.isDisputed);
+  const clients = others.filter((one) => !one.isDisputed && !serverSerials.has(one.serial));
+  const kept = servers.filter(({ state }) => state !== 'revoked');
+  const record = { ca: name, revoked: [] as string[], kept: kept.map(({ serial }) => serial) };
+  if (entries.length > 0) report.certificates.push(record);
+  if (kept.length > 0)
+    report.warnings.push(
+      `these server certificates of CA ${name} were not revoked: ${entriesText(kept)}`,
+    );
+
+  if ((await confirmedStatus(ca)).isRetired) {
+    // Its holders may be gone for good, which must not fail every later removal.
+    report.warnings.push(...searchProblems(ca, isComplete, []));
+    const valid = others.filter(({ state }) => state !== 'revoked');
+    if (valid.length > 0)
+      report.problems.push(
+        `CA ${name} is retired and cannot revoke ${entriesText(valid)}, so make your servers stop trusting it`,
+      );
+    return;
+  }
+  let disputed = others;
+  if (others.length > 0) {
+    // This includes revoked ones, because an earlier run may have ended before their confirmation.
+    const { list, copy, warnings } = await revokeTargets(context, ca, clients.map(targetOf));
+    disputed = others.filter(({ serial }) => !list.entries.has(serial));
+    record.revoked = [...new Set(clients.map(({ serial }) => serial))];
+    report.lines.push(
+      `revoked ${counted(record.revoked.length, 'certificate')} of CA ${name}${copy ? `; a copy of the list is in ${copy}` : ''}`,
+    );
+    report.warnings.push(...warnings);
+  }
+  report.problems.push(...searchProblems(ca, isComplete, disputed));
+}
+
+/** Does as much as it can, and reports the rest as problems. Idempotent. @throws INTERRUPTED. */
+export async function revokeCertificatesOf(
+  context: Context,
+  users: readonly string[],
+): Promise<Offboarding> {
+  const report: Offboarding = { certificates: [], lines: [], warnings: [], problems: [] };
+  const note = (what: string, thrown: unknown): undefined => {
+    const { code, message } = toBzzzError(thrown);
+    if (code === 'INTERRUPTED') throw thrown;
+    report.problems.push(`${what}: ${message}`);
+  };
+  const reported = await reportedCas(await context.client({ waitForStart: false })).catch(
+    (thrown) => note('cannot list the CAs', thrown),
+  );
+  if (reported?.isComplete === false) report.problems.push('only one host listed its CAs');
+  const pending = (reported?.keyIds ?? []).values();
+  const work = async (): Promise<void> => {
+    for (const keyId of pending) {
+      let ca: ManagedCa | undefined;
+      try {
+        ca = await findManagedCa(context, keyId);
+        if (ca === undefined)
+          throw new BzzzError('CONFLICT', 'the hosts disagree on whether it is managed');
+        await revokeOn(context, ca, users, report);
+      } catch (thrown) {
+        note(`CA ${ca?.key.name ?? keyId}`, thrown);
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  return report;
+}
