@@ -14,6 +14,7 @@ import { backendRoutes } from './operations/backends.ts';
 import { channelRoutes } from './operations/channels.ts';
 import { decryptionRoutes } from './operations/decryption.ts';
 import { dhtRoutes } from './operations/dht.ts';
+import { issuanceRoutes } from './operations/issuance.ts';
 import { keyChangeRoutes } from './operations/key-changes.ts';
 import { keyRoutes } from './operations/keys.ts';
 import { leaderRoutes } from './operations/leader.ts';
@@ -42,6 +43,7 @@ const TABLE = {
   ...keyRoutes,
   ...keyChangeRoutes,
   ...authorityRoutes,
+  ...issuanceRoutes,
   ...authoritySetupRoutes,
   ...recoveryRoutes,
   ...revocationRoutes,

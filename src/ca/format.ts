@@ -3,7 +3,7 @@
  * @module
  */
 import { sshFormat } from './ssh/format.ts';
-import { type CaFormat, type ManagedKey } from './types.ts';
+import type { CaFormat, ManagedKey } from './types.ts';
 import { x509Format } from './x509/format.ts';
 import { isX509Key, type X509Key } from './x509/templates.ts';
 

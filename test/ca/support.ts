@@ -1,7 +1,7 @@
 /** Managed CAs whose private key is local, so that tests can sign without a cluster. */
 
 import { ECDH, generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto';
-import { type KeyId, type PeerId } from '../../src/base/brands.ts';
+import type { KeyId, PeerId } from '../../src/base/brands.ts';
 import { sha256, toHex } from '../../src/base/bytes.ts';
 import { DAY_MS, type ManagedKey } from '../../src/ca/types.ts';
 import { serialFrom, validityFrom } from '../../src/ca/x509/fields.ts';
@@ -12,7 +12,7 @@ import { der, TAG } from '../../src/mpc/formats/der.ts';
 import { EXTENSION } from '../../src/mpc/formats/x509-ids.ts';
 import { encodeSigned } from '../../src/mpc/formats/x509-key.ts';
 import { encodeRequest } from '../../src/mpc/formats/x509-request.ts';
-import { type CaConfig, type X509CaConfig } from '../../src/mpc/types.ts';
+import type { CaConfig, X509CaConfig } from '../../src/mpc/types.ts';
 
 type Suite = 'ed25519' | 'ecdsa-p256';
 

@@ -26,7 +26,7 @@ import { der, TAG } from '../../mpc/formats/der.ts';
 import { encodeCertificate } from '../../mpc/formats/x509-cert.ts';
 import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
 import { encodeSigned, signatureAlgorithm } from '../../mpc/formats/x509-key.ts';
-import { type Certificate } from '../../mpc/formats/x509-parts.ts';
+import type { Certificate } from '../../mpc/formats/x509-parts.ts';
 
 export interface CertificateOptions {
   readonly key: KeyObject;

@@ -14,7 +14,7 @@ import { readPurposes, readUsages } from '../../mpc/formats/x509-rights.ts';
 import { BACKDATE_MS, extensionOf, subjectText, timeText, type Validity } from './fields.ts';
 import { forbiddenName, type Named } from './name-constraints.ts';
 import { isSameName } from './names.ts';
-import { type SignedCertificate } from './pem.ts';
+import type { SignedCertificate } from './pem.ts';
 
 /** The certificate of the issuing key, followed by the certificates above it. */
 export type Path = readonly [SignedCertificate, ...SignedCertificate[]];

@@ -8,7 +8,7 @@ import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
 import { signatureAlgorithm } from '../../mpc/formats/x509-key.ts';
 import { encodeTime, readTime, serialText } from '../../mpc/formats/x509-parts.ts';
 import { revocationListProblem } from '../../mpc/formats/x509-profile.ts';
-import { type CaFormat, type ListContent, type Serial } from '../types.ts';
+import type { CaFormat, ListContent, Serial } from '../types.ts';
 import { authorityKeyId, extensionOf } from './fields.ts';
 import { isSameName } from './names.ts';
 import { caKeyId, signerOf, type X509Key } from './templates.ts';

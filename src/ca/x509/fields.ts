@@ -110,13 +110,17 @@ export interface LeafContent extends Pick<Certificate, 'subject' | 'publicKey'> 
 
 const RSA = '1.2.840.113549.1.1.1';
 
+export function leafKeyUsage(publicKey: Uint8Array): Extension {
+  const [algorithm] = readSequence(publicKey, 2) ?? [];
+  const isRsa = algorithm && oidText(new DerReader(algorithm.content).content(TAG.oid)) === RSA;
+  return keyUsage('digitalSignature', ...(isRsa ? ['keyEncipherment'] : []));
+}
+
 /** Returns all extensions of an end-entity certificate, except for the authority key identifier. */
 export function leafExtensions(
   { subject, publicKey, names, purposes }: LeafContent,
   crlUrl?: string,
 ): readonly Extension[] {
-  const [algorithm] = readSequence(publicKey, 2) ?? [];
-  const isRsa = algorithm && oidText(new DerReader(algorithm.content).content(TAG.oid)) === RSA;
   const ids = [...PURPOSES].flatMap(([id, name]) => (purposes.includes(name) ? [derOid(id)] : []));
   const altNames = {
     id: EXTENSION.subjectAltName,
@@ -126,7 +130,7 @@ export function leafExtensions(
   };
   return [
     { id: EXTENSION.basicConstraints, critical: true, value: der(TAG.sequence) },
-    keyUsage('digitalSignature', ...(isRsa ? ['keyEncipherment'] : [])),
+    leafKeyUsage(publicKey),
     { id: EXTENSION.extendedKeyUsage, critical: false, value: der(TAG.sequence, ...ids) },
     ...(names.length > 0 ? [altNames] : []),
     ...(crlUrl === undefined ? [] : [crlDistributionPoint(crlUrl)]),

@@ -4,7 +4,7 @@
  */
 import { encodeCertificate, readCertificate } from '../../mpc/formats/x509-cert.ts';
 import { encodeSigned } from '../../mpc/formats/x509-key.ts';
-import { type CaFormat } from '../types.ts';
+import type { CaFormat } from '../types.ts';
 import { crlMessage, isX509Serial, readCrl } from './crl.ts';
 import { isSameName } from './names.ts';
 import { hasCanonicalWrapper, loadPublicKey, readSigned, signatureProblem } from './pem.ts';

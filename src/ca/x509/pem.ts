@@ -21,7 +21,7 @@ import { base64Lines, fromBase64, readArmour } from '../../mpc/formats/files/arm
 import { fileKind } from '../../mpc/formats/files/file-kind.ts';
 import { pastedText } from '../../mpc/formats/files/pasted-text.ts';
 import { readCertificate } from '../../mpc/formats/x509-cert.ts';
-import { type Certificate } from '../../mpc/formats/x509-parts.ts';
+import type { Certificate } from '../../mpc/formats/x509-parts.ts';
 
 /** The PEM label of each kind of file (RFC 7468). */
 export const LABELS = {

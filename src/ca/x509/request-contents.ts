@@ -12,7 +12,7 @@ import { EXTENSION_REQUEST, type ParsedRequest } from '../../mpc/formats/x509-re
 import { readPurposes, readUsages } from '../../mpc/formats/x509-rights.ts';
 import { isCa } from './chain.ts';
 import { extensionOf, subjectText } from './fields.ts';
-import { type Named } from './name-constraints.ts';
+import type { Named } from './name-constraints.ts';
 import { encodeAltName, isSameName } from './names.ts';
 
 /** Older Windows tools list the extensions in an attribute of their own, which OpenSSL reads too. */

@@ -5,18 +5,19 @@
  */
 import { taggedHash } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { type SigningKey } from '../../mpc/formats/types.ts';
+import type { SigningKey } from '../../mpc/formats/types.ts';
 import { encodeCertificate } from '../../mpc/formats/x509-cert.ts';
 import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
 import { publicKeyInfo, signatureAlgorithm } from '../../mpc/formats/x509-key.ts';
 import { type Certificate, type Extension, encodeTime } from '../../mpc/formats/x509-parts.ts';
 import { encodeRequest } from '../../mpc/formats/x509-request.ts';
-import { type X509CaConfig } from '../../mpc/types.ts';
+import type { X509CaConfig } from '../../mpc/types.ts';
 import { type Chain, DAY_MS, type ManagedKey, MINUTE_MS } from '../types.ts';
 import {
   authorityKeyId,
   BACKDATE_MS,
   CA_EXTENSIONS,
+  crlDistributionPoint,
   derivedKeyId,
   type LeafContent,
   leafExtensions,
@@ -74,13 +75,26 @@ export function crlUrlOf({ ca, keyId }: Pick<X509Key, 'ca' | 'keyId'>): string |
 export const certificateMessage = (key: X509Key, fields: Omit<Certificate, 'issuer'>): Uint8Array =>
   encodeCertificate({ ...fields, issuer: key.ca.subject }, signatureAlgorithm(signerOf(key)));
 
-export function leafMessage(
+/** Points a certificate's extensions to this CA and to its revocation list. */
+export function withIssuerExtensions(
+  key: X509Key,
+  extensions: readonly Extension[],
+): readonly Extension[] {
+  const url = crlUrlOf(key);
+  return [
+    ...extensions.filter(
+      ({ id }) => id !== EXTENSION.crlDistributionPoints && id !== EXTENSION.authorityKeyId,
+    ),
+    ...(url === undefined ? [] : [crlDistributionPoint(url)]),
+    authorityKeyId(caKeyId(key)),
+  ];
+}
+
+export const leafMessage = (
   key: X509Key,
   leaf: LeafContent & Validity & Pick<Certificate, 'serial'>,
-): Uint8Array {
-  const extensions = [...leafExtensions(leaf, crlUrlOf(key)), authorityKeyId(caKeyId(key))];
-  return certificateMessage(key, { ...leaf, extensions });
-}
+): Uint8Array =>
+  certificateMessage(key, { ...leaf, extensions: withIssuerExtensions(key, leafExtensions(leaf)) });
 
 /** The longest validity of a listener's certificate that all holders accept. */
 export const listenerValidity = (wallMs: number): Validity =>
@@ -134,7 +148,7 @@ export function rootProblem(
  * the dates can be chosen. A chosen serial could be a revoked one.
  * @throws BAD_REQUEST.
  */
-export function rootMessage(key: X509Key, { from, until }: Validity, stored?: Stored): Uint8Array {
+export function rootFields(key: X509Key, { from, until }: Validity, stored?: Stored): Certificate {
   const problem = rootProblem(key, { from, until }, stored);
   if (problem !== undefined)
     throw new BzzzError('BAD_REQUEST', `CA ${key.name} cannot sign a root certificate: ${problem}`);
@@ -146,12 +160,9 @@ export function rootMessage(key: X509Key, { from, until }: Validity, stored?: St
     taggedHash('bzzz/ca/root', publicKey, encodeTime(from), encodeTime(until)),
   );
   const extensions = kept ?? caExtensions(key);
-  return certificateMessage(key, {
-    serial,
-    from,
-    until,
-    subject: key.ca.subject,
-    publicKey,
-    extensions,
-  });
+  const { subject } = key.ca;
+  return { serial, from, until, issuer: subject, subject, publicKey, extensions };
 }
+
+export const rootMessage = (key: X509Key, validity: Validity, stored?: Stored): Uint8Array =>
+  certificateMessage(key, rootFields(key, validity, stored));

@@ -4,6 +4,7 @@
  * @module
  */
 import { equalBytes } from '../../../base/bytes.ts';
+import { BzzzError } from '../../../base/errors.ts';
 import {
   CA_EXTENSIONS,
   derivedKeyId,
@@ -11,18 +12,26 @@ import {
   subjectText,
   timeText,
 } from '../../../ca/x509/fields.ts';
-import { parseSubject } from '../../../ca/x509/names.ts';
+import { isSameName, parseSubject } from '../../../ca/x509/names.ts';
 import { pemText } from '../../../ca/x509/pem.ts';
+import { requestMessage, rootFields } from '../../../ca/x509/templates.ts';
 import { encodeCertificate, readCertificate } from '../../../mpc/formats/x509-cert.ts';
 import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
 import { serialText } from '../../../mpc/formats/x509-parts.ts';
 import { encodeRequest } from '../../../mpc/formats/x509-request.ts';
-import { type Context } from '../../terminal/context.ts';
+import type { Context } from '../../terminal/context.ts';
 import { findCaKey, randomSerial, validFor } from './ca-key.ts';
+import {
+  asManagedCa,
+  type ManagedCa,
+  requiredUnlessManaged,
+  storedPath,
+  x509KeyOf,
+} from './managed.ts';
 import { openOutput } from './x509-files.ts';
 
 export interface RequestOptions {
-  readonly subject: string;
+  readonly subject?: string;
   readonly out?: string;
   readonly meta?: string;
 }
@@ -31,13 +40,43 @@ export interface RootOptions extends RequestOptions {
   readonly days: number;
 }
 
+/** Finds the key and the CA's name. A managed CA's name is in its configuration. */
+async function findSubject(context: Context, name: string, options: RequestOptions) {
+  const given = options.subject === undefined ? undefined : parseSubject(options.subject);
+  const key = await findCaKey(context, name, options.meta);
+  const managed = asManagedCa(key);
+  const subject = managed ? x509KeyOf(managed).ca.subject : given;
+  if (subject === undefined) throw requiredUnlessManaged('--subject <name>', key.name);
+  if (given !== undefined && !isSameName(given, subject)) {
+    throw new BzzzError('BAD_USAGE', `the subject of managed CA ${key.name} cannot change`, {
+      why: `it is "${subjectText(subject)}"`,
+      hint: 'omit --subject',
+    });
+  }
+  return { key, managed, subject };
+}
+
+async function managedRoot(ca: ManagedCa, days: number) {
+  const key = x509KeyOf(ca);
+  const [old] = await storedPath(ca, { mayBeExpired: true }).catch((thrown: unknown) => {
+    // An interrupted `cert init` leaves a CA without a root.
+    if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return [];
+    throw thrown;
+  });
+  const root = rootFields(key, validFor(days), old && { certificates: [old.encoded] });
+  const warnings =
+    old && old.until > root.until
+      ? [`the hosts keep their root, which lasts until ${timeText(old.until)}`]
+      : undefined;
+  return { root, warnings };
+}
+
 export async function createRoot(
   context: Context,
   name: string,
   options: RootOptions,
 ): Promise<void> {
-  const subject = parseSubject(options.subject);
-  const key = await findCaKey(context, name, options.meta);
+  const { key, managed, subject } = await findSubject(context, name, options);
   const { publicKey } = key;
   // Issued certificates chain to a new root only if it has the same key and name as the old one.
   const isRenewal = (body: Uint8Array): boolean => {
@@ -47,7 +86,8 @@ export async function createRoot(
   };
   const out = options.out ?? `${key.name}.crt`;
   const write = await openOutput(context, out, 'certificate', isRenewal, true);
-  const root = {
+  const renewal = managed && (await managedRoot(managed, options.days));
+  const root = renewal?.root ?? {
     ...validFor(options.days),
     serial: randomSerial(),
     issuer: subject,
@@ -60,6 +100,7 @@ export async function createRoot(
     subject: subjectText(subject),
     serial: serialText(root.serial),
     expires: timeText(root.until),
+    ...(renewal?.warnings && { warnings: renewal.warnings }),
   });
 }
 
@@ -68,10 +109,11 @@ export async function createRequest(
   name: string,
   options: RequestOptions,
 ): Promise<void> {
-  const subject = parseSubject(options.subject);
-  const key = await findCaKey(context, name, options.meta);
+  const { key, managed, subject } = await findSubject(context, name, options);
   const write = await openOutput(context, options.out, 'certificate signing request');
-  const body = encodeRequest({ subject, publicKey: key.publicKey, extensions: CA_EXTENSIONS });
+  const body = managed
+    ? requestMessage(x509KeyOf(managed))
+    : encodeRequest({ subject, publicKey: key.publicKey, extensions: CA_EXTENSIONS });
   const signed = await key.sign(body);
   await write(pemText('certificate signing request', signed), { subject: subjectText(subject) });
 }

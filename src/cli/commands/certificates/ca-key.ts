@@ -8,10 +8,10 @@ import { BzzzError } from '../../../base/errors.ts';
 import { DAY_MS } from '../../../ca/types.ts';
 import { serialFrom, type Validity, validityFrom } from '../../../ca/x509/fields.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
-import { type SigningKey } from '../../../mpc/formats/types.ts';
+import type { SigningKey } from '../../../mpc/formats/types.ts';
 import { encodeSigned, publicKeyInfo } from '../../../mpc/formats/x509-key.ts';
-import { type ControlClient } from '../../terminal/client.ts';
-import { type Context } from '../../terminal/context.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
 import { confirmedKey } from '../../terminal/quorum-read.ts';
 import { requestSignature, signTimeouts } from '../signing/request-signature.ts';
 

@@ -13,6 +13,7 @@ import { commaList, repeated } from '../../terminal/input.ts';
 import type { RequestOptions, RootOptions } from './authority.ts';
 import type { IssueOptions } from './issue.ts';
 import { addManagedCommands } from './managed-commands.ts';
+import type { RenewOptions } from './renew.ts';
 import type { RevokeFlags } from './revoke-managed.ts';
 import { addSshCommand } from './ssh-command.ts';
 
@@ -26,7 +27,7 @@ function parseDays(text: string): number {
   });
 }
 
-const SUBJECT = 'Name of the CA, such as "O=Lab,CN=Lab CA"';
+const SUBJECT = 'Name of the CA, such as "O=Lab,CN=Lab CA" (a managed CA has its own)';
 const META = 'Unsigned note for approvers and policy programs';
 
 const addIssuer = (command: Command): Command =>
@@ -42,10 +43,10 @@ export function addCertificates(program: Command, act: Act): void {
   addManagedCommands(cert, act);
   cert
     .command('ca')
-    .description('Create a self-signed root certificate for a key')
+    .description('Create or renew a self-signed root certificate for a key')
     .examples('bzzz cert ca tls --subject "O=Lab,CN=Lab CA"')
     .argument('<key>', 'Key name or ID')
-    .requiredOption('--subject <name>', SUBJECT)
+    .option('--subject <name>', SUBJECT)
     .option('--days <n>', 'Validity in days', parseDays, 3_650)
     .option('--out <file>', 'File to write, or - for stdout (default: KEY.crt)')
     .option('--meta <text>', META)
@@ -59,7 +60,7 @@ export function addCertificates(program: Command, act: Act): void {
     .description('Create a CSR to make a key an intermediate CA under another root')
     .examples('bzzz cert request tls --subject "O=Lab,CN=Lab Issuing CA" --out tls.csr')
     .argument('<key>', 'Key name or ID')
-    .requiredOption('--subject <name>', SUBJECT)
+    .option('--subject <name>', SUBJECT)
     .option('--out <file>', 'File to write (default: stdout)')
     .option('--meta <text>', META)
     .action(
@@ -74,7 +75,7 @@ export function addCertificates(program: Command, act: Act): void {
       'bzzz cert issue --ca tls --csr db.csr --days 7 --san db.lab --san 10.0.0.5 --purpose server,client',
     )
     .requiredOption('--csr <file>', 'CSR in PEM or DER format, or - for stdin')
-    .requiredOption('--days <n>', 'Validity in days', parseDays)
+    .option('--days <n>', 'Validity in days (default for a managed CA: its maximum)', parseDays)
     .option(
       '--san <name>',
       'DNS name, IP address, email address or URI to use instead of the names in the CSR (repeatable)',
@@ -92,6 +93,27 @@ export function addCertificates(program: Command, act: Act): void {
     .action(
       act<IssueOptions>(async (context, options) =>
         (await import('./issue.ts')).issue(context, options),
+      ),
+    );
+  cert
+    .command('renew')
+    .description("Renew a managed CA's certificate after two thirds of its lifetime")
+    .examples('bzzz cert renew wiki.crt', 'bzzz cert renew wiki.crt --exec systemctl reload nginx')
+    .argument('<file>', 'Certificate file to update')
+    .argument('[args...]', 'Arguments for the --exec program')
+    .option('--force', 'Renew the certificate even if it is not due')
+    .option('--exec <program>', 'Program to run after a renewal')
+    .option('--days <n>', 'Validity in days (default: the same as before)', parseDays)
+    .option('--ca <key>', 'Name or ID of the CA key (default: the one that signed the certificate)')
+    .option('--meta <text>', META)
+    .action(
+      act<RenewOptions>(async (context, options, [file = '', ...args]) =>
+        (await import('./renew.ts')).renew(
+          context,
+          file,
+          args.flat().filter((word) => word !== undefined),
+          options,
+        ),
       ),
     );
   cert

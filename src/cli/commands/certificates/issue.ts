@@ -5,32 +5,37 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
+import { DAY_MS } from '../../../ca/types.ts';
 import { isCa } from '../../../ca/x509/chain.ts';
 import { readCsr, requestedContent } from '../../../ca/x509/csr.ts';
 import {
   authorityKeyId,
   certifiedKeyId,
   LEAF_PURPOSES,
+  type LeafContent,
   leafExtensions,
-  subjectText,
-  timeText,
 } from '../../../ca/x509/fields.ts';
-import { pemText } from '../../../ca/x509/pem.ts';
+import { type Draft, draftLeaf, fullChain, leafSummary } from '../../../ca/x509/issuance.ts';
 import { ignoredParts } from '../../../ca/x509/request-contents.ts';
-import { DerReader } from '../../../mpc/formats/der.ts';
+import { crlUrlOf } from '../../../ca/x509/templates.ts';
 import { encodeCertificate, readCertificate } from '../../../mpc/formats/x509-cert.ts';
 import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
-import { altNameText } from '../../../mpc/formats/x509-names.ts';
-import { serialText } from '../../../mpc/formats/x509-parts.ts';
-import { type Context } from '../../terminal/context.ts';
+import type { Context } from '../../terminal/context.ts';
 import { oneOf } from '../../terminal/input.ts';
-import { randomSerial, validFor } from './ca-key.ts';
+import { type CaKey, findCaKey, randomSerial, validFor } from './ca-key.ts';
 import { chooseChain, findAuthority, type IssuerOptions } from './issuer.ts';
+import {
+  asManagedCa,
+  type ManagedCa,
+  requiredUnlessManaged,
+  storedPath,
+  x509KeyOf,
+} from './managed.ts';
 import { openOutput, readBytes } from './x509-files.ts';
 
 export interface IssueOptions extends IssuerOptions {
   readonly csr: string;
-  readonly days: number;
+  readonly days?: number;
   readonly san?: readonly string[];
   readonly subject?: string;
   readonly purpose?: readonly string[];
@@ -54,39 +59,73 @@ function isLeaf(body: Uint8Array): boolean {
   return certificate !== undefined && !isCa(certificate);
 }
 
-export async function issue(context: Context, options: IssueOptions): Promise<void> {
-  const { csr, purpose, crlUrl } = options;
-  const request = readCsr(await readBytes(context, csr, 'certificate signing request'), csr);
-  for (const name of purpose?.length === 0 ? [''] : (purpose ?? []))
-    oneOf('--purpose', LEAF_PURPOSES)(name);
-  const content = requestedContent(request, options);
-  const { subject, publicKey, names } = content;
-  const extensions = leafExtensions(
-    content,
-    crlUrl === undefined ? undefined : parseCrlUrl(crlUrl),
-  );
-
-  const authority = await findAuthority(context, options, 'keyCertSign');
-  const write = await openOutput(context, options.out, 'certificate', isLeaf);
-  const leaf = { ...validFor(options.days), subject, publicKey, extensions };
-  const { certificate: ca, intermediates, warnings } = chooseChain(authority, leaf);
+async function fileDraft(
+  context: Context,
+  key: CaKey,
+  content: LeafContent,
+  options: IssueOptions,
+): Promise<Draft> {
+  if (options.days === undefined) throw requiredUnlessManaged('--days <n>', key.name);
+  const authority = await findAuthority(context, options, 'keyCertSign', key);
+  const extensions = leafExtensions(content, options.crlUrl);
+  const leaf = { ...validFor(options.days), ...content, extensions };
+  const { certificate: ca, ...chain } = chooseChain(authority, leaf);
   const certificate = {
     ...leaf,
     serial: randomSerial(),
     issuer: ca.subject,
     extensions: [...extensions, authorityKeyId(certifiedKeyId(ca))],
   };
-  const { key } = authority;
-  const signed = await key.sign(encodeCertificate(certificate, signatureAlgorithm(key)));
-  const chain = [signed, ...intermediates.map(({ encoded }) => encoded)];
-  await write(chain.map((one) => pemText('certificate', one)).join(''), {
-    subject: subjectText(subject),
-    names: names.map((name) => {
-      const { tag, content } = new DerReader(name).any();
-      return altNameText(tag, content);
-    }),
-    serial: serialText(certificate.serial),
-    expires: timeText(certificate.until),
-    warnings: [...ignoredParts(request, certificate), ...warnings],
+  return {
+    ...chain,
+    certificate,
+    message: encodeCertificate(certificate, signatureAlgorithm(key)),
+  };
+}
+
+/** Scripts from before the key was adopted may still pass `--ca-cert` and `--crl-url`. */
+async function managedDraft(
+  context: Context,
+  ca: ManagedCa,
+  content: LeafContent,
+  options: IssueOptions,
+): Promise<Draft> {
+  const { days, caCert, crlUrl } = options;
+  const key = x509KeyOf(ca);
+  const request = {
+    ...content,
+    extensions: leafExtensions(content),
+    lifetimeMs: days && days * DAY_MS,
+  };
+  const draft = draftLeaf(key, await storedPath(ca), request, randomSerial(), Date.now());
+  // The file may have cross-signed certificates, which the hosts do not store.
+  const chain =
+    caCert === undefined
+      ? draft
+      : chooseChain(await findAuthority(context, options, 'keyCertSign'), draft.certificate);
+  const warnings = new Set([...draft.warnings, ...chain.warnings]);
+  if (crlUrl !== undefined && crlUrl !== crlUrlOf(key))
+    warnings.add(`--crl-url was ignored, because CA ${key.name} uses ${crlUrlOf(key) ?? 'no URL'}`);
+  return { ...draft, intermediates: chain.intermediates, warnings: [...warnings] };
+}
+
+export async function issue(context: Context, options: IssueOptions): Promise<void> {
+  const { csr, purpose } = options;
+  const request = readCsr(await readBytes(context, csr, 'certificate signing request'), csr);
+  for (const name of purpose?.length === 0 ? [''] : (purpose ?? []))
+    oneOf('--purpose', LEAF_PURPOSES)(name);
+  const content = requestedContent(request, options);
+  const parsed =
+    options.crlUrl === undefined ? options : { ...options, crlUrl: parseCrlUrl(options.crlUrl) };
+
+  const key = await findCaKey(context, options.ca, options.meta);
+  const managed = asManagedCa(key);
+  const draft = managed
+    ? await managedDraft(context, managed, content, parsed)
+    : await fileDraft(context, key, content, parsed);
+  const write = await openOutput(context, options.out, 'certificate', isLeaf);
+  await write(fullChain(await key.sign(draft.message), draft), {
+    ...leafSummary(draft.certificate),
+    warnings: [...ignoredParts(request, draft.certificate), ...draft.warnings],
   });
 }

@@ -5,7 +5,6 @@
  */
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { DAY_MS } from '../../../ca/types.ts';
 import {
   type CheckedPath,
   isInterchangeable,
@@ -16,10 +15,11 @@ import {
   rightsProblem,
   validityProblem,
 } from '../../../ca/x509/chain.ts';
-import { subjectText, timeText } from '../../../ca/x509/fields.ts';
+import { subjectText } from '../../../ca/x509/fields.ts';
+import { checkExpiry, pathWarnings } from '../../../ca/x509/issuance.ts';
 import { isSameName } from '../../../ca/x509/names.ts';
-import { type SignedCertificate } from '../../../ca/x509/pem.ts';
-import { type Context } from '../../terminal/context.ts';
+import type { SignedCertificate } from '../../../ca/x509/pem.ts';
+import type { Context } from '../../terminal/context.ts';
 import { type CaKey, findCaKey } from './ca-key.ts';
 import { readCertificates } from './x509-files.ts';
 
@@ -52,8 +52,9 @@ export async function findAuthority(
   context: Context,
   options: IssuerOptions,
   usage: 'keyCertSign' | 'cRLSign',
+  known?: CaKey,
 ): Promise<Authority> {
-  const key = await findCaKey(context, options.ca, options.meta);
+  const key = known ?? (await findCaKey(context, options.ca, options.meta));
   const file = options.caCert ?? `${key.name}.crt`;
   const hint = `specify the key's CA certificate with --ca-cert, or create one with \`bzzz cert ca\``;
   const all = await readCertificates(context, file).catch((thrown: unknown) => {
@@ -86,20 +87,8 @@ export function chooseChain(authority: Authority, leaf: Leaf): Chain {
     throw unusable(file, key, best?.errors[0] ?? 'it has no chain', hint);
   }
   const [certificate] = best.path;
-  if (leaf.until > certificate.until) {
-    const daysLeft = Math.floor((certificate.until - Date.now()) / DAY_MS);
-    throw new BzzzError('BAD_USAGE', 'the certificate would expire after its CA certificate', {
-      why: `the CA certificate expires at ${timeText(certificate.until)}`,
-      hint: `renew the CA certificate${daysLeft > 0 ? `, or use --days ${daysLeft}` : ''}`,
-    });
-  }
-  const warnings = [
-    ...best.warnings.map((warning) => `clients may reject the chain because of ${warning}`),
-    ...fileWarnings(authority, best, ranked),
-  ];
-  if (isSameName(leaf.subject, certificate.subject)) {
-    warnings.push('the certificate has the same subject as its CA, so clients may reject it');
-  }
+  checkExpiry(leaf, certificate, Date.now());
+  const warnings = [...pathWarnings(best, leaf), ...fileWarnings(authority, best, ranked)];
   return { certificate, intermediates: best.intermediates, warnings };
 }
 

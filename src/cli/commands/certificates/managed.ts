@@ -2,11 +2,18 @@
  * Looks up a managed certificate authority (CA) for a command, without trusting any one host.
  * @module
  */
+import { BzzzError } from '../../../base/errors.ts';
 import { type FormatKey, formatOf } from '../../../ca/format.ts';
-import { type CaFormat, type ManagedKey } from '../../../ca/types.ts';
+import type { CaFormat, ManagedKey } from '../../../ca/types.ts';
+import type { Path } from '../../../ca/x509/chain.ts';
+import { type IssuingKey, noCaCertificate, notX509 } from '../../../ca/x509/issuance.ts';
+import { decodeCertificates } from '../../../ca/x509/pem.ts';
+import { verifiedPath } from '../../../ca/x509/profile.ts';
+import { isX509Key } from '../../../ca/x509/templates.ts';
 import { caFromJson } from '../../../mpc/ca-json.ts';
 import { parseRules } from '../../../mpc/policy/formats/rule-text.ts';
-import { type Context } from '../../terminal/context.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
 import { type CaKey, findCaKey } from './ca-key.ts';
 
 export interface ManagedCa extends Pick<CaKey, 'client' | 'view'> {
@@ -46,3 +53,40 @@ export const findManagedCa = async (
   name: string,
   meta?: string,
 ): Promise<ManagedCa | undefined> => asManagedCa(await findCaKey(context, name, meta));
+
+/** @throws BAD_REQUEST for an SSH CA. */
+export function x509KeyOf({ key }: ManagedCa): IssuingKey {
+  if (isX509Key(key)) return key;
+  throw notX509(key.name);
+}
+
+/**
+ * Fetches and verifies the CA's chain. If the serving host has no valid one, it asks the witnesses.
+ * @throws NOT_FOUND; BAD_REQUEST.
+ */
+export async function storedPath(ca: ManagedCa, { mayBeExpired = false } = {}): Promise<Path> {
+  const key = x509KeyOf(ca);
+  const read = async (host: ControlClient): Promise<Path> => {
+    const { chain } = await host.invoke('GET /v1/ca/:key', { params: { key: key.keyId } });
+    if (!chain) throw noCaCertificate(key);
+    const all = decodeCertificates(Buffer.from(String(chain.pem)), `the chain from ${host.name}`);
+    const at = Math.min(Date.now(), (mayBeExpired && all[0]?.until) || Infinity);
+    return verifiedPath(
+      key,
+      all.map(({ encoded }) => encoded),
+      at,
+    );
+  };
+  return read(ca.client).catch(async (thrown: unknown) => {
+    const done = new AbortController();
+    const hosts = (await ca.client.witnesses()) ?? [];
+    return Promise.any(hosts.map((host) => read(host.until(done.signal))))
+      .catch(() => Promise.reject(thrown))
+      .finally(() => done.abort());
+  });
+}
+
+export const requiredUnlessManaged = (option: string, name: string): BzzzError =>
+  new BzzzError('BAD_USAGE', `required option '${option}' not specified`, {
+    why: `key ${name} is not a managed CA, so there is no default`,
+  });

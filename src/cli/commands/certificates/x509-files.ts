@@ -17,7 +17,7 @@ import {
 } from '../../../ca/x509/pem.ts';
 import { type Block, readArmour } from '../../../mpc/formats/files/armour.ts';
 import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
-import { type Context } from '../../terminal/context.ts';
+import type { Context } from '../../terminal/context.ts';
 import { readFileOrStdin } from '../../terminal/input.ts';
 import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';
 import { fields, visible } from '../../terminal/text.ts';

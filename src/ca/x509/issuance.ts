@@ -1,0 +1,122 @@
+/**
+ * Prepares manually requested and renewed certificates, for commands and for the API. These checks
+ * only help the requester. The holders apply the profile and the rules themselves.
+ * @module
+ */
+import { BzzzError } from '../../base/errors.ts';
+import { parseMessage } from '../../mpc/formats/parse-message.ts';
+import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
+import { altNameText, readAltNames } from '../../mpc/formats/x509-names.ts';
+import { type Certificate, serialText } from '../../mpc/formats/x509-parts.ts';
+import { lifetimeOf } from '../../mpc/policy/formats/limit.ts';
+import { whyNotAllowed } from '../../mpc/policy/formats/rules.ts';
+import { caRefusal, DAY_MS, type ManagedKey } from '../types.ts';
+import { type CheckedPath, checkPath, type Path } from './chain.ts';
+import { extensionOf, subjectText, timeText, type Validity, validityFrom } from './fields.ts';
+import type { Named } from './name-constraints.ts';
+import { isSameName } from './names.ts';
+import { pemText, type SignedCertificate } from './pem.ts';
+import { leafProblem } from './profile.ts';
+import { certificateMessage, signerOf, withIssuerExtensions, type X509Key } from './templates.ts';
+
+export type IssuingKey = X509Key & Pick<ManagedKey, 'allow'>;
+
+export interface LeafRequest extends Pick<Certificate, 'subject' | 'publicKey' | 'extensions'> {
+  /** By default, the longest that the rules and the CA certificate allow. */
+  readonly lifetimeMs: number | undefined;
+}
+
+/** A certificate that is ready to be signed. */
+export interface Draft {
+  readonly certificate: Omit<Certificate, 'issuer'>;
+  readonly message: Uint8Array;
+  readonly intermediates: readonly SignedCertificate[];
+  readonly warnings: readonly string[];
+}
+
+export const notX509 = (name: string): BzzzError =>
+  new BzzzError('BAD_REQUEST', `key ${name} is an SSH CA`, {
+    hint: `use \`bzzz cert ssh ${name}\``,
+  });
+
+export const noCaCertificate = ({ name }: X509Key): BzzzError =>
+  new BzzzError('NOT_FOUND', `the host has no certificate for CA ${name}`, {
+    hint: `store it with \`bzzz cert adopt ${name} --ca-cert FILE\`, or create a root with \`bzzz cert ca ${name}\``,
+  });
+
+/** @throws BAD_USAGE if the certificate would outlast the CA's. */
+export function checkExpiry(leaf: Pick<Validity, 'until'>, ca: Validity, wallMs: number): void {
+  if (leaf.until <= ca.until) return;
+  const daysLeft = Math.floor((ca.until - wallMs) / DAY_MS);
+  throw new BzzzError('BAD_USAGE', 'the certificate would expire after its CA certificate', {
+    why: `the CA certificate expires at ${timeText(ca.until)}`,
+    hint: `renew the CA certificate${daysLeft > 0 ? `, or use --days ${daysLeft}` : ''}`,
+  });
+}
+
+export const pathWarnings = ({ path, warnings }: CheckedPath, leaf: Named): readonly string[] => [
+  ...warnings.map((warning) => `clients may reject the chain because of ${warning}`),
+  ...(isSameName(leaf.subject, path[0].subject)
+    ? ['the certificate has the same subject as its CA, so clients may reject it']
+    : []),
+];
+
+const refusal = ({ name }: X509Key, problem: string): BzzzError =>
+  caRefusal('ca', `CA ${name} cannot sign this certificate: ${problem}`);
+
+/** Returns the largest `max` of the rules that allow the certificate. */
+function longestLifetime(key: IssuingKey, message: Uint8Array, wallMs: number): number {
+  const { allow = [] } = key;
+  const parsed = parseMessage({ ...signerOf(key), message });
+  const problem = whyNotAllowed(allow, parsed, wallMs);
+  if (problem !== undefined) throw refusal(key, problem);
+  return Math.max(
+    ...allow.filter((rule) => !whyNotAllowed([rule], parsed, wallMs)).map(lifetimeOf),
+  );
+}
+
+/**
+ * @param path the CA's verified chain.
+ * @throws REFUSED_BY_POLICY; BAD_USAGE.
+ */
+export function draftLeaf(
+  key: IssuingKey,
+  path: Path,
+  request: LeafRequest,
+  serial: Uint8Array,
+  wallMs: number,
+): Draft {
+  const [ca] = path;
+  const extensions = withIssuerExtensions(key, request.extensions);
+  const lasting = (ms: number) => ({ ...request, ...validityFrom(wallMs, ms), serial, extensions });
+  const wanted =
+    request.lifetimeMs ?? longestLifetime(key, certificateMessage(key, lasting(0)), wallMs);
+  const isShortened = request.lifetimeMs === undefined && wallMs + wanted > ca.until;
+  const certificate = lasting(isShortened ? ca.until - wallMs : wanted);
+  checkExpiry(certificate, ca, wallMs);
+  const message = certificateMessage(key, certificate);
+  const checked = checkPath(path, certificate, wallMs);
+  const problem = leafProblem(key, message) ?? checked.errors[0];
+  if (problem !== undefined) throw refusal(key, problem);
+  const warnings = [...pathWarnings(checked, certificate)];
+  if (isShortened)
+    warnings.push(
+      'the certificate expires early, with its CA certificate; renew the CA certificate',
+    );
+  return { certificate, message, intermediates: checked.intermediates, warnings };
+}
+
+export const leafSummary = (certificate: Draft['certificate']) => ({
+  subject: subjectText(certificate.subject),
+  names: (readAltNames(extensionOf(certificate, EXTENSION.subjectAltName)) ?? []).map(
+    ({ tag, content }) => altNameText(tag, content),
+  ),
+  serial: serialText(certificate.serial),
+  expires: timeText(certificate.until),
+});
+
+/** Returns the signed certificate and its intermediates in PEM. */
+export const fullChain = (signed: Uint8Array, { intermediates }: Draft): string =>
+  [signed, ...intermediates.map(({ encoded }) => encoded)]
+    .map((one) => pemText('certificate', one))
+    .join('');
