@@ -69,6 +69,7 @@ export const TOPIC_BUDGETS = {
   'audit/seal': row(opaque(4 * KIB), NONE, RARE),
   'audit/seals': row(SMALL, size(512 * KIB, 1_024), RARE),
   'audit/key-use': row(SMALL, size(256 * KIB, 16_384), RARE),
+  'ca/acme': row(size(36 * KIB, 128), size(192 * KIB, 256), rate(8_192, 512)),
   'ca/sync': row(size(FRAME, 16_384), size(FRAME, 16_384), STEADY),
   pulse: row(opaque(256), NONE, HEARTBEAT),
   clock: row(opaque(256), NONE, HEARTBEAT),
@@ -162,6 +163,8 @@ export const API_BUDGETS = {
   accessList: row(size(192 * KIB, 128), ANSWER, rate(1_024, 32)),
   /** A CA's public files. Each IP address can download 2 MiB per second. */
   caFile: row(NONE, ANSWER, RARE),
+  /** For each IP address. The size fits 20 names of the greatest length, and 8192-bit RSA keys. */
+  acme: row(opaque(32 * KIB), ANSWER, rate(2_048, 64)),
   admin: {
     ...row(BODY, ANSWER, RARE),
     shared: { name: 'administrative calls', rate: rate(8_192, 16) },

@@ -164,6 +164,13 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     (n) => encode({ after: hex(n), invited: hex(n) }),
     (n) => encode({ head: hex(n), isSuspended: false, address: null, lists: junk(4, 512) }),
   ),
+  'ca/acme': ask(
+    (n, world) => {
+      const keyId = world.target.node.authorities.list()[0]?.state.key.keyId;
+      return encode({ op: 'status', keyId, serial: hex(n).slice(0, 40) });
+    },
+    () => encode({ results: many(60, (index) => ({ index, type: 'dns-01' })) }),
+  ),
   'ca/sync': ask(
     (n, world) => {
       const keyId = world.target.authorities.list()[0]?.state.key.keyId;

@@ -42,6 +42,12 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/node/backup',
     'src/node/snapshot/files.ts itemSchema',
   ],
+  'comes from an ACME client': [
+    'src/ca/acme/certificate.ts',
+    'src/ca/acme/jws.ts',
+    'src/ca/acme/order.ts',
+    'src/ca/acme/resources.ts',
+  ],
   'comes from an identity provider': ['src/auth/oidc/'],
   'stays on the disk of its host': [
     'src/access/replication/store.ts',

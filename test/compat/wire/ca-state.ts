@@ -1,4 +1,5 @@
-/** Samples of the messages that replicate a managed CA, and of its claims. */
+/** Samples of the peer messages of a managed CA, and of its claims. */
+import { caAcme } from '../../../src/ca/acme/messages.ts';
 import { caSync, claimCodec } from '../../../src/ca/service/messages.ts';
 import { bytes, coded, keyId, peer, timeMs } from './sample.ts';
 
@@ -10,6 +11,18 @@ const leaf = { serial: '4f01', subject: 'CN=db', names: ['db.lab'], from: 0, unt
 const filter = { name: 'db.lab', user: 'ada', serial: '4f01', expiresAfter: 0, expiresBefore: 1 };
 
 export const topics = {
+  'ca/acme': {
+    validate: coded(caAcme.request, { op: 'validate', keyId, jws: bytes(9) }),
+    finalize: coded(caAcme.request, { op: 'finalize', keyId, jws: bytes(9) }),
+    status: coded(caAcme.request, { op: 'status', keyId, serial: '4f01' }),
+    report: coded(caAcme.response, {
+      results: [
+        { index: 0, type: 'http-01' },
+        { index: 1, type: 'dns-01', failure: { type: 'dns', detail: 'no record' } },
+      ],
+      certificate: bytes(9),
+    }),
+  },
   'ca/sync': {
     summary: coded(request, { op: 'summary', keyId }),
     chain: coded(request, { op: 'chain', keyId }),

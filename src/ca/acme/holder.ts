@@ -1,0 +1,152 @@
+/**
+ * A holder's part in ACME, for one CA. It trusts only the client's signature and its own probes,
+ * because the host that serves the client may be compromised.
+ * @module
+ */
+import { BoundedMap } from '../../base/bounded-map.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { equalBytes } from '../../base/bytes.ts';
+import { isHolder } from '../../mpc/keys/key-entry.ts';
+import type { Authority } from '../service/authority.ts';
+import type { CaDeps } from '../service/ports.ts';
+import type { Serial } from '../types.ts';
+import { baseUrlOf, certificateFor, checkOrder, offeredChallenges } from './certificate.ts';
+import type { FairLimit } from './fair-limit.ts';
+import { type SignedRequest, verifyRequest } from './jws.ts';
+import { DETAIL_LENGTH, type HolderRequest, type Report, type Result } from './messages.ts';
+import { baseName, checkAge, type Order, orderOf, tokenOf } from './order.ts';
+import type { ProbePort } from './ports.ts';
+import { Problem } from './problem.ts';
+
+export const REMEMBERED_ORDERS = 4_096;
+export const SIGN_TIMEOUT_MS = 15_000;
+/** Signing continues without the client, whose retry then finds the certificate. */
+const NEVER = new AbortController().signal;
+
+export interface HolderDeps extends Pick<CaDeps, 'self' | 'clock'> {
+  readonly probes: ProbePort;
+  readonly rememberedOrders?: number;
+  /** All CAs share these limits. */
+  readonly probeLimit: FairLimit;
+  readonly signLimit: FairLimit;
+}
+
+export const isSameChallenge = (a: Result, b: Result): boolean =>
+  a.index === b.index && a.type === b.type;
+
+export class Holder {
+  readonly #authority: Authority;
+  readonly #deps: HolderDeps;
+  /** Clients withdraw their responses before they finalize, so the results must be kept. */
+  readonly #passed: BoundedMap<Serial, readonly Result[]>;
+  /** Anyone can cause failures, so they must not evict successes. */
+  readonly #failed: BoundedMap<Serial, readonly Result[]>;
+  readonly #running = new Map<string, Promise<void>>();
+
+  constructor(authority: Authority, deps: HolderDeps) {
+    this.#authority = authority;
+    this.#deps = deps;
+    const { rememberedOrders = REMEMBERED_ORDERS } = deps;
+    this.#passed = new BoundedMap(rememberedOrders);
+    this.#failed = new BoundedMap(rememberedOrders / 4);
+  }
+
+  /** Idempotent, because a request can be replayed through any host. @throws Problem, BUSY. */
+  async respond(from: PeerId, message: HolderRequest): Promise<Report> {
+    if (!isHolder(this.#authority.state.key, this.#deps.self))
+      throw new Problem('unauthorized', 'the host is not a holder of the CA');
+    if (message.op === 'status') return this.#report(message.serial);
+    const { request, order } = this.#verify(message.jws);
+    if (message.op === 'validate') await this.#validate(from, request, order);
+    else await this.#finalize(from, request, order);
+    return this.#report(order.serial);
+  }
+
+  /** Implements `CaDeps.reviewOrder`. */
+  review(message: Uint8Array, jws: Uint8Array): string {
+    const { request, order } = this.#verify(jws);
+    if (!equalBytes(this.#rebuild(request, order), message))
+      throw new Problem('unauthorized', 'the certificate is not the one that the client requested');
+    return request.account.thumbprint;
+  }
+
+  results(serial: Serial): Result[] {
+    return [...(this.#passed.get(serial) ?? []), ...(this.#failed.get(serial) ?? [])];
+  }
+
+  async certificate(serial: Serial): Promise<Uint8Array | undefined> {
+    const { inventory } = this.#authority.state;
+    const entry = inventory.bySerial(serial).find(({ isSigned }) => isSigned);
+    return entry && (await inventory.read(entry.id))?.certificate;
+  }
+
+  async #report(serial: Serial): Promise<Report> {
+    const certificate = await this.certificate(serial);
+    return { results: this.results(serial), ...(certificate && { certificate }) };
+  }
+
+  #verify(jws: Uint8Array): { request: SignedRequest; order: Order } {
+    const { key } = this.#authority.state;
+    const request = verifyRequest(jws, baseUrlOf(key));
+    const order = orderOf(key.keyId, request);
+    checkAge(order, this.#deps.clock.wallMs());
+    return { request, order };
+  }
+
+  async #validate(from: PeerId, request: SignedRequest, order: Order): Promise<void> {
+    const { state } = this.#authority;
+    const { clock, probes, probeLimit } = this.#deps;
+    const challenge = offeredChallenges(state.key, order).find(({ path }) => path === request.path);
+    // A poll has no payload, and its client may not be ready.
+    if (challenge === undefined || request.payload.length === 0)
+      throw new Problem('unauthorized', 'the client did not respond to a challenge of this order');
+    checkOrder(state, order, clock.wallMs());
+    const { index, name, type, path } = challenge;
+    const token = tokenOf(order, name);
+    const keyAuthorization = `${token}.${request.account.thumbprint}`;
+    const probe = async (): Promise<void> => {
+      const found = await probes.check({ type, name: baseName(name), token, keyAuthorization });
+      const failure = found && { type: found.type, detail: found.detail.slice(0, DETAIL_LENGTH) };
+      const table = failure ? this.#failed : this.#passed;
+      const result = { index, type, ...(failure && { failure }) };
+      table.set(order.serial, [...(table.get(order.serial) ?? []), result]);
+    };
+    // Each host waits in its own queue, so that a busy one cannot fail another's request.
+    await probeLimit.run(from, async () => {
+      if (this.results(order.serial).some((known) => isSameChallenge(known, challenge))) return;
+      await this.#singleFlight(path, probe);
+    });
+  }
+
+  async #finalize(from: PeerId, request: SignedRequest, order: Order): Promise<void> {
+    if (await this.certificate(order.serial)) return;
+    const message = this.#rebuild(request, order);
+    const claim = { kind: 'acme', jws: request.jws } as const;
+    const sign = async (): Promise<void> => {
+      if ((await this.certificate(order.serial)) === undefined)
+        await this.#authority.issue(message, { claim, timeoutMs: SIGN_TIMEOUT_MS }, NEVER);
+    };
+    await this.#deps.signLimit.run(from, () => this.#singleFlight(request.path, sign));
+  }
+
+  #singleFlight(path: string, task: () => Promise<void>): Promise<void> {
+    const running = this.#running.get(path) ?? task().finally(() => this.#running.delete(path));
+    this.#running.set(path, running);
+    return running;
+  }
+
+  #rebuild(request: SignedRequest, order: Order): Uint8Array {
+    const { state } = this.#authority;
+    if (request.path !== `finalize/${order.encoded}`)
+      throw new Problem('unauthorized', 'the client did not finalize this order');
+    const passed = this.#passed.get(order.serial) ?? [];
+    // The rule may have changed since the validation, and now require another type of challenge.
+    const met = offeredChallenges(state.key, order).filter((offered) =>
+      passed.some((result) => isSameChallenge(result, offered)),
+    );
+    const missing = order.names.find((name) => !met.some((one) => one.name === name));
+    if (missing !== undefined)
+      throw new Problem('orderNotReady', `the holder has not validated ${missing} for this order`);
+    return certificateFor(state, order, request.payload, this.#deps.clock.wallMs());
+  }
+}

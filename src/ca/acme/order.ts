@@ -1,0 +1,115 @@
+/**
+ * Stateless orders. An order's URL contains the whole order, and its tokens and serial number are
+ * hashes of it. Anyone can make up an order, so every use checks it again.
+ * @module
+ */
+import { z } from 'zod';
+import type { KeyId } from '../../base/brands.ts';
+import { taggedHash, taggedHashHex } from '../../base/bytes.ts';
+import { decode, encode, field } from '../../base/codec.ts';
+import type { Env } from '../../base/ports.ts';
+import { HOUR_MS, MINUTE_MS, type Serial } from '../types.ts';
+import { fromBase64Url, readJson, type SignedRequest, toBase64Url } from './jws.ts';
+import { Problem } from './problem.ts';
+
+export const MAX_NAMES = 20;
+export const ORDER_LIFETIME_MS = HOUR_MS;
+const CLOCK_SKEW_MS = 10 * MINUTE_MS;
+
+export interface Order {
+  /** The order as it appears in URLs. */
+  readonly encoded: string;
+  /** The certificate's serial number. It covers the key id, and identifies the order. */
+  readonly serial: Serial;
+  /** In the client's order, because lego names its files after a certificate's first name. */
+  readonly names: readonly string[];
+  readonly createdAt: number;
+}
+
+/** A lowercase host name or wildcard. Resolvers take a numeric last label for an IPv4 address. */
+const isDnsName = (name: string): boolean =>
+  name.length <= 253 &&
+  !/(?:^|\.)(?:\d+|0x[\da-f]*)$/.test(name) &&
+  baseName(name)
+    .split('.')
+    .every((label) => /^(?!-)[a-z\d-]{1,63}(?<!-)$/.test(label));
+
+export const baseName = (name: string): string => name.replace(/^\*\./, '');
+
+/** The account's thumbprint, the time in seconds, a salt and the names. */
+const orderSchema = z.tuple([
+  field.text(43),
+  field.uint,
+  field.bytes(16),
+  z
+    .array(z.string().refine(isDnsName))
+    .min(1)
+    .max(MAX_NAMES)
+    .refine((names) => new Set(names).size === names.length),
+]);
+
+function decodeOrder(encoded: string): z.infer<typeof orderSchema> {
+  try {
+    return decode('order', orderSchema, fromBase64Url(encoded, 'the order'), 8_192);
+  } catch {
+    throw new Problem('malformed', 'no such order', { status: 404 });
+  }
+}
+
+/** Reads the order from a path of the form `STEP/ORDER/...`. @throws Problem. */
+export function orderOf(keyId: KeyId, { path, account }: SignedRequest): Order {
+  const [, encoded = ''] = path.split('/');
+  const [owner, seconds, , names] = decodeOrder(encoded);
+  if (owner !== account.thumbprint)
+    throw new Problem('unauthorized', 'the order belongs to another account');
+  // The first digit makes the number positive, and gives it exactly 20 bytes.
+  const serial = `4${taggedHashHex('bzzz/acme/serial', keyId, encoded).slice(0, 39)}`;
+  return { encoded, serial, names, createdAt: seconds * 1_000 };
+}
+
+export function checkAge({ createdAt }: Order, wallMs: number): void {
+  if (wallMs > createdAt + ORDER_LIFETIME_MS)
+    throw new Problem('malformed', 'the order has expired; create a new one', { status: 404 });
+  if (createdAt > wallMs + CLOCK_SKEW_MS)
+    throw new Problem('malformed', "the order is dated in the future; check the hosts' clocks");
+}
+
+export const tokenOf = ({ serial }: Order, name: string): string =>
+  toBase64Url(taggedHash('bzzz/acme/token', serial, name));
+
+const newOrderSchema = z.object({
+  identifiers: z
+    .array(z.unknown())
+    .min(1)
+    .max(MAX_NAMES, `at most ${MAX_NAMES} names are allowed`)
+    .pipe(z.array(z.object({ type: z.string(), value: z.string() }))),
+  notBefore: z.string().nullish(),
+  notAfter: z.string().nullish(),
+});
+
+/** @throws Problem. */
+export function newOrder(
+  keyId: KeyId,
+  request: SignedRequest,
+  { clock, random }: Pick<Env, 'clock' | 'random'>,
+): Order {
+  const { identifiers, notBefore, notAfter } = readJson(
+    request.payload,
+    newOrderSchema,
+    'the order',
+  );
+  if (notBefore || notAfter)
+    throw new Problem('malformed', "omit notBefore and notAfter: the CA's rule sets the lifetime");
+  const names = identifiers.map(({ type, value }) => {
+    if (type !== 'dns') {
+      const detail = 'only DNS names are supported; use `bzzz cert issue` for other identifiers';
+      throw new Problem('unsupportedIdentifier', detail);
+    }
+    const name = value.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
+    if (isDnsName(name)) return name;
+    throw new Problem('rejectedIdentifier', `invalid DNS name "${value}"`);
+  });
+  const seconds = Math.floor(clock.wallMs() / 1_000);
+  const fields = [request.account.thumbprint, seconds, random.bytes(16), [...new Set(names)]];
+  return orderOf(keyId, { ...request, path: `order/${toBase64Url(encode(fields))}` });
+}
