@@ -131,7 +131,9 @@ export class SessionReports {
     }
     const { culprits, silent } = end;
     const { code, message } = end.error;
-    log[hasLost ? 'info' : 'warn']({ sessionId: sid, code, culprits, silent }, message);
+    // A CA also cancels its own list when another one arrives first.
+    const isRoutine = hasLost || (end.state === 'cancelled' && session.what?.fields.basis);
+    log[isRoutine ? 'info' : 'warn']({ sessionId: sid, code, culprits, silent }, message);
     this.add(sid, end.state, { code, message: message.slice(0, 512), culprits, silent }, session);
     if (culprits.includes(self)) this.#accuse(sid);
   }

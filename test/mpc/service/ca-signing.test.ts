@@ -235,6 +235,17 @@ describe('an outdated list', () => {
     expect(a.log.filter((line) => /^warn.*outdated/.test(line))).toEqual([]);
   });
 
+  it('is canceled on every holder without a warning', async () => {
+    const { a, b, c } = await start({ policy: 'approve' });
+    const overtaken = new AbortController();
+    const signing = a.party.sign({ ...MANUAL, ...REVOCATION }, overtaken.signal);
+    await running(1, a, b, c);
+    overtaken.abort();
+    await expect(signing).rejects.toMatchObject({ code: 'INTERRUPTED' });
+    await running(0, a, b, c);
+    expect([...a.log, ...b.log].filter((line) => /^warn.*canceled/.test(line))).toEqual([]);
+  });
+
   it('does not wait for a holder that is connected but silent', async () => {
     const { a, b, c, cluster } = await start();
     authorityOf(b).before.review = refuse('ca-outdated');
