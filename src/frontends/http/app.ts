@@ -21,6 +21,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { PROGRESS_TYPE } from '../../base/progress-lines.ts';
 import { runAs } from '../../system/limits/sender.ts';
+import { type AcmeFrontEndDeps, acmeEndpoint, acmeError } from '../acme/daemon.ts';
 import { type TransitDeps, transitEndpoint } from '../transit/daemon.ts';
 import { transitError, transitStatus } from '../transit/protocol.ts';
 import { unknownTransitRoute, VAULT_PATHS } from '../transit/routes.ts';
@@ -103,6 +104,10 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
       return handle(deps, endpoint, c, endpoint.serve);
     });
   }
+  app.all('/acme/*', (c) => {
+    const endpoint = acmeEndpoint(acmeDeps(deps, c), c);
+    return handle(deps, { ...endpoint, caService: 'acme' }, c, endpoint.serve);
+  });
   app.notFound((c) => handle(deps, UNKNOWN_ROUTE, c, () => serveNotFound(deps, c)));
   app.onError((thrown, c) => sendError(deps, c, thrown, false));
   return app;
@@ -213,6 +218,12 @@ const transitDeps = ({ api, clock }: AppDeps, c: HttpContext): TransitDeps => ({
   errorHeaders: (error) => errorHeaders(error, undefined),
 });
 
+const acmeDeps = ({ api, clock }: AppDeps, c: HttpContext): AcmeFrontEndDeps => ({
+  api,
+  apiRequest: (name, operation) => apiRequest(c, name, operation, clock),
+  readBody: (maxBytes) => readBody(c.env.incoming, maxBytes),
+});
+
 const isTransit = (c: HttpContext): boolean =>
   VAULT_PATHS.some((path) => c.req.path.startsWith(path));
 
@@ -266,6 +277,7 @@ function sendError(
     const { hint, message } = error;
     log.warn({ ...fields, hint }, `request failed: ${message}`);
   } else log.debug(fields, 'request rejected');
+  if (at.path.startsWith('/acme/')) return acmeError(error);
   const headers = errorHeaders(error, c.req.header('authorization'));
   if (!isTransit(c)) return c.json(errorBody(error, at), error.http as 400, headers);
   return c.json({ errors: [transitError(error)] }, transitStatus(error) as 400, headers);
