@@ -29,6 +29,7 @@ interface Received {
   readonly bearer: string | undefined;
   /** The query parameters and the fields of a JSON body. */
   readonly fields: Record<string, string>;
+  readonly body: Uint8Array;
 }
 
 export class FakeHost {
@@ -85,10 +86,10 @@ export class FakeHost {
     try {
       const { pathname: path, searchParams } = new URL(incoming.url ?? '', 'https://localhost');
       const { authorization, 'content-type': type } = incoming.headers;
-      const body = Buffer.concat(await incoming.toArray()).toString();
-      const json = type === 'application/json' ? JSON.parse(body) : {};
+      const body = Buffer.concat(await incoming.toArray());
+      const json = type === 'application/json' ? JSON.parse(body.toString()) : {};
       const fields = { ...Object.fromEntries(searchParams), ...json };
-      const request = { path, bearer: authorization?.slice('Bearer '.length), fields };
+      const request = { path, bearer: authorization?.slice('Bearer '.length), fields, body };
       this.received.push(request);
       this.onRequest();
       await this.delay();
@@ -121,8 +122,13 @@ export class FakeHost {
     return path === '/v1/whoami' ? this.#whoami(found) : this.serve(request, response);
   }
 
-  #whoami({ name, may, expires }: User) {
-    const own = { name, may, allow: [], expiresAt: expires ? new Date(expires) : null };
+  #whoami({ name, may, allow, expires }: User) {
+    const own = {
+      name,
+      may,
+      allow: allow.map((pair) => pair.join('=')),
+      expiresAt: expires ? new Date(expires) : null,
+    };
     const host = this.address.peerId;
     return {
       user: own,

@@ -6,6 +6,7 @@ import type { AuditPage } from '../../src/audit/schemas.ts';
 import { serveUi, type UiServer } from '../../src/cli/ui/server.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { href } from '../../src/page/route.ts';
+import { localCa } from '../ca/ssh/support.ts';
 import { lacksBrowser, servePage, startBrowser } from '../support/browser.ts';
 import { Cluster, until } from '../support/cluster.ts';
 import { inspectView } from '../support/inspect-view.ts';
@@ -298,5 +299,42 @@ describe.skipIf(lacksBrowser('the views of the web UI'))('the views of the web U
     await expect
       .poll(() => page.getByText('Requires any 2 of n1, n2, n4').count(), { timeout: 80_000 })
       .toBe(3);
+  });
+
+  it('lists and searches certificates, and names holders that do not respond', async () => {
+    const { founder } = cluster;
+    await link('Certificates').click();
+    await card('No certificate authorities').waitFor();
+    const ca = { name: 'staff', suite: 'ed25519', allow: ['ssh-cert:max=8h'], ca: { kind: 'ssh' } };
+    await founder.post('/v1/keys', { threshold: 2, parties: 3, ...ca });
+    const issue = ['cert', 'ssh', 'staff', '--public-key', '-', '--principals', HOSTILE];
+    await founder.json(issue, localCa().line);
+    await cluster.node(1).kill();
+    await link('staff').click();
+    const inventory = card('Inventory');
+    await inventory.getByText(HTML).waitFor();
+    await inventory.getByText('n2 did not respond').waitFor();
+    await inspect('certificates');
+
+    const real = await founder.get<{ entries: object[] }>('/v1/ca/staff/certificates');
+    await page.route(/\/v1\/ca\/\w+\/certificates/, (route) => {
+      const first = Number(new URL(route.request().url()).searchParams.get('after'));
+      const entries = Array.from({ length: 2_000 }, (_, i) => ({
+        ...real.entries[0],
+        serial: `${first + i}`,
+        names: [`web-${first + i}.lab`],
+        state: i === 0 ? 'revoked' : 'valid',
+      }));
+      return route.fulfill({
+        json: { ...real, entries, next: first < 8_000 ? `${first + 2_000}` : null },
+      });
+    });
+    await inventory.getByRole('button', { name: 'Refresh' }).click();
+    await inventory.getByText(/^10,?000 of 10,?000/).waitFor();
+    expect(await inventory.getByRole('listitem').count()).toBe(50);
+    await inventory.getByLabel('State').selectOption('Revoked');
+    await inventory.getByText(/^5 of /).waitFor();
+    await inventory.getByRole('searchbox').fill('WEB-8');
+    await expect.poll(() => inventory.locator('.name').allTextContents()).toEqual(['web-8000.lab']);
   });
 });

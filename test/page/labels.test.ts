@@ -2,7 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { joinNames } from '../../src/base/counted.ts';
 import {
+  type Authority,
   ago,
+  authorityLabel,
   availabilityLabel,
   headline,
   type KeyRow,
@@ -17,6 +19,25 @@ import { withoutSelector } from '../../src/page/route.ts';
 
 it('unchecked text in the version selector of a link is dropped', () => {
   expect(withoutSelector('ucxl://a:b@c:d/*\x03id\n/x')).toBe('ucxl://a:b@c:d/x');
+});
+
+it.each([
+  [{}, 'Up to date'],
+  [{ chain: null }, 'No CA certificate'],
+  [{ chain: null, ca: { kind: 'ssh' } }, 'Up to date'],
+  [{ chain: { until: '2030-03-01' } }, 'CA certificate expires soon'],
+  [{ chain: { until: '2030-01-09' } }, 'CA certificate expired'],
+  [{ list: { from: '2030-01-07', until: '2030-01-14' } }, 'Revocation list overdue'],
+  [{ list: { from: '2030-01-02', until: '2030-01-09' } }, 'Revocation list expired'],
+  [{ usage: { fraction: 0.8 } }, 'Inventory almost full'],
+])('labels a CA with %j as %s', (fields, text) => {
+  const healthy = {
+    ca: { kind: 'x509' },
+    chain: { until: '2040-01-01' },
+    list: { from: '2030-01-09', until: '2030-01-16' },
+    usage: { fraction: 0 },
+  };
+  expect(authorityLabel({ ...healthy, ...fields } as Authority, '2030-01-10').text).toBe(text);
 });
 
 const key: KeyRow = {
