@@ -75,7 +75,7 @@ function Status({ of: { ca, chain, list, usage } }: { readonly of: Authority }):
 
 function AuthorityView({ id }: { readonly id: string }): JSX.Element {
   const { connector, overview } = useCluster();
-  const load = () => connector.call('GET /v1/ca/{key}', { params: { key: id } });
+  const load = () => connector.call('GET /v1/ca/{key}', { path: { key: id } });
   const query = useQuery(id, load, overview.at);
   const parents = [{ text: 'Certificates', href: href('certificates') }];
   return (

@@ -37,7 +37,7 @@ async function loadAll(connector: Connector, key: string) {
   let after: string | null = '';
   while (after !== null && pages.length < MAX_PAGES) {
     const page: Page = await connector.call('GET /v1/ca/{key}/certificates', {
-      params: { key },
+      path: { key },
       query: { after },
     });
     pages.push(page);

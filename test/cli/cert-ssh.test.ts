@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { KeyId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { SshWriter } from '../../src/base/ssh-wire.ts';
 import { user } from '../access/support.ts';
@@ -25,6 +26,7 @@ async function setUp(ca = localCa()) {
     allow: ['ssh-cert:principal=deploy,principal=root,max=8h'],
   };
   for (const host of hosts) {
+    host.keys = [['staff', key.keyId as KeyId]];
     host.users = [user('ada', { allow: [['staff', 'ssh-cert:principal=deploy,max=1h']] })];
     host.serve = ({ path, body }) =>
       path === '/v1/sign' ? { signature: toHex(ca.sign(body)) } : key;

@@ -13,7 +13,7 @@ import { onTestFinished } from 'vitest';
 import { HOSTS_HEADER, hostsDigest } from '../../src/access/hosts-digest.ts';
 import { userOf } from '../../src/access/identity.ts';
 import type { Link } from '../../src/access/link.ts';
-import type { HostAddress, User } from '../../src/access/types.ts';
+import type { AccessList, HostAddress, User } from '../../src/access/types.ts';
 import { StatementVerifier } from '../../src/access/verifier.ts';
 import { hostCertificate, pinOf } from '../../src/auth/listener/certificate.ts';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -37,6 +37,7 @@ export class FakeHost {
   /** A frozen host accepts TCP connections, and then stays silent. */
   mode: 'up' | 'down' | 'frozen' = 'up';
   users: readonly User[] = [user('ada')];
+  keys: AccessList['keys'] = [];
   /** The hosts that this one reports. */
   view: readonly HostAddress[] = [];
   members: readonly HostAddress[] | undefined;
@@ -111,7 +112,8 @@ export class FakeHost {
         Buffer.from(fields.login!, 'base64'),
       );
       assert(body.peerId === this.address.peerId && body.pin === this.address.pin, 'for this host');
-      const found = userOf(firstList([admin('root'), ...this.users]).list, identity, Date.now());
+      const { list } = firstList([admin('root'), ...this.users], { keys: this.keys });
+      const found = userOf(list, identity, Date.now());
       const token = `${randomBytes(8).toString('hex')}.${randomBytes(32).toString('base64url')}`;
       this.tokens.set(token, found);
       return { token, expiresAt: new Date(Date.now() + 3_600_000), ...this.#whoami(found) };
