@@ -18,7 +18,8 @@ it('signs, retries and correlates every request that accepts evidence', () => {
   expect([...SUBJECTS.keys()].sort()).toEqual(guarded);
   expect(routes(({ path }) => isKeyOperation(path))).toEqual(guarded);
   expect(routes(({ operation }) => REQUESTED.includes(operation.audit?.action ?? ''))).toEqual(
-    guarded,
+    // These two build their own message, so a user cannot sign it.
+    [...guarded, 'POST /v1/ca/:key/certificates', 'POST /v1/ca/:key/renew'].sort(),
   );
 });
 

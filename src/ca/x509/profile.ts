@@ -100,7 +100,7 @@ export function reservedNameProblem(key: X509Key, names: readonly string[]): str
   const reserved = canonicalHost(host);
   for (const name of names) {
     // A client may know a string type that `readName` leaves in hex.
-    if (/^#(?:[0-9a-f]{2}){4,}$/.test(name)) return 'the common name has an unusual string type';
+    if (/^#(?:[0-9a-f]{2})+$/.test(name)) return 'the common name has an unusual string type';
     const [first = '', ...parent] = canonicalHost(name).split('.');
     const label = first.includes('*') ? reserved.split('.')[0] : first;
     if ([label, ...parent].join('.') === reserved)
@@ -161,6 +161,7 @@ export function ownMessage(
 ): 'root' | 'request' | undefined {
   const root = readCertificate(message);
   if (root === undefined) return equalBytes(requestMessage(key), message) ? 'request' : undefined;
+  if (!equalBytes(root.publicKey, caPublicKey(key))) return undefined;
   if (!startsNow(root, wallMs) || rootProblem(key, root, stored)) return undefined;
   return equalBytes(rootMessage(key, root, stored), message) ? 'root' : undefined;
 }
