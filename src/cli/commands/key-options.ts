@@ -173,10 +173,15 @@ export function addNewKeyOptions(command: Command): Command {
  * Converts the options to request fields.
  * @throws BAD_USAGE.
  */
-export function newKeyFields(options: NewKeyOptions) {
-  const { threshold, parties, role, participants, allow, ephemeral, meta } = options;
+export const newKeyFields = (options: NewKeyOptions) => ({
+  threshold: parseInteger('--threshold', options.threshold),
+  ...optionalKeyFields(options),
+});
+
+/** Like {@link newKeyFields}, without the threshold. */
+export function optionalKeyFields(options: Partial<NewKeyOptions>) {
+  const { parties, role, participants, allow, ephemeral, meta } = options;
   return {
-    threshold: parseInteger('--threshold', threshold),
     ...(parties === undefined ? {} : { parties: parseInteger('--parties', parties) }),
     ...(role === undefined ? {} : { composition: role }),
     ...(participants === undefined ? {} : { participants }),

@@ -7,9 +7,10 @@ import { shellQuote } from '../../../base/shell-quote.ts';
 import { differingField, type NewCa, planCa } from '../../../ca/setup.ts';
 import type { Context } from '../../terminal/context.ts';
 import { namesOrIds } from '../../terminal/host-names.ts';
+import { parseInteger } from '../../terminal/input.ts';
 import { quorumRead } from '../../terminal/quorum-read.ts';
 import { whileEnrolling } from '../enrollment.ts';
-import { type NewKeyOptions, newKeyFields } from '../key-options.ts';
+import { type NewKeyOptions, optionalKeyFields } from '../key-options.ts';
 import { printNextStep } from '../next-step.ts';
 import { describeCa, openCaOutput } from './show.ts';
 
@@ -20,8 +21,9 @@ export async function init(context: Context, name: string, options: InitOptions)
   const times = context.sessionTimeouts();
   const json = {
     ...{ name, names, principals, max, acme, challenges, wildcards, subject, url, suite },
-    ...newKeyFields({ threshold: '0', ...options }),
-    ...(options.threshold === undefined && { threshold: undefined }),
+    ...optionalKeyFields(options),
+    threshold:
+      options.threshold === undefined ? undefined : parseInteger('--threshold', options.threshold),
     timeoutMs: times.server,
   };
   const plan = planCa(json);

@@ -3,9 +3,11 @@
  * @module
  */
 import type { Act } from '../../terminal/command.ts';
+import { YES } from '../../terminal/confirm.ts';
 import type { Command } from '../../terminal/examples.ts';
-import { commaList } from '../../terminal/input.ts';
-import { addNewKeyOptions, THRESHOLD } from '../key-options.ts';
+import { commaList, repeated } from '../../terminal/input.ts';
+import { ALLOW, addNewKeyOptions, ruleList, THRESHOLD } from '../key-options.ts';
+import type { AdoptOptions } from './adopt.ts';
 import type { InitOptions } from './init.ts';
 import type { ListOptions } from './list.ts';
 
@@ -42,6 +44,29 @@ export function addManagedCommands(cert: Command, act: Act): void {
     .action(
       act<InitOptions>(async (context, options, [name = '']) =>
         (await import('./init.ts')).init(context, name, options),
+      ),
+    );
+  addIssuanceOptions(cert.command('adopt'))
+    .description("Make an existing key a managed CA, or update a CA's certificate or URL")
+    .examples(
+      'bzzz cert adopt old --ca-cert old.crt --crl old.crl --url https://ca.lab:4750 wiki.crt',
+      'bzzz cert adopt staff --principals deploy --max 8h',
+    )
+    .argument('<key>', 'Key name or ID')
+    .argument('[certificates...]', 'Files with earlier certificates to add to the inventory')
+    .option('--ca-cert <file>', 'CA certificate, with its chain up to the root (default: KEY.crt)')
+    .option('--crl <file>', 'Revocation list to continue (repeatable)', repeated)
+    .option('--allow <rule>', ALLOW, ruleList)
+    .option(...YES)
+    .addHelpText(
+      'after',
+      '\nThe key keeps its rules, unless --names, --principals or --allow replace them.\n' +
+        'Operators on a threshold of the holders must approve the change, which is permanent.\n' +
+        'If the command ends before they have, run it again.',
+    )
+    .action(
+      act<AdoptOptions>(async (context, options, [key = '', files = []]) =>
+        (await import('./adopt.ts')).adopt(context, key, [files].flat(), options),
       ),
     );
   cert

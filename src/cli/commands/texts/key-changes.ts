@@ -70,12 +70,12 @@ export function waitingText(
 }
 
 /** Waits for a key change, and prints the pending approvers whenever they change. */
-export function whileAwaitingConsent(
+export function whileAwaitingConsent<T>(
   context: Context,
   client: ControlClient,
   name: string,
-  request: Promise<KeyView>,
-): Promise<KeyView> {
+  request: Promise<T>,
+): Promise<T> {
   let lastText = '';
   let self: string | undefined;
   return whileWaiting(context, `key ${name}`, request, async (over) => {

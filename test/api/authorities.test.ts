@@ -1,0 +1,108 @@
+/** Creating, adopting and reading managed CAs, on three real nodes in this process. */
+import { existsSync, readFileSync } from 'node:fs';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { KeyId } from '../../src/base/brands.ts';
+import { planCa } from '../../src/ca/setup.ts';
+import type { AuthorityView } from '../../src/node/schemas/ca-schemas.ts';
+import { admin, firstList, user } from '../access/support.ts';
+import { listBody, logIn } from '../auth/user-client.ts';
+import { World } from '../budget/world.ts';
+import { inProcess } from '../cli/harness.ts';
+
+const world = new World();
+const STAFF = { name: 'staff', principals: ['deploy'] };
+
+const init = (body: object, host = world.target) =>
+  host.call<AuthorityView & { warnings: string[] }>('POST', '/v1/ca', body);
+const cli = (line: string, { dir } = world.target, env = {}) =>
+  inProcess(line.replaceAll('@', `${dir}/`).split(' '), {
+    home: dir,
+    env: { BZZZ_DATA_DIR: dir, ...env },
+  });
+
+beforeAll(async () => {
+  await world.start();
+  await init(STAFF);
+  await init({ ...STAFF, name: 'other' });
+}, 240_000);
+afterAll(() => world.stop());
+
+it('finishes an interrupted init', async () => {
+  const options = { name: 'half', names: ['*.lab'], suite: 'ed25519' };
+  const key = { name: 'half', threshold: 2, parties: 3, ...planCa(options) };
+  const { keyId } = await world.target.call<AuthorityView>('POST', '/v1/keys', key);
+  expect((await cli('cert show half')).stderr).toContain('no CA certificate yet');
+  const pem = expect.stringContaining('BEGIN CERTIFICATE');
+  expect(await init(options)).toMatchObject({ keyId, chain: { pem }, list: { entries: 0 } });
+  expect(world.target.auditEvents).toContainEqual(
+    expect.objectContaining({ action: 'ca.init', key: 'half', outcome: 'ok' }),
+  );
+});
+
+it("does not take a different or another host's key for a repeat", async () => {
+  await expect(init({ ...STAFF, max: '1h' })).rejects.toThrow('differs from the request in: allow');
+  await expect(init({ ...STAFF, threshold: 3 })).rejects.toThrow('in: threshold');
+  await expect(init({ ...STAFF, name: 'release' })).rejects.toThrow('cert adopt release');
+  await expect(init(STAFF, world.honest)).rejects.toThrow('created it');
+});
+
+it('creates no CA that this host could not finish', async () => {
+  const request = { ...STAFF, name: 'far', participants: ['honest', 'mallory'] };
+  await expect(init(request)).rejects.toThrow('must be created on a holder');
+});
+
+it('prints the URLs, and warns about an unused port and a manual rule beside ACME', async () => {
+  const line = 'cert init web --suite ed25519 --names *.lab --acme 7d --max 1d --out @web.crt';
+  const { stdout, stderr } = await cli(`${line} --url https://ca.lab:1`);
+  expect(stdout).toContain('https://ca.lab:1/acme/web/directory');
+  expect(stdout).toMatch(/http:\/\/ca.lab:1\/ca\/\w{64}\/crl/);
+  expect(stderr).toContain(`has port 1, but this host listens on port ${world.target.port}`);
+  expect(stderr).toContain('without validation');
+
+  const change = `cert adopt web --url ca.lab:${world.target.port}`;
+  const [changed] = await Promise.all([cli(change), cli(change, world.honest)]);
+  expect(changed.stdout, changed.stderr).toContain(`https://ca.lab:${world.target.port}/acme/`);
+  expect(changed.stderr).not.toContain('listens on port');
+});
+
+it("adopts an SSH CA, and saves only over that CA's own file", async () => {
+  expect((await cli('cert adopt release')).stderr).toContain('needs rules');
+  const line = 'cert adopt release --principals deploy';
+  const [{ code, stderr }] = await Promise.all([cli(line), cli(line, world.honest)]);
+  expect([code, stderr]).toEqual([0, expect.stringContaining('revocations are not imported')]);
+  for (const _ of [1, 2]) expect((await cli('cert show release --out @ca.pub')).code).toBe(0);
+  expect((await cli('cert show staff --out @ca.pub')).stderr).toContain('already exists');
+  const exported = await cli('key export release --format ssh');
+  expect(readFileSync(`${world.target.dir}/ca.pub`, 'utf8')).toBe(exported.stdout);
+});
+
+it('saves nothing if the host creates a weaker key than requested', async () => {
+  const { party } = world.mallory.node;
+  const create = party.createKey.bind(party);
+  party.createKey = (request, signal) => create({ ...request, threshold: 2 }, signal);
+  const line = 'cert init weak --principals deploy --threshold 3 --out @weak.pub';
+  expect((await cli(line, world.mallory)).stderr).toContain(
+    'differs from the request in: threshold',
+  );
+  expect(existsSync(`${world.mallory.dir}/weak.pub`)).toBe(false);
+});
+
+it('shows a token or user only the CA that it may use', async () => {
+  const { node, peerId, port, call } = world.target;
+  const { token } = await call<{ token: string }>('POST', '/v1/tokens', { may: ['sign:staff'] });
+  const list = (ca: string) => cli(`cert ls --ca ${ca}`, world.target, { BZZZ_TOKEN: token });
+  expect(await list('staff')).toMatchObject({ code: 0 });
+  expect((await list('other')).stderr).toContain('UNAUTHORISED');
+
+  const { clusterId } = node.roster.view;
+  const keys = [['staff', node.party.key('staff').keyId as KeyId] as const];
+  const users = [admin('ann'), user('rob', { may: ['revoke:staff'] })];
+  await call('POST', '/v1/access/init', listBody(firstList(users, { clusterId, keys })));
+  const rob = await logIn(
+    { clusterId, peerId, port, pin: node.accessLists.ownAddress?.pin ?? '' },
+    'rob',
+  );
+  expect((await rob.call('GET /v1/ca')).json).toMatchObject([{ name: 'staff' }]);
+  expect(await rob.status('GET /v1/ca/staff/certificates')).toBe(200);
+  expect(await rob.status('GET /v1/ca/other/certificates')).toBe(403);
+});
