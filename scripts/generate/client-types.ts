@@ -149,6 +149,7 @@ const AREAS: readonly (readonly [file: string, paths: RegExp])[] = [
  */
 const SHARED: readonly (readonly [name: string, route: string, field: string])[] = [
   ['Ack', 'POST /v1/records/put', 'result.ack'],
+  ['Authority', 'GET /v1/ca', 'result'],
   ['BackendState', 'GET /v1/backends', 'result'],
   ['ComponentHealth', 'GET /v1/health', 'result'],
   ['ComponentMetrics', 'GET /v1/metrics', 'result'],

@@ -141,9 +141,27 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     createdAt: KEY.createdAt,
     deadline: KEY.createdAt,
   };
+  const { name, keyId, suite, publicKey } = KEY;
+  const authority = {
+    ...{ name, keyId, suite, publicKey, ca: { kind: 'ssh' }, allow: [], chain: null, list: null },
+    ...{ isAdopted: false, isRetired: false, isWaiting: false },
+    usage: { rows: 0, bytes: 0, fraction: 0 },
+  };
   const byRoute: { [Name in keyof Operations]?: Stub } = {
     'GET /v1/status': () => fake.status(),
     'GET /v1/records/under-replicated': () => UNDER_REPLICATED,
+    'GET /v1/ca': () => [authority],
+    'POST /v1/ca': () => ({ ...authority, warnings: [] }),
+    'GET /v1/ca/:key': () => authority,
+    'POST /v1/ca/:key/adopt': () => ({ ...authority, warnings: [] }),
+    'POST /v1/ca/:key/chain': () => authority,
+    'POST /v1/ca/:key/import': () => authority,
+    'GET /v1/ca/:key/certificates': () => ({
+      entries: [],
+      next: null,
+      silent: [],
+      isComplete: true,
+    }),
     'GET /v1/health': () => fake.health(),
     'GET /v1/doctor': () => fake.diagnose(),
     'GET /v1/peers': ({ query }: Call<{ can?: string }>) => filterPeers(fake.peers(), query.can),

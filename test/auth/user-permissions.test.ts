@@ -125,6 +125,9 @@ describe('on every route', () => {
     'GET /v1/whoami',
   ];
   const KEY_READS = [
+    'GET /v1/ca',
+    'GET /v1/ca/:key',
+    'GET /v1/ca/:key/certificates',
     'GET /v1/keys',
     'GET /v1/keys/:name',
     'GET /v1/keys/:name/export',
@@ -138,7 +141,7 @@ describe('on every route', () => {
     ['auditor', ['GET /v1/audit', 'GET /v1/audit/score', 'GET /v1/audit/verify']],
     ['approver', KEY_READS],
     ['signer', [...KEY_READS, 'POST /v1/sign']],
-    ['labeled', ['GET /v1/keys', 'POST /v1/decrypt', 'POST /v1/decrypt/age']],
+    ['labeled', ['GET /v1/ca', 'GET /v1/keys', 'POST /v1/decrypt', 'POST /v1/decrypt/age']],
   ])('%s is refused by default', async (name, more) => {
     expect(await admitted(name)).toEqual([...FOR_ALL, ...more].sort());
   });

@@ -72,6 +72,7 @@ const responses = new Map<Topic, number>();
 beforeAll(async () => {
   world = new World();
   await world.start();
+  await world.target.call('POST', '/v1/ca', { name: 'tls', suite: 'ed25519', names: ['*.lab'] });
   await workHonestly();
   heap = liveHeapBytes();
   world.respond = (topic) => {

@@ -173,7 +173,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   ),
   'ca/sync': ask(
     (n, world) => {
-      const keyId = world.target.authorities.list()[0]?.state.key.keyId;
+      const keyId = world.target.node.authorities.list()[0]?.state.key.keyId;
       return encode({ op: 'search', keyId, filter: { name: `${n}.lab` }, after: '' });
     },
     (n) => encode({ summary: { chain: '', lists: [hex(n)], inventory: hex(n), isWaiting: false } }),

@@ -132,8 +132,12 @@ async function listenerWarnings(node: Node, { state }: Authority): Promise<reado
   const ports = new Set(endpoints.map((endpoint) => endpoint.replace(/.*:/, '')));
   if (ports.size === 0) return [`this host has no listener for ${url}; check BZZZ_HTTP_LISTEN`];
   const port = new URL(url).port || '443';
-  if (ports.has(port)) return [];
+  await node.listenerCertificates.ensure(state.key.keyId);
+  const problem = node.listenerCertificates.problemOf(state.key.keyId);
+  const warnings = problem ? [`this host cannot serve ${url}: ${problem}`] : [];
+  if (ports.has(port)) return warnings;
   return [
+    ...warnings,
     `${url} has port ${port}, but this host listens on port ${[...ports].join(', ')}; forward the port, or change the URL with \`bzzz cert adopt ${state.key.name} --url URL\``,
   ];
 }

@@ -1,5 +1,6 @@
 /** Generated from /openapi.json by `npm run generate client-types`. @module */
 import type {
+  Authority,
   BackendState,
   ComponentHealth,
   ComponentMetrics,
@@ -222,7 +223,33 @@ export interface NodeRoutes {
   'POST /v1/shutdown': { result: { stopping: true } };
   'GET /livez': { query: { verbose?: Flag }; result: { live: true } };
   'POST /v1/snapshot/kept': { body: { digest: string }; result: { digest: string } };
-  'GET /v1/ca': {
+  'GET /v1/ca': { result: Authority[] };
+  'POST /v1/ca': {
+    body: {
+      name: string;
+      suite?: string;
+      threshold?: number;
+      parties?: number;
+      composition?: Record<string, number>;
+      participants?: string[];
+      purpose?: string;
+      requesters?: string[];
+      policy?: 'auto' | 'approve';
+      limits?: { messageBytes?: number; perMinute?: number; namedTokens?: boolean };
+      guard?: { approvals: number };
+      allow?: string[];
+      ephemeral?: boolean;
+      meta?: string;
+      timeoutMs?: number;
+      names?: string[];
+      principals?: string[];
+      max?: string;
+      acme?: string;
+      challenges?: string[];
+      wildcards?: boolean;
+      subject?: string;
+      url?: string;
+    };
     result: {
       name: string;
       keyId: string;
@@ -238,27 +265,10 @@ export interface NodeRoutes {
       chain: { pem: string; until: string } | null;
       list: { number: string; from: string; until: string; entries: number } | null;
       usage: { rows: number; bytes: number; fraction: number };
-    }[];
-  };
-  'GET /v1/ca/{key}': {
-    path: { key: string };
-    result: {
-      name: string;
-      keyId: string;
-      suite: Suite;
-      publicKey: string;
-      ca:
-        | { kind: 'ssh' }
-        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
-      allow: string[];
-      isAdopted: boolean;
-      isRetired: boolean;
-      isWaiting: boolean;
-      chain: { pem: string; until: string } | null;
-      list: { number: string; from: string; until: string; entries: number } | null;
-      usage: { rows: number; bytes: number; fraction: number };
+      warnings: string[];
     };
   };
+  'GET /v1/ca/{key}': { path: { key: string }; result: Authority };
   'GET /v1/ca/{key}/certificates': {
     path: { key: string };
     query: {
@@ -290,6 +300,77 @@ export interface NodeRoutes {
       isComplete: boolean;
     };
   };
+  'POST /v1/ca/{key}/certificates': {
+    path: { key: string };
+    body: {
+      days?: number;
+      meta?: string;
+      timeoutMs?: number;
+      csr: string;
+      san?: string[];
+      subject?: string;
+      purpose?: ('server' | 'client' | 'code' | 'email')[];
+    };
+    result: {
+      text: string;
+      subject: string;
+      names: string[];
+      serial: string;
+      expires: string;
+      messageHash: string;
+      warnings: string[];
+    };
+  };
+  'POST /v1/ca/{key}/renew': {
+    path: { key: string };
+    body: { days?: number; meta?: string; timeoutMs?: number; certificate: string };
+    result: {
+      text: string;
+      subject: string;
+      names: string[];
+      serial: string;
+      expires: string;
+      messageHash: string;
+      warnings: string[];
+    };
+  };
+  'POST /v1/ca/{key}/adopt': {
+    path: { key: string };
+    body: {
+      allow?: string[];
+      timeoutMs?: number;
+      ca:
+        | { kind: 'ssh' }
+        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+    };
+    result: {
+      name: string;
+      keyId: string;
+      suite: Suite;
+      publicKey: string;
+      ca:
+        | { kind: 'ssh' }
+        | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+      allow: string[];
+      isAdopted: boolean;
+      isRetired: boolean;
+      isWaiting: boolean;
+      chain: { pem: string; until: string } | null;
+      list: { number: string; from: string; until: string; entries: number } | null;
+      usage: { rows: number; bytes: number; fraction: number };
+      warnings: string[];
+    };
+  };
+  'POST /v1/ca/{key}/chain': {
+    path: { key: string };
+    body: { certificates: string[] };
+    result: Authority;
+  };
+  'POST /v1/ca/{key}/import': {
+    path: { key: string };
+    body: { certificates: string[] };
+    result: Authority;
+  };
   'GET /v1/recovery': {
     result: {
       clusterId: string;
@@ -312,6 +393,26 @@ export interface NodeRoutes {
   'POST /v1/recovery/unlock': {
     body: { pass: string; oneTimeSecret: string };
     result: { unlockedUntil: string; keys: { keyId: string; name: string }[] };
+  };
+  'POST /v1/ca/{key}/revoke': {
+    path: { key: string };
+    body: {
+      serials?: string[];
+      certificates?: string[];
+      meta?: string;
+      timeoutMs?: number;
+      evidence?: string;
+    };
+    result: { list: string; number: string; added: string[]; unknown: string[]; lacking: string[] };
+  };
+  'GET /v1/ca/{key}/lists': {
+    path: { key: string };
+    result: { newest: string | null; unmerged: string[] };
+  };
+  'POST /v1/ca/{key}/lists': {
+    path: { key: string };
+    body: { list: string; serials?: string[] };
+    result: { isNew: boolean; floor: string | null };
   };
   'POST /v1/decrypt': {
     body: {

@@ -2,6 +2,23 @@
 
 export type Ack = 'local' | 'one' | 'quorum';
 
+export type Authority = {
+  name: string;
+  keyId: string;
+  suite: Suite;
+  publicKey: string;
+  ca:
+    | { kind: 'ssh' }
+    | { kind: 'x509'; subject: string; url?: string; root?: string; keyIdentifier?: string };
+  allow: string[];
+  isAdopted: boolean;
+  isRetired: boolean;
+  isWaiting: boolean;
+  chain: { pem: string; until: string } | null;
+  list: { number: string; from: string; until: string; entries: number } | null;
+  usage: { rows: number; bytes: number; fraction: number };
+};
+
 export type BackendState = {
   component: string;
   backend: 'mock' | 'real' | 'hybrid';
