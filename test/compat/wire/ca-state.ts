@@ -1,7 +1,7 @@
 /** Samples of the peer messages of a managed CA, and of its claims. */
 import { caAcme } from '../../../src/ca/acme/messages.ts';
 import { caSync, claimCodec } from '../../../src/ca/service/messages.ts';
-import { bytes, coded, keyId, peer, timeMs } from './sample.ts';
+import { bytes, coded, keyId, peer, type Samples, timeMs } from './sample.ts';
 
 const { request, response } = caSync;
 const id = 'ef'.repeat(32);
@@ -10,7 +10,7 @@ const certificates = [{ ...attribution, certificate: bytes(9) }];
 const leaf = { serial: '4f01', subject: 'CN=db', names: ['db.lab'], from: 0, until: timeMs };
 const filter = { name: 'db.lab', user: 'ada', serial: '4f01', expiresAfter: 0, expiresBefore: 1 };
 
-export const topics = {
+export const topics: Record<string, Samples> = {
   'ca/acme': {
     validate: coded(caAcme.request, { op: 'validate', keyId, jws: bytes(9) }),
     finalize: coded(caAcme.request, { op: 'finalize', keyId, jws: bytes(9) }),
