@@ -147,6 +147,15 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     ...{ isAdopted: false, isRetired: false, isWaiting: false },
     usage: { rows: 0, bytes: 0, fraction: 0 },
   };
+  const issued = {
+    text: '',
+    subject: '',
+    names: [],
+    serial: '01',
+    expires: '',
+    messageHash: '',
+    warnings: [],
+  };
   const byRoute: { [Name in keyof Operations]?: Stub } = {
     'GET /v1/status': () => fake.status(),
     'GET /v1/records/under-replicated': () => UNDER_REPLICATED,
@@ -155,6 +164,8 @@ function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
     'GET /v1/ca/:key': () => authority,
     'POST /v1/ca/:key/adopt': () => ({ ...authority, warnings: [] }),
     'POST /v1/ca/:key/chain': () => authority,
+    'POST /v1/ca/:key/certificates': () => issued,
+    'POST /v1/ca/:key/renew': () => issued,
     'POST /v1/ca/:key/import': () => authority,
     'GET /v1/ca/:key/certificates': () => ({
       entries: [],

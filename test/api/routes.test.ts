@@ -107,6 +107,8 @@ const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/ca/:key': ['/v1/ca/release'],
   'POST /v1/ca/:key/adopt': ['/v1/ca/release/adopt', { ca: { kind: 'ssh' } }],
   'POST /v1/ca/:key/chain': ['/v1/ca/release/chain', { certificates: ['AA=='] }],
+  'POST /v1/ca/:key/certificates': ['/v1/ca/release/certificates', { csr: 'AA==' }],
+  'POST /v1/ca/:key/renew': ['/v1/ca/release/renew', { certificate: 'AA==' }],
   'POST /v1/ca/:key/import': ['/v1/ca/release/import', { certificates: ['AA=='] }],
   'GET /v1/ca/:key/certificates': ['/v1/ca/release/certificates?name=wiki.lab'],
   'GET /livez': ['/livez'],

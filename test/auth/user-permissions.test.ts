@@ -140,7 +140,10 @@ describe('on every route', () => {
     ['reader', ['GET /v1/records/discover', 'GET /v1/records/watch']],
     ['auditor', ['GET /v1/audit', 'GET /v1/audit/score', 'GET /v1/audit/verify']],
     ['approver', KEY_READS],
-    ['signer', [...KEY_READS, 'POST /v1/sign']],
+    [
+      'signer',
+      [...KEY_READS, 'POST /v1/sign', 'POST /v1/ca/:key/certificates', 'POST /v1/ca/:key/renew'],
+    ],
     ['labeled', ['GET /v1/ca', 'GET /v1/keys', 'POST /v1/decrypt', 'POST /v1/decrypt/age']],
   ])('%s is refused by default', async (name, more) => {
     expect(await admitted(name)).toEqual([...FOR_ALL, ...more].sort());

@@ -91,6 +91,8 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'GET /v1/ca/:key': plain,
   'POST /v1/ca/:key/adopt': body(() => ({ ca: { kind: 'ssh' } })),
   'POST /v1/ca/:key/chain': body((n) => ({ certificates: [hex(n)] })),
+  'POST /v1/ca/:key/certificates': body((n) => ({ csr: hex(n) })),
+  'POST /v1/ca/:key/renew': body((n) => ({ certificate: hex(n) })),
   'POST /v1/ca/:key/import': body((n) => ({ certificates: [hex(n)] })),
   'GET /v1/ca/:key/certificates': query((n) => ({ name: `${n}.lab` })),
   'GET /v1/certificate': plain,
