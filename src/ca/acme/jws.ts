@@ -67,6 +67,8 @@ const headerSchema = z.object({
 
 interface Account {
   readonly key: KeyObject;
+  /** The SubjectPublicKeyInfo. */
+  readonly publicKey: Uint8Array;
   readonly keyType: string | undefined;
   readonly url: string;
   /** RFC 7638. */
@@ -87,12 +89,13 @@ function importKey(jwk: unknown): KeyObject {
 
 function accountOfKey(jwk: unknown, base: string): Account {
   const key = importKey(jwk);
-  const weakness = x509KeyProblem(key.export({ format: 'der', type: 'spki' }));
+  const publicKey = key.export({ format: 'der', type: 'spki' });
+  const weakness = x509KeyProblem(publicKey);
   if (weakness !== undefined) throw new Problem('badPublicKey', `the account key ${weakness}`);
   const { crv, e, kty, n, x, y } = key.export({ format: 'jwk' });
   const canonical = utf8Bytes(JSON.stringify({ crv, e, kty, n, x, y }));
   const url = `${base}/account/${toBase64Url(canonical)}`;
-  return { key, keyType: crv ?? kty, url, thumbprint: toBase64Url(sha256(canonical)) };
+  return { key, publicKey, keyType: crv ?? kty, url, thumbprint: toBase64Url(sha256(canonical)) };
 }
 
 function accountOfUrl(url: string, base: string): Account {

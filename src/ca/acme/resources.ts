@@ -179,6 +179,9 @@ const challenge: Resource = async (call) => {
 const finalize: Resource = async (call) => {
   const order = currentOrder(call);
   const publicKey = requestedKey(order, call.request.payload);
+  // RFC 8555, section 11.1.
+  if (equalBytes(publicKey, call.request.account.publicKey))
+    throw new Problem('badCSR', 'the certificate must not have the same key as the account');
   const issued = readSignedCertificate(await call.quorum.finalize(order, call.request));
   if (issued === undefined || !equalBytes(issued.publicKey, publicKey))
     throw new Problem('orderNotReady', 'the order was finalized for another key; create a new one');

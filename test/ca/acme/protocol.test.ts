@@ -222,6 +222,16 @@ describe('a request', () => {
     expect(headers['replay-nonce']).toMatch(/^[\w-]+$/);
   });
 
+  it('cannot have the account key certified', async () => {
+    const key = testKey();
+    const other = await world.newClient({ key: key.privateKey });
+    const { json } = await other.post(
+      (await other.order('a.lab')).finalize,
+      csrPayload(['a.lab'], key),
+    );
+    expect(json.detail).toContain('same key as the account');
+  });
+
   it('is accepted once by each host', async () => {
     const other = await world.newClient();
     const request = { url: other.kid, body: other.jws(other.kid) };
