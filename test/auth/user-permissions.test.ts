@@ -66,6 +66,7 @@ beforeAll(async () => {
     user('signer', { may: ['sign:release'] }),
     user('limited', { allow: [['release', 'raw']] }),
     user('approver', { may: ['approve:release'] }),
+    user('revoker', { may: ['revoke:release'] }),
     user('labeled', { may: ['decrypt:vault/db'] }),
   ];
   list = firstList(users, { clusterId, keys });
@@ -128,6 +129,7 @@ describe('on every route', () => {
     'GET /v1/ca',
     'GET /v1/ca/:key',
     'GET /v1/ca/:key/certificates',
+    'GET /v1/ca/:key/lists',
     'GET /v1/keys',
     'GET /v1/keys/:name',
     'GET /v1/keys/:name/export',
@@ -144,6 +146,7 @@ describe('on every route', () => {
       'signer',
       [...KEY_READS, 'POST /v1/sign', 'POST /v1/ca/:key/certificates', 'POST /v1/ca/:key/renew'],
     ],
+    ['revoker', [...KEY_READS, 'POST /v1/ca/:key/revoke', 'POST /v1/ca/:key/lists']],
     ['labeled', ['GET /v1/ca', 'GET /v1/keys', 'POST /v1/decrypt', 'POST /v1/decrypt/age']],
   ])('%s is refused by default', async (name, more) => {
     expect(await admitted(name)).toEqual([...FOR_ALL, ...more].sort());

@@ -1,7 +1,8 @@
 /**
  * Implements `cert revoke` for unmanaged keys. Under the file's lock, it merges the certificate
  * revocation list (CRL) with the cluster's copy, adds serial numbers, increments the CRL number and
- * has the result signed. If another writer came first, it discards the result and starts again.
+ * has the result signed. If another writer came first, it discards the result and starts
+ * again.
  * @module
  */
 

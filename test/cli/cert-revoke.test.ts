@@ -1,0 +1,310 @@
+/** The client's side of revocation, against in-process hosts that run the real operations. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Call, RouteTable } from '../../src/api/core/operation.ts';
+import { authorityRoutes } from '../../src/api/operations/authorities.ts';
+import { revocationRoutes } from '../../src/api/operations/revocations.ts';
+import { toBase64 } from '../../src/base/base64.ts';
+import { toHex } from '../../src/base/bytes.ts';
+import { BzzzError } from '../../src/base/errors.ts';
+import { formatOf } from '../../src/ca/format.ts';
+import { claimCodec } from '../../src/ca/service/messages.ts';
+import { nextList, nextListTime, readList } from '../../src/ca/state/revocations.ts';
+import { DAY_MS } from '../../src/ca/types.ts';
+import { pemText } from '../../src/ca/x509/pem.ts';
+import {
+  type RevokeFlags,
+  revokeCommand,
+} from '../../src/cli/commands/certificates/revoke-managed.ts';
+import { revokeCertificatesOf } from '../../src/cli/commands/users/offboarding.ts';
+import type { ControlClient } from '../../src/cli/terminal/client.ts';
+import { Context } from '../../src/cli/terminal/context.ts';
+import { caToJson } from '../../src/mpc/ca-json.ts';
+import { type Host, Lab, NEVER } from '../ca/lab.ts';
+import { testCa } from '../ca/support.ts';
+
+const ROUTES: RouteTable = { ...authorityRoutes, ...revocationRoutes };
+
+/** A logged-in client. Host `a` serves it, and gives the responses in `lies`. */
+async function setUp(kind: 'x509' | 'ssh' = 'x509') {
+  const ca = testCa({}, { isAdopted: true, longestLifetimeMs: undefined });
+  const key = kind === 'ssh' ? { ...ca.key, ca: { kind } } : ca.key;
+  const lab = await Lab.open({ key, sign: ca.sign, formatOf, startMs: Date.now() - 30_000 });
+  const [a, b, c] = lab.hosts;
+  const home = mkdtempSync(join(tmpdir(), 'bzzz-revoke-'));
+  onTestFinished(() => rmSync(home, { recursive: true }));
+  const lies = new Map<string, unknown>();
+  const view = { ...lab.key, publicKey: toHex(key.groupKey), ca: caToJson(key.ca) };
+  const members = new Map(lab.hosts.map(({ id, name }) => [id, { peerId: id, name }]));
+  const clientOf = (host: Host) => ({
+    name: host.name,
+    peerId: host.id,
+    warn: () => {},
+    until: (): unknown => clientOf(host),
+    witnesses: async (): Promise<unknown> => hosts,
+    async invoke(route: keyof RouteTable, input: { json?: object; query?: object } = {}) {
+      if (host === a && lies.has(route)) return lies.get(route);
+      if (!host.handlers) throw new BzzzError('DAEMON_UNREACHABLE', 'connection refused');
+      if (route === 'GET /v1/keys') return [view];
+      if (route === 'GET /v1/keys/:name') return view;
+      if (route === 'GET /v1/roster') return { members: [...members.values()] };
+      const { operation } = ROUTES[route]!;
+      const roster = { status: 'member', view: { members } };
+      const node = { authorities: host.authorities, party: { findKey: () => view }, roster };
+      const body = operation.body?.parse(input.json);
+      const call = { ...input, body, caller: 'login ada', signal: NEVER } as Call;
+      return operation.run({ node, clock: host.deps.clock }, call);
+    },
+  });
+  const hosts = lab.hosts.map(clientOf) as unknown as [ControlClient, ...ControlClient[]];
+  const printed: string[] = [];
+  const out = { write: (text: unknown) => printed.push(String(text)) };
+  const io = { out, err: out, stdin: Readable.from([]), env: { HOME: home } };
+  const context = Object.assign(new Context({ json: true }, new Map(), NEVER, io), {
+    client: async () => hosts[0],
+    clients: async () => hosts,
+  });
+  const serialOf = (message: Uint8Array) => ca.format.readLeaf(message)!.serial;
+  return {
+    ...{ lab, ca, a, b, c, lies },
+    revoked: () => [...b.lists.newest!.entries.keys()],
+    remove: (user: string) => revokeCertificatesOf(context, [user]),
+    async revoke(flags: RevokeFlags, ...paths: string[]) {
+      await revokeCommand(context, paths, paths.length > 0 ? flags : { ca: 'tls', ...flags });
+      return JSON.parse(printed.at(-1)!);
+    },
+    file(name: string, content: string | Uint8Array) {
+      writeFileSync(join(home, name), content);
+      return join(home, name);
+    },
+    async issue(user: string, purposes = ['client'], isWithheld = false) {
+      const message = ca.leaf(`${user}.lab`, { purposes });
+      await lab.sign(a, { message, requestedBy: `login ${user}` }, isWithheld && 'signer');
+      return serialOf(message);
+    },
+    /** A signed list that no host has. */
+    list(serials: string[], from = nextListTime(a.lists, lab.now), signer = ca) {
+      return signer.signed(ca.format.listMessage(nextList(a.lists, key, from, serials)));
+    },
+    claimSuccess(list: Uint8Array) {
+      lies.set('POST /v1/ca/:key/revoke', {
+        list: toBase64(list),
+        added: [],
+        unknown: [],
+        lacking: [],
+      });
+      lies.set('POST /v1/ca/:key/lists', { floor: '0' });
+    },
+    /** Makes `a` tell its peers that a serial is that of a client certificate of bob. */
+    frame(serial: string) {
+      const [real] = a.ca.state.inventory.bySerial(serial);
+      const fake = { ...real!, id: 'f'.repeat(64), by: 'login bob', role: 'client' as const };
+      const respond = a.ca.respond.bind(a.ca);
+      a.ca.respond = async (request) =>
+        request.op === 'search' ? { entries: request.after ? [] : [fake] } : respond(request);
+    },
+  };
+}
+
+describe('cert revoke', () => {
+  it('recognizes files by signature, and imports older certificates', async () => {
+    const { ca, revoke, revoked, file } = await setUp();
+    const forged = file('forged.crt', testCa().signed(ca.leaf()));
+    await expect(revoke({}, forged)).rejects.toThrow('not issued by a managed CA');
+    await expect(revoke({ ca: 'tls' }, forged)).rejects.toThrow('no certificate issued by');
+    const pems = Array.from({ length: 300 }, () => pemText('certificate', ca.signed(ca.leaf())));
+    const saved = Buffer.from(`\ufeff${pems.join('').replaceAll('\n', '\r\n')}`, 'utf16le');
+    expect((await revoke({}, file('old.crt', saved))).warnings).toEqual([]);
+    expect(revoked()).toHaveLength(300);
+  });
+
+  it('splits over 1,000 serials into several requests', async () => {
+    const { a, list, revoke, revoked } = await setUp();
+    const serial = Array.from({ length: 1_001 }, (_, i) => (0x1000 + i).toString(16));
+    await a.ca.importList(list(serial.slice(1, -1)));
+    expect((await revoke({ serial })).added).toEqual([serial[0], serial.at(-1)]);
+    expect(revoked()).toEqual(serial);
+  });
+
+  it('accepts pasted serials, and names unknown ones and hosts that lack the list', async () => {
+    const { lab, c, issue, revoke } = await setUp();
+    const known = await issue('bob');
+    lab.crash(c);
+    const serial = [known.toUpperCase().replace(/..(?!$)/g, '$&:'), '0xA'];
+    expect(await revoke({ serial })).toMatchObject({
+      added: [known, '0a'],
+      lacking: [c.id],
+      warnings: [
+        expect.stringContaining('0a is not in the inventory'),
+        expect.stringMatching(/^c did not confirm/),
+      ],
+    });
+  });
+
+  it('reads SSH serials as decimal, and an SSH list that Windows has saved', async () => {
+    const { a, revoke, file } = await setUp('ssh');
+    const text = Buffer.from(a.lists.newest!.encoded).toString();
+    const crl = file('revoked', `\ufeff${text.replaceAll('\n', '\r\n')}`);
+    const { added } = await revoke({ crl, serial: ['Serial: 010, (serial 11)', '0x10'] });
+    expect(added).toEqual(['10', '11', '16']);
+    expect(readFileSync(crl, 'utf8')).toContain('serial: 16 ');
+    await expect(revoke({ serial: ['0'] })).rejects.toThrow('0 cannot be revoked');
+    await expect(revoke({ serial: ['1a'] })).rejects.toThrow('invalid value');
+  });
+
+  it('revokes by name or user, and nothing if an argument is wrong', async () => {
+    const { issue, revoke, revoked } = await setUp();
+    const [bob, eve] = [await issue('bob'), await issue('eve', ['server']), await issue('max')];
+    await expect(revoke({ name: ['bob.lab', 'typo.lab'] })).rejects.toThrow('--name typo.lab');
+    await expect(revoke({ user: [''] })).rejects.toThrow('cannot be empty');
+    await expect(revoke({ user: ['bob'], reset: true })).rejects.toThrow('cannot discard');
+    await expect(revoke({})).rejects.toThrow('nothing to revoke');
+    expect(revoked()).toEqual([]);
+    await revoke({ name: ['BOB.lab'], user: ['eve'] });
+    expect(revoked()).toEqual([bob, eve].sort());
+  });
+
+  it('fails on a disputed row, after revoking the rest', async () => {
+    const { issue, frame, revoke, revoked } = await setUp();
+    const [bob, eve] = [await issue('bob'), await issue('eve')];
+    frame(eve);
+    await expect(revoke({ user: ['bob'] })).rejects.toMatchObject({ details: { disputed: [eve] } });
+    expect(revoked()).toEqual([bob]);
+  });
+
+  it("merges a cron job's file, even if the host ignores it", async () => {
+    const { ca, a, list, file, revoke, revoked, claimSuccess } = await setUp();
+    const crl = file('tls.crl', list(['0a'], Date.UTC(2020, 0)));
+    claimSuccess(a.lists.newest!.encoded);
+    const { warnings } = await revoke({ crl, caCert: 'tls.crt', days: 30 });
+    expect(warnings).toEqual([expect.stringContaining('--days was ignored')]);
+    expect(revoked()).toEqual(['0a']);
+    expect(readList(ca.format, readFileSync(crl))?.id).toBe(a.lists.newest?.id);
+  });
+
+  it('restores forgotten revocations from its own copy', async () => {
+    const { lab, ca, revoke, revoked } = await setUp();
+    const disks = lab.hosts.map(({ disk }) => new Map(disk));
+    const { copy } = await revoke({ serial: ['0a'] });
+    expect(readList(ca.format, readFileSync(copy))?.entries.has('0a')).toBe(true);
+    for (const host of lab.hosts) lab.crash(host);
+    for (const [i, host] of lab.hosts.entries())
+      await lab.start(Object.assign(host, { disk: disks[i] }));
+    expect(revoked()).toEqual([]);
+    await revoke({ serial: ['0b'] });
+    expect(revoked()).toEqual(['0a', '0b']);
+  });
+});
+
+describe('a host that fakes a revocation', () => {
+  it.each(['forged', 'incomplete', 'expired'])(
+    'is caught with a list that is %s',
+    async (fault) => {
+      const { lab, c, list, claimSuccess, revoke } = await setUp();
+      const from =
+        fault === 'expired' ? Math.floor((lab.now - 8 * DAY_MS) / 1_000) * 1_000 : undefined;
+      claimSuccess(
+        list(fault === 'incomplete' ? [] : ['0a'], from, fault === 'forged' ? testCa() : undefined),
+      );
+      lab.crash(c);
+      lab.partition(lab.hosts[0]);
+      await expect(revoke({ serial: ['0a'] })).rejects.toThrow('a returned an invalid revocation');
+    },
+  );
+
+  it('cannot withhold the list', async () => {
+    const { list, claimSuccess, revoke, revoked } = await setUp();
+    claimSuccess(list(['0a']));
+    await revoke({ serial: ['0a'] });
+    expect(revoked()).toEqual(['0a']);
+  });
+
+  it('cannot count on a restored holder', async () => {
+    const { lab, b, c, list, claimSuccess, revoke } = await setUp();
+    claimSuccess(list(['0a']));
+    lab.crash(c);
+    await lab.restore(b, b.disk);
+    await expect(revoke({ serial: ['0a'] })).rejects.toThrow('only 1 of 2 required holders');
+  });
+
+  it('cannot keep a later list in reserve', async () => {
+    const { lab, ca, a, b, c, list, claimSuccess, revoke } = await setUp();
+    claimSuccess(list(['0a']));
+    const from = nextListTime(a.lists, lab.now) + 5_000;
+    const reserve = nextList(a.lists, ca.key, from, ['0b']);
+    const claim = claimCodec.encode({ kind: 'list', from, serials: ['0b'] });
+    const request = {
+      key: lab.key,
+      message: ca.format.listMessage(reserve),
+      claim,
+      via: a.id,
+      by: '',
+    };
+    for (const host of [b, c]) await (await host.ca.review(request)).record();
+    const ticker = setInterval(() => void lab.advance(10), 10);
+    onTestFinished(() => clearInterval(ticker));
+    expect(BigInt((await revoke({ serial: ['0a'] })).number)).toBeGreaterThan(reserve.number);
+  });
+});
+
+describe('the removal of a user', () => {
+  it('revokes client certificates, including withheld ones, and only lists the others', async () => {
+    const { issue, remove, revoked } = await setUp();
+    const clients = [await issue('bob'), await issue('bob', ['client'], true)];
+    const kept = [await issue('bob', ['server', 'client'])];
+    await issue('eve');
+    expect(await remove('bob')).toMatchObject({
+      problems: [],
+      certificates: [{ ca: 'tls', revoked: clients, kept }],
+    });
+    expect(revoked()).toEqual(clients.sort());
+    expect((await remove('bob')).problems).toEqual([]);
+  });
+
+  it('finds a CA and rows that a host hides', async () => {
+    const { lies, issue, remove, revoked } = await setUp();
+    const serial = await issue('bob');
+    lies.set('GET /v1/keys', []);
+    lies.set('GET /v1/ca/:key/certificates', {
+      entries: [],
+      next: null,
+      silent: [],
+      isComplete: true,
+    });
+    expect((await remove('bob')).problems).toEqual([]);
+    expect(revoked()).toEqual([serial]);
+  });
+
+  it.each([
+    ['bob', 'server'],
+    ['eve', 'client'],
+  ])("spares %s's %s certificate that a host misreports", async (user, purpose) => {
+    const { issue, frame, remove, revoked } = await setUp();
+    const serial = await issue(user, [purpose]);
+    frame(serial);
+    expect((await remove('bob')).problems).toEqual([expect.stringContaining(serial)]);
+    expect(revoked()).toEqual([]);
+  });
+
+  it('fails if the search is incomplete', async () => {
+    const { lab, a, b, c, lies, remove } = await setUp();
+    lab.crash(c);
+    lab.partition(a);
+    expect((await remove('bob')).problems).toEqual([expect.stringContaining('too few hosts')]);
+    lab.crash(b);
+    lies.set('GET /v1/keys', []);
+    expect((await remove('bob')).problems).toEqual(['only one host listed its CAs']);
+  });
+
+  it('fails on a retired CA only if it has a valid certificate of the user', async () => {
+    const { lab, issue, remove } = await setUp();
+    await issue('bob');
+    lab.key = { ...lab.key, isRetired: true };
+    for (const host of lab.hosts) await host.authorities.keysChanged();
+    expect((await remove('bob')).problems).toEqual([expect.stringContaining('is retired')]);
+    expect((await remove('eve')).problems).toEqual([]);
+  });
+});
