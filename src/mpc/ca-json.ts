@@ -3,6 +3,7 @@
  * @module
  */
 import { fromHex, toHex } from '../base/bytes.ts';
+import { BzzzError } from '../base/errors.ts';
 import type { CaConfig, KeyConfig } from './types.ts';
 
 export type CaJson =
@@ -26,15 +27,22 @@ export function caToJson(ca: CaConfig): CaJson {
   };
 }
 
+function bytesOf(hex: string): Uint8Array {
+  const bytes = fromHex(hex);
+  if (bytes !== undefined) return bytes;
+  throw new BzzzError('BAD_REQUEST', "the CA's configuration contains invalid hex");
+}
+
+/** @throws BAD_REQUEST. */
 export function caFromJson(ca: CaJson): CaConfig {
   if (ca.kind === 'ssh') return ca;
   const { kind, subject, url, root, keyIdentifier } = ca;
   return {
     kind,
-    subject: fromHex(subject),
+    subject: bytesOf(subject),
     ...(url !== undefined && { url }),
-    ...(root !== undefined && { root: fromHex(root) }),
-    ...(keyIdentifier !== undefined && { keyIdentifier: fromHex(keyIdentifier) }),
+    ...(root !== undefined && { root: bytesOf(root) }),
+    ...(keyIdentifier !== undefined && { keyIdentifier: bytesOf(keyIdentifier) }),
   };
 }
 

@@ -157,7 +157,8 @@ export function caLines(config: ConfigView['ca']): readonly string[] {
   if (config === undefined) return [];
   if (config.kind === 'ssh') return ['SSH CA (permanent)'];
   const { subject, url, root, keyIdentifier } = config;
-  const name = readName(fromHex(subject), fullName);
+  const encoded = fromHex(subject);
+  const name = encoded && readName(encoded, fullName);
   return [
     `X.509 CA ${name ? nameText(name) : subject} (permanent)`,
     ...(url === undefined ? [] : [`URL ${url}`]),

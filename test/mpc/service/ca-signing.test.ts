@@ -87,7 +87,7 @@ describe('a request to a managed CA', () => {
     await fixture.restart(b);
     await running(1, b);
     expect(authorityOf(b).steps).toEqual(['review']);
-    expect(b.party.sessions.waiting()[0]?.approval?.what.text).toContain('revoking 0a, 0b');
+    expect(b.party.sessions.waiting()[0]?.approval?.what?.text).toContain('revoking 0a, 0b');
     authorityOf(c).before.record = refuse('ca-outdated');
     await expect(approve(c)).rejects.toEqual(refusedBy('ca-outdated'));
     await running(0, c);
