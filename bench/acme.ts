@@ -1,0 +1,143 @@
+/**
+ * Compares the time of a lego order (http-01) against three daemons with that against Caddy's
+ * built-in ACME server, interleaved. The target is a ratio of at most 2. Both are restarted for each
+ * size of the inventory, and the first order after the start is reported separately. Caddy has its
+ * defaults and stores only the measured certificates. Needs root, lego and Caddy.
+ *
+ * Options: --certificates 0,1000,10000 (ascending)  --runs 31
+ */
+import { writeFileSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import type { KeyId, PeerId } from '../src/base/brands.ts';
+import { formatOf } from '../src/ca/format.ts';
+import { CaState } from '../src/ca/state/ca-state.ts';
+import { CA_TABLE } from '../src/ca/state/rows.ts';
+import { pemText } from '../src/ca/x509/pem.ts';
+import type { AuthorityView } from '../src/node/schemas/ca-schemas.ts';
+import { dataDirPaths } from '../src/storage/datadir.ts';
+import { openStore } from '../src/storage/store.ts';
+import { systemClock } from '../src/system/system.ts';
+import { testCa } from '../test/ca/support.ts';
+import { AcmeLan, CA_URL, DIRECTORY } from '../test/support/acme-lan.ts';
+import { withApprovals } from '../test/support/approvals.ts';
+import bundle from '../test/support/bundle.ts';
+import { until } from '../test/support/cluster.ts';
+import { memoryKeyValue, quietLogger } from '../test/support/world.ts';
+import { interleave } from './interleave.ts';
+import { medianOf, quantiles, report, round } from './stats.ts';
+
+const TARGET = 2;
+
+const { values } = parseArgs({
+  options: {
+    certificates: { type: 'string', default: '0,1000,10000' },
+    runs: { type: 'string', default: '31' },
+  },
+});
+
+const SERVERS = {
+  bzzz: { directory: DIRECTORY, root: 'tls.crt' },
+  caddy: {
+    directory: 'https://caddy-ca.lab:9443/acme/local/directory',
+    root: '.local/share/caddy/pki/authorities/local/root.crt',
+  },
+};
+type Server = keyof typeof SERVERS;
+
+const CADDYFILE = `{
+  admin off
+  skip_install_trust
+  auto_https disable_redirects
+}
+caddy-ca.lab:9443 {
+  tls internal
+  acme_server
+}
+`;
+
+bundle();
+const lan = new AcmeLan();
+const ca = testCa({ url: CA_URL });
+let orders = 0;
+
+/** The key is imported, so that this process can sign the certificates of the inventory. */
+async function createCa(): Promise<void> {
+  const { nodes, founder } = lan.cluster;
+  const [key, root] = [lan.path('tls.key'), lan.path('tls.crt')];
+  writeFileSync(key, ca.privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+  writeFileSync(root, pemText('certificate', ca.root()));
+  await founder.json(['key', 'import', key, '--name', 'tls', '--threshold', '2', '--parties', '3']);
+  const rules = ['--names', '*.lab', '--acme', '7d', '--url', CA_URL];
+  const adopted = founder.json(['cert', 'adopt', 'tls', '--ca-cert', root, ...rules, '--yes=tls']);
+  await withApprovals(nodes, 'tls', adopted);
+  const { keyId } = await founder.get<{ keyId: KeyId }>('/v1/ca/tls');
+  Object.assign(ca.key, { keyId });
+}
+
+/** Stops the daemons, adds certificates to their databases, and starts them again. */
+async function restartWith(total: number): Promise<void> {
+  const { nodes, founder } = lan.cluster;
+  const { usage } = await founder.get<AuthorityView>('/v1/ca/tls');
+  const rows = new Map<string, Uint8Array>();
+  const deps = { kv: memoryKeyValue(rows), clock: systemClock, log: quietLogger, formatOf };
+  const { inventory } = await CaState.open(ca.key, deps);
+  for (let i = usage.rows; i < total; i++) {
+    const certificate = ca.signed(ca.leaf(`stored${i}.lab`));
+    const by = String(i).padStart(43, 'A');
+    await inventory.add([{ certificate, source: 'acme', via: founder.peerId as PeerId, by }]);
+  }
+  await Promise.all(nodes.map((node) => node.kill('SIGTERM')));
+  for (const { dataDir } of nodes) {
+    const store = await openStore(dataDirPaths(dataDir).db, 'existing');
+    await store.root
+      .sub(CA_TABLE)
+      .batch([...rows].map(([key, value]) => ({ type: 'put', key, value })));
+    await store.close();
+  }
+  await Promise.all(nodes.map((node) => node.start()));
+  await lan.cluster.meshed();
+}
+
+/** The shell measures the time, so that entering the namespace does not dilute the ratio. */
+async function order(server: Server): Promise<readonly number[]> {
+  const { directory, root } = SERVERS[server];
+  const microseconds = await lan.must(`start=$EPOCHREALTIME
+    LEGO_CA_CERTIFICATES=${root} lego --server ${directory} --accept-tos --email root@ca.lab \
+      --http -d host${orders++}.lab run >&2
+    echo $((\${EPOCHREALTIME/.} - \${start/.}))`);
+  return [Number(microseconds) / 1_000];
+}
+
+async function measure(): Promise<void> {
+  await using reference = lan.spawn('caddy run --config Caddyfile');
+  for (const { directory, root } of Object.values(SERVERS)) {
+    const responds = () => lan.must(`curl -fsS --cacert ${root} ${directory}`);
+    await until(() => `${directory}\n${reference.log}`, responds, 60_000, 250);
+  }
+  const { usage } = await lan.cluster.founder.get<AuthorityView>('/v1/ca/tls');
+  const times = await interleave<Server>(['bzzz', 'caddy'], 1 + Number(values.runs), order);
+  const [firstBzzz = 0, ...bzzz] = times.get('bzzz') ?? [];
+  const [firstCaddy = 0, ...caddy] = times.get('caddy') ?? [];
+  const median = medianOf(bzzz.map((ms, i) => ms / (caddy[i] ?? Number.NaN)));
+  report('acme', {
+    certificates: usage.rows,
+    first_ms: { bzzz: round(firstBzzz), caddy: round(firstCaddy) },
+    first_ratio: round(firstBzzz / firstCaddy),
+    bzzz_ms: quantiles(bzzz),
+    caddy_ms: quantiles(caddy),
+    ...median,
+    meets_target: median.ratio <= TARGET,
+  });
+}
+
+try {
+  await lan.start();
+  await createCa();
+  writeFileSync(lan.path('Caddyfile'), CADDYFILE);
+  for (const total of values.certificates.split(',').map(Number)) {
+    await restartWith(total);
+    await measure();
+  }
+} finally {
+  await lan.stop();
+}
