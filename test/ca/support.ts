@@ -1,7 +1,7 @@
 /** Managed CAs whose private key is local, so that tests can sign without a cluster. */
 
 import { ECDH, generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto';
-import type { KeyId, PeerId } from '../../src/base/brands.ts';
+import type { KeyId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { sha256, toHex } from '../../src/base/bytes.ts';
 import { DAY_MS, type ManagedKey } from '../../src/ca/types.ts';
 import { serialFrom, validityFrom } from '../../src/ca/x509/fields.ts';
@@ -59,7 +59,7 @@ export function testKey(suite: Suite = 'ecdsa-p256'): TestKey {
 type Overrides = Partial<Omit<ManagedKey, 'ca' | 'suite'>> & { readonly suite?: Suite };
 
 /** A 2-of-3 key with any CA configuration. */
-export function testManagedKey<Config extends CaConfig>(
+function testManagedKey<Config extends CaConfig>(
   ca: Config,
   overrides: Overrides = {},
 ): TestKey & { readonly key: ManagedKey<Config> } {

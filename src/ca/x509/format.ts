@@ -2,7 +2,7 @@
  * The X.509 implementation of {@link CaFormat}.
  * @module
  */
-import { encodeCertificate, readCertificate } from '../../mpc/formats/x509-cert.ts';
+import { readCertificate } from '../../mpc/formats/x509-cert.ts';
 import { encodeSigned } from '../../mpc/formats/x509-key.ts';
 import type { CaFormat } from '../types.ts';
 import { crlMessage, isX509Serial, readCrl } from './crl.ts';

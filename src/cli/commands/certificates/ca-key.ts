@@ -16,6 +16,7 @@ import { confirmedKey } from '../../terminal/quorum-read.ts';
 import { requestSignature, signTimeouts } from '../signing/request-signature.ts';
 
 export interface CaKey extends SigningKey {
+  readonly suite: 'ed25519' | 'ecdsa-p256';
   readonly name: string;
   /** The key's SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
