@@ -146,14 +146,3 @@ it('keeps signing with other keys during a flood of orders', async () => {
   };
   await Promise.all([...flood, signing().finally(stop)]);
 });
-
-it('limits the rate of requests from one address', async () => {
-  const client = await register(1);
-  const junk = { url: client.kid, contentType: 'text/plain' };
-  const flood = Array.from({ length: 8 }, async () => {
-    let reply = await client.send(junk);
-    for (let i = 0; i < 1_000 && reply.status === 415; i++) reply = await client.send(junk);
-    return `${reply.outcome} ${reply.headers['retry-after']}`;
-  });
-  expect(await Promise.all(flood)).toContain('429 rateLimited 1');
-});

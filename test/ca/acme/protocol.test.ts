@@ -147,7 +147,7 @@ describe('a request', () => {
   const finalize = (...csr: Parameters<typeof csrPayload>) =>
     client.post(order.finalize, csrPayload(...csr));
   const finalizeFor = (key: object) => {
-    const publicKey = createPublicKey({ key, format: 'jwk' }).export({
+    const publicKey = createPublicKey({ key: { ...key }, format: 'jwk' }).export({
       type: 'spki',
       format: 'der',
     });

@@ -193,4 +193,12 @@ export default [
     test: 'test/ca/acme/faults.test.ts',
     title: 'two signing sessions',
   },
+  {
+    rule: 'ACME requests have a budget for each address',
+    file: 'src/frontends/acme/daemon.ts',
+    snippet: 'API_BUDGETS.acme',
+    replacement: 'API_BUDGETS.work',
+    test: 'test/frontends/acme.test.ts',
+    title: 'limits the rate',
+  },
 ];
