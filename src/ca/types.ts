@@ -117,7 +117,7 @@ export interface CaFormat {
 }
 
 /** The parts of {@link CaFormat} that SSH lacks. */
-export interface X509Format {
+interface X509Format {
   /** Recognizes the CA's own root certificate or signing request, by rebuilding it. */
   ownMessage(
     message: Uint8Array,

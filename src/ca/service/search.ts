@@ -24,7 +24,7 @@ export interface Search {
   readonly limit: number;
 }
 
-export interface Found extends Entry {
+interface Found extends Entry {
   /**
    * A peer reported the entry, but this host has its serial for a certificate that does not match the
    * filter. One of the hosts involved is faulty, so do not revoke it without asking.
