@@ -34,7 +34,7 @@ export interface CaProblem {
 }
 
 export interface CaFacts {
-  readonly key: Pick<ManagedKey, 'keyId' | 'name' | 'ca' | 'isRetired'>;
+  readonly key: Pick<ManagedKey, 'keyId' | 'name' | 'ca' | 'isRetired' | 'isAdopted'>;
   readonly chainUntil: number | undefined;
   readonly list: ListContent | undefined;
   readonly inventoryFraction: number;
@@ -91,11 +91,13 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     found.push({ kind, occurrence: `${key.keyId} ${kind} ${stage}`, text, remedy });
   };
   if (ca.kind === 'x509') {
+    const install = `run \`bzzz cert adopt ${name} --ca-cert FILE\``;
     const renew =
       ca.root === undefined
         ? `run \`bzzz cert ca ${name} --out FILE\`, and distribute the new root to clients`
-        : `have the parent CA sign the output of \`bzzz cert request ${name}\`, then run \`bzzz cert adopt ${name} --ca-cert FILE\``;
-    if (chainUntil === undefined) add('certificate', `CA ${name} has no certificate`, renew);
+        : `have the parent CA sign the output of \`bzzz cert request ${name}\`, then ${install}`;
+    if (chainUntil === undefined)
+      add('certificate', `CA ${name} has no certificate`, key.isAdopted ? install : renew);
     else if (chainUntil <= wallMs + EXPIRY_NOTICE_MS) {
       const verb = chainUntil <= wallMs ? 'expired' : 'expires';
       add(

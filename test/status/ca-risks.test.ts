@@ -20,6 +20,7 @@ const key = {
   keyId: 'c' as KeyId,
   name: 'tls',
   isRetired: false,
+  isAdopted: false,
   ca: { kind: 'x509', subject: new Uint8Array() },
 } as const;
 const HEALTHY: CaFacts = {

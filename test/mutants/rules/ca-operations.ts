@@ -1,0 +1,95 @@
+const restore = 'test/ca/restore.test.ts';
+const risks = 'test/status/ca-risks.test.ts';
+const replication = 'src/ca/service/replication.ts';
+const health = 'src/ca/health.ts';
+
+export default [
+  {
+    rule: 'A new host waits if its first list comes from a waiting host',
+    file: replication,
+    snippet: 'summary.isWaiting && peerHasLists && !hasLists',
+    replacement: 'false',
+    test: restore,
+    title: 'new holders wait',
+  },
+  {
+    rule: 'A holder without a list does not end the wait',
+    file: replication,
+    snippet: '(peerHasLists || !hasLists)',
+    replacement: 'true',
+    test: restore,
+    title: 'holders without a list',
+  },
+  {
+    rule: 'Each wait needs a new synchronization',
+    file: replication,
+    snippet: "change === 'waiting'",
+    replacement: 'false',
+    test: restore,
+    title: 'catches up anew',
+  },
+  {
+    rule: 'A restored CA waits',
+    file: 'src/node/backup/authorities.ts',
+    snippet: 'managedKeyOf(entry) !== undefined',
+    replacement: 'false',
+    test: 'test/node/ca-wiring.test.ts',
+    title: 'restores the CAs',
+  },
+  {
+    rule: 'An expired CA certificate does not fail a restore',
+    file: 'src/node/snapshot/authorities.ts',
+    snippet: ".catch(skip('certificate chain'))",
+    replacement: '',
+    test: restore,
+    title: 'skips what is forged',
+  },
+  {
+    rule: 'A revocation triggers a snapshot',
+    file: 'src/node/snapshot/schedule-triggers.ts',
+    snippet: '[...state.entries.keys()].sort()',
+    replacement: '0',
+    test: restore,
+    title: 'is due after a revocation',
+  },
+  {
+    rule: "Hosts warn 90 days before the CA's certificate expires",
+    file: health,
+    snippet: 'wallMs + EXPIRY_NOTICE_MS',
+    replacement: 'wallMs',
+    test: risks,
+    title: 'of ca-certificate',
+  },
+  {
+    rule: 'Hosts warn about an overdue certificate',
+    file: health,
+    snippet: 'overdueAt(one) <= wallMs',
+    replacement: 'false',
+    test: risks,
+    title: 'in the last sixth',
+  },
+  {
+    rule: 'Hosts warn at 80% of a quota',
+    file: health,
+    snippet: 'fraction >= NEARLY_FULL',
+    replacement: 'false',
+    test: risks,
+    title: 'of ca-full',
+  },
+  {
+    rule: 'Hosts warn about a list that is two days old',
+    file: health,
+    snippet: 'wallMs - list.from > MAX_LIST_AGE_MS',
+    replacement: 'false',
+    test: risks,
+    title: 'of ca-list',
+  },
+  {
+    rule: 'A host waits after a rollback of its disk',
+    file: 'src/node/ca/authorities.ts',
+    snippet: 'peer !== deps.self',
+    replacement: 'true',
+    test: 'test/node/ca-wiring.test.ts',
+    title: 'waits after a rollback',
+  },
+];

@@ -1,0 +1,89 @@
+/**
+ * Restores a stored snapshot of format version 2, and opens its two CAs as a daemon does. Never
+ * regenerate the snapshot after a release.
+ */
+import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, it } from 'vitest';
+import type { PeerId } from '../../src/base/brands.ts';
+import { CA_TABLE } from '../../src/ca/state/rows.ts';
+import { Keyring } from '../../src/mpc/keys/keyring.ts';
+import { openAuthorities } from '../../src/node/ca/authorities.ts';
+import { DiskRollbacks } from '../../src/node/records/disk-rollbacks.ts';
+import { openSnapshot } from '../../src/node/snapshot/read.ts';
+import { dataDirPaths } from '../../src/storage/datadir.ts';
+import { formatFile, lowerFormat, readFormat } from '../../src/storage/format.ts';
+import { openStore } from '../../src/storage/store.ts';
+import { systemClock, systemRandom } from '../../src/system/system.ts';
+import { inProcess } from '../cli/harness.ts';
+import { quietLogger } from '../support/world.ts';
+import { all } from './backup/contents.ts';
+
+const home = mkdtempSync(join(tmpdir(), 'bzzz-ca-'));
+cpSync(join(import.meta.dirname, 'snapshot/vectors'), home, { recursive: true });
+const [file, paths] = [join(home, 'ca.snap'), dataDirPaths(join(home, 'data'))];
+const restored = await inProcess(
+  ['snapshot', 'restore', file, '-i', join(home, 'ca-n1.key'), '--data-dir', paths.dir],
+  { home },
+);
+expect(restored.code, restored.stderr).toBe(0);
+const { manifest, chain } = await openSnapshot(file);
+const store = await openStore(paths.db, 'existing');
+const env = { self: manifest.savedBy, clock: systemClock, random: systemRandom, log: quietLogger };
+const keyring = await Keyring.open({
+  ...env,
+  kv: store.root.sub('keys'),
+  clusterId: manifest.clusterId,
+  wallMs: Date.now,
+  roster: () => chain.view,
+});
+const diskRollbacks = new DiskRollbacks({ ...env, emit() {}, voters: () => [] });
+const network = { direct: { handle() {}, onPeer() {} }, announcer: { onChange() {} } };
+const deps = { ...env, store, files: { paths }, keyring, network, diskRollbacks };
+const authorities = await openAuthorities(deps as never);
+const { keyId } = keyring.get('tls').key;
+
+afterAll(async () => {
+  await store.close();
+  rmSync(home, { recursive: true });
+});
+
+it('restores the CAs with their lists, and makes them wait', () => {
+  expect(readFileSync(file, 'latin1').slice(512, 1_024)).toContain('"version": 2');
+  expect(
+    authorities
+      .list()
+      .map(({ state }) => [
+        state.key.name,
+        state.lists.state.lists.length,
+        state.isWaiting,
+        state.savedAtMs,
+      ]),
+  ).toEqual(['tls', 'staff'].map((name) => [name, 1, true, manifest.createdAtMs]));
+});
+
+it('keeps older releases from opening the data', async () => {
+  await lowerFormat(store.root, formatFile(paths.db), 'recovery');
+  expect(await readFormat(formatFile(paths.db))).toBe(3);
+});
+
+it("waits after a rollback of this host's disk", async () => {
+  const { state } = await authorities.get(keyId);
+  await state.resume();
+  diskRollbacks.noticed('other' as PeerId);
+  expect(state.isWaiting).toBe(false);
+  diskRollbacks.noticed(env.self);
+  expect(state.isWaiting).toBe(true);
+  await expect
+    .poll(() => store.root.sub(CA_TABLE).get(`${keyId}/waiting`), { timeout: 20_000 })
+    .toBeDefined();
+});
+
+it('deletes the state of a forgotten CA, and keeps the others', async () => {
+  await keyring.forget([keyId], keyId);
+  const stored = async () =>
+    new Set((await all(store.root.sub(CA_TABLE).entries())).map(([row]) => row.slice(0, 64)));
+  await expect.poll(stored, { timeout: 20_000 }).toEqual(new Set([keyring.get('staff').key.keyId]));
+  expect(authorities.list()).toHaveLength(1);
+});
