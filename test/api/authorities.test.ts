@@ -3,10 +3,11 @@ import { existsSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyId } from '../../src/base/brands.ts';
 import { planCa } from '../../src/ca/setup.ts';
-import type { AuthorityView } from '../../src/node/schemas/ca-schemas.ts';
+import type { AuthorityView, CertificatePage } from '../../src/node/schemas/ca-schemas.ts';
 import { admin, firstList, user } from '../access/support.ts';
 import { listBody, logIn } from '../auth/user-client.ts';
 import { World } from '../budget/world.ts';
+import { testCa } from '../ca/support.ts';
 import { inProcess } from '../cli/harness.ts';
 
 const world = new World();
@@ -23,7 +24,7 @@ const cli = (line: string, { dir } = world.target, env = {}) =>
 beforeAll(async () => {
   await world.start();
   await init(STAFF);
-  await init({ ...STAFF, name: 'other' });
+  await init({ ...STAFF, name: 'other', policy: 'approve', limits: { namedTokens: true } });
 }, 240_000);
 afterAll(() => world.stop());
 
@@ -46,6 +47,22 @@ it("does not take a different or another host's key for a repeat", async () => {
   await expect(init(STAFF, world.honest)).rejects.toThrow('created it');
 });
 
+it("lists another holder's unsigned rows as possibly issued, in pages", async () => {
+  const { keyId } = await init({ name: 'kept', names: ['*.lab'], suite: 'ed25519' });
+  const { inventory } = (await world.honest.node.authorities.get(keyId as KeyId)).state;
+  const attribution = { source: 'manual', via: world.mallory.peerId, by: 'login eve' } as const;
+  for (const name of ['a.lab', 'b.lab']) await inventory.reserve(testCa().leaf(name), attribution);
+  const { stdout } = await cli('cert ls --user eve');
+  expect(stdout).toMatch(/^kept .* possibly-issued +login eve +a\.lab$/m);
+
+  const page = (after: string | null) =>
+    world.target.call<CertificatePage>('GET', `/v1/ca/kept/certificates?limit=1&after=${after}`);
+  const first = await page('');
+  const second = await page(first.next);
+  const names = [...first.entries, ...second.entries].flatMap((entry) => entry.names);
+  expect([names.sort(), second.next]).toEqual([['a.lab', 'b.lab'], null]);
+});
+
 it('creates no CA that this host could not finish', async () => {
   const request = { ...STAFF, name: 'far', participants: ['honest', 'mallory'] };
   await expect(init(request)).rejects.toThrow('must be created on a holder');
@@ -53,11 +70,12 @@ it('creates no CA that this host could not finish', async () => {
 
 it('prints the URLs, and warns about an unused port and a manual rule beside ACME', async () => {
   const line = 'cert init web --suite ed25519 --names *.lab --acme 7d --max 1d --out @web.crt';
-  const { stdout, stderr } = await cli(`${line} --url https://ca.lab:1`);
+  const { stdout, stderr } = await cli(`${line} --wildcards --url https://ca.lab:1`);
   expect(stdout).toContain('https://ca.lab:1/acme/web/directory');
   expect(stdout).toMatch(/http:\/\/ca.lab:1\/ca\/\w{64}\/crl/);
   expect(stderr).toContain(`has port 1, but this host listens on port ${world.target.port}`);
   expect(stderr).toContain('without validation');
+  expect(stderr).toContain('wildcard certificate will be refused');
 
   const change = `cert adopt web --url ca.lab:${world.target.port}`;
   const [changed] = await Promise.all([cli(change), cli(change, world.honest)]);

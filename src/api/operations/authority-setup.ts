@@ -13,10 +13,12 @@ import { PAGE } from '../../ca/service/messages.ts';
 import { differingField, planCa } from '../../ca/setup.ts';
 import { CA_LIMITS, DAY_MS } from '../../ca/types.ts';
 import { validityFrom } from '../../ca/x509/fields.ts';
+import { reservedNameProblem } from '../../ca/x509/profile.ts';
 import { isX509Key, rootMessage } from '../../ca/x509/templates.ts';
 import { type CreateKeyRequest, createKeyRequest } from '../../mpc/api/requests.ts';
 import { ca, type KeyView } from '../../mpc/api/responses.ts';
 import { caUrlOf } from '../../mpc/policy/ca-config.ts';
+import { valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { NAME_TAKEN_HINT } from '../../mpc/request-errors.ts';
 import type { Node } from '../../node/node.ts';
 import * as s from '../../node/schemas/ca-schemas.ts';
@@ -142,6 +144,14 @@ async function listenerWarnings(node: Node, { state }: Authority): Promise<reado
   ];
 }
 
+function wildcardWarnings({ state: { key } }: Authority): readonly string[] {
+  const patterns = (key.allow ?? [])
+    .filter((rule) => valuesOf(rule, 'wildcard').includes('yes'))
+    .flatMap((rule) => valuesOf(rule, 'dns').filter((name) => name.startsWith('*.')));
+  const problem = isX509Key(key) && reservedNameProblem(key, patterns);
+  return problem ? [`a wildcard certificate will be refused: ${problem}`] : [];
+}
+
 async function setupResult(
   node: Node,
   authority: Authority,
@@ -150,6 +160,7 @@ async function setupResult(
   const warnings = [
     ...ruleWarnings,
     ...guardWarnings,
+    ...wildcardWarnings(authority),
     ...(await listenerWarnings(node, authority)),
   ];
   return { ...authorityView(authority), warnings };

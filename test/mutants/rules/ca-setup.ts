@@ -87,4 +87,12 @@ export default [
     test: API_TEST,
     title: 'only the CA that it may use',
   },
+  {
+    rule: 'cert ls marks a row without a signature',
+    file: 'src/api/operations/authorities.ts',
+    snippet: "entry.isSigned ? 'valid' : 'possibly-issued'",
+    replacement: "'valid'",
+    test: API_TEST,
+    title: 'possibly issued',
+  },
 ];

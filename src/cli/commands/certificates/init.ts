@@ -37,9 +37,19 @@ export async function init(context: Context, name: string, options: InitOptions)
   const request = client.invoke('POST /v1/ca', { json, timeoutMs: times.client });
   const created = await whileEnrolling(context, client, name, request);
   // The serving host could have created another key than the one that was requested.
-  const { threshold, guard, policy } = json;
+  const { threshold, guard, policy, limits } = json;
   const { keyId, publicKey } = created;
-  const wanted = { ...plan, name, keyId, publicKey, threshold, guard, policy, imported: false };
+  const wanted = {
+    ...plan,
+    name,
+    keyId,
+    publicKey,
+    threshold,
+    guard,
+    policy,
+    limits,
+    imported: false,
+  };
   const key = await quorumRead(
     client,
     (host) => host.invoke('GET /v1/keys/:name', { params: { name } }),

@@ -4,7 +4,7 @@
  * @module
  */
 import { X509Certificate } from 'node:crypto';
-import { equalBytes, fromHex } from '../../../base/bytes.ts';
+import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { FormatKey } from '../../../ca/format.ts';
 import { servesAcme } from '../../../ca/setup.ts';
@@ -33,7 +33,7 @@ export const confirmedCa = (client: ControlClient, key: string): Promise<Authori
 
 const keyOf = (view: AuthorityView): FormatKey => ({
   ...view,
-  groupKey: fromHex(view.publicKey),
+  groupKey: Buffer.from(view.publicKey, 'hex'),
   ca: caFromJson(view.ca),
 });
 
