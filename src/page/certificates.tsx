@@ -114,7 +114,8 @@ function Clients({ of: { name, keyId, ca, allow } }: { readonly of: Authority })
       : {
           'ACME directory': url && allow.some(isAcme) && `${url.origin}/acme/${name}/directory`,
           'Issue with': !allow.every(isAcme) && `bzzz cert issue --ca ${name} --csr FILE`,
-          'CA certificate': `${files}/cert`,
+          // A root from one host's URL could be forged, whereas the command verifies it.
+          'CA certificate': `bzzz cert show ${name} --out ${name}.crt`,
           'Revocation list': `${files}/crl`,
         };
   const rows = Object.entries(values).map(([label, text]) => [

@@ -181,7 +181,13 @@ it.skipIf(lacksBrowser('the view of the users'))('shows users in the web UI', as
 
   const ada = await openUi(browser, 'ada');
   const views = ada.getByRole('navigation', { name: 'Main' }).getByRole('link');
-  expect(await views.allTextContents()).toEqual(['Overview', 'Keys', 'Hosts', 'Files']);
+  expect(await views.allTextContents()).toEqual([
+    'Overview',
+    'Keys',
+    'Certificates',
+    'Hosts',
+    'Files',
+  ]);
   await inspectView('limited-user', ada);
   await follow(ada, 'guarded');
   await ada.getByText('a user must sign each request').waitFor();

@@ -7,11 +7,11 @@ import { BzzzError } from '../../base/errors.ts';
 import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
 import { encodeSshCertificate, KINDS, parseSshCertificate } from '../../mpc/formats/ssh-cert.ts';
 import { CERTIFICATE_TYPES, sshKeyBlob } from '../../mpc/formats/ssh-key.ts';
-import type { ParsedMessage, SigningKey } from '../../mpc/formats/types.ts';
+import type { ParsedMessage } from '../../mpc/formats/types.ts';
 import { lifetimeOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { covers } from '../../mpc/policy/formats/limits.ts';
 import { whyNotAllowed } from '../../mpc/policy/formats/rules.ts';
-import type { FormatRule } from '../../mpc/types.ts';
+import type { FormatRule, KeyInfo } from '../../mpc/types.ts';
 import { caRefusal, HOUR_MS, MINUTE_MS } from '../types.ts';
 
 /** For servers whose clocks are behind. */
@@ -107,7 +107,7 @@ export function sshMessage(
  * @throws REFUSED_BY_POLICY, BAD_REQUEST.
  */
 export function allowedSshMessage(
-  ca: SigningKey & { readonly name: string; readonly allow: readonly FormatRule[] },
+  ca: Required<Pick<KeyInfo, 'name' | 'groupKey' | 'allow'>>,
   userRules: readonly FormatRule[],
   request: SshRequest,
 ): Pick<ParsedMessage, 'fields'> & { readonly message: Uint8Array } {
@@ -118,7 +118,7 @@ export function allowedSshMessage(
   const reasons = new Set<string>();
   for (const rules of pairs) {
     const message = sshMessage(ca.groupKey, request, rules);
-    const parsed = parseSshCertificate({ ...ca, message });
+    const parsed = parseSshCertificate({ groupKey: ca.groupKey, message });
     if (parsed === undefined)
       throw new BzzzError('BAD_REQUEST', 'too many principals or extensions for one certificate');
     const [why] = rules.flatMap((rule) => whyNotAllowed([rule], parsed, request.wallMs) ?? []);
