@@ -92,7 +92,7 @@ function stateOf({ lists }: CaState, entry: Entry, wallMs: number): s.Certificat
   return entry.isSigned ? 'valid' : 'possibly-issued';
 }
 
-export function entryView(
+function entryView(
   ca: CaState,
   entry: Entry & { readonly isDisputed?: boolean },
   wallMs: number,
