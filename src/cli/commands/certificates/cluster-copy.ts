@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { sha256, toHex } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { comparableName } from '../../../ca/x509/names.ts';
-import { type ControlClient } from '../../terminal/client.ts';
+import type { ControlClient } from '../../terminal/client.ts';
 import { collectChunks, streamContent, withPin } from '../content/read.ts';
 import { MAX_FILE_BYTES } from './x509-files.ts';
 

@@ -35,7 +35,7 @@ import { decode, encodeRevocationList } from '../../../mpc/formats/x509-crl.ts';
 import { EXTENSION } from '../../../mpc/formats/x509-ids.ts';
 import { signatureAlgorithm } from '../../../mpc/formats/x509-key.ts';
 import { encodeTime, type RevocationList } from '../../../mpc/formats/x509-parts.ts';
-import { type Context } from '../../terminal/context.ts';
+import type { Context } from '../../terminal/context.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { type CaKey, validFor } from './ca-key.ts';
 import { ClusterCopy } from './cluster-copy.ts';
