@@ -22,6 +22,8 @@ export const QUICK: readonly string[] = ['daemons/main-job'];
 
 /** Files without daemons that are too slow for `npm test`: about eight seconds or more. */
 export const CI: readonly string[] = [
+  'api/authorities',
+  'ca/ssh/server-script',
   'client/browser',
   'client/login',
   'client/service-account',
@@ -102,9 +104,11 @@ export const CI: readonly string[] = [
 export const EXTENDED: readonly string[] = [
   'budget/budget.long',
   'cluster/abuse',
+  'cluster/acme-abuse',
   'cluster/admission',
   'cluster/attribution',
   'cluster/block-files',
+  'cluster/ca-restore',
   'cluster/churn',
   'cluster/clocks',
   'cluster/consent',
