@@ -9,7 +9,7 @@
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import type { KeyId, PeerId } from '../src/base/brands.ts';
-import { formatOf } from '../src/ca/format.ts';
+import { formatOf } from '../src/ca/key/format.ts';
 import { CaState } from '../src/ca/state/ca-state.ts';
 import { CA_TABLE } from '../src/ca/state/rows.ts';
 import { pemText } from '../src/ca/x509/pem.ts';

@@ -1,7 +1,7 @@
 /** The configuration of new and adopted CAs. */
 import { describe, expect, it } from 'vitest';
-import { adoptChain, checkEarlierLists, readEarlierList } from '../../src/ca/adoption.ts';
-import { kindOf, type NewCa, planCa } from '../../src/ca/setup.ts';
+import { adoptChain, checkEarlierLists, readEarlierList } from '../../src/ca/key/adoption.ts';
+import { kindOf, type NewCa, planCa } from '../../src/ca/key/setup.ts';
 import type { SignedList } from '../../src/ca/state/revocations.ts';
 import { DAY_MS } from '../../src/ca/types.ts';
 import { validityFrom } from '../../src/ca/x509/fields.ts';

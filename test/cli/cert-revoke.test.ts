@@ -10,7 +10,7 @@ import { revocationRoutes } from '../../src/api/operations/revocations.ts';
 import { toBase64 } from '../../src/base/base64.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import { formatOf } from '../../src/ca/format.ts';
+import { formatOf } from '../../src/ca/key/format.ts';
 import { claimCodec } from '../../src/ca/service/messages.ts';
 import { nextList, nextListTime, readList } from '../../src/ca/state/revocations.ts';
 import { DAY_MS } from '../../src/ca/types.ts';

@@ -14,66 +14,12 @@
  */
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
+import { allHosts, askAll, askEach, type HostResponse } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { visible } from '../terminal/text.ts';
 import { currentSession } from './approval.ts';
 import { waitsForYou } from './texts/sessions-text.ts';
-
-/** How long a host that does not respond can delay a command. */
-const PROBE_MS = 10_000;
-
-interface Response<T> {
-  readonly client: ControlClient;
-  readonly value: T;
-}
-
-/** Sends a request to all hosts at once. Both lists are in the order of `clients`. */
-async function askEach<T>(
-  clients: readonly ControlClient[],
-  request: (client: ControlClient) => Promise<T>,
-): Promise<{ responses: Response<T>[]; failures: Response<BzzzError>[] }> {
-  const results = await Promise.allSettled(clients.map(request));
-  const responses: Response<T>[] = [];
-  const failures: Response<BzzzError>[] = [];
-  for (const [i, client] of clients.entries()) {
-    const result = results[i];
-    if (result?.status === 'fulfilled') responses.push({ client, value: result.value });
-    else failures.push({ client, value: toBzzzError(result?.reason) });
-  }
-  return { responses, failures };
-}
-
-export function warnSkipped(context: Context, host: string, error: unknown): void {
-  context.io.err.write(`warning: skipped ${visible(`${host}: ${errorText(error)}`)}\n`);
-}
-
-/**
- * Sends a request to all hosts at once, and warns about those that fail.
- * @returns the responses, in the order of the token file.
- * @throws the error of the first host, if all fail.
- */
-export async function askAll<T>(
-  context: Context,
-  clients: readonly ControlClient[],
-  request: (client: ControlClient) => Promise<T>,
-): Promise<readonly [Response<T>, ...Response<T>[]]> {
-  const { responses, failures } = await askEach(clients, request);
-  const [first, ...rest] = responses;
-  if (first === undefined) throw failures[0]?.value;
-  for (const { client, value } of failures) {
-    // A host that has no part in a request may not know it.
-    if (value.code !== 'NOT_FOUND') warnSkipped(context, client.name, value);
-  }
-  return [first, ...rest];
-}
-
-/** Returns a client for each host in the token file, or for the local daemon. */
-export async function allHosts(context: Context): Promise<readonly ControlClient[]> {
-  const clients = await context.clients({ waitForStart: true });
-  if (clients.length === 1) return clients;
-  return context.clients({ waitForStart: true, timeoutMs: context.timeoutMs ?? PROBE_MS });
-}
 
 /**
  * Returns the first host that is wanted. If there is none, it returns the first host that knows the
@@ -106,7 +52,7 @@ export const hostToCancel = (context: Context, id: string): Promise<ControlClien
   });
 
 /** Whether a host has responded that it has nothing to deny, rather than that it failed. */
-const hasNothingPending = ({ value: { code, details } }: Response<BzzzError>): boolean =>
+const hasNothingPending = ({ value: { code, details } }: HostResponse<BzzzError>): boolean =>
   (code === 'NOT_FOUND' || code === 'CONFLICT') && details.tooLate !== true;
 
 /**
@@ -114,9 +60,9 @@ const hasNothingPending = ({ value: { code, details } }: Response<BzzzError>): b
  * @throws the error of the only host; otherwise an error that names the hosts that failed.
  */
 function requireAll<T>(
-  responses: readonly Response<T>[],
-  failures: readonly Response<BzzzError>[],
-): readonly [Response<T>, ...Response<T>[]] {
+  responses: readonly HostResponse<T>[],
+  failures: readonly HostResponse<BzzzError>[],
+): readonly [HostResponse<T>, ...HostResponse<T>[]] {
   const [first, ...rest] = responses;
   if (first !== undefined && failures.length === 0) return [first, ...rest];
   const faults = failures.filter((one) => !hasNothingPending(one));
@@ -126,7 +72,7 @@ function requireAll<T>(
     failures[0]
   )?.value;
   if (cause === undefined || first === undefined) throw cause;
-  const names = (all: readonly Response<unknown>[]) => all.map(({ client }) => client.name);
+  const names = (all: readonly HostResponse<unknown>[]) => all.map(({ client }) => client.name);
   const reasons = failures.map(({ client, value }) => `${client.name}: ${errorText(value)}`);
   throw new BzzzError(cause.code, `the request was not denied on ${names(failures).join(', ')}`, {
     why: `${reasons.join('; ')}; it was denied on ${names(responses).join(', ')}`,
@@ -145,7 +91,7 @@ function requireAll<T>(
 export async function denyOnAll<T>(
   context: Context,
   deny: (client: ControlClient) => Promise<T>,
-): Promise<readonly [Response<T>, ...Response<T>[]]> {
+): Promise<readonly [HostResponse<T>, ...HostResponse<T>[]]> {
   const { responses, failures } = await askEach(await allHosts(context), deny);
   return requireAll(responses, failures);
 }
@@ -158,7 +104,7 @@ export async function denySession(
   context: Context,
   id: string,
   reason: string,
-): Promise<readonly [Response<SessionResponse>, ...Response<SessionResponse>[]]> {
+): Promise<readonly [HostResponse<SessionResponse>, ...HostResponse<SessionResponse>[]]> {
   const send = (client: ControlClient, id: string, more: object = {}): Promise<SessionResponse> =>
     client.invoke('POST /v1/sessions/:id/deny', { params: { id }, json: { reason, ...more } });
   const { responses, failures } = await askEach(await allHosts(context), (one) => send(one, id));
@@ -188,9 +134,9 @@ export async function denySession(
 
 /** Merges the hosts' lists, newest first. A session is taken from a host on which it is pending. */
 export function mergeSessions(
-  lists: readonly Response<readonly SessionResponse[]>[],
-): readonly Response<SessionResponse>[] {
-  const merged = new Map<string, Response<SessionResponse>>();
+  lists: readonly HostResponse<readonly SessionResponse[]>[],
+): readonly HostResponse<SessionResponse>[] {
+  const merged = new Map<string, HostResponse<SessionResponse>>();
   for (const { client, value: sessions } of lists) {
     for (const session of sessions) {
       const known = merged.get(session.sessionId)?.value;

@@ -14,12 +14,12 @@ import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { oneOf, readInput } from '../terminal/input.ts';
+import { addNewKeyOptions, keyConfigFields, THRESHOLD } from '../terminal/key-options.ts';
 import { writeOutput } from '../terminal/output-file.ts';
 import { quorumRead } from '../terminal/quorum-read.ts';
 import { readSecretInput, shareFile } from '../terminal/secret-input.ts';
 import { visible } from '../terminal/text.ts';
 import type { PrivateImportOptions } from './key-import.ts';
-import { addNewKeyOptions, keyConfigFields, THRESHOLD } from './key-options.ts';
 import { idsAndNames, keyText, memberNames } from './texts/keys-text.ts';
 
 /**

@@ -14,9 +14,14 @@ import { isTemporary } from '../local-cluster/folder.ts';
 import { readPrivateKey } from '../private-key/read.ts';
 import { type Curve, FORMATS_HINT, type PrivateKey } from '../private-key/types.ts';
 import type { Context } from '../terminal/context.ts';
+import {
+  confirmRules,
+  type NewKeyOptions,
+  newKeyFields,
+  notesOn,
+} from '../terminal/key-options.ts';
 import { askPassphrase } from '../terminal/passphrase-prompt.ts';
 import { readSecretInput } from '../terminal/secret-input.ts';
-import { confirmRules, type NewKeyOptions, newKeyFields, notesOn } from './key-options.ts';
 import { whileRunning } from './signing/session-progress.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';
 

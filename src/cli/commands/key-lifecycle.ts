@@ -22,12 +22,12 @@ import {
   type RuleOptions,
   ruleList,
   warningsFor,
-} from './key-options.ts';
-import { printKey, reportConfirmation } from './key-result.ts';
+} from '../terminal/key-options.ts';
 import { addKeyRetire } from './key-retire.ts';
 import { resharePrompt } from './prompts.ts';
 import { whileRunning } from './signing/session-progress.ts';
 import { unconfirmedText, whileAwaitingConsent } from './texts/key-changes.ts';
+import { printKey, reportConfirmation } from './texts/key-result.ts';
 
 async function change(
   context: Context,

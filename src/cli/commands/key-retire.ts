@@ -12,8 +12,8 @@ import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fetchNames } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
-import { printKey, reportConfirmation } from './key-result.ts';
 import { waitingText } from './texts/key-changes.ts';
+import { printKey, reportConfirmation } from './texts/key-result.ts';
 import { fetchUsage, usageText } from './texts/key-usage.ts';
 
 interface RetireOptions {

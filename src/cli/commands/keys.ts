@@ -7,13 +7,9 @@
 import { SUITES } from '../../mpc/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import { whileEnrolling } from '../terminal/enrollment.ts';
 import type { Command } from '../terminal/examples.ts';
 import { groupCommands } from '../terminal/help-groups.ts';
-import { table, visible } from '../terminal/text.ts';
-import { whileEnrolling } from './enrollment.ts';
-import { addKeyConflicts } from './key-conflicts.ts';
-import { addKeyExchange } from './key-exchange.ts';
-import { addKeyLifecycle } from './key-lifecycle.ts';
 import {
   addNewKeyOptions,
   confirmRules,
@@ -21,7 +17,11 @@ import {
   newKeyFields,
   notesOn,
   THRESHOLD,
-} from './key-options.ts';
+} from '../terminal/key-options.ts';
+import { table, visible } from '../terminal/text.ts';
+import { addKeyConflicts } from './key-conflicts.ts';
+import { addKeyExchange } from './key-exchange.ts';
+import { addKeyLifecycle } from './key-lifecycle.ts';
 import { addKeyPassphrase } from './key-passphrase.ts';
 import { addKeyRecover } from './key-recover.ts';
 import { whileRunning } from './signing/session-progress.ts';

@@ -9,11 +9,12 @@ import { counted } from '../../base/counted.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { ReplacementView } from '../../mpc/api/replacements.ts';
 import { isUnderway } from '../../mpc/replacement/underway.ts';
+import { allHosts, askAll } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { fetchMembers, fetchNames, type NameLookup, nameLookup } from '../terminal/host-names.ts';
-import { allHosts, askAll, denyOnAll } from './approval-hosts.ts';
+import { denyOnAll } from './approval-hosts.ts';
 import { unconfirmedText } from './texts/key-changes.ts';
 import { commandText, planText, progressText, resultText } from './texts/replacement-text.ts';
 

@@ -9,7 +9,7 @@ import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { limitText } from '../../base/size-text.ts';
-import { formatOf } from '../../ca/format.ts';
+import { formatOf } from '../../ca/key/format.ts';
 import { readList } from '../../ca/state/revocations.ts';
 import { decodeOne } from '../../ca/x509/pem.ts';
 import { caFromJson } from '../../mpc/ca-json.ts';

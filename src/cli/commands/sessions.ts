@@ -7,22 +7,16 @@
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { DecisionView, SessionResponse } from '../../mpc/api/responses.ts';
 import type { Detail } from '../../mpc/review/detail.ts';
+import { allHosts, askAll } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import { joinSession } from '../terminal/enrollment.ts';
 import { eventLine } from '../terminal/event-text.ts';
 import { type Command, pathOf } from '../terminal/examples.ts';
 import { fetchNames, type NameLookup, streamNames } from '../terminal/host-names.ts';
 import { type ApproveOptions, confirmApproval, writeMessage } from './approval.ts';
-import {
-  allHosts,
-  askAll,
-  denySession,
-  hostToApprove,
-  hostToCancel,
-  mergeSessions,
-} from './approval-hosts.ts';
-import { joinSession } from './enrollment.ts';
+import { denySession, hostToApprove, hostToCancel, mergeSessions } from './approval-hosts.ts';
 import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 import { pendingReplacementsText } from './replace.ts';
 import { fetchDetails } from './texts/details-text.ts';

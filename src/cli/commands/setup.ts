@@ -13,6 +13,7 @@ import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/
 import type { InitResponse, JoinResponse } from '../../node/schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { isClientPackage } from '../../system/version.ts';
+import { allHosts, askAll } from '../terminal/all-hosts.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirmLoss, YES } from '../terminal/confirm.ts';
@@ -21,13 +22,12 @@ import { durationMs } from '../terminal/duration.ts';
 import type { Command } from '../terminal/examples.ts';
 import { namesOrIds, nameWithId } from '../terminal/host-names.ts';
 import { parseInteger } from '../terminal/input.ts';
+import { printNextStep } from '../terminal/next-step.ts';
 import { confirmOverwrite, type ExistingFile, writeOutput } from '../terminal/output-file.ts';
 import { readSecretText } from '../terminal/secret-input.ts';
 import { settingOptions } from '../terminal/setting-options.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 import { waitForAdmission } from './admission.ts';
-import { allHosts, askAll } from './approval-hosts.ts';
-import { printNextStep } from './next-step.ts';
 import { leavePrompt } from './prompts.ts';
 
 async function init(context: Context): Promise<void> {

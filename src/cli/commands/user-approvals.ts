@@ -23,12 +23,12 @@ import {
 } from '../approver/requests.ts';
 import { reviewRequest } from '../approver/review.ts';
 import { reviewedSession, sessionOf } from '../approver/session-view.ts';
+import { allHosts, warnSkipped } from '../terminal/all-hosts.ts';
 import type { Context } from '../terminal/context.ts';
 import { type NameLookup, nameLookup } from '../terminal/host-names.ts';
 import { readInput, tooLargeToSign } from '../terminal/input.ts';
 import { visible } from '../terminal/text.ts';
 import { type ApproveOptions, askToApprove, writeMessage } from './approval.ts';
-import { allHosts, warnSkipped } from './approval-hosts.ts';
 import { detailsText } from './texts/details-text.ts';
 import { sessionText, signingText } from './texts/sessions-text.ts';
 

@@ -6,7 +6,7 @@ import type { KeyId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import type { KeyValueOp } from '../../base/ports.ts';
-import { formatOf } from '../../ca/format.ts';
+import { formatOf } from '../../ca/key/format.ts';
 import { managedKeyOf } from '../../ca/managed-key.ts';
 import { Authorities } from '../../ca/service/authorities.ts';
 import type { CaDeps } from '../../ca/service/ports.ts';

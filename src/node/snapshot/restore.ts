@@ -6,7 +6,7 @@ import { ACCESS_TABLE } from '../../access/replication/store.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyValue } from '../../base/ports.ts';
-import { formatOf } from '../../ca/format.ts';
+import { formatOf } from '../../ca/key/format.ts';
 import { managedKeyOf } from '../../ca/managed-key.ts';
 import { CA_TABLE } from '../../ca/state/rows.ts';
 import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';

@@ -5,7 +5,7 @@ import { caAcme, type HolderRequest, type Report } from '../../../src/ca/acme/me
 import { orderOf } from '../../../src/ca/acme/order.ts';
 import type { Challenge } from '../../../src/ca/acme/ports.ts';
 import { AcmeServer } from '../../../src/ca/acme/server.ts';
-import { formatOf } from '../../../src/ca/format.ts';
+import { formatOf } from '../../../src/ca/key/format.ts';
 import { claimCodec } from '../../../src/ca/service/messages.ts';
 import { caRefusal } from '../../../src/ca/types.ts';
 import { type Host, Lab, type LabOptions, NEVER } from '../lab.ts';

@@ -13,7 +13,7 @@ import {
   oidcCredential,
   parseListYaml,
 } from '../../../src/cli/commands/users/list-yaml.ts';
-import { isPastedKey, sshFingerprints } from '../../../src/cli/commands/users/ssh-keys.ts';
+import { isPastedKey, sshFingerprints } from '../../../src/cli/terminal/ssh-key-file.ts';
 import { admin, CLUSTER, firstList, keyOf, user } from '../../access/support.ts';
 import { lacks } from '../../support/programs.ts';
 import { exported, FIRST, minus, RELEASE } from './lab.ts';

@@ -1,5 +1,5 @@
-const SETUP = { file: 'src/ca/setup.ts', test: 'test/ca/setup.test.ts' };
-const ADOPTION = { ...SETUP, file: 'src/ca/adoption.ts' };
+const SETUP = { file: 'src/ca/key/setup.ts', test: 'test/ca/setup.test.ts' };
+const ADOPTION = { ...SETUP, file: 'src/ca/key/adoption.ts' };
 const INVENTORY = {
   file: 'src/cli/commands/certificates/inventory.ts',
   test: 'test/cli/cert-inventory.test.ts',

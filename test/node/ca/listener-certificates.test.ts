@@ -10,7 +10,7 @@ import { HostNames } from '../../../src/auth/listener/host-names.ts';
 import { HttpListener } from '../../../src/auth/listener/listener.ts';
 import type { TlsIdentity } from '../../../src/auth/listener/tls-identity.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
-import { formatOf } from '../../../src/ca/format.ts';
+import { formatOf } from '../../../src/ca/key/format.ts';
 import { Authorities } from '../../../src/ca/service/authorities.ts';
 import { nextList } from '../../../src/ca/state/revocations.ts';
 import { DAY_MS, type ManagedKey } from '../../../src/ca/types.ts';

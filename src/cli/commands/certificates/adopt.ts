@@ -5,10 +5,16 @@
  */
 import { toBase64 } from '../../../base/base64.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import { adoptChain, checkEarlierLists, readEarlierList } from '../../../ca/adoption.ts';
-import { type FormatKey, formatOf } from '../../../ca/format.ts';
+import { adoptChain, checkEarlierLists, readEarlierList } from '../../../ca/key/adoption.ts';
+import { type FormatKey, formatOf } from '../../../ca/key/format.ts';
+import {
+  type Issuance,
+  kindOf,
+  parseCaUrl,
+  rejectForSsh,
+  rulesFor,
+} from '../../../ca/key/setup.ts';
 import { PAGE } from '../../../ca/service/messages.ts';
-import { type Issuance, kindOf, parseCaUrl, rejectForSsh, rulesFor } from '../../../ca/setup.ts';
 import type { SignedList } from '../../../ca/state/revocations.ts';
 import { CA_LIMITS, type Chain } from '../../../ca/types.ts';
 import { decodeOne } from '../../../ca/x509/pem.ts';
@@ -18,8 +24,8 @@ import type { ControlClient } from '../../terminal/client.ts';
 import { confirm } from '../../terminal/confirm.ts';
 import type { Context } from '../../terminal/context.ts';
 import { checkOneStdin } from '../../terminal/input.ts';
-import { reportConfirmation } from '../key-result.ts';
 import { whileAwaitingConsent } from '../texts/key-changes.ts';
+import { reportConfirmation } from '../texts/key-result.ts';
 import { type CaKey, findCaKey } from './ca-key.ts';
 import { ClusterCopy } from './cluster-copy.ts';
 import { asManagedCa } from './managed.ts';

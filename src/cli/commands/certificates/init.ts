@@ -4,14 +4,14 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
-import { differingField, type NewCa, planCa } from '../../../ca/setup.ts';
+import { differingField, type NewCa, planCa } from '../../../ca/key/setup.ts';
 import type { Context } from '../../terminal/context.ts';
+import { whileEnrolling } from '../../terminal/enrollment.ts';
 import { namesOrIds } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
+import { type NewKeyOptions, optionalKeyFields } from '../../terminal/key-options.ts';
+import { printNextStep } from '../../terminal/next-step.ts';
 import { quorumRead } from '../../terminal/quorum-read.ts';
-import { whileEnrolling } from '../enrollment.ts';
-import { type NewKeyOptions, optionalKeyFields } from '../key-options.ts';
-import { printNextStep } from '../next-step.ts';
 import { describeCa, openCaOutput } from './show.ts';
 
 export type InitOptions = Partial<NewKeyOptions> & Omit<NewCa, 'name'> & { readonly out?: string };

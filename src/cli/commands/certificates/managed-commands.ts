@@ -6,7 +6,7 @@ import type { Act } from '../../terminal/command.ts';
 import { YES } from '../../terminal/confirm.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { commaList, repeated } from '../../terminal/input.ts';
-import { ALLOW, addNewKeyOptions, ruleList, THRESHOLD } from '../key-options.ts';
+import { ALLOW, addNewKeyOptions, ruleList, THRESHOLD } from '../../terminal/key-options.ts';
 import type { AdoptOptions } from './adopt.ts';
 import type { InitOptions } from './init.ts';
 import type { ListOptions } from './list.ts';

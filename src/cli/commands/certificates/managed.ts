@@ -3,7 +3,7 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
-import { type FormatKey, formatOf } from '../../../ca/format.ts';
+import { type FormatKey, formatOf } from '../../../ca/key/format.ts';
 import type { CaFormat, ManagedKey } from '../../../ca/types.ts';
 import type { Path } from '../../../ca/x509/chain.ts';
 import { type IssuingKey, noCaCertificate, notX509 } from '../../../ca/x509/issuance.ts';

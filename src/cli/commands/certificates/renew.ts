@@ -18,13 +18,13 @@ import {
 } from '../../../ca/x509/renewal.ts';
 import { isUnavailable } from '../../../client/retry-policy.ts';
 import { publicKeyInfo } from '../../../mpc/formats/x509-key.ts';
+import { allHosts } from '../../terminal/all-hosts.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { checkProgram, runProgram } from '../../terminal/exec-program.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { quorumRead } from '../../terminal/quorum-read.ts';
 import { visible } from '../../terminal/text.ts';
-import { allHosts } from '../approval-hosts.ts';
 import { randomSerial } from './ca-key.ts';
 import { findManagedCa, type ManagedCa, storedPath, x509KeyOf } from './managed.ts';
 import { readBytes } from './x509-files.ts';

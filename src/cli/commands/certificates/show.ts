@@ -6,8 +6,8 @@
 import { X509Certificate } from 'node:crypto';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import type { FormatKey } from '../../../ca/format.ts';
-import { servesAcme } from '../../../ca/setup.ts';
+import type { FormatKey } from '../../../ca/key/format.ts';
+import { servesAcme } from '../../../ca/key/setup.ts';
 import { subjectText, timeText } from '../../../ca/x509/fields.ts';
 import { decodeCertificates, pemText } from '../../../ca/x509/pem.ts';
 import { verifiedPath } from '../../../ca/x509/profile.ts';

@@ -20,7 +20,7 @@ import { userHeaders } from '../../terminal/identity.ts';
 import { readFileOrStdin } from '../../terminal/input.ts';
 import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';
 import { quorumRead } from '../../terminal/quorum-read.ts';
-import { isPastedKey, readSshKeys } from '../users/ssh-keys.ts';
+import { isPastedKey, readSshKeys } from '../../terminal/ssh-key-file.ts';
 import { findManagedCa, type ManagedCa } from './managed.ts';
 import { AgentKey } from './ssh-agent.ts';
 

@@ -13,9 +13,9 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { quoted, splitInvisible } from '../../../base/escape.ts';
 import { isoTime } from '../../../base/iso-time.ts';
 import { documentOf } from '../../../config/yaml-file.ts';
+import { sshFingerprints } from '../../terminal/ssh-key-file.ts';
 import { rulesOf } from './differences.ts';
 import { checkDraft, type Draft } from './draft.ts';
-import { sshFingerprints } from './ssh-keys.ts';
 
 /** Leaves room for comments and whole public keys. */
 const YAML_CHARACTERS = 1_048_576;

@@ -15,9 +15,9 @@ import type { Context } from '../../terminal/context.ts';
 import { durationMs } from '../../terminal/duration.ts';
 import type { Command } from '../../terminal/examples.ts';
 import { checkOneStdin, commaList, readFileOrStdin, repeated } from '../../terminal/input.ts';
+import { isPastedKey, sshFingerprints } from '../../terminal/ssh-key-file.ts';
 import { checkPermission, oidcCredential, parseAllow } from './list-yaml.ts';
 import { SKIP_PROVIDER_CHECK } from './providers.ts';
-import { isPastedKey, sshFingerprints } from './ssh-keys.ts';
 
 const KEY_FILE_BYTES = 65_536;
 

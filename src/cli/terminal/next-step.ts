@@ -4,7 +4,7 @@
  */
 import { shellQuote } from '../../base/shell-quote.ts';
 import { hasService, SYSTEM } from '../../node/control-socket/find-socket.ts';
-import type { Context } from '../terminal/context.ts';
+import type { Context } from './context.ts';
 
 /** Commands that the user can copy, each in backticks. */
 interface Commands {

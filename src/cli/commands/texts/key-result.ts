@@ -3,13 +3,13 @@
  * @module
  */
 
-import { BzzzError } from '../../base/errors.ts';
-import type { KeyView } from '../../mpc/api/responses.ts';
-import type { ControlClient } from '../terminal/client.ts';
-import type { Context } from '../terminal/context.ts';
-import { fetchNames } from '../terminal/host-names.ts';
-import { lastChangeText } from './texts/key-notices.ts';
-import { keyText, memberNames } from './texts/keys-text.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import type { KeyView } from '../../../mpc/api/responses.ts';
+import type { ControlClient } from '../../terminal/client.ts';
+import type { Context } from '../../terminal/context.ts';
+import { fetchNames } from '../../terminal/host-names.ts';
+import { lastChangeText } from './key-notices.ts';
+import { keyText, memberNames } from './keys-text.ts';
 
 export async function printKey(
   context: Context,

@@ -3,22 +3,22 @@
  * revocation lists. An adoption is permanent, so these checks come before the proposal. Pure.
  * @module
  */
-import { equalBytes, sha256, toHex } from '../base/bytes.ts';
-import { BzzzError, toBzzzError } from '../base/errors.ts';
-import { limitText } from '../base/size-text.ts';
-import { caToJson } from '../mpc/ca-json.ts';
-import { DerReader, TAG } from '../mpc/formats/der.ts';
-import { readRevocationList } from '../mpc/formats/x509-crl.ts';
-import { EXTENSION } from '../mpc/formats/x509-ids.ts';
-import type { X509CaConfig } from '../mpc/types.ts';
-import { listTime, readList, type SignedList } from './state/revocations.ts';
-import { CA_LIMITS, type Chain } from './types.ts';
-import { isRoot, type Path, pathsFrom } from './x509/chain.ts';
-import { certifiedKeyId, extensionOf, subjectText } from './x509/fields.ts';
-import { x509Format } from './x509/format.ts';
-import { isSameName } from './x509/names.ts';
-import { readSigned, type SignedCertificate, signatureProblem } from './x509/pem.ts';
-import { caPublicKey, type X509Key } from './x509/templates.ts';
+import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
+import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { limitText } from '../../base/size-text.ts';
+import { caToJson } from '../../mpc/ca-json.ts';
+import { DerReader, TAG } from '../../mpc/formats/der.ts';
+import { readRevocationList } from '../../mpc/formats/x509-crl.ts';
+import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
+import type { X509CaConfig } from '../../mpc/types.ts';
+import { listTime, readList, type SignedList } from '../state/revocations.ts';
+import { CA_LIMITS, type Chain } from '../types.ts';
+import { isRoot, type Path, pathsFrom } from '../x509/chain.ts';
+import { certifiedKeyId, extensionOf, subjectText } from '../x509/fields.ts';
+import { x509Format } from '../x509/format.ts';
+import { isSameName } from '../x509/names.ts';
+import { readSigned, type SignedCertificate, signatureProblem } from '../x509/pem.ts';
+import { caPublicKey, type X509Key } from '../x509/templates.ts';
 
 const unusable = (message: string, hint: string): BzzzError =>
   new BzzzError('BAD_USAGE', message, { hint });

@@ -6,11 +6,11 @@
  */
 import { counted } from '../../base/counted.ts';
 import type { EnrollmentView } from '../../mpc/api/responses.ts';
-import type { ControlClient } from '../terminal/client.ts';
-import type { Context } from '../terminal/context.ts';
-import { namesOrIds, nameWithId } from '../terminal/host-names.ts';
-import { fields } from '../terminal/text.ts';
-import { whileWaiting } from '../terminal/while-waiting.ts';
+import type { ControlClient } from './client.ts';
+import type { Context } from './context.ts';
+import { namesOrIds, nameWithId } from './host-names.ts';
+import { fields } from './text.ts';
+import { whileWaiting } from './while-waiting.ts';
 
 /**
  * Writes to stderr even without a terminal, because the command cannot finish until an operator

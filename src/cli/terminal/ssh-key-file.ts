@@ -4,10 +4,10 @@
  * may be a private key.
  * @module
  */
-import { isSupportedSshKey, SUPPORTED_SSH_KEYS } from '../../../access/ssh-signature.ts';
-import { BzzzError } from '../../../base/errors.ts';
-import { keyFingerprint } from '../../../base/ssh-signature.ts';
-import { SshReader } from '../../../base/ssh-wire.ts';
+import { isSupportedSshKey, SUPPORTED_SSH_KEYS } from '../../access/ssh-signature.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { keyFingerprint } from '../../base/ssh-signature.ts';
+import { SshReader } from '../../base/ssh-wire.ts';
 
 const PRIVATE_KEY = /PRIVATE KEY ?-{4}|PuTTY-User-Key-File|AGE-SECRET-KEY-|bzzz-login\d/;
 /** `authorized_keys` has options before the type. */

@@ -4,14 +4,14 @@
  * @module
  */
 
-import { toHex } from '../base/bytes.ts';
-import { BzzzError } from '../base/errors.ts';
-import type { CaJson } from '../mpc/ca-json.ts';
-import { CA_BYTES } from '../mpc/key-config.ts';
-import { lifetimeOf } from '../mpc/policy/formats/limit.ts';
-import { limitOf } from '../mpc/policy/formats/limits.ts';
-import { parseRules, ruleText } from '../mpc/policy/formats/rule-text.ts';
-import { parseSubject } from './x509/names.ts';
+import { toHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { CaJson } from '../../mpc/ca-json.ts';
+import { CA_BYTES } from '../../mpc/key-config.ts';
+import { lifetimeOf } from '../../mpc/policy/formats/limit.ts';
+import { limitOf } from '../../mpc/policy/formats/limits.ts';
+import { parseRules, ruleText } from '../../mpc/policy/formats/rule-text.ts';
+import { parseSubject } from '../x509/names.ts';
 
 /** What a CA may issue. Lifetimes have the syntax of the limit `max`, such as `90d`. */
 export interface Issuance {

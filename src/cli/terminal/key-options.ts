@@ -9,9 +9,9 @@ import type { KeyView } from '../../mpc/api/responses.ts';
 import { parseRules } from '../../mpc/policy/formats/rule-text.ts';
 import { ruleWarnings } from '../../mpc/policy/formats/warnings.ts';
 import { isDecryptionSuite, isEcdsaSuite, POLICIES } from '../../mpc/types.ts';
-import type { Context } from '../terminal/context.ts';
-import type { Command } from '../terminal/examples.ts';
-import { commaList, composition, oneOf, parseInteger, readLine } from '../terminal/input.ts';
+import type { Context } from './context.ts';
+import type { Command } from './examples.ts';
+import { commaList, composition, oneOf, parseInteger, readLine } from './input.ts';
 
 /** The help text of `--allow`. */
 export const ALLOW = 'Signing rule, such as openpgp or ssh-cert:max=8h (can be repeated)';
