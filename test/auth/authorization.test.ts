@@ -69,7 +69,10 @@ describe('over the network, every route refuses', () => {
   it.each(scoped)('%s with a token that lacks only the scope %s', async (route, scope) => {
     const bearer = await h.token(
       `but ${route}`.replaceAll(/\W+/g, '-'),
-      allBut(scope === 'revoke' ? 'sign' : scope),
+      // A token that may sign with a CA may also read it and revoke its certificates.
+      allBut(scope).filter(
+        (one) => one.scope !== 'sign' || !(scope === 'revoke' || route.startsWith('GET /v1/ca/')),
+      ),
     );
     const { status, code } = await h.call(lineOf(route), bearer);
     expect([status, code?.replace(/^UCXL-403-/, '')]).toEqual([403, 'UNAUTHORISED']);
@@ -202,7 +205,7 @@ describe('unauthenticated clients', () => {
       new URL('../../docs/reference/http-api.md', import.meta.url),
       'utf8',
     );
-    const [sentence = ''] = /Without a token, a client can request.*?\)/s.exec(manual) ?? [];
+    const [sentence = ''] = /Without a token, a client can request.*?\)\./s.exec(manual) ?? [];
     const listed = [...sentence.matchAll(/`(POST )?(\/[^`]*)`/g)].map(
       ([, method = 'GET ', path]) => method + path,
     );
