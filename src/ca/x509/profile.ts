@@ -94,7 +94,7 @@ function canonicalHost(name: string): string {
 }
 
 /** A certificate for the URL's host would let its owner impersonate the CA's listeners. */
-function reservedNameProblem(key: X509Key, names: readonly string[]): string | undefined {
+export function reservedNameProblem(key: X509Key, names: readonly string[]): string | undefined {
   const host = urlHostOf(key);
   if (host === undefined) return undefined;
   const reserved = canonicalHost(host);
