@@ -6,8 +6,10 @@ import { Agent, request } from 'node:https';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeEach, expect, it } from 'vitest';
 import { Api } from '../../src/api/api.ts';
 import type { NodeContext } from '../../src/api/core/context.ts';
@@ -28,11 +30,17 @@ const node = {
       },
     }),
   },
+  listenerCertificates: { ownerOf: (name: string) => `owner of ${name}` },
   acme: {
-    handle: ({ path }: { path: string }) =>
-      sleep(path.endsWith('slow') ? 1_500 : 0, { status: 200, headers: {}, body: 'done' }),
+    handle: ({ path, siteOwner }: { path: string; siteOwner: string }) =>
+      sleep(path.endsWith('slow') ? 1_500 : 0, {
+        status: 200,
+        headers: {},
+        body: path.endsWith('owner') ? siteOwner : 'done',
+      }),
   },
 };
+const suspended = Promise.withResolvers<void>();
 const dataDir = await mkdtemp(join(tmpdir(), 'bzzz-http-'));
 const files = { dataDir, httpCertificate: undefined, httpKey: undefined };
 const network = (await openNetworkAccess(
@@ -40,7 +48,11 @@ const network = (await openNetworkAccess(
   {
     ...env,
     check: () => expect.fail('no token is checked'),
-    caSites: () => ({ names: ['ca.lab'], contextFor: async () => undefined }),
+    caSites: () => ({
+      names: ['ca.lab'],
+      contextFor: async (name) =>
+        name === 'new.lab' ? new Promise<never>(() => suspended.resolve()) : undefined,
+    }),
   },
 ))!;
 const context = async () => ({ node }) as unknown as NodeContext;
@@ -111,6 +123,30 @@ it("accepts a CA's name for ACME, but not for the API", async () => {
   expect(await secure('GET /acme/tls/directory')).toBe('200 done');
   for (const line of ['GET /', 'GET /livez', 'POST /v1/login', 'GET /acme/../livez'])
     expect(await secure(line)).toMatch(/^403 .*unrecognized host name/);
+});
+
+it('tells the ACME server which CA owns the requested name', async () => {
+  expect(await secure('GET /acme/tls/owner')).toBe('200 owner of ca.lab');
+});
+
+it('closes a connection that keeps sending while it waits for a certificate', async () => {
+  const socket = connect(Number(network.listener.endpoints[0]?.split(':')[1]), '127.0.0.1');
+  socket.on('error', () => socket.destroy()).resume();
+  const relay = new Duplex({
+    read() {},
+    write: (chunk, _, done) => void socket.write(chunk, done),
+  });
+  connectTls({ socket: relay, servername: 'new.lab' });
+  await suspended.promise;
+  clock.advance(100);
+  await sleep(50);
+  expect(socket.destroyed).toBe(false);
+  socket.write(Buffer.alloc(100_000));
+  const isClosed = () => {
+    clock.advance(10);
+    return socket.destroyed;
+  };
+  await expect.poll(isClosed, { timeout: 5_000 }).toBe(true);
 });
 
 it('refuses ACME requests for other names and from other origins', async () => {

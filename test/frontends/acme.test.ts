@@ -10,7 +10,11 @@ import { acmeEndpoint, acmeError } from '../../src/frontends/acme/daemon.ts';
 import { systemClock } from '../../src/system/system.ts';
 
 it('limits the rate of requests from each address, across all paths', async () => {
-  const node = { roster: { status: 'member' }, acme: { handle: () => ({ status: 204 }) } };
+  const node = {
+    roster: { status: 'member' },
+    listenerCertificates: { ownerOf: () => undefined },
+    acme: { handle: () => ({ status: 204 }) },
+  };
   const api = new Api({
     clock: { ...systemClock, now: () => millis(0) },
     context: async () => ({ node }) as unknown as DaemonContext,

@@ -49,6 +49,9 @@ const WAIT_MS = 10_000;
 /** Waiting handshakes start in batches, so that they do not stall the event loop. */
 const BATCH = 32;
 const BATCH_EVERY_MS = 25;
+/** Far more than a ClientHello, which is all that a client sends before the server responds. */
+const MAX_HELLO_BYTES = 65_536;
+const HELLO_CHECK_MS = 10;
 
 /** The TCP 4-tuple, which is the same for a socket and the TLS socket on top of it. */
 const tupleOf = (socket: Socket): string =>
@@ -157,6 +160,20 @@ export class Connections {
     connection.hasRequested = true;
     connection.needsToken = false;
     return own < Math.min(MAX_KEEP_ALIVE, this.#poolSize / 2);
+  }
+
+  /**
+   * Closes a connection that keeps sending while its handshake waits for a certificate. Node buffers
+   * that data without a limit and reports no event, so this has to poll.
+   */
+  watchHandshake(secure: Socket): Cancel {
+    const socket = this.#open.get(tupleOf(secure))?.socket;
+    const check = (): void => {
+      if (socket === undefined || socket.bytesRead > MAX_HELLO_BYTES) secure.destroy();
+      else if (!socket.destroyed) cancel = this.#clock.after(HELLO_CHECK_MS, check);
+    };
+    let cancel = this.#clock.after(HELLO_CHECK_MS, check);
+    return () => cancel();
   }
 
   /** Closes the connections that wait for their handshake. */

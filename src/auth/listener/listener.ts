@@ -89,12 +89,17 @@ export class HttpListener {
     this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
       this.#sniffer.sniff(socket, (protocol) => this.#admit(socket, protocol)),
     );
+    const { connections } = this;
     const tls: TlsOptions = {
       handshakeTimeout: setupMs,
-      SNICallback(name, done) {
+      SNICallback(this: TLSSocket, name, done) {
         const sites = deps.caSites?.();
-        if (sites === undefined) done(null);
-        else void sites.contextFor(name.toLowerCase()).then((context) => done(null, context));
+        if (sites === undefined) return done(null);
+        const stopWatching = connections.watchHandshake(this);
+        void sites.contextFor(name.toLowerCase()).then((context) => {
+          stopWatching();
+          done(null, context);
+        });
       },
     };
     this.#tls = createTlsServer(tls, (socket) => this.#handOver(socket));

@@ -26,8 +26,11 @@ const NEVER = new AbortController().signal;
 export interface HolderDeps extends Pick<CaDeps, 'self' | 'clock'> {
   readonly probes: ProbePort;
   readonly rememberedOrders?: number;
-  /** All CAs share these limits. */
+  /** Anyone can cause failures, so they must not evict successes. All CAs share this table. */
+  readonly failed: BoundedMap<Serial, readonly Result[]>;
+  /** Shared by all CAs. */
   readonly probeLimit: FairLimit;
+  /** Shared by one creator's CAs, because any member can create a CA whose sessions stall. */
   readonly signLimit: FairLimit;
 }
 
@@ -39,8 +42,6 @@ export class Holder {
   readonly #deps: HolderDeps;
   /** Clients withdraw their responses before they finalize, so the results must be kept. */
   readonly #passed: BoundedMap<Serial, readonly Result[]>;
-  /** Anyone can cause failures, so they must not evict successes. */
-  readonly #failed: BoundedMap<Serial, readonly Result[]>;
   readonly #running = new Map<string, Promise<void>>();
 
   constructor(authority: Authority, deps: HolderDeps) {
@@ -48,7 +49,6 @@ export class Holder {
     this.#deps = deps;
     const { rememberedOrders = REMEMBERED_ORDERS } = deps;
     this.#passed = new BoundedMap(rememberedOrders);
-    this.#failed = new BoundedMap(rememberedOrders / 4);
   }
 
   /** Idempotent, because a request can be replayed through any host. @throws Problem, BUSY. */
@@ -71,7 +71,7 @@ export class Holder {
   }
 
   results(serial: Serial): Result[] {
-    return [...(this.#passed.get(serial) ?? []), ...(this.#failed.get(serial) ?? [])];
+    return [...(this.#passed.get(serial) ?? []), ...(this.#deps.failed.get(serial) ?? [])];
   }
 
   async certificate(serial: Serial): Promise<Uint8Array | undefined> {
@@ -107,7 +107,7 @@ export class Holder {
     const probe = async (): Promise<void> => {
       const found = await probes.check({ type, name: baseName(name), token, keyAuthorization });
       const failure = found && { type: found.type, detail: found.detail.slice(0, DETAIL_LENGTH) };
-      const table = failure ? this.#failed : this.#passed;
+      const table = failure ? this.#deps.failed : this.#passed;
       const result = { index, type, ...(failure && { failure }) };
       table.set(order.serial, [...(table.get(order.serial) ?? []), result]);
     };

@@ -6,6 +6,8 @@
  * to `holder.ts` on every holder. Only the holders' checks decide what is signed.
  * @module
  */
+import { BoundedMap } from '../../base/bounded-map.ts';
+import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import { memoizeWeak } from '../../base/memoize.ts';
 import type { Env } from '../../base/ports.ts';
@@ -16,7 +18,7 @@ import type { Authority } from '../service/authority.ts';
 import { MINUTE_MS } from '../types.ts';
 import { baseUrlOf, servesAcme } from './certificate.ts';
 import { FairLimit } from './fair-limit.ts';
-import { Holder, type HolderDeps } from './holder.ts';
+import { Holder, type HolderDeps, REMEMBERED_ORDERS } from './holder.ts';
 import { verifyRequest } from './jws.ts';
 import { caAcme } from './messages.ts';
 import { Nonces } from './nonces.ts';
@@ -40,6 +42,8 @@ export interface AcmeDeps extends Env, QuorumDeps, Pick<HolderDeps, 'probes' | '
 export interface AcmeRequest {
   /** Identifies the client for concurrency limits. */
   readonly sender: string;
+  /** The CA to which the host name of the request belongs. */
+  readonly siteOwner?: KeyId | undefined;
   readonly method: string;
   /** It starts with `/acme/`. */
   readonly path: string;
@@ -84,9 +88,13 @@ export class AcmeServer {
     this.#nonces = new Nonces(deps);
     this.#requests = new FairLimit(REQUESTS, clock);
     const probeLimit = new FairLimit(PROBES, clock);
-    const signLimit = new FairLimit(SIGNATURES, clock);
+    const failed: HolderDeps['failed'] = new BoundedMap(REMEMBERED_ORDERS / 4);
+    const signLimits = new Map<PeerId, FairLimit>();
     this.#rolesIn = memoizeWeak((authority: Authority) => {
-      const holder = new Holder(authority, { ...deps, probeLimit, signLimit });
+      const { creator } = authority.state.key;
+      const signLimit = signLimits.get(creator) ?? new FairLimit(SIGNATURES, clock);
+      signLimits.set(creator, signLimit);
+      const holder = new Holder(authority, { ...deps, failed, probeLimit, signLimit });
       return { holder, quorum: new Quorum(authority.state, holder, deps) };
     });
     caAcme.handle(direct, async (from, request) =>
@@ -115,7 +123,7 @@ export class AcmeServer {
     const { clock, random } = this.#deps;
     const [, , reference = '', ...rest] = http.path.split('/');
     const path = rest.join('/');
-    const authority = this.#find(reference);
+    const authority = this.#find(reference, http.siteOwner);
     const { state } = authority;
     const base = baseUrlOf(state.key);
     const open = publicResource(base, path, http.method);
@@ -143,10 +151,14 @@ export class AcmeServer {
   }
 
   /** Any member can create a key under any name, so all URLs in responses have the key id. */
-  #find(reference: string): Authority {
+  #find(reference: string, siteOwner: KeyId | undefined): Authority {
     const all = this.#deps.authorities.list().filter(({ state }) => servesAcme(state.key));
     const field = /^[0-9a-f]{64}$/.test(reference) ? 'keyId' : 'name';
-    const [authority, rival] = all.filter(({ state }) => state.key[field] === reference);
+    const matches = all.filter(({ state }) => state.key[field] === reference);
+    // A later CA of the same name must not break the directory URL of existing clients.
+    const owner = matches.find(({ state }) => state.key.keyId === siteOwner);
+    if (owner !== undefined) return owner;
+    const [authority, rival] = matches;
     if (rival !== undefined) {
       const detail = 'several CAs have this name; use the key ID in the directory URL';
       throw new Problem('malformed', detail, { status: 409 });

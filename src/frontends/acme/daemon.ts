@@ -32,8 +32,9 @@ const acmeStep = operation({
   binary: 'buffer',
   run({ node }, { params, bytes = new Uint8Array(), signal }) {
     checkMember(node);
-    const { sender = '', method = '', path = '', contentType = '' } = params;
-    return node.acme.handle({ sender, method, path, contentType, body: bytes, signal });
+    const { sender = '', host = '', method = '', path = '', contentType = '' } = params;
+    const siteOwner = node.listenerCertificates.ownerOf(host);
+    return node.acme.handle({ sender, siteOwner, method, path, contentType, body: bytes, signal });
   },
 });
 
@@ -51,7 +52,14 @@ export const acmeEndpoint = (
   serve(): Promise<Response> {
     const request = apiRequest(NAME, acmeStep);
     const contentType = req.header('content-type') ?? '';
-    const params = { sender: request.sender, method: req.method, path: req.path, contentType };
+    const host = new URL(req.url).hostname;
+    const params = {
+      sender: request.sender,
+      host,
+      method: req.method,
+      path: req.path,
+      contentType,
+    };
     const read = async () => ({ bytes: await readBody(acmeStep.budget.request.bytes) });
     return api.invoke(acmeStep, { ...request, params, readBody: read }, toResponse);
   },

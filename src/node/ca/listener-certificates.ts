@@ -71,6 +71,10 @@ export class ListenerCertificates implements CaSites {
     return this.#sites.get(name)?.context();
   }
 
+  ownerOf(name: string): KeyId | undefined {
+    return this.#sites.get(name)?.authority.state.key.keyId;
+  }
+
   /** Why this host cannot obtain its certificate from a CA. */
   problemOf(keyId: KeyId): string | undefined {
     const site = this.#siteOf(keyId);

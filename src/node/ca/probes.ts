@@ -8,7 +8,7 @@ import { Resolver } from 'node:dns/promises';
 import { type IncomingMessage, request } from 'node:http';
 import { BlockList, connect, isIPv4, type Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
-import { connect as connectTls, type TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import { equalBytes, sha256 } from '../../base/bytes.ts';
 import { deadline } from '../../base/deadline.ts';
 import { systemCode } from '../../base/errors.ts';
@@ -23,6 +23,7 @@ import {
 import type { Config } from '../../config/config.ts';
 import { der, readSequence, TAG } from '../../mpc/formats/der.ts';
 import { readCertificate } from '../../mpc/formats/x509-cert.ts';
+import { ProbeTls } from './probe-tls.ts';
 
 type Settings = Pick<Config, 'acme' | 'acmeDnsServers' | 'acmeAllowedAddresses'>;
 type Dial = (port: number, address: string) => Socket;
@@ -60,13 +61,14 @@ export function createProbes(
   clock: Clock,
   dial: Dial = connect,
 ): ProbePort {
+  const tls = new ProbeTls(clock);
   return {
     async check(challenge) {
       if (!settings.current.acme)
         return { type: 'unauthorized', detail: 'validation is disabled by BZZZ_ACME=off' };
       const timeout = deadline(clock, PROBE_TIMEOUT_MS);
       try {
-        return await new Probe(challenge, settings.current, dial, timeout.signal).run();
+        return await new Probe(challenge, settings.current, dial, tls, timeout.signal).run();
       } finally {
         timeout.end();
         // This may run inside OpenSSL's handshake callback, where Node 24 crashes if both a TLS
@@ -85,17 +87,25 @@ class Probe {
   readonly #digest: Buffer;
   readonly #settings: Settings;
   readonly #dial: Dial;
+  readonly #tls: ProbeTls;
   readonly #signal: AbortSignal;
   /** Unlike `lookup`, it needs no thread from libuv's pool and appends no search domains. */
   readonly #resolver = new Resolver({ timeout: 1_000, tries: 4 });
   /** What to report if the current step throws or times out. */
   #step: ProbeFailure;
 
-  constructor(challenge: Challenge, settings: Settings, dial: Dial, signal: AbortSignal) {
+  constructor(
+    challenge: Challenge,
+    settings: Settings,
+    dial: Dial,
+    tls: ProbeTls,
+    signal: AbortSignal,
+  ) {
     this.#challenge = challenge;
     this.#digest = Buffer.from(sha256(Buffer.from(challenge.keyAuthorization)));
     this.#settings = settings;
     this.#dial = dial;
+    this.#tls = tls;
     this.#signal = signal;
     this.#step = { type: 'dns', detail: `cannot resolve ${challenge.name}` };
   }
@@ -207,13 +217,11 @@ class Probe {
     return this.#opened(this.#dial(port, address), 'connect');
   }
 
-  /** It accepts any certificate, because the server is only about to obtain a valid one. */
   async #connectTls(address: string, protocol: string): Promise<TLSSocket> {
     const { name } = this.#challenge;
     const socket = await this.#connect(address, 443);
     this.#step = { type: 'tls', detail: `the TLS handshake with ${name} (${address}) failed` };
-    const options = { servername: name, ALPNProtocols: [protocol], rejectUnauthorized: false };
-    return this.#opened(connectTls({ socket, ...options }), 'secureConnect');
+    return this.#opened(this.#tls.connect(socket, name, protocol, this.#signal), 'secureConnect');
   }
 
   /** The error listener stays, so that a later reset cannot crash the process. */

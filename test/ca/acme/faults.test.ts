@@ -2,8 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { MINUTE_MS } from '../../../src/ca/types.ts';
+import { testCa } from '../support.ts';
 import { type AcmeClient, base64url, csrPayload, succeeded } from './client.ts';
-import { acmeWorld, never, REMEMBERED_ORDERS } from './world.ts';
+import { acmeWorld, DIRECTORY, never, REMEMBERED_ORDERS } from './world.ts';
 
 const VALID = { index: 0, type: 'http-01' } as const;
 const FAILED = { ...VALID, failure: { type: 'dns', detail: 'a lie' } } as const;
@@ -153,6 +154,48 @@ describe('one faulty holder', () => {
       lie(c, () => ({ results: [], certificate }));
       expect((await client.post(url)).outcome).toBe('200 ready');
     }
+  });
+});
+
+describe("another member's CA", () => {
+  async function withRival() {
+    const world = await acmeWorld();
+    const { lab, ca, c } = world;
+    const rival = { ...lab.key, keyId: testCa().key.keyId, creator: c.id };
+    for (const { deps, authorities } of lab.hosts) {
+      Object.assign(deps, { keys: () => [rival, lab.key] });
+      await authorities.keysChanged();
+      await (await authorities.get(rival.keyId)).state.addChain([ca.root(lab.now)]);
+    }
+    return { ...world, rival };
+  }
+
+  it('cannot break the directory URL by having the same name', async () => {
+    const { a, lab, client, raw } = await withRival();
+    client.transport = raw(a, 'client', lab.key.keyId);
+    expect((await client.register(DIRECTORY)).base).toContain(lab.key.keyId);
+  });
+
+  it('cannot occupy the signing slots by stalling', async () => {
+    const { a, lab, client, rival, validated, raw, via } = await withRival();
+    const { base } = client;
+    const stalled = await a.authorities.get(rival.keyId);
+    let sessions = 0;
+    stalled.issue = () => {
+      sessions++;
+      return never();
+    };
+    await client.register(`${base.replace(lab.key.keyId, rival.keyId)}/directory`);
+    const orders = [await validated('a.lab'), await validated('b.lab')];
+    client.transport = raw(a);
+    for (const { finish } of orders) void finish();
+    await lab.advance(100);
+    expect(sessions).toBe(2);
+    client.transport = via(a);
+    await client.register(`${base}/directory`);
+    const start = lab.now;
+    succeeded(await (await validated('wiki.lab')).finish());
+    expect(lab.now - start).toBeLessThan(1_000);
   });
 });
 

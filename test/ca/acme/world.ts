@@ -81,9 +81,11 @@ export async function acmeWorld({
 
   /** A transport that does not advance the time. */
   const raw =
-    (host: Host, sender = 'client'): Transport =>
+    (host: Host, sender = 'client', siteOwner?: typeof keyId): Transport =>
     ({ url, ...request }) =>
-      servers.get(host)!.handle({ ...request, path: new URL(url).pathname, sender, signal: NEVER });
+      servers
+        .get(host)!
+        .handle({ ...request, path: new URL(url).pathname, sender, siteOwner, signal: NEVER });
   const via =
     (host: Host): Transport =>
     (request) =>

@@ -3,12 +3,20 @@ import { createHash, generateKeyPairSync, sign, X509Certificate } from 'node:cry
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
-import { type AddressInfo, connect, type Server, type Socket } from 'node:net';
+import {
+  type AddressInfo,
+  connect,
+  createServer as createTcpServer,
+  type Server,
+  type Socket,
+} from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ChallengeType } from '../../../src/ca/acme/ports.ts';
 import { context, der, derOid, TAG } from '../../../src/mpc/formats/der.ts';
 import { EXTENSION, encodeCertificate } from '../../../src/mpc/formats/x509-cert.ts';
 import { ED25519 } from '../../../src/mpc/formats/x509-parts.ts';
+import { ProbeTls } from '../../../src/node/ca/probe-tls.ts';
 import { createProbes } from '../../../src/node/ca/probes.ts';
 import { type DnsRecords, startDnsServer } from '../../support/dns-server.ts';
 import { testClock } from '../../support/world.ts';
@@ -38,8 +46,16 @@ tls.prependListener('connection', () => {
 const httpPort = await listen(createServer((...args) => respond(...args)));
 const tlsPort = await listen(tls);
 
-function present({ names = ['wiki.lab'], digest = DIGEST, critical = true } = {}): void {
-  const { publicKey, privateKey } = generateKeyPairSync('ed25519');
+function present({
+  names = ['wiki.lab'],
+  digest = DIGEST,
+  critical = true,
+  copies = 1,
+  rsaCipher = '',
+} = {}): void {
+  const { publicKey, privateKey } = rsaCipher
+    ? generateKeyPairSync('rsa', { modulusLength: 2_048 })
+    : generateKeyPairSync('ed25519');
   const commonName = der(TAG.sequence, derOid('2.5.4.3'), der(TAG.utf8String, Buffer.from('x')));
   const subject = der(TAG.sequence, der(TAG.set, commonName));
   const altNames = der(TAG.sequence, ...names.map((name) => der(context(2), Buffer.from(name))));
@@ -53,7 +69,12 @@ function present({ names = ['wiki.lab'], digest = DIGEST, critical = true } = {}
   });
   const signature = der(TAG.bitString, Uint8Array.of(0), sign(null, body, privateKey));
   tls.setSecureContext({
-    cert: new X509Certificate(der(TAG.sequence, body, ED25519, signature)).toString(),
+    ...(rsaCipher
+      ? { ciphers: rsaCipher, dhparam: 'auto', maxVersion: 'TLSv1.2' }
+      : { minVersion: 'TLSv1.3' }),
+    cert: new X509Certificate(der(TAG.sequence, body, ED25519, signature))
+      .toString()
+      .repeat(copies),
     key: privateKey.export({ type: 'pkcs8', format: 'pem' }),
   });
 }
@@ -198,6 +219,54 @@ describe('tls-alpn-01', () => {
   ])('rejects a certificate with %s', async (_, options) => {
     present(options);
     expect(await check('tls-alpn-01')).toMatch(/^incorrectResponse/);
+  });
+});
+
+describe('a hostile TLS server', () => {
+  it('cannot choose a Diffie-Hellman group', async () => {
+    present({ rsaCipher: 'ECDHE-RSA-AES128-GCM-SHA256' });
+    expect(await check('tls-alpn-01')).toBe('valid');
+    present({ rsaCipher: 'DHE-RSA-AES128-GCM-SHA256' });
+    expect(await check('tls-alpn-01')).toMatch(/^tls: the TLS handshake/);
+  });
+
+  it('cannot send a huge chain', async () => {
+    present({ copies: 30 });
+    expect(await check('tls-alpn-01')).toBe('valid');
+    present({ copies: 70 });
+    expect(await check('tls-alpn-01')).toMatch('EMSGSIZE');
+  });
+
+  it.each(['end', 'destroy', 'resetAndDestroy'] as const)('may %s the connection', async (how) => {
+    const server = createTcpServer((socket) => socket.once('data', () => socket[how]()));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+    const secure = new ProbeTls(clock).connect(
+      socket,
+      'wiki.lab',
+      'http/1.1',
+      new AbortController().signal,
+    );
+    await expect(once(secure, 'secureConnect')).rejects.toMatchObject({ code: 'ECONNRESET' });
+    server.close();
+  });
+
+  it("gets a fifth of the event loop's time", async () => {
+    const client = new ProbeTls(clock);
+    const open = () =>
+      client
+        .connect(dial(443, ''), 'wiki.lab', 'http/1.1', new AbortController().signal)
+        .on('error', () => {});
+    // OpenSSL emits this event from within its computation.
+    await once(
+      open().once('keylog', () => clock.advance(1_000)),
+      'keylog',
+    );
+    const second = once(open(), 'secureConnect');
+    expect(await Promise.race([second, sleep(300, 'waiting')])).toBe('waiting');
+    clock.advance(1_500);
+    await second;
+    for (const socket of sockets) socket.destroy();
   });
 });
 
