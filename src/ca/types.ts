@@ -18,16 +18,25 @@ export const CA_LIMITS = {
   certificateBytes: 64 * 1_024,
   chainLength: 8,
   inventoryBytes: 64 * MIB,
+  /** The estimated memory of one creator's inventories, and what each of them can use in any case. */
+  creatorMemoryBytes: 256 * MIB,
+  guaranteedMemoryBytes: 8 * MIB,
+  /** Removing a user must be able to revoke them all. */
+  clientCertificatesPerUser: 5_000,
+  /** For each host and each kind of certificate or request that needs no rule or user. */
+  upkeepRate: { burst: 32, everyMs: 15 * MINUTE_MS },
   /** How long the inventory keeps an expired certificate. */
   keepExpiredMs: 7 * DAY_MS,
   acmeCertificatesPerName: 50,
   listValidityMs: 7 * DAY_MS,
   listRenewalMs: DAY_MS,
-  /** A message has room for over 24,000 entries. The rest is for merging concurrent lists. */
   listEntries: 20_000,
+  /** Merging concurrent lists may exceed `listEntries`. A message of 1 MiB has room for this many. */
+  mergedEntries: 24_000,
   listBytes: MIB + 4_096,
   /** Lists that no newer one has replaced yet. */
   storedLists: 64,
+  storedListBytes: 4 * MIB,
   serialsPerRequest: 1_000,
   unknownSerialsPerDay: 100,
 } as const;

@@ -230,7 +230,7 @@ describe('a host that fakes a revocation', () => {
     await expect(revoke({ serial: ['0a'] })).rejects.toThrow('only 1 of 2 required holders');
   });
 
-  it('cannot keep a later list in reserve', async () => {
+  it.each([1, 2])('cannot keep a later list in reserve with %i holders', async (count) => {
     const { lab, ca, a, b, c, list, claimSuccess, revoke } = await setUp();
     claimSuccess(list(['0a']));
     const from = nextListTime(a.lists, lab.now) + 5_000;
@@ -243,7 +243,13 @@ describe('a host that fakes a revocation', () => {
       via: a.id,
       by: '',
     };
-    for (const host of [b, c]) await (await host.ca.review(request)).record();
+    for (const host of [b, c].slice(0, count)) await (await host.ca.review(request)).record();
+    if (count === 2) {
+      lab.partition(a);
+      b.side = 2;
+      await expect(revoke({ serial: ['0a'] })).rejects.toThrow('only 1 of 2 required holders');
+      lab.partition();
+    }
     const ticker = setInterval(() => void lab.advance(10), 10);
     onTestFinished(() => clearInterval(ticker));
     expect(BigInt((await revoke({ serial: ['0a'] })).number)).toBeGreaterThan(reserve.number);

@@ -65,8 +65,11 @@ export class Authorities implements AuthorityPort {
   }
 
   hasCapacity(creator: PeerId): boolean {
-    const own = this.list().filter(({ state }) => state.key.creator === creator);
-    return own.length < CA_LIMITS.authoritiesPerCreator;
+    return this.#createdBy(creator).length < CA_LIMITS.authoritiesPerCreator;
+  }
+
+  #createdBy(creator: PeerId): readonly Authority[] {
+    return this.list().filter(({ state }) => state.key.creator === creator);
   }
 
   async review(request: AuthorityRequest): Promise<Clearance> {
@@ -117,7 +120,10 @@ export class Authorities implements AuthorityPort {
   async #add(key: ManagedKey): Promise<void> {
     await this.#deps.beforeFirstRow();
     await this.#deps.kv.put(ROWS.known(key.keyId), encode(true));
-    const authority = new Authority(await CaState.open(key, this.#deps), this.#deps);
+    const creatorMemory = (): number =>
+      this.#createdBy(key.creator).reduce((sum, one) => sum + one.state.inventory.memoryBytes, 0);
+    const state = await CaState.open(key, { ...this.#deps, creatorMemory });
+    const authority = new Authority(state, this.#deps);
     authority.state.onChange((change) => this.#listeners.emit(authority, change));
     this.#open.set(key.keyId, authority);
     if (this.#isRunning) authority.start();

@@ -15,6 +15,7 @@ import { isHolder } from '../../mpc/keys/key-entry.ts';
 import type { CaState } from '../state/ca-state.ts';
 import {
   blockingQuorum,
+  highestNumberAt,
   isDue,
   isLasting,
   listTime,
@@ -98,7 +99,7 @@ export class Publisher {
     for (let attempt = 1; ; attempt++) {
       const list = await this.#queue.run(() => this.#listWith(request, floor, signal));
       if (list !== undefined) {
-        const confirmation = await this.#confirm(list, request.serials);
+        const confirmation = await this.#confirm(list, request.serials, floor === 0n);
         if (confirmation.floor <= list.number) return { list, storedOn: confirmation.storedOn };
         floor = confirmation.floor;
       }
@@ -160,7 +161,11 @@ export class Publisher {
     const before = lists.state.lists;
     const cancel = this.#state.onChange(() => {
       const added = lists.state.lists.filter((list) => !before.includes(list));
-      if (added.some(({ number }) => number !== content.number)) overtaken.abort();
+      if (added.every(({ number }) => number === content.number)) return;
+      // An older list that changes nothing must not end the attempt, or withheld ones could end all.
+      const isOlder = added.every((list) => list.from < from);
+      if (!isOlder || nextList(lists.state, key, from, serials).number !== content.number)
+        overtaken.abort();
     });
     try {
       const message = format.listMessage(content);
@@ -176,11 +181,14 @@ export class Publisher {
 
   /**
    * Sends the list to all hosts, and returns the lowest number that a quorum of holders confirms.
+   * @param isFirst also heeds the holders outside the quorum, because one inside it may lie. An honest
+   * floor does not rise, so once is enough, and a false one costs only one more list.
    * @throws NO_QUORUM.
    */
   async #confirm(
     list: SignedList,
     serials: readonly Serial[],
+    isFirst: boolean,
   ): Promise<{ readonly floor: bigint; readonly storedOn: readonly PeerId[] }> {
     const { key, lists, isWaiting } = this.#state;
     const { self, clock } = this.#deps;
@@ -197,7 +205,10 @@ export class Publisher {
       (all) => floorsIn(all).filter((floor) => listTime(floor) <= clock.wallMs()).length >= needed,
     );
     const floors = floorsIn(responses);
-    const floor = floors[needed - 1];
+    let floor = floors[needed - 1];
+    const latest = highestNumberAt(clock.wallMs());
+    for (const other of isFirst && serials.length > 0 ? floors.slice(needed) : [])
+      if (floor !== undefined && floor < latest) floor = other < latest ? other : latest;
     if (floor !== undefined) return { floor, storedOn: [self, ...responses.keys()] };
     const message = `only ${floors.length} of ${needed} required holders confirmed the revocation`;
     throw new BzzzError('NO_QUORUM', message, {

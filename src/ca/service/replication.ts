@@ -16,6 +16,7 @@ import {
 import { isHolder } from '../../mpc/keys/key-entry.ts';
 import type { CaState } from '../state/ca-state.ts';
 import { INVENTORY_TAG, type Issued } from '../state/inventory.ts';
+import { readList } from '../state/revocations.ts';
 import { caSync, PAGE, type SyncRequest, type SyncResponse } from './messages.ts';
 import type { CaDeps } from './ports.ts';
 
@@ -145,11 +146,13 @@ export class Replication {
       const { summary } = await this.call(peer, { op: 'summary' });
       if (summary === undefined) throw new BzzzError('BAD_MESSAGE', 'the CA summary is missing');
       const [hasLists, peerHasLists] = [lists.state.lists.length > 0, summary.lists.length > 0];
-      // A new host that gets its first list from a restored one lacks the same revocations.
-      if (summary.isWaiting && peerHasLists && !hasLists) await this.#state.suspend();
       for (const id of summary.lists) {
         if (lists.state.lists.some((known) => known.id === id)) continue;
         const { list } = await this.call(peer, { op: 'list', id });
+        // A new host that gets its first list from a restored one lacks the same revocations.
+        const isFirst = lists.state.lists.length === 0;
+        if (summary.isWaiting && isFirst && list && readList(this.#state.format, list))
+          await this.#state.suspend();
         if (list === undefined || (await lists.add(list)).id !== id)
           throw new BzzzError('CONFLICT', 'the peer has replaced its revocation list');
       }

@@ -5,7 +5,9 @@
  */
 import { loginNameOf } from '../../access/types.ts';
 import { equalBytes } from '../../base/bytes.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { limitText } from '../../base/size-text.ts';
+import { TokenBuckets } from '../../base/token-buckets.ts';
 import type { AuthorityRequest, Basis, Clearance } from '../../mpc/policy/authority.ts';
 import type { CaState } from '../state/ca-state.ts';
 import { isDue, listTimeProblem, nextList, type RevocationState } from '../state/revocations.ts';
@@ -29,6 +31,7 @@ export class Reviewer {
   readonly #deps: CaDeps;
   /** Recently requested serials that the inventory lacks, with their monotonic time. */
   readonly #unknown = new Map<Serial, { readonly requester: string; readonly at: number }>();
+  readonly #upkeep = new TokenBuckets(LIMITS.ratedRequesters);
 
   constructor(state: CaState, replication: Replication, deps: CaDeps) {
     this.#state = state;
@@ -93,6 +96,12 @@ export class Reviewer {
     for (const serial of added) this.#unknown.set(serial, { requester, at });
   }
 
+  /** No rule, user or rate limit of the key restricts these messages. @throws REFUSED_BY_POLICY. */
+  #chargeUpkeep(via: string, what: string): void {
+    if (this.#upkeep.take(`${via} ${what}`, CA_LIMITS.upkeepRate, this.#deps.clock.now()) > 0)
+      throw caRefusal('ca-quota', `host ${via} has recently asked for too many ${what}`);
+  }
+
   #leaf(message: Uint8Array, serial: Serial, basis: Basis, attribution: Attribution): Clearance {
     const { format, inventory, lists } = this.#state;
     const checkNotRevoked = (): void => {
@@ -104,6 +113,8 @@ export class Reviewer {
       basis,
       record: async () => {
         checkNotRevoked();
+        if (basis.kind === 'upkeep' && inventory.bySerial(serial).length === 0)
+          this.#chargeUpkeep(attribution.via, 'listener certificates');
         await inventory.reserve(message, attribution);
       },
       signed: async (signature) => {
@@ -117,9 +128,13 @@ export class Reviewer {
   }
 
   #own({ message, via }: AuthorityRequest, kind: 'root' | 'request'): Clearance {
+    let isCharged = false;
     return {
       basis: { kind: 'upkeep' },
-      record: async () => {},
+      record: async () => {
+        if (!isCharged) this.#chargeUpkeep(via, kind === 'root' ? 'roots' : 'signing requests');
+        isCharged = true;
+      },
       signed: async (signature) => {
         if (kind !== 'root') return;
         const chain = [this.#state.format.encodeCertificate(message, signature)];

@@ -26,8 +26,8 @@ export interface Search {
 
 interface Found extends Entry {
   /**
-   * A peer reported the entry, but this host has its serial for a certificate that does not match the
-   * filter. One of the hosts involved is faulty, so do not revoke it without asking.
+   * A peer reported the entry, but this host or another peer describes its serial differently. One
+   * of the hosts involved is faulty, so do not revoke it without asking.
    */
   readonly isDisputed: boolean;
 }
@@ -54,6 +54,9 @@ function matches(entry: Entry, filter: Filter): boolean {
     (name === undefined || entry.names.some((one) => one.toLowerCase() === name))
   );
 }
+
+const factsOf = ({ id, subject, names, role, from, until }: Entry): string =>
+  JSON.stringify([id, subject, names, role, from, until]);
 
 const select = <T extends Entry>(entries: readonly T[], filter: Filter, after: string): T[] =>
   entries
@@ -114,12 +117,16 @@ export async function searchCluster(
   const found = new Map<string, Found>();
   for (const entry of select(inventory.entries(), filter, after).slice(0, limit + 1))
     found.set(`${entry.id} ${entry.serial}`, { ...entry, isDisputed: false });
-  for (const entry of select([...responses.values()].flat(), filter, after)) {
-    // A faulty peer must not hide another peer's entry by reporting its id with another serial.
-    const name = `${entry.id} ${entry.serial}`;
-    if (found.has(name) || !format.isSerial(entry.serial)) continue;
-    const isDisputed = inventory.bySerial(entry.serial).some((own) => !matches(own, filter));
-    found.set(name, { ...entry, isSigned: false, isDisputed });
+  const reported = select([...responses.values()].flat(), filter, after);
+  for (const [serial, reports] of Map.groupBy(reported, (entry) => entry.serial)) {
+    if (!format.isSerial(serial)) continue;
+    const isDisputed =
+      inventory.bySerial(serial).length > 0 || new Set(reports.map(factsOf)).size > 1;
+    // A faulty peer must not hide an entry by reporting its id with another serial or an early expiry.
+    for (const entry of reports.sort((a, b) => b.until - a.until)) {
+      const name = `${entry.id} ${serial}`;
+      if (!found.has(name)) found.set(name, { ...entry, isSigned: false, isDisputed });
+    }
   }
   const all = select([...found.values()], filter, after);
   const next = all.length > limit ? all[limit - 1]?.id : undefined;

@@ -14,7 +14,7 @@ import { Inventory } from './inventory.ts';
 import { ListStore } from './list-store.ts';
 import { type Change, chainRow, ROWS, type StateDeps, timeField } from './rows.ts';
 
-export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log'> {
+export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log' | 'creatorMemory'> {
   readonly formatOf: (key: ManagedKey) => CaFormat;
 }
 
@@ -48,7 +48,7 @@ export class CaState {
       format: () => this.#format,
       onChange: (change) => this.#listeners.emit(change),
     };
-    this.inventory = new Inventory(shared);
+    this.inventory = new Inventory(shared, (serial) => this.lists.state.entries.has(serial));
     this.lists = new ListStore(shared);
   }
 

@@ -30,14 +30,28 @@ function accountsOf({ source, via, by }: Attribution): readonly string[] {
   return [`host ${via}`, ...(user === undefined ? [] : [`user ${user}`])];
 }
 
-const indexKeysOf = ({ id, serial, isSigned, source, names }: Entry): readonly string[] => [
+const indexKeysOf = ({
+  id,
+  serial,
+  isSigned,
+  source,
+  names,
+  role,
+  by,
+}: Entry): readonly string[] => [
   `serial ${serial}`,
+  ...(role === 'client' && loginNameOf(by) !== undefined ? [by] : []),
   ...(isSigned ? [`range ${id.slice(0, 2)}`] : []),
   ...(source === 'acme' ? names.map((name) => `acme ${name}`) : []),
 ];
 
+/** Estimates the memory of a row's objects and index entries, which can far exceed its size. */
+const overheadOf = ({ source, names }: Entry): number =>
+  1_024 + names.length * (source === 'acme' ? 320 : 32);
+
 export class Inventory {
   readonly #deps: StateDeps;
+  readonly #isRevoked: (serial: Serial) => boolean;
   readonly #queue = new SerialQueue();
   readonly #rows = new Map<string, { readonly entry: Entry; readonly size: number }>();
   readonly #index = new Map<string, Set<Entry>>();
@@ -45,8 +59,10 @@ export class Inventory {
   readonly #digests = new Map<string, RangeDigest>();
   readonly #staleRanges = new Set<string>();
   #bytes = 0;
+  #overhead = 0;
 
-  constructor(deps: StateDeps) {
+  constructor(deps: StateDeps, isRevoked: (serial: Serial) => boolean) {
+    this.#isRevoked = isRevoked;
     this.#deps = deps;
   }
 
@@ -66,6 +82,18 @@ export class Inventory {
     const fullest = [...this.#accounts.values()].reduce((a, b) => Math.max(a, 2 * b), this.#bytes);
     const fraction = fullest / CA_LIMITS.inventoryBytes;
     return { rows: this.#rows.size, bytes: this.#bytes, fraction };
+  }
+
+  get memoryBytes(): number {
+    return this.#bytes + this.#overhead;
+  }
+
+  /** A member that imports a CA's private key can sign any number of certificates by itself. */
+  get #lacksMemory(): boolean {
+    const total = this.#deps.creatorMemory?.() ?? this.memoryBytes;
+    return (
+      total > CA_LIMITS.creatorMemoryBytes && this.memoryBytes > CA_LIMITS.guaranteedMemoryBytes
+    );
   }
 
   entries(): readonly Entry[] {
@@ -146,7 +174,8 @@ export class Inventory {
       }
       if (rows.size === 0) return 0;
       // Holders enforce the quota separately, so together they can issue more than it allows.
-      if (this.#bytes > 2 * CA_LIMITS.inventoryBytes)
+      const isFull = this.#bytes > 2 * CA_LIMITS.inventoryBytes || this.#lacksMemory;
+      if (isFull && [...rows.keys()].some((id) => !this.#rows.has(id)))
         throw new BzzzError('TOO_LARGE', `the inventory of CA ${key().name} is full`);
       await this.#write([...rows.values()], sync);
       return rows.size;
@@ -168,13 +197,20 @@ export class Inventory {
     const inventory = `the inventory of CA ${this.#deps.key().name}`;
     if (this.#bytes + encoded.length > limit)
       throw caRefusal('ca-quota', `${inventory} has reached its limit of ${limitText(limit)}`);
+    if (this.#lacksMemory)
+      throw caRefusal('ca-quota', `${inventory} and its creator's other CAs use too much memory`);
     for (const account of accountsOf(entry)) {
       if ((this.#accounts.get(account) ?? 0) + encoded.length > limit / 2)
         throw caRefusal('ca-quota', `${account} has used its half of ${inventory}`);
     }
     const now = this.#deps.clock.wallMs();
+    const isValid = ({ until, serial }: Entry): boolean => until > now && !this.#isRevoked(serial);
+    const [user, perUser] = [loginNameOf(entry.by), CA_LIMITS.clientCertificatesPerUser];
+    const held = user !== undefined && entry.role === 'client' ? this.#find(entry.by) : [];
+    if (held.length >= perUser && held.filter(isValid).length >= perUser)
+      throw caRefusal('ca-quota', `user ${user} already has ${perUser} unexpired certificates`);
     for (const name of entry.source === 'acme' ? entry.names : []) {
-      if (this.#find(`acme ${name}`).filter(({ until }) => until > now).length >= perName)
+      if (this.#find(`acme ${name}`).filter(isValid).length >= perName)
         throw caRefusal('ca-quota', `${name} already has ${perName} unexpired certificates`);
     }
   }
@@ -224,6 +260,7 @@ export class Inventory {
 
   #count(entry: Entry, bytes: number): void {
     this.#bytes += bytes;
+    this.#overhead += Math.sign(bytes) * overheadOf(entry);
     this.#staleRanges.add(entry.id.slice(0, 2));
     for (const account of accountsOf(entry)) {
       const total = (this.#accounts.get(account) ?? 0) + bytes;

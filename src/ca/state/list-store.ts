@@ -10,7 +10,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyValueOp } from '../../base/ports.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { CA_LIMITS, type ListContent, type Serial } from '../types.ts';
+import type { ListContent, Serial } from '../types.ts';
 import {
   highestNumberAt,
   isFromFuture,
@@ -106,11 +106,13 @@ export class ListStore {
   }
 
   async #merge(added: readonly SignedList[]): Promise<void> {
-    const { kv, key, clock, onChange } = this.#deps;
+    const { kv, key, clock, log, onChange } = this.#deps;
     const before = this.#state.lists;
-    const state = mergeLists([...before, ...added], key(), clock.wallMs());
-    if (state.lists.length > Math.max(before.length, CA_LIMITS.storedLists))
+    const { overflow, ...state } = mergeLists([...before, ...added], key(), clock.wallMs());
+    if (added.some((list) => overflow.includes(list)))
       throw new BzzzError('TOO_LARGE', `CA ${key().name} has too many unmerged revocation lists`);
+    if (overflow.length > 0)
+      log.warn({ key: key().name }, 'discarded an unmerged revocation list; a host may be faulty');
     const row = ({ id }: SignedList): string => ROWS.list(key().keyId, id);
     const ops: KeyValueOp[] = [];
     for (const list of before)

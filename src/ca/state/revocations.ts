@@ -29,7 +29,7 @@ export interface SignedList extends ListContent {
 }
 
 export interface RevocationState {
-  /** The lists that no newer one replaces. */
+  /** The lists that no newer one replaces: the newest, and then the others by descending number. */
   readonly lists: readonly SignedList[];
   /** The list to serve. */
   readonly newest: SignedList | undefined;
@@ -64,28 +64,41 @@ export function readList(format: CaFormat, encoded: Uint8Array): SignedList | un
   return { ...content, id: taggedHashHex('bzzz/ca/list', list.message), encoded, isManaged };
 }
 
-/** Merges lists, in any order. Entries expire by the newest list's time, not by this host's clock. */
+/**
+ * Merges lists, in any order. Entries expire by the newest list's time, not by this host's clock.
+ *
+ * A faulty requester can collect any number of concurrent lists. Those that exceed the limits are
+ * the `overflow`. All hosts prefer the same lists, so they still agree on the next one.
+ */
 export function mergeLists(
   all: readonly SignedList[],
   { longestLifetimeMs }: Retention,
   wallMs: number,
-): RevocationState {
-  const newest = all
-    .filter(({ isManaged, number }) => isManaged && !isFromFuture(number, wallMs))
-    .sort((a, b) => Number(b.number - a.number))[0];
+): RevocationState & { readonly overflow: readonly SignedList[] } {
+  const ranked = all.toSorted((a, b) => Number(b.number - a.number) || compareText(a.id, b.id));
+  const newest = ranked.find(({ isManaged, number }) => isManaged && !isFromFuture(number, wallMs));
   const oldest = (newest?.from ?? 0) - (longestLifetimeMs ?? Infinity) - MARGIN_MS;
   // If entries expire, an old list that a faulty host withheld must not make one expire early.
   const choose = longestLifetimeMs === undefined ? Math.min : Math.max;
   const entries = new Map<Serial, number>();
-  for (const list of all) {
-    for (const [serial, date] of list.entries)
-      if (date > oldest) entries.set(serial, choose(date, entries.get(serial) ?? date));
+  const isNews = ([serial, date]: readonly [Serial, number]): boolean =>
+    date > oldest && choose(date, entries.get(serial) ?? date) !== entries.get(serial);
+  const [lists, overflow]: [SignedList[], SignedList[]] = [[], []];
+  let bytes = 0;
+  for (const list of newest ? new Set([newest, ...ranked]) : ranked) {
+    const news = [...list.entries].filter(isNews);
+    const size = entries.size + news.filter(([serial]) => !entries.has(serial)).length;
+    const fits =
+      lists.length < CA_LIMITS.storedLists &&
+      bytes + list.encoded.length <= CA_LIMITS.storedListBytes &&
+      size <= CA_LIMITS.mergedEntries;
+    if (list === newest || (news.length > 0 && fits)) {
+      for (const [serial, date] of news) entries.set(serial, date);
+      lists.push(list);
+      bytes += list.encoded.length;
+    } else if (news.length > 0) overflow.push(list);
   }
-  const isNeeded = (list: SignedList): boolean =>
-    [...list.entries].some(
-      ([serial, date]) => entries.get(serial) === date && newest?.entries.get(serial) !== date,
-    );
-  return { lists: all.filter((list) => list === newest || isNeeded(list)), newest, entries };
+  return { lists, newest, entries, overflow };
 }
 
 /** Whether an entry will outlast every certificate that has been issued until `wallMs`. */

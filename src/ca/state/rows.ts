@@ -28,6 +28,8 @@ export interface StateDeps extends Pick<Env, 'clock' | 'log'> {
   readonly kv: KeyValue;
   readonly key: () => ManagedKey;
   readonly format: () => CaFormat;
+  /** The total `memoryBytes` of the inventories whose keys have the same creator as this one. */
+  readonly creatorMemory?: () => number;
   readonly onChange: (change: Change) => void;
 }
 

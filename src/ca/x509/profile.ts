@@ -44,6 +44,7 @@ import {
   crlUrlOf,
   LISTENER_LIFETIME_MS,
   listenerMessage,
+  ROOT_SERIAL_PREFIX,
   requestMessage,
   rootMessage,
   rootProblem,
@@ -109,6 +110,11 @@ export function reservedNameProblem(key: X509Key, names: readonly string[]): str
   return undefined;
 }
 
+const reservedSerialProblem = ({ serial }: Certificate): string | undefined =>
+  readSerial(serial)?.startsWith(toHex(ROOT_SERIAL_PREFIX))
+    ? 'its serial number is reserved for root certificates'
+    : undefined;
+
 /** Whether the certificate has exactly this extension, or lacks it if none is expected. */
 function hasExactly({ extensions }: Certificate, id: string, expected?: Extension): boolean {
   const found = extensions.filter((one) => one.id === id);
@@ -130,6 +136,7 @@ export function leafProblem(key: X509Key, message: Uint8Array): string | undefin
     return url ? `the CRL URL must be ${url}` : 'it has a CRL URL, but the CA has no URL';
   return (
     certificateProblem(certificate, caPublicKey(key)) ??
+    reservedSerialProblem(certificate) ??
     reservedNameProblem(key, namesOf(certificate) ?? [])
   );
 }
@@ -150,7 +157,7 @@ export function listenerProblem(
   if (!startsNow(leaf, wallMs) || leaf.until > wallMs + LISTENER_LIFETIME_MS)
     return "a listener's certificate must be valid from now, for at most seven days";
   if (leaf.publicKey.length > MAX_LISTENER_KEY_BYTES) return 'the subject key is too long';
-  return certificateProblem(leaf, caPublicKey(key));
+  return certificateProblem(leaf, caPublicKey(key)) ?? reservedSerialProblem(leaf);
 }
 
 export function ownMessage(

@@ -21,7 +21,6 @@ import {
   derivedKeyId,
   type LeafContent,
   leafExtensions,
-  serialFrom,
   subjectKeyId,
   type Validity,
   validityFrom,
@@ -128,6 +127,9 @@ export const requestMessage = (key: X509Key): Uint8Array =>
     extensions: caExtensions(key),
   });
 
+/** No other certificate's serial may start with this, or revoking it could revoke a root. */
+export const ROOT_SERIAL_PREFIX: Uint8Array = new TextEncoder().encode('bzroot');
+
 type Stored = Pick<Chain, 'certificates'> | undefined;
 
 /** Returns why the CA must not sign a root certificate with this validity. */
@@ -156,9 +158,8 @@ export function rootFields(key: X509Key, { from, until }: Validity, stored?: Sto
   // An authority key identifier can name the old root's serial, and a root needs none.
   const kept = old?.extensions.filter(({ id }) => id !== EXTENSION.authorityKeyId);
   const publicKey = caPublicKey(key);
-  const serial = serialFrom(
-    taggedHash('bzzz/ca/root', publicKey, encodeTime(from), encodeTime(until)),
-  );
+  const hash = taggedHash('bzzz/ca/root', publicKey, encodeTime(from), encodeTime(until));
+  const serial = Uint8Array.of(...ROOT_SERIAL_PREFIX, ...hash.subarray(0, 14));
   const extensions = kept ?? caExtensions(key);
   const { subject } = key.ca;
   return { serial, from, until, issuer: subject, subject, publicKey, extensions };

@@ -51,6 +51,8 @@ export interface ConfirmedList {
   readonly unknown: readonly Serial[];
   /** The peer IDs of the hosts that may lack the list. */
   readonly lacking: readonly string[];
+  /** The holders that may have signed a later list without the revocations. */
+  readonly objecting?: readonly string[];
 }
 
 /** Returns undefined unless the CA signed the list, and it is current and complete. */
@@ -128,7 +130,10 @@ async function confirm(
     });
   }
   const all = new Set([...result.lacking, ...hosts.flatMap(({ peerId }) => peerId ?? [])]);
-  return { ...result, lacking: [...all].filter((peerId) => !floors.has(peerId)) };
+  const objecting = parties
+    .map(({ peerId }) => peerId)
+    .filter((peerId) => BigInt(floors.get(peerId) ?? 0) > list.number);
+  return { ...result, objecting, lacking: [...all].filter((peerId) => !floors.has(peerId)) };
 }
 
 /**
@@ -146,13 +151,27 @@ export async function confirmedList(
     if (result instanceof BzzzError || hosts.length === 0) return result;
     return confirm(hosts, ca, request, result);
   };
+  // The quorum may include a liar, so each holder that objects gets one chance to make a later list.
+  const settle = async (confirmed: ConfirmedList): Promise<ConfirmedList> => {
+    let best = confirmed;
+    for (const host of hosts) {
+      if (!best.objecting?.includes(host.peerId ?? '')) continue;
+      const result = await attempt(host).catch((thrown: unknown) => toBzzzError(thrown));
+      if (result instanceof BzzzError) {
+        if (result.code === 'INTERRUPTED') throw result;
+        const risk = `${host.name} may have signed a later list without this revocation`;
+        ca.client.warn(`${risk}; repeat the command in ten minutes (${result.message})`);
+      } else if (result.list.number > best.list.number) best = { ...result, added: best.added };
+    }
+    return best;
+  };
   const first = await attempt(ca.client);
-  if (!(first instanceof BzzzError)) return first;
+  if (!(first instanceof BzzzError)) return settle(first);
   for (const host of hosts.filter(({ peerId }) => peerId !== ca.client.peerId)) {
     const result = await attempt(host).catch((thrown: unknown) => toBzzzError(thrown));
     if (!(result instanceof BzzzError)) {
       ca.client.warn(`${first.message}; the request succeeded on ${host.name}`);
-      return result;
+      return settle(result);
     }
     if (result.code === 'INTERRUPTED' || result.details.decisions !== undefined) throw result;
   }
