@@ -45,6 +45,21 @@ describe('withheld lists', () => {
     expect([list.entries.has('aa'), list.entries.size]).toEqual([true, 66]);
   });
 
+  it('displace a confirmed revocation only until they are merged', async () => {
+    const lab = await Lab.open();
+    const [a, b, c] = lab.hosts;
+    lab.partition(a);
+    const lists = [];
+    for (let i = 0; i < 64; i++) lists.push(await withhold(lab, c, [`${100 + i}`]));
+    lab.partition(b);
+    await lab.run(lab.revoke(a, ['aa']));
+    lab.crash(c);
+    for (const { encoded } of lists) await a.ca.state.lists.add(encoded);
+    lab.partition();
+    await lab.advance(MINUTE_MS);
+    expect(b.lists.newest!.entries.has('aa')).toBe(true);
+  });
+
   const ca = testCa();
   const empty = mergeLists([], ca.key, 0);
   const signedList = (serials: readonly string[]) =>

@@ -133,6 +133,7 @@ const addList = operation({
     const authority = await calledAuthority(node, call);
     const { state } = authority;
     const list = await state.lists.add(decodeField('list', call.body.list, 'base64'));
+    if (call.body.serials.length > 0) state.lists.pin(list);
     const isNew = state.lists.state.lists.includes(list);
     // A client gives each list to every host, and usually all of them have it already.
     if (isNew) await authority.importList(list.encoded);

@@ -99,6 +99,7 @@ export class Publisher {
     for (let attempt = 1; ; attempt++) {
       const list = await this.#queue.run(() => this.#listWith(request, floor, signal));
       if (list !== undefined) {
+        this.#state.lists.pin(list);
         const confirmation = await this.#confirm(list, request.serials, floor === 0n);
         if (confirmation.floor <= list.number) return { list, storedOn: confirmation.storedOn };
         floor = confirmation.floor;

@@ -21,12 +21,15 @@ import {
 } from './revocations.ts';
 import { ROWS, type StateDeps } from './rows.ts';
 
+const PINNED_LISTS = 4;
+
 export class ListStore {
   readonly #deps: StateDeps;
   readonly #queue = new SerialQueue();
   #state: RevocationState = { lists: [], newest: undefined, entries: new Map() };
   #contributed = 0n;
   #floors = new Map<Serial, bigint>();
+  #pinned: readonly SignedList[] = [];
 
   constructor(deps: StateDeps) {
     this.#deps = deps;
@@ -73,6 +76,17 @@ export class ListStore {
     return list;
   }
 
+  /**
+   * Remembers a list that this host confirms to a client, until a restart. If a flood of concurrent
+   * lists displaces it, it returns as soon as there is room. No peer may call this.
+   */
+  pin(list: SignedList): void {
+    const others = this.#pinned.filter(({ entries }) =>
+      [...entries.keys()].some((serial) => !list.entries.has(serial)),
+    );
+    this.#pinned = [...others, list].slice(-PINNED_LISTS);
+  }
+
   /** Merges the stored lists again, because the key's rules or the clock may have changed. */
   refresh(): Promise<void> {
     return this.#queue.run(() => this.#merge([]));
@@ -108,18 +122,18 @@ export class ListStore {
   async #merge(added: readonly SignedList[]): Promise<void> {
     const { kv, key, clock, log, onChange } = this.#deps;
     const before = this.#state.lists;
-    const { overflow, ...state } = mergeLists([...before, ...added], key(), clock.wallMs());
+    const all = [...before, ...added, ...this.#pinned];
+    const { overflow, ...state } = mergeLists(all, key(), clock.wallMs());
     if (added.some((list) => overflow.includes(list)))
       throw new BzzzError('TOO_LARGE', `CA ${key().name} has too many unmerged revocation lists`);
-    if (overflow.length > 0)
+    if (before.some((list) => overflow.includes(list)))
       log.warn({ key: key().name }, 'discarded an unmerged revocation list; a host may be faulty');
     const row = ({ id }: SignedList): string => ROWS.list(key().keyId, id);
     const ops: KeyValueOp[] = [];
     for (const list of before)
       if (!state.lists.includes(list)) ops.push({ type: 'del', key: row(list) });
-    for (const list of added)
-      if (state.lists.includes(list))
-        ops.push({ type: 'put', key: row(list), value: list.encoded });
+    for (const list of state.lists)
+      if (!before.includes(list)) ops.push({ type: 'put', key: row(list), value: list.encoded });
     if (ops.length > 0) await kv.batch(ops, { sync: true });
     this.#adopt(state);
     if (ops.length > 0) onChange('lists');

@@ -88,4 +88,12 @@ export default [
     test: 'test/cli/cert-revoke.test.ts',
     title: 'later list in reserve',
   },
+  {
+    rule: 'A displaced list returns if this host confirmed it',
+    file: 'src/ca/state/list-store.ts',
+    snippet: ', ...this.#pinned',
+    replacement: '',
+    test: 'test/ca/faulty-host.test.ts',
+    title: 'displace a confirmed',
+  },
 ];

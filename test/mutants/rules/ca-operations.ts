@@ -7,7 +7,7 @@ export default [
   {
     rule: 'A new host waits if its first list comes from a waiting host',
     file: replication,
-    snippet: 'summary.isWaiting && peerHasLists && !hasLists',
+    snippet: 'summary.isWaiting && isFirst',
     replacement: 'false',
     test: restore,
     title: 'new holders wait',
