@@ -133,6 +133,8 @@ interface X509Format {
     stored: Chain | undefined,
     wallMs: number,
   ): 'root' | 'request' | undefined;
+  /** Whether revoking this serial could revoke one of the CA's own roots. */
+  isRootSerial(serial: Serial, stored: Chain | undefined): boolean;
   /** Checks a certificate for the hosts' own listeners, by rebuilding it. */
   listenerProblem(message: Uint8Array, wallMs: number): string | undefined;
   /** @throws BAD_REQUEST unless the chain is valid now, and matches the key's configuration. */

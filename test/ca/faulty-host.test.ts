@@ -11,7 +11,12 @@ import {
 import { mergeLists, nextList, readList } from '../../src/ca/state/revocations.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/ca/types.ts';
 import { serialFrom, validityFrom } from '../../src/ca/x509/fields.ts';
-import { listenerMessage, listenerValidity, rootFields } from '../../src/ca/x509/templates.ts';
+import {
+  certificateMessage,
+  listenerMessage,
+  listenerValidity,
+  rootFields,
+} from '../../src/ca/x509/templates.ts';
 import { type Host, Lab } from './lab.ts';
 import { testCa, testKey } from './support.ts';
 import { TOY_FORMAT, toySigned } from './toy-format.ts';
@@ -174,10 +179,26 @@ describe('an X.509 CA', () => {
     await request(a, 34);
   });
 
-  it("gives no other certificate a root's serial", () => {
-    const now = Date.now();
-    const { serial } = rootFields(ca.key, validityFrom(now, DAY_MS));
-    expect(ca.format.leafProblem(ca.leaf('wiki.lab', { serial }), 'bob')).toMatch('reserved');
-    expect(ca.format.x509.listenerProblem(listener(serial, now), now)).toMatch('reserved');
+  it("gives no other certificate a root's serial, and disputes a report of one", async () => {
+    const lab = await Lab.open({ key: ca.key, formatOf: () => ca.format, sign: ca.sign });
+    const [a, , c] = lab.hosts;
+    const root = rootFields(ca.key, validityFrom(lab.now, DAY_MS));
+    const adopted = { ...root, serial: Uint8Array.of(7) };
+    await a.ca.importChain([ca.signed(certificateMessage(ca.key, adopted))]);
+    for (const { serial } of [root, adopted]) {
+      const message = ca.leaf('wiki.lab', { serial });
+      await expect(lab.sign(c, { message }, 'signer')).rejects.toThrow('reserved for a root');
+      const row = {
+        id: 'f'.repeat(64),
+        isSigned: false,
+        source: 'manual',
+        via: c.id,
+        by: '',
+      } as const;
+      const lie = { ...ca.format.readLeaf(message)!, ...row };
+      await corrupt(c, (one) => one.op === 'search' && { entries: one.after ? [] : [lie] });
+      const { entries } = await lab.run(a.ca.search({ filter: {}, after: '', limit: 10 }));
+      expect(entries).toMatchObject([{ isDisputed: true }]);
+    }
   });
 });

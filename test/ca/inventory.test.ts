@@ -132,6 +132,7 @@ describe('the inventory', () => {
 
 it('keeps and replicates the CA certificate that expires last', async () => {
   const x509 = {
+    isRootSerial: () => false,
     ownMessage: () => undefined,
     listenerProblem: () => undefined,
     verifyChain: (all: readonly Uint8Array[]) => ({ certificates: all, until: all[0]![0]! }),

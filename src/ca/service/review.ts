@@ -53,6 +53,8 @@ export class Reviewer {
     const leaf = format.readLeaf(message);
     if (leaf === undefined)
       throw caRefusal('ca', `key ${key.name} is a managed CA, and cannot sign this message`);
+    if (format.x509?.isRootSerial(leaf.serial, chain))
+      throw caRefusal('ca', `serial number ${leaf.serial} is reserved for a root certificate`);
     const listener = claim?.kind === 'listener' ? format.x509 : undefined;
     const problem = listener
       ? listener.listenerProblem(message, now)

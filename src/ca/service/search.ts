@@ -102,7 +102,7 @@ async function searchPeer(
 }
 
 export async function searchCluster(
-  { key, inventory, format }: CaState,
+  { key, inventory, format, chain }: CaState,
   replication: Replication,
   self: PeerId,
   search: Search,
@@ -121,7 +121,9 @@ export async function searchCluster(
   for (const [serial, reports] of Map.groupBy(reported, (entry) => entry.serial)) {
     if (!format.isSerial(serial)) continue;
     const isDisputed =
-      inventory.bySerial(serial).length > 0 || new Set(reports.map(factsOf)).size > 1;
+      format.x509?.isRootSerial(serial, chain) ||
+      inventory.bySerial(serial).length > 0 ||
+      new Set(reports.map(factsOf)).size > 1;
     // A faulty peer must not hide an entry by reporting its id with another serial or an early expiry.
     for (const entry of reports.sort((a, b) => b.until - a.until)) {
       const name = `${entry.id} ${serial}`;

@@ -8,7 +8,14 @@ import type { CaFormat } from '../types.ts';
 import { crlMessage, isX509Serial, readCrl } from './crl.ts';
 import { isSameName } from './names.ts';
 import { hasCanonicalWrapper, loadPublicKey, readSigned, signatureProblem } from './pem.ts';
-import { leafProblem, listenerProblem, ownMessage, readLeaf, verifiedPath } from './profile.ts';
+import {
+  isRootSerial,
+  leafProblem,
+  listenerProblem,
+  ownMessage,
+  readLeaf,
+  verifiedPath,
+} from './profile.ts';
 import { caPublicKey, signerOf, type X509Key } from './templates.ts';
 
 /** @throws NOT_SUPPORTED unless the key's suite is Ed25519 or P-256. */
@@ -38,6 +45,7 @@ export function x509Format(key: X509Key): Required<CaFormat> {
       return message && readCrl(key, message);
     },
     x509: {
+      isRootSerial,
       ownMessage: (message, stored, wallMs) => ownMessage(key, message, stored, wallMs),
       listenerProblem: (message, wallMs) => listenerProblem(key, message, wallMs),
       verifyChain: (certificates, wallMs) => ({

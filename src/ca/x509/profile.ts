@@ -110,10 +110,11 @@ export function reservedNameProblem(key: X509Key, names: readonly string[]): str
   return undefined;
 }
 
-const reservedSerialProblem = ({ serial }: Certificate): string | undefined =>
-  readSerial(serial)?.startsWith(toHex(ROOT_SERIAL_PREFIX))
-    ? 'its serial number is reserved for root certificates'
-    : undefined;
+export function isRootSerial(serial: string, stored: Chain | undefined): boolean {
+  const root = stored?.certificates.length === 1 && readSignedCertificate(stored.certificates[0]);
+  if (root && readSerial(root.serial) === serial) return true;
+  return serial.startsWith(toHex(ROOT_SERIAL_PREFIX));
+}
 
 /** Whether the certificate has exactly this extension, or lacks it if none is expected. */
 function hasExactly({ extensions }: Certificate, id: string, expected?: Extension): boolean {
@@ -136,7 +137,6 @@ export function leafProblem(key: X509Key, message: Uint8Array): string | undefin
     return url ? `the CRL URL must be ${url}` : 'it has a CRL URL, but the CA has no URL';
   return (
     certificateProblem(certificate, caPublicKey(key)) ??
-    reservedSerialProblem(certificate) ??
     reservedNameProblem(key, namesOf(certificate) ?? [])
   );
 }
@@ -157,7 +157,7 @@ export function listenerProblem(
   if (!startsNow(leaf, wallMs) || leaf.until > wallMs + LISTENER_LIFETIME_MS)
     return "a listener's certificate must be valid from now, for at most seven days";
   if (leaf.publicKey.length > MAX_LISTENER_KEY_BYTES) return 'the subject key is too long';
-  return certificateProblem(leaf, caPublicKey(key)) ?? reservedSerialProblem(leaf);
+  return certificateProblem(leaf, caPublicKey(key));
 }
 
 export function ownMessage(

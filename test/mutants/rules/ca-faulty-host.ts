@@ -74,8 +74,8 @@ export default [
   },
   {
     rule: "No leaf has a root's serial",
-    file: 'src/ca/x509/profile.ts',
-    snippet: 'reservedSerialProblem(certificate)',
+    file: 'src/ca/service/review.ts',
+    snippet: 'format.x509?.isRootSerial(leaf.serial, chain)',
     replacement: 'undefined',
     test: 'test/ca/faulty-host.test.ts',
     title: 'no other certificate',
