@@ -88,7 +88,7 @@ export const isWrite = (method: string, path: string): boolean =>
   /^(?:POST \/v1\/records\/(?:put|post)|DELETE \/v1\/records)(?:\?|$)/.test(`${method} ${path}`);
 
 /** These POST routes change nothing, or nothing more when they are repeated. */
-const READ_ONLY =
+const IDEMPOTENT_POST =
   /^\/v1\/(?:keys\/[^/]+\/(?:verify|encrypt)|records\/unseal|ca\/[^/]+\/lists)(?:\?|$)/;
 /** These routes act on the serving host alone. */
 const HOST_SPECIFIC =
@@ -101,7 +101,7 @@ const parametersOf = (path: string, body: unknown): Readonly<Record<string, unkn
 
 /** Classifies a login's request. A decryption is retried like a signature. */
 export function kindOfRequest(method: string, path: string, body: unknown): CallKind {
-  if (method === 'GET' || READ_ONLY.test(path)) return 'read';
+  if (method === 'GET' || IDEMPOTENT_POST.test(path)) return 'read';
   const { fresh, request } = parametersOf(path, body);
   if (isKeyOperation(path)) return ['1', 'true'].includes(String(fresh)) ? 'other' : 'sign';
   return isWrite(method, path) && request !== undefined ? 'write' : 'other';

@@ -2,6 +2,7 @@
  * Operations that read managed certificate authorities (CAs), and the helpers of all CA operations.
  * @module
  */
+
 import { z } from 'zod';
 import { maySeeKey } from '../../auth/scope.ts';
 import { text } from '../../base/api-schemas.ts';
@@ -9,10 +10,11 @@ import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { isoTime } from '../../base/iso-time.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import type { CaState } from '../../ca/state/ca-state.ts';
 import type { Entry } from '../../ca/types.ts';
-import { pemText } from '../../ca/x509/pem.ts';
+import { pemChain } from '../../ca/x509/pem.ts';
 import { caToJson } from '../../mpc/ca-json.ts';
 import { ruleText } from '../../mpc/policy/formats/rule-text.ts';
 import type { Node } from '../../node/node.ts';
@@ -53,8 +55,6 @@ export const READS_CA = {
   users: NAMED_KEY,
 } as const;
 
-const isoTime = (ms: number): string => new Date(ms).toISOString();
-
 export function authorityView({ state }: Authority): s.AuthorityView {
   const { key, chain, lists, inventory, isWaiting } = state;
   const { newest } = lists.state;
@@ -70,7 +70,7 @@ export function authorityView({ state }: Authority): s.AuthorityView {
     isWaiting,
     chain: chain
       ? {
-          pem: chain.certificates.map((one) => pemText('certificate', one)).join(''),
+          pem: pemChain(chain.certificates),
           until: isoTime(chain.until),
         }
       : null,
@@ -94,10 +94,10 @@ function stateOf({ lists }: CaState, entry: Entry, wallMs: number): s.Certificat
 
 function entryView(
   ca: CaState,
-  entry: Entry & { readonly isDisputed?: boolean },
+  entry: Entry & { readonly isDisputed: boolean },
   wallMs: number,
 ): s.CertificateEntry {
-  const { id, serial, subject, names, role, source, via, by, isDisputed = false } = entry;
+  const { id, serial, subject, names, role, source, via, by, isDisputed } = entry;
   const [from, until] = [isoTime(entry.from), isoTime(entry.until)];
   const state = stateOf(ca, entry, wallMs);
   return { id, serial, subject, names, role, from, until, state, isDisputed, source, via, by };

@@ -9,7 +9,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { CaState } from '../../ca/state/ca-state.ts';
-import { pemText } from '../../ca/x509/pem.ts';
+import { pemChain } from '../../ca/x509/pem.ts';
 import type { CaConfig } from '../../mpc/types.ts';
 import { operation } from '../core/operation.ts';
 
@@ -31,8 +31,7 @@ const download = (
     },
   });
 
-const chainFile = ({ chain }: CaState) =>
-  chain && utf8Bytes(chain.certificates.map((one) => pemText('certificate', one)).join(''));
+const chainFile = ({ chain }: CaState) => chain && utf8Bytes(pemChain(chain.certificates));
 const newestList = ({ lists }: CaState) => lists.state.newest?.encoded;
 
 export const CA_FILES = [

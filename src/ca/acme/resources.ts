@@ -7,7 +7,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import type { Env } from '../../base/ports.ts';
 import type { CaState } from '../state/ca-state.ts';
 import { timeText } from '../x509/fields.ts';
-import { pemText, readSignedCertificate } from '../x509/pem.ts';
+import { pemChain, readSignedCertificate } from '../x509/pem.ts';
 import {
   baseUrlOf,
   chainOf,
@@ -199,7 +199,7 @@ const certificate: Resource = async (call) => {
   return {
     status: 200,
     headers: { 'content-type': 'application/pem-certificate-chain' },
-    body: chain.map((one) => pemText('certificate', one)).join(''),
+    body: pemChain(chain),
   };
 };
 

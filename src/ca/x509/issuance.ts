@@ -15,7 +15,7 @@ import { type CheckedPath, checkPath, type Path } from './chain.ts';
 import { extensionOf, subjectText, timeText, type Validity, validityFrom } from './fields.ts';
 import type { Named } from './name-constraints.ts';
 import { isSameName } from './names.ts';
-import { pemText, type SignedCertificate } from './pem.ts';
+import { pemChain, type SignedCertificate } from './pem.ts';
 import { leafProblem } from './profile.ts';
 import { certificateMessage, signerOf, withIssuerExtensions, type X509Key } from './templates.ts';
 
@@ -117,6 +117,4 @@ export const leafSummary = (certificate: Draft['certificate']) => ({
 
 /** Returns the signed certificate and its intermediates in PEM. */
 export const fullChain = (signed: Uint8Array, { intermediates }: Draft): string =>
-  [signed, ...intermediates.map(({ encoded }) => encoded)]
-    .map((one) => pemText('certificate', one))
-    .join('');
+  pemChain([signed, ...intermediates.map(({ encoded }) => encoded)]);

@@ -234,6 +234,9 @@ export function signatureProblem(
 export const pemText = (kind: Kind, encoded: Uint8Array): string =>
   `-----BEGIN ${LABELS[kind]}-----\n${base64Lines(encoded, 64)}-----END ${LABELS[kind]}-----\n`;
 
+export const pemChain = (certificates: readonly Uint8Array[]): string =>
+  certificates.map((one) => pemText('certificate', one)).join('');
+
 /** Returns the new content of a list's file, with the same encoding and any other PEM blocks. */
 export function replaceList(before: Uint8Array | undefined, list: Uint8Array): Uint8Array {
   if (readObjects(before, 'revocation list') !== undefined) return list;

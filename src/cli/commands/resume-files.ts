@@ -3,20 +3,20 @@
  * list's signature identifies its CA. Nothing changes unless every file is recognized.
  * @module
  */
+
 import { HISTORY_FILE_BYTES, isHistory } from '../../access/history-file.ts';
 import { toBase64 } from '../../base/base64.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import { limitText } from '../../base/size-text.ts';
-import { formatOf } from '../../ca/key/format.ts';
+import { decodeList, formatOf } from '../../ca/key/format.ts';
 import { readList } from '../../ca/state/revocations.ts';
-import { decodeOne } from '../../ca/x509/pem.ts';
-import { caFromJson } from '../../mpc/ca-json.ts';
 import type { AuthorityView } from '../../node/schemas/ca-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { checkOneStdin, readFileOrStdin } from '../terminal/input.ts';
+import { keyOfView } from './certificates/managed.ts';
 import { applyHistories } from './resume-history.ts';
 
 const hint =
@@ -26,10 +26,9 @@ const tooLarge = (file: string): BzzzError =>
   new BzzzError('TOO_LARGE', `${file} is larger than ${limitText(HISTORY_FILE_BYTES)}`, { hint });
 
 function listIn(file: string, bytes: Uint8Array, text: string): Uint8Array {
-  if (text.includes('-----BEGIN SSH SIGNATURE-----'))
-    return Buffer.from(`${text.trim().replaceAll(/\r\n?/g, '\n')}\n`);
+  const kind = text.includes('-----BEGIN SSH SIGNATURE-----') ? 'ssh' : 'x509';
   try {
-    return decodeOne(bytes, file, 'revocation list').encoded;
+    return decodeList(kind, bytes, file);
   } catch (thrown) {
     throw new BzzzError('BAD_REQUEST', `${file} has the wrong format`, {
       why: errorText(thrown),
@@ -43,10 +42,7 @@ function signersOf(
   list: Uint8Array,
   all: readonly AuthorityView[],
 ): readonly AuthorityView[] {
-  const signers = all.filter((view) => {
-    const key = { ...view, ca: caFromJson(view.ca), groupKey: Buffer.from(view.publicKey, 'hex') };
-    return readList(formatOf(key), list) !== undefined;
-  });
+  const signers = all.filter((view) => readList(formatOf(keyOfView(view)), list) !== undefined);
   if (signers.length > 0) return signers;
   throw new BzzzError(
     'BAD_REQUEST',

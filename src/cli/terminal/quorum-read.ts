@@ -59,6 +59,43 @@ export async function quorumRead<T>(
   return value;
 }
 
+/** After two complete responses, the other hosts get as long again, plus this time. */
+const GRACE_MS = 2_000;
+
+/**
+ * Collects the responses of all witnesses, for lists from which one host could omit an item. The
+ * result is complete if two responses are, or the only host's.
+ * @throws the most telling error if no host responds; INTERRUPTED.
+ */
+export async function readFromWitnesses<T>(
+  client: ControlClient,
+  read: (host: ControlClient) => Promise<T>,
+  isWhole: (response: T) => boolean = () => true,
+): Promise<{ readonly responses: readonly T[]; readonly isComplete: boolean }> {
+  const witnesses = await client.witnesses();
+  const hosts = witnesses?.length ? witnesses : [client];
+  const responses: T[] = [];
+  const errors: BzzzError[] = [];
+  const isComplete = (): boolean => responses.filter(isWhole).length >= Math.min(2, hosts.length);
+  const late = new AbortController();
+  const startedAt = performance.now();
+  let grace: NodeJS.Timeout | undefined;
+  const ask = async (host: ControlClient): Promise<void> => {
+    try {
+      responses.push(await read(host.until(late.signal)));
+      if (isComplete())
+        grace ??= setTimeout(() => late.abort(), performance.now() - startedAt + GRACE_MS);
+    } catch (thrown) {
+      if (!late.signal.aborted) errors.push(toBzzzError(thrown));
+    }
+  };
+  await Promise.all(hosts.map(ask));
+  clearTimeout(grace);
+  const interruption = errors.find(({ code }) => code === 'INTERRUPTED');
+  if (interruption || responses.length === 0) throw interruption ?? mostTelling(errors);
+  return { responses, isComplete: isComplete() };
+}
+
 /**
  * Looks up a key whose public key the user will rely on. For a managed CA, the hosts must also agree
  * on its configuration, rules, threshold and holders.

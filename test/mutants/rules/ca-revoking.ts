@@ -97,7 +97,7 @@ export default [
   },
   {
     rule: 'A removal asks all witnesses for the CAs',
-    file: 'src/cli/commands/certificates/revoker.ts',
+    file: 'src/cli/terminal/quorum-read.ts',
     snippet: 'witnesses?.length ? witnesses : [client]',
     replacement: '[client]',
     test: 'test/cli/cert-revoke.test.ts',

@@ -59,6 +59,7 @@ export default [
   {
     ...INVENTORY,
     rule: 'a complete inventory needs two hosts',
+    file: 'src/cli/terminal/quorum-read.ts',
     snippet: 'Math.min(2, hosts.length)',
     replacement: '1',
     title: 'a result is complete',

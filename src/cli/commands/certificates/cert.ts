@@ -15,7 +15,6 @@ import type { IssueOptions } from './issue.ts';
 import { addManagedCommands } from './managed-commands.ts';
 import type { RenewOptions } from './renew.ts';
 import type { RevokeFlags } from './revoke-managed.ts';
-import { addSshCommand } from './ssh-command.ts';
 
 const MAX_DAYS = 36_500;
 
@@ -159,5 +158,4 @@ export function addCertificates(program: Command, act: Act): void {
         ),
       ),
     );
-  addSshCommand(cert, act);
 }

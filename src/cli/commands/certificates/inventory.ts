@@ -3,22 +3,21 @@
  * witnesses (terminal/quorum-read.ts) and merges their results.
  * @module
  */
+
 import { z } from 'zod';
 import { compareText } from '../../../base/bytes.ts';
-import { BzzzError, toBzzzError } from '../../../base/errors.ts';
+import { BzzzError } from '../../../base/errors.ts';
 import type { Filter } from '../../../ca/service/messages.ts';
-import { mostTelling } from '../../../client/retry-policy.ts';
 import {
   type CertificateEntry,
   certificateEntry,
   certificatePage,
 } from '../../../node/schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
+import { readFromWitnesses } from '../../terminal/quorum-read.ts';
 
 /** The most that one host may send in one search. */
 const MAX = { rows: 100_000, pages: 200, characters: 128 * 1_048_576 } as const;
-/** Once two hosts have a complete result, the others get as long again, plus this time. */
-const GRACE_MS = 2_000;
 /** A host waits up to 30 s for the holders. */
 const PAGE_TIMEOUT_MS = 40_000;
 
@@ -98,31 +97,14 @@ export async function findCertificates(
   keyId: string,
   filter: Filter,
 ): Promise<Listing> {
-  const witnesses = await client.witnesses();
-  const hosts = witnesses?.length ? witnesses : [client];
-  const listings: Listing[] = [];
-  const errors: BzzzError[] = [];
-  const isComplete = (): boolean =>
-    listings.filter((one) => one.isComplete).length >= Math.min(2, hosts.length);
-  const late = new AbortController();
-  const startedAt = performance.now();
-  let grace: NodeJS.Timeout | undefined;
-  const ask = async (host: ControlClient): Promise<void> => {
-    try {
-      listings.push(await readPages(host.until(late.signal), keyId, filter));
-      if (isComplete())
-        grace ??= setTimeout(() => late.abort(), performance.now() - startedAt + GRACE_MS);
-    } catch (thrown) {
-      if (!late.signal.aborted) errors.push(toBzzzError(thrown));
-    }
-  };
-  await Promise.all(hosts.map(ask));
-  clearTimeout(grace);
-  const interruption = errors.find(({ code }) => code === 'INTERRUPTED');
-  if (interruption || listings.length === 0) throw interruption ?? mostTelling(errors);
+  const { responses: listings, isComplete } = await readFromWitnesses(
+    client,
+    (host) => readPages(host, keyId, filter),
+    (listing) => listing.isComplete,
+  );
   return {
     entries: mergeEntries(listings).toSorted((a, b) => compareText(a.until, b.until)),
     silent: [...new Set(listings.flatMap(({ silent }) => silent))],
-    isComplete: isComplete(),
+    isComplete,
   };
 }

@@ -86,6 +86,7 @@ async function fileDraft(
 /** Scripts from before the key was adopted may still pass `--ca-cert` and `--crl-url`. */
 async function managedDraft(
   context: Context,
+  signer: CaKey,
   ca: ManagedCa,
   content: LeafContent,
   options: IssueOptions,
@@ -102,7 +103,10 @@ async function managedDraft(
   const chain =
     caCert === undefined
       ? draft
-      : chooseChain(await findAuthority(context, options, 'keyCertSign'), draft.certificate);
+      : chooseChain(
+          await findAuthority(context, options, 'keyCertSign', signer),
+          draft.certificate,
+        );
   const warnings = new Set([...draft.warnings, ...chain.warnings]);
   if (crlUrl !== undefined && crlUrl !== crlUrlOf(key))
     warnings.add(`--crl-url was ignored, because CA ${key.name} uses ${crlUrlOf(key) ?? 'no URL'}`);
@@ -121,7 +125,7 @@ export async function issue(context: Context, options: IssueOptions): Promise<vo
   const key = await findCaKey(context, options.ca, options.meta);
   const managed = asManagedCa(key);
   const draft = managed
-    ? await managedDraft(context, managed, content, parsed)
+    ? await managedDraft(context, key, managed, content, parsed)
     : await fileDraft(context, key, content, parsed);
   const write = await openOutput(context, options.out, 'certificate', isLeaf);
   await write(fullChain(await key.sign(draft.message), draft), {

@@ -20,7 +20,7 @@ import { checkExpiry, pathWarnings } from '../../../ca/x509/issuance.ts';
 import { isSameName } from '../../../ca/x509/names.ts';
 import type { SignedCertificate } from '../../../ca/x509/pem.ts';
 import type { Context } from '../../terminal/context.ts';
-import { type CaKey, findCaKey } from './ca-key.ts';
+import { type CaKey } from './ca-key.ts';
 import { readCertificates } from './x509-files.ts';
 
 export interface IssuerOptions {
@@ -52,9 +52,8 @@ export async function findAuthority(
   context: Context,
   options: IssuerOptions,
   usage: 'keyCertSign' | 'cRLSign',
-  known?: CaKey,
+  key: CaKey,
 ): Promise<Authority> {
-  const key = known ?? (await findCaKey(context, options.ca, options.meta));
   const file = options.caCert ?? `${key.name}.crt`;
   const hint = `specify the key's CA certificate with --ca-cert, or create one with \`bzzz cert ca\``;
   const all = await readCertificates(context, file).catch((thrown: unknown) => {

@@ -1,7 +1,8 @@
 /**
- * Registers the commands that set up and inspect managed certificate authorities (CAs).
+ * Registers the commands that apply only to managed certificate authorities (CAs).
  * @module
  */
+
 import type { Act } from '../../terminal/command.ts';
 import { YES } from '../../terminal/confirm.ts';
 import type { Command } from '../../terminal/examples.ts';
@@ -10,6 +11,7 @@ import { ALLOW, addNewKeyOptions, ruleList, THRESHOLD } from '../../terminal/key
 import type { AdoptOptions } from './adopt.ts';
 import type { InitOptions } from './init.ts';
 import type { ListOptions } from './list.ts';
+import { type SshOptions } from './ssh.ts';
 
 const addIssuanceOptions = (command: Command): Command =>
   command
@@ -94,6 +96,30 @@ export function addManagedCommands(cert: Command, act: Act): void {
     .action(
       act<{ out?: string }>(async (context, { out }, [key = '']) =>
         (await import('./show.ts')).show(context, key, out),
+      ),
+    );
+
+  cert
+    .command('ssh')
+    .description('Put a new key with a short-lived SSH certificate in your ssh-agent')
+    .examples(
+      'bzzz cert ssh staff',
+      'bzzz cert ssh staff --principals deploy --ttl 30m',
+      'bzzz cert ssh staff --public-key ~/.ssh/id_ed25519_sk.pub',
+    )
+    .argument('<ca>', 'Name or ID of a managed SSH CA')
+    .option('--principals <list>', 'Account or host names (default: all allowed)', commaList)
+    .option('--ttl <duration>', 'How long the certificate is valid (default: the longest allowed)')
+    .option('--extensions <list>', 'Extensions such as permit-pty, or none', commaList)
+    .option('--command <text>', 'Command that the server runs instead of any other')
+    .option('--source <list>', 'Addresses or CIDR ranges from which logins are valid', commaList)
+    .option('--public-key <file>', 'Certify this key instead of using the agent, or - for stdin')
+    .option('--host', 'Issue a host certificate for --public-key')
+    .option('--out <file>', 'File for the certificate, or - for stdout (default: NAME-cert.pub)')
+    .option('--meta <text>', 'Unsigned note for approvers and policy programs')
+    .action(
+      act<SshOptions>(async (context, options, [ca = '']) =>
+        (await import('./ssh.ts')).issueSsh(context, ca, options),
       ),
     );
 }

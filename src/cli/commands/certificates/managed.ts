@@ -2,6 +2,7 @@
  * Looks up a managed certificate authority (CA) for a command, without trusting any one host.
  * @module
  */
+
 import { BzzzError } from '../../../base/errors.ts';
 import { type FormatKey, formatOf } from '../../../ca/key/format.ts';
 import type { CaFormat, ManagedKey } from '../../../ca/types.ts';
@@ -12,6 +13,7 @@ import { verifiedPath } from '../../../ca/x509/profile.ts';
 import { isX509Key } from '../../../ca/x509/templates.ts';
 import { caFromJson } from '../../../mpc/ca-json.ts';
 import { parseRules } from '../../../mpc/policy/formats/rule-text.ts';
+import { type AuthorityView } from '../../../node/schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type CaKey, findCaKey } from './ca-key.ts';
@@ -22,6 +24,13 @@ export interface ManagedCa extends Pick<CaKey, 'client' | 'view'> {
   /** Requests a threshold signature, verifies it, and returns the complete certificate. */
   sign(message: Uint8Array): Promise<Uint8Array>;
 }
+
+/** The caller must have confirmed the view, or trust its host. */
+export const keyOfView = (view: AuthorityView): FormatKey => ({
+  ...view,
+  groupKey: Buffer.from(view.publicKey, 'hex'),
+  ca: caFromJson(view.ca),
+});
 
 export function asManagedCa({ client, view, groupKey, rawSign }: CaKey): ManagedCa | undefined {
   const { name, keyId, suite, threshold, ca, allow } = view;

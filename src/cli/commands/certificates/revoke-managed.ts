@@ -2,20 +2,22 @@
  * Implements `cert revoke` for managed CAs, and passes other keys on to revoke.ts.
  * @module
  */
+
 import { counted } from '../../../base/counted.ts';
 import { BzzzError } from '../../../base/errors.ts';
+import { decodeList } from '../../../ca/key/format.ts';
 import { readList, type SignedList } from '../../../ca/state/revocations.ts';
 import { CA_LIMITS, DAY_MS } from '../../../ca/types.ts';
 import { timeText } from '../../../ca/x509/fields.ts';
-import { decodeOne, replaceList } from '../../../ca/x509/pem.ts';
-import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
+import { replaceList } from '../../../ca/x509/pem.ts';
 import type { Context } from '../../terminal/context.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { fields, visible } from '../../terminal/text.ts';
+import { findCaKey } from './ca-key.ts';
 import { findCertificates, type Listing } from './inventory.ts';
-import { findManagedCa, type ManagedCa } from './managed.ts';
+import { asManagedCa, findManagedCa, type ManagedCa } from './managed.ts';
 import { type CertificateFile, namedTargets, readCertificateFile } from './managed-serials.ts';
-import { checkListFile, type RevokeOptions, readListFile, revoke } from './revoke.ts';
+import { checkListFile, type RevokeOptions, readListFile, revokeUnmanaged } from './revoke.ts';
 import { reportedCas, revokeTargets, searchProblems, targetOf } from './revoker.ts';
 
 export interface RevokeFlags extends Partial<RevokeOptions> {
@@ -64,10 +66,7 @@ async function search({ client, key }: ManagedCa, options: RevokeFlags): Promise
 }
 
 function listIn({ key, format }: ManagedCa, bytes: Uint8Array, path: string): SignedList {
-  const encoded = format.x509
-    ? decodeOne(bytes, path, 'revocation list').encoded
-    : Buffer.from(`${pastedText(bytes).replaceAll('\r', '').trim()}\n`, 'latin1');
-  const list = readList(format, encoded);
+  const list = readList(format, decodeList(key.ca.kind, bytes, path));
   if (list !== undefined) return list;
   const hint = 'specify an unmodified list of this CA, or a new file with --create';
   throw usage(`${path} is not a revocation list of CA ${key.name}`, hint);
@@ -168,12 +167,13 @@ export async function revokeCommand(
       'specify a certificate file, --serial, --name, --user or --crl',
     );
 
-  const named = key === undefined ? undefined : await findManagedCa(context, key, options.meta);
-  if (key !== undefined && named === undefined) {
+  const found = key === undefined ? undefined : await findCaKey(context, key, options.meta);
+  const named = found && asManagedCa(found);
+  if (found && !named) {
     const hint = `specify --crl with files or serial numbers, or run \`bzzz cert adopt ${key}\``;
     if (crl === undefined || selectors.length > 0)
       throw usage(`key ${key} is not a managed CA`, hint);
-    return revoke(context, paths, { days: DAYS, ...options, ca: key, crl });
+    return revokeUnmanaged(context, found, paths, { days: DAYS, ...options, ca: found.name, crl });
   }
   const files: CertificateFile[] = [];
   for (const path of paths) files.push(await readCertificateFile(context, path));

@@ -1,8 +1,7 @@
 /**
  * Implements `cert revoke` for unmanaged keys. Under the file's lock, it merges the certificate
  * revocation list (CRL) with the cluster's copy, adds serial numbers, increments the CRL number and
- * has the result signed. If another writer came first, it discards the result and starts
- * again.
+ * has the result signed. If another writer came first, it discards the result and starts again.
  * @module
  */
 
@@ -220,8 +219,9 @@ const otherNameWarnings = ({ key, file, usable }: Authority, ca: SignedCertifica
         `${file} also certifies key ${key.name} as "${subjectText(subject)}", with a different name or key identifier; the list does not apply under it`,
     );
 
-export async function revoke(
+export async function revokeUnmanaged(
   context: Context,
+  key: CaKey,
   files: readonly string[],
   options: RevokeOptions,
 ): Promise<void> {
@@ -229,8 +229,8 @@ export async function revoke(
   const typed = parseSerials(options.serial ?? []);
   // This first read only selects the CA certificate.
   const file = await readListFile(context, path);
-  const authority = await findAuthority(context, options, 'cRLSign');
-  const { key, usable } = authority;
+  const authority = await findAuthority(context, options, 'cRLSign', key);
+  const { usable } = authority;
   const ca = file === undefined ? usable[0] : verifiedList(file, path, key, usable).ca;
   rejectOwnSerial(typed, key, authority.all);
   const sources = [typed];

@@ -8,25 +8,22 @@ import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { field } from '../../../base/codec.ts';
 import { joinNames } from '../../../base/counted.ts';
-import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
+import { BzzzError, errorText } from '../../../base/errors.ts';
 import { isFromFuture, readList, type SignedList } from '../../../ca/state/revocations.ts';
 import { CA_LIMITS, type Serial } from '../../../ca/types.ts';
 import { stateFolder } from '../../../client/node/home.ts';
 import { makeDirs } from '../../../client/node/make-dirs.ts';
-import { mostTelling } from '../../../client/retry-policy.ts';
 import type { CertificateEntry } from '../../../node/schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames } from '../../terminal/host-names.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
-import { quorumRead } from '../../terminal/quorum-read.ts';
+import { quorumRead, readFromWitnesses } from '../../terminal/quorum-read.ts';
 import { signTimeouts, TERMINAL_APPROVAL_MS } from '../signing/request-signature.ts';
 import { confirmedList } from './confirmed-list.ts';
 import type { ManagedCa } from './managed.ts';
 
 const TIMEOUT_MS = 60_000;
-/** Once two hosts have listed their CAs, the others get this much longer. */
-const PATIENCE_MS = 2_000;
 const MAX_CAS = 1_024;
 /** The certificates of one request fit in one message between hosts. */
 const IMPORTS = { count: 256, bytes: 512 * 1_024 } as const;
@@ -35,24 +32,17 @@ const keysSchema = z.array(z.object({ keyId: field.hash<string>(), ca: z.unknown
 
 /** Returns the key IDs that any witness reports as a managed CA, the most often reported first. */
 export async function reportedCas(client: ControlClient) {
-  const witnesses = await client.witnesses();
-  const hosts = witnesses?.length ? witnesses : [client];
-  const votes = new Map<string, number>();
-  const errors: BzzzError[] = [];
-  const late = new AbortController();
-  let responses = 0;
-  const ask = async (host: ControlClient): Promise<void> => {
-    const keys = keysSchema.safeParse(await host.until(late.signal).invoke('GET /v1/keys')).data;
+  const { responses, isComplete } = await readFromWitnesses(client, async (host) => {
+    const keys = keysSchema.safeParse(await host.invoke('GET /v1/keys')).data;
     const ids = new Set(keys?.flatMap(({ keyId, ca }) => (ca ? keyId : [])));
     if (keys === undefined || ids.size > MAX_CAS)
       throw new BzzzError('BAD_MESSAGE', `${host.name} sent an invalid list of keys`);
-    for (const id of ids) votes.set(id, (votes.get(id) ?? 0) + 1);
-    if (++responses === 2) setTimeout(() => late.abort(), PATIENCE_MS).unref();
-  };
-  await Promise.all(hosts.map((host) => ask(host).catch((e) => errors.push(toBzzzError(e)))));
-  if (responses === 0) throw mostTelling(errors);
+    return [...ids];
+  });
+  const votes = new Map<string, number>();
+  for (const id of responses.flat()) votes.set(id, (votes.get(id) ?? 0) + 1);
   const keyIds = [...votes].sort((a, b) => b[1] - a[1]).map(([keyId]) => keyId);
-  return { keyIds, isComplete: responses >= Math.min(2, hosts.length) };
+  return { keyIds, isComplete };
 }
 
 export const confirmedStatus = ({ client, key }: ManagedCa) =>

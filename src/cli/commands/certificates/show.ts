@@ -3,16 +3,15 @@
  * file becomes a trust anchor, so it is verified against a quorum read of the CA's configuration.
  * @module
  */
+
 import { X509Certificate } from 'node:crypto';
 import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import type { FormatKey } from '../../../ca/key/format.ts';
 import { servesAcme } from '../../../ca/key/setup.ts';
 import { subjectText, timeText } from '../../../ca/x509/fields.ts';
 import { decodeCertificates, pemText } from '../../../ca/x509/pem.ts';
 import { verifiedPath } from '../../../ca/x509/profile.ts';
 import { caPublicKey, crlUrlOf, isX509Key } from '../../../ca/x509/templates.ts';
-import { caFromJson } from '../../../mpc/ca-json.ts';
 import { sshFingerprint, sshKeyBlob } from '../../../mpc/formats/ssh-key.ts';
 import { readCertificate } from '../../../mpc/formats/x509-cert.ts';
 import { sshPublicKey } from '../../../mpc/keys/public-formats.ts';
@@ -22,6 +21,7 @@ import type { Context } from '../../terminal/context.ts';
 import { requireSafeOverwrite, writeOutput } from '../../terminal/output-file.ts';
 import { quorumRead } from '../../terminal/quorum-read.ts';
 import { prepareOutput } from '../../terminal/stream-files.ts';
+import { keyOfView } from './managed.ts';
 import { openOutput, printSummary, type Summary } from './x509-files.ts';
 
 export const confirmedCa = (client: ControlClient, key: string): Promise<AuthorityView> =>
@@ -31,19 +31,13 @@ export const confirmedCa = (client: ControlClient, key: string): Promise<Authori
     (one) => [one.name, one.keyId, one.suite, one.publicKey, one.ca, one.allow, one.isAdopted],
   );
 
-const keyOf = (view: AuthorityView): FormatKey => ({
-  ...view,
-  groupKey: Buffer.from(view.publicKey, 'hex'),
-  ca: caFromJson(view.ca),
-});
-
 /**
  * Returns the file that clients trust, and the facts to print.
  * @throws NOT_FOUND; BAD_REQUEST or BAD_USAGE if the host sent a false certificate.
  */
 export function describeCa(view: AuthorityView): { text: string; summary: Summary } {
   const { name, keyId, allow: rules, chain, list } = view;
-  const key = keyOf(view);
+  const key = keyOfView(view);
   const status = list && { revoked: list.entries, listExpires: list.until.replace('.000', '') };
   if (!isX509Key(key)) {
     const fingerprint = sshFingerprint(sshKeyBlob(key.groupKey));
@@ -96,7 +90,7 @@ export async function openCaOutput(
   view: AuthorityView | undefined,
 ): Promise<(text: string, summary: Summary) => Promise<void>> {
   await prepareOutput(context, out, { inputs: [], secret: false });
-  const key = view && keyOf(view);
+  const key = view && keyOfView(view);
   if (kind === 'x509' || out === '-') {
     const isOwn = (body: Uint8Array): boolean => {
       const old = readCertificate(body)?.publicKey;
