@@ -1,6 +1,6 @@
 /**
  * Certificates, tokens and SSH signatures from three daemons, checked by Chromium, OpenSSL, jose and
- * OpenSSH. The commands come from the guides to TLS certificates and JSON Web Tokens.
+ * OpenSSH. The commands come from the pages on TLS, unmanaged CAs and JSON Web Tokens.
  */
 import { createPublicKey, verify } from 'node:crypto';
 import { once } from 'node:events';
@@ -29,6 +29,11 @@ const file = (name: string): string => join(cluster.founder.home, name);
 const read = (name: string): string => readFileSync(file(name), 'utf8');
 const type = (lines: string): Promise<string> => typeOn(cluster.founder, lines);
 const refusal = (reason: string): RegExp => new RegExp(`-> 7\n.*${reason}`, 's');
+
+const CSR =
+  'openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout wiki.key -subj /CN=wiki.lab -out wiki.csr\n';
+const crlCheck = (name: string): string =>
+  `openssl verify -CAfile tls.crt -CRLfile tls.crl -crl_check ${name}\n`;
 
 const hasOpenssl = !lacks('openssl');
 const hasBrowser = !lacksBrowser('certificate validation') && !lacks('certutil');
@@ -60,9 +65,7 @@ async function visit(...hosts: readonly string[]): Promise<readonly string[]> {
 
 describe.skipIf(!hasOpenssl)('a TLS authority with a P-256 key', () => {
   it('issues a server certificate', async () => {
-    expect(await type(steps('tls:ca') + steps('tls:csr') + steps('tls:issue'))).toContain(
-      'wiki.crt: OK',
-    );
+    expect(await type(steps('tls:ca') + CSR + steps('tls:issue'))).toContain('wiki.crt: OK');
   });
 
   it.skipIf(!hasBrowser)('Chromium accepts it for its name, once the root is trusted', async () => {
@@ -80,9 +83,9 @@ describe.skipIf(!hasOpenssl)('a TLS authority with a P-256 key', () => {
   });
 
   it('openssl refuses a revoked certificate, also after the list is renewed', async () => {
-    expect(await type(steps('tls:check'))).toContain('wiki.crt: OK');
+    expect(await type(crlCheck('wiki.crt'))).toContain('wiki.crt: OK');
     await type(steps('tls:revoke') + steps('tls:renew'));
-    await expect(type(steps('tls:check'))).rejects.toThrow('certificate revoked');
+    await expect(type(crlCheck('wiki.crt'))).rejects.toThrow('certificate revoked');
   });
 
   it('keeps parallel revocations of one file, and of copies on other hosts', async () => {
@@ -115,20 +118,28 @@ describe.skipIf(!hasOpenssl)('a TLS authority with a P-256 key', () => {
       bzzz ${issue} honest.crt
       bzzz --token-file ci.token ${steps('tls:renew').replace('bzzz ', '')}
       ${users.admin.shell(steps('tls:stolen', hosts))}
-      ${steps('tls:check', { 'wiki.crt': 'honest.crt' })}
+      ${crlCheck('honest.crt')}
     `);
     expect(output).toMatch(/you lack the permission write:/);
     expect(output).toContain('honest.crt: OK');
-    const check = steps('tls:check', { 'wiki.crt': 'stolen.crt' });
+    const check = crlCheck('stolen.crt');
     await expect(type(check)).rejects.toThrow('certificate revoked');
   });
 
-  it('issues as an intermediate under an RSA root', async () => {
+  it('issues as an intermediate under an RSA root, before and after its adoption', async () => {
     await type(
       'openssl req -x509 -newkey rsa:2048 -nodes -keyout root.key -subj /CN=Root -days 3650 -out root.crt',
     );
-    const lines = steps('tls:request') + steps('tls:root-signs') + steps('tls:intermediate');
-    expect(await type(lines)).toContain('wiki.crt: OK');
+    await type(steps('tls:request') + steps('tls:root-signs'));
+    const issue = (options: string) =>
+      type(`
+      bzzz cert issue --ca issuing --csr wiki.csr --out wiki.crt ${options}
+      openssl verify -CAfile root.crt -untrusted wiki.crt wiki.crt
+    `);
+    await type('cat issuing.crt root.crt > chain.crt');
+    expect(await issue('--days 90 --ca-cert chain.crt')).toContain('wiki.crt: OK');
+    await Promise.all([type(steps('tls:adopt-intermediate')), agree(cluster.node(1))]);
+    expect(await issue('')).toContain('wiki.crt: OK');
   });
 
   it.skipIf(!hasBrowser)('Chromium accepts the chain through the intermediate', async () => {
@@ -142,7 +153,7 @@ describe.skipIf(!hasOpenssl)('a TLS authority with an Ed25519 key', () => {
   const forEd = (lines: string): string => lines.replaceAll(/\btls\b/g, 'ed');
 
   it('issues an ordinary certificate for a request that asks for CA:TRUE', async () => {
-    const csr = `${steps('tls:csr').trim()} -addext basicConstraints=CA:TRUE -outform der\n`;
+    const csr = `${CSR.trim()} -addext basicConstraints=CA:TRUE -outform der\n`;
     const lines = steps('tls:ca', { 'ecdsa-p256': 'ed25519' }) + csr + steps('tls:issue');
     const output = await inFolder(`${forEd(lines)}openssl x509 -in wiki.crt -noout -text`);
     expect(output).toMatch(/wiki.crt: OK.*Signature Algorithm: ED25519.*CA:FALSE/s);
@@ -155,24 +166,34 @@ describe.skipIf(!hasOpenssl)('a TLS authority with an Ed25519 key', () => {
   });
 
   it('revokes the certificate', async () => {
-    const lines = forEd(steps('tls:revoke') + steps('tls:check'));
+    const lines = forEd(steps('tls:revoke') + crlCheck('wiki.crt'));
     await expect(inFolder(lines)).rejects.toThrow('certificate revoked');
   });
 
   it('rotates the key, and old certificates work until their root is removed', async () => {
-    await inFolder(
-      `${steps('tls:csr')}bzzz cert issue --ca ed --csr wiki.csr --days 9 --out old.crt`,
-    );
-    const rotate = steps('tls:rotate-create') + steps('tls:rotate-issue');
+    await inFolder(`${CSR}bzzz cert issue --ca ed --csr wiki.csr --days 9 --out old.crt`);
+    const rotate = `
+      ${steps('tls:ca', { tls: 'tls2', 'Lab CA': 'Lab CA 2' })}
+      ${steps('tls:issue', { tls: 'tls2' })}
+      cat tls.crt tls2.crt > roots.crt
+      cat tls.crl tls2.crl > lists.crl
+      openssl verify -CAfile roots.crt -CRLfile lists.crl -crl_check wiki.crt
+    `;
     const checkOld = 'openssl verify -CAfile roots.crt -CRLfile lists.crl -crl_check old.crt';
     expect(await inFolder(forEd(rotate) + checkOld)).toMatch(/wiki.crt: OK.*old.crt: OK/s);
-    await type(forEd(steps('tls:rotate-retire')));
+    await type('bzzz key retire ed');
     await agree(cluster.nodes[1] ?? cluster.founder);
     await until('the key is retired', async () => /^ed .*retired/m.test(await type('bzzz key ls')));
     expect(await inFolder('openssl verify -CAfile tls2.crt wiki.crt')).toContain('wiki.crt: OK');
     await expect(inFolder('openssl verify -CAfile tls2.crt old.crt')).rejects.toThrow(
       'local issuer',
     );
+  });
+
+  it('adopts the new key with its certificate', async () => {
+    const adopting = inFolder(steps('tls:adopt', { old: 'tls2' }));
+    const [output] = await Promise.all([adopting, agree(cluster.node(1))]);
+    expect(output).toMatch(/ valid .*wiki.lab|wiki.lab.* valid/);
   });
 });
 

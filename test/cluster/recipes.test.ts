@@ -1,5 +1,5 @@
 /**
- * Runs the guides sign-commits, ssh-certificates, sign-releases and apt-repository in docs/how-to
+ * Runs the guides sign-commits, sign-releases and apt-repository, and the unmanaged SSH CA,
  * verbatim on three hosts: with all hosts up, with one crashing during a request, and with one
  * offline. It also replaces the keys of these guides and of ssh-login.
  */
@@ -225,12 +225,13 @@ describe.skipIf(sshIsMissing)('an SSH certificate authority', () => {
   });
 
   it('is replaced without losing access', async () => {
-    await asAdmin(steps('authority:new-key', { ...onServer(), deploy: sshd.user }));
-    await type(n1, steps('authority:switch'));
+    const trusted = join(sshd.dir, 'lab_ca.pub');
+    const create = steps('policy:allow', { ca: 'ca-2', deploy: sshd.user });
+    await type(n1, `${create}bzzz key export ca-2 --format ssh | tee lab_ca.pub >> ${trusted}`);
     await certify('renewed');
     await retire('ca', n1, n2);
     await enterWith('honest');
-    await asAdmin(steps('authority:drop-old', onServer()));
+    await type(n1, `cp lab_ca.pub ${trusted}`);
     await expect(enterWith('honest')).rejects.toThrow('Permission denied');
     await enterWith('renewed');
   });

@@ -1,17 +1,19 @@
 /** Revocation on three real daemons, as OpenSSL, Go and sshd see it. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { parseLink } from '../../src/access/link.ts';
 import { toBzzzError } from '../../src/base/errors.ts';
-import { formatOf } from '../../src/ca/format.ts';
+import { formatOf } from '../../src/ca/key/format.ts';
 import { readList, type SignedList } from '../../src/ca/state/revocations.ts';
 import { caFromJson } from '../../src/mpc/ca-json.ts';
 import type { AuthorityView } from '../../src/node/schemas/ca-schemas.ts';
 import { testCsr } from '../ca/support.ts';
 import { Cluster, projectRoot, run, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
+import { steps } from '../support/pages.ts';
 import { lacksSsh, Sshd } from '../support/sshd.ts';
 import { Users } from '../support/users.ts';
 
@@ -20,6 +22,7 @@ let users: Users;
 let tls: AuthorityView;
 const at = (name: string) => join(cluster.home, name);
 const api = (node: TestNode) => node.control(120_000);
+const inHome = (lines: string) => type(cluster.founder, `cd '${cluster.home}'\n${lines}`);
 const params = { key: 'tls' };
 
 beforeAll(async () => {
@@ -41,27 +44,33 @@ it.skipIf(lacksSsh())(
   "sshd refuses a revoked certificate and a removed user's, on a guarded CA",
   async () => {
     const { founder } = cluster;
-    const init = ['cert', 'init', 'staff', '--guard', '--out', at('staff.pub')];
-    await founder.json([...init, '--principals', userInfo().username]);
+    const deploy = userInfo().username;
+    await inHome(steps('staff:init', { deploy }));
     const { keyId } = await founder.get<AuthorityView>('/v1/ca/staff');
-    const bob = await users.add('bob', '--may', 'sign:staff');
+    const bob = await users.add('bob', '--may', 'read:handbook/');
+    await inHome(users.admin.shell(steps('staff:grant')));
     const eve = await users.add('eve', '--may', 'sign:staff', '--admin');
     const owners = { laptop: bob, lost: bob, desk: eve };
     for (const [name, user] of Object.entries(owners)) {
       await run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', at(name)]);
       await user.json(['cert', 'ssh', 'staff', '--public-key', at(`${name}.pub`)]);
     }
-    const sshd = await Sshd.start('', readFileSync(at('staff.pub'), 'utf8'));
+    const sshd = await Sshd.start('');
     onTestFinished(() => sshd.stop());
-    writeFileSync(join(sshd.dir, 'sshd_config.d/revoked.conf'), `RevokedKeys ${at('krl')}\n`);
-    await run(join(sshd.dir, 'bin/systemctl'), []);
-    const urls = parseLink(users.link).hosts.map(
-      ({ endpoints }) => `http://127.0.0.1:${endpoints[0]?.split(':').at(-1)}/ca/${keyId}/revoked`,
+    const [attic = '', cellar = '', shed = ''] = parseLink(users.link).hosts.map(
+      ({ endpoints }) => `127.0.0.1:${endpoints[0]?.split(':').at(-1)}`,
     );
-    writeFileSync(at('revoked.conf'), `${at('staff.pub')} ${urls.join(' ')}\n`);
+    const hosts = { 'attic:4750': attic, 'cellar:4750': cellar, 'shed:4750': shed };
+    const update = `sh '${projectRoot}/packaging/bzzz-ssh-revoked' ${sshd.dir}/bzzz-revoked.conf ${sshd.dir}/krl`;
+    const etc = { '/etc/ssh': sshd.dir };
+    await inHome(`
+      alias bzzz-ssh-revoked="${update}"
+      systemctl() { [ $1 = enable ] || ${sshd.dir}/bin/systemctl; }
+      ${steps('staff:list', { ...etc, ...hosts, KEYID: keyId })}
+      ${steps('staff:sshd', { ...etc, '/var/lib/bzzz-ssh-revoked': sshd.dir })}
+    `);
     const accepted = async () => {
-      const script = join(projectRoot, 'packaging/bzzz-ssh-revoked');
-      expect(await run('sh', [script, at('revoked.conf'), at('krl')])).toMatchObject({ code: 0 });
+      await inHome(update);
       await sshd.listening();
       const names: string[] = [];
       for (const name of Object.keys(owners))
@@ -89,11 +98,32 @@ it.skipIf(lacksSsh())(
       'revoked 2 certificates of CA staff',
     );
     expect(await accepted()).toEqual(['desk']);
+
+    const ssh = `ssh ${sshd.options('SSH_AUTH_SOCK').join(' ')} ${deploy}@127.0.0.1`;
+    const max = await users.add('max', '--allow', `staff=ssh-cert:principal=${deploy}`);
+    writeFileSync(
+      at('login.sh'),
+      `${max.shell(steps('staff:login', { 'ssh deploy@web1': ssh }))}
+      ${users.admin.shell(steps('staff:revoke', { bob: 'max' }))}
+      ${update}
+      ! ${ssh} true`,
+    );
+    expect(await inHome('ssh-agent sh -e login.sh')).toContain('Permission denied');
+
     await eve.json(['user', 'remove', 'eve']);
     expect(await accepted()).toEqual([]);
   },
   600_000,
 );
+
+it("renews a server's certificate with its own login, until it is revoked", async () => {
+  const setup = steps('manual:init') + users.admin.shell(steps('manual:user'));
+  expect(await inHome(`${setup}\n${steps('manual:issue')}`)).toContain('main.crt: OK');
+  const [, renew] = /^ExecStart=(.*)/m.exec(steps('manual:timer', { systemctl: 'echo' }))!;
+  expect(await inHome(`${renew} --force`)).toContain('reload postgresql');
+  await users.admin.json(['cert', 'revoke', at('main.crt')]);
+  await expect(inHome(renew!)).rejects.toThrow('is revoked');
+});
 
 it('keeps every confirmed revocation in every later list, while daemons are killed', async () => {
   const groupKey = Buffer.from(tls.publicKey, 'hex');

@@ -146,7 +146,7 @@ async function problemOf({ command, inline }: Found): Promise<string | undefined
     }
     case 'systemctl': {
       const known =
-        /^systemctl (?:(?:status|start|stop|restart|reload|edit) bzzz|daemon-reload|enable --now [\w-]+)$/;
+        /^systemctl (?:(?:status|start|stop|restart|reload|edit) bzzz|daemon-reload|reload ssh|enable --now [\w.-]+)$/;
       return known.test(bare) ? undefined : 'not what the service is told';
     }
     default:

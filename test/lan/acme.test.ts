@@ -4,7 +4,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { AcmeLan, CA_URL, DIRECTORY } from '../support/acme-lan.ts';
 import { bzzzPath, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { lanMissing } from '../support/netns.ts';
+import { steps } from '../support/pages.ts';
 import { lacks } from '../support/programs.ts';
 
 const missing = lanMissing();
@@ -44,19 +46,12 @@ const CLIENTS = {
 
 describe.skipIf(missing !== undefined || lacks('openssl') || lacks('curl'))('a managed CA', () => {
   let lan: AcmeLan;
+  const onHost = (lines: string) => type(lan.cluster.founder, `cd '${lan.path('')}'\n${lines}`);
   beforeAll(async () => {
     lan = new AcmeLan();
     await lan.start();
     writeFileSync(lan.path('dns-hook'), DNS_HOOK, { mode: 0o700 });
-    const options = ['--names', '*.lab', '--url', CA_URL, '--acme', '7d'];
-    await lan.cluster.founder.json([
-      'cert',
-      'init',
-      'tls',
-      ...options,
-      '--out',
-      lan.path('tls.crt'),
-    ]);
+    await onHost(steps('acme:init'));
   });
   afterAll(() => lan?.stop());
 
@@ -93,7 +88,11 @@ describe.skipIf(missing !== undefined || lacks('openssl') || lacks('curl'))('a m
     const site = { listen: [':443'], routes: [{ match: [{ host: [name] }], handle }] };
     const apps = { http: { servers: { site } }, tls: { automation: { policies: [policy] } } };
     writeFileSync(lan.path('caddy.json'), JSON.stringify({ admin: { disabled: true }, apps }));
-    await using caddy = lan.spawn('caddy run --config caddy.json');
+    writeFileSync(lan.path('Caddyfile'), steps('acme:caddy'));
+    // The guide's configuration serves wiki.lab.
+    await using caddy = lan.spawn(
+      `caddy run --config ${name === 'wiki.lab' ? 'Caddyfile' : 'caddy.json'}`,
+    );
     const served = async () => {
       await lan.must(`openssl s_client -connect 127.0.0.1:443 -servername ${name} > served.crt`);
       const serial = await verified(name, 'served.crt');
@@ -152,6 +151,20 @@ describe.skipIf(missing !== undefined || lacks('openssl') || lacks('curl'))('a m
     await lan.cluster.founder.json(['cert', 'revoke', '--ca', 'tls', lan.path(file)]);
     await expect(lan.must(check)).rejects.toThrow('certificate revoked');
   });
+
+  it.skipIf(lacks('certbot') || lacks('lego'))(
+    'issues, renews its root and revokes as in the guide',
+    async () => {
+      const folder = { '/etc/letsencrypt': 'certbot' };
+      const certonly = 'certonly --config-dir certbot --work-dir certbot --logs-dir certbot';
+      await lan.must(steps('acme:certbot', { ...folder, certonly }) + steps('acme:lego'));
+      await onHost(steps('acme:root'));
+      const check = steps('acme:check', folder);
+      await lan.must(check);
+      expect(await onHost(steps('acme:revoke'))).toContain('wiki.lab');
+      await expect(lan.must(check)).rejects.toThrow('certificate revoked');
+    },
+  );
 
   it.skipIf(lacksCaddy)('Caddy uses tls-alpn-01 and renews, although its host dies', async () => {
     const first = await withKill('caddy.lab', () => withCaddy('caddy.lab'));
