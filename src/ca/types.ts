@@ -39,6 +39,8 @@ export const CA_LIMITS = {
   storedListBytes: 4 * MIB,
   serialsPerRequest: 1_000,
   unknownSerialsPerDay: 100,
+  /** An adopted CA's entries never expire, so operators need time to react before it is full. */
+  adoptedSerialsPerDay: 1_000,
 } as const;
 
 /** A key that has `ca` in its configuration, with the facts that follow from its history. */

@@ -30,11 +30,23 @@ async function corrupt(host: Host, change: (request: SyncRequest) => SyncRespons
 /** Has the honest holders sign a list that none of them receives. */
 async function withhold(lab: Lab, host: Host, serials: readonly string[], from = lab.now) {
   const content = nextList(host.lists, lab.key, from, serials);
-  const message = TOY_FORMAT.listMessage(content);
+  const message = host.ca.state.format.listMessage(content);
   const claim = claimCodec.encode({ kind: 'list', from, serials });
   await lab.run(lab.sign(host, { message, claim }, 'signer'));
   return { ...content, encoded: toySigned(message) };
 }
+
+it('cannot quickly fill the list of an adopted CA, whose entries never expire', async () => {
+  const lab = await Lab.open({ key: { isAdopted: true, longestLifetimeMs: undefined } });
+  const [a, b, c] = lab.hosts;
+  const leaves = Array.from({ length: 1_001 }, () => lab.leaf({}, 0));
+  const serials = leaves.map(({ serial }) => serial);
+  lab.crash(b);
+  for (const { message } of leaves) await lab.sign(c, { message }, 'signer');
+  await withhold(lab, c, serials.slice(1));
+  await expect(withhold(lab, c, serials.slice(0, 1))).rejects.toThrow('only 1000 serial numbers');
+  await lab.run(lab.revoke(a, serials.slice(0, 1)));
+});
 
 describe('withheld lists', () => {
   it('cannot leave two holders unable to agree', async () => {
@@ -188,6 +200,8 @@ describe('an X.509 CA', () => {
     for (const { serial } of [root, adopted]) {
       const message = ca.leaf('wiki.lab', { serial });
       await expect(lab.sign(c, { message }, 'signer')).rejects.toThrow('reserved for a root');
+      const revocation = withhold(lab, c, [ca.format.readLeaf(message)!.serial]);
+      await expect(revocation).rejects.toThrow("the CA's own root");
       const row = {
         id: 'f'.repeat(64),
         isSigned: false,

@@ -95,7 +95,7 @@ export class Authority {
     if (serials.length > limit)
       throw new BzzzError('TOO_LARGE', `one request can revoke at most ${limit} certificates`);
     // Checking now keeps one request from failing those that share its list.
-    this.#reviewer.chargeUnknown({ via: this.#deps.self, by: caller.requestedBy }, serials);
+    this.#reviewer.admitSerials({ via: this.#deps.self, by: caller.requestedBy }, serials);
     return this.#publisher.revoke(request, signal);
   }
 

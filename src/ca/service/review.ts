@@ -25,12 +25,19 @@ import type { Replication } from './replication.ts';
 
 type ListClaim = Extract<Claim, { kind: 'list' }>;
 
+interface Charge {
+  readonly requester: string;
+  /** On the monotonic clock. */
+  readonly at: number;
+  readonly isUnknown: boolean;
+}
+
 export class Reviewer {
   readonly #state: CaState;
   readonly #replication: Replication;
   readonly #deps: CaDeps;
-  /** Recently requested serials that the inventory lacks, with their monotonic time. */
-  readonly #unknown = new Map<Serial, { readonly requester: string; readonly at: number }>();
+  /** The new serials that were requested in the last day. */
+  readonly #charges = new Map<Serial, Charge>();
   readonly #upkeep = new TokenBuckets(LIMITS.ratedRequesters);
 
   constructor(state: CaState, replication: Replication, deps: CaDeps) {
@@ -70,32 +77,34 @@ export class Reviewer {
   }
 
   /**
-   * Counts serials that the inventory lacks, so that one requester cannot fill the list. Idempotent.
+   * Checks serials to revoke, and counts them, so that one requester cannot quickly fill the list.
+   * Idempotent.
    * @throws REFUSED_BY_POLICY.
    */
-  chargeUnknown(
+  admitSerials(
     { via, by }: Pick<AuthorityRequest, 'via' | 'by'>,
     serials: readonly Serial[],
   ): void {
-    const { key, inventory, lists } = this.#state;
+    const { key, inventory, lists, format, chain } = this.#state;
     const at = this.#deps.clock.now();
-    for (const [serial, old] of this.#unknown)
-      if (old.at + DAY_MS <= at) this.#unknown.delete(serial);
+    for (const [serial, old] of this.#charges)
+      if (old.at + DAY_MS <= at) this.#charges.delete(serial);
     // Without a guard, a host could report a different user each time.
     const requester = key.guard ? `user ${loginNameOf(by)}` : `host ${via}`;
-    const added = serials.filter(
-      (serial) =>
-        inventory.bySerial(serial).length === 0 &&
-        !lists.state.entries.has(serial) &&
-        !this.#unknown.has(serial),
-    );
-    const used = [...this.#unknown.values()].filter((one) => one.requester === requester).length;
-    const limit = CA_LIMITS.unknownSerialsPerDay;
-    if (used + added.length > limit) {
-      const message = `${requester} may revoke only ${limit} serial numbers a day that are not in the inventory`;
-      throw caRefusal('ca-quota', message);
-    }
-    for (const serial of added) this.#unknown.set(serial, { requester, at });
+    const added = serials
+      .filter((serial) => !lists.state.entries.has(serial) && !this.#charges.has(serial))
+      .map((serial) => ({ serial, requester, at, isUnknown: !inventory.bySerial(serial).length }));
+    const root = added.find(({ serial }) => format.x509?.isRootSerial(serial, chain));
+    if (root) throw caRefusal('ca', `serial number ${root.serial} belongs to the CA's own root`);
+    const all = [...this.#charges.values(), ...added].filter((one) => one.requester === requester);
+    const check = (count: number, limit: number, which: string): void => {
+      const message = `${requester} may revoke only ${limit} serial numbers a day ${which}`;
+      if (count > limit) throw caRefusal('ca-quota', message);
+    };
+    const unknown = all.filter(({ isUnknown }) => isUnknown);
+    check(unknown.length, CA_LIMITS.unknownSerialsPerDay, 'that are not in the inventory');
+    if (key.isAdopted) check(all.length, CA_LIMITS.adoptedSerialsPerDay, 'on an adopted CA');
+    for (const charge of added) this.#charges.set(charge.serial, charge);
   }
 
   /** No rule, user or rate limit of the key restricts these messages. @throws REFUSED_BY_POLICY. */
@@ -160,7 +169,7 @@ export class Reviewer {
       basis: serials.length > 0 ? { kind: 'revocation', serials } : { kind: 'upkeep' },
       record: () =>
         lists.contribute((state) => {
-          this.chargeUnknown(request, serials);
+          this.admitSerials(request, serials);
           return this.#rebuild(request, claim, state);
         }),
       signed: async (signature) => {

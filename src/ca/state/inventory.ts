@@ -205,7 +205,10 @@ export class Inventory {
     }
     const now = this.#deps.clock.wallMs();
     const isValid = ({ until, serial }: Entry): boolean => until > now && !this.#isRevoked(serial);
-    const [user, perUser] = [loginNameOf(entry.by), CA_LIMITS.clientCertificatesPerUser];
+    const user = loginNameOf(entry.by);
+    const perUser = this.#deps.key().isAdopted
+      ? CA_LIMITS.adoptedSerialsPerDay
+      : CA_LIMITS.clientCertificatesPerUser;
     const held = user !== undefined && entry.role === 'client' ? this.#find(entry.by) : [];
     if (held.length >= perUser && held.filter(isValid).length >= perUser)
       throw caRefusal('ca-quota', `user ${user} already has ${perUser} unexpired certificates`);

@@ -96,4 +96,20 @@ export default [
     test: 'test/ca/faulty-host.test.ts',
     title: 'displace a confirmed',
   },
+  {
+    rule: 'nobody revokes the root',
+    file: 'src/ca/service/review.ts',
+    snippet: 'if (root)',
+    replacement: 'if (false)',
+    test: 'test/ca/faulty-host.test.ts',
+    title: 'gives no other certificate',
+  },
+  {
+    rule: "an adopted CA's list grows slowly",
+    file: 'src/ca/service/review.ts',
+    snippet: 'if (key.isAdopted)',
+    replacement: 'if (false)',
+    test: 'test/ca/faulty-host.test.ts',
+    title: 'cannot quickly fill',
+  },
 ];

@@ -171,7 +171,7 @@ export default [
   {
     rule: 'holders limit unknown serials',
     file: 'src/ca/service/review.ts',
-    snippet: 'this.chargeUnknown(request, serials);',
+    snippet: 'this.admitSerials(request, serials);',
     replacement: '',
     test: 'test/ca/revocation.test.ts',
     title: '100 unknown',
