@@ -93,3 +93,9 @@ it("refuses a CA certificate for another key than the CA's", () => {
   expect(describe(ca.root()).summary.subject).toBe('CN=Lab CA');
   expect(() => describe(testCa().root())).toThrow('different key');
 });
+
+it("does not take one host's word that a certificate was signed", async () => {
+  const unsigned = [row(1, { state: 'possibly-issued' })];
+  const { entries } = await find(serving(unsigned), serving([row(1)]), serving(unsigned));
+  expect(entries).toEqual(unsigned);
+});

@@ -70,7 +70,7 @@ const isEnded = ({ state }: CertificateEntry): boolean =>
   state === 'revoked' || state === 'expired';
 
 const factsOf = (entry: CertificateEntry): string =>
-  JSON.stringify([entry.subject, entry.names, entry.role, entry.until, isEnded(entry)]);
+  JSON.stringify([entry.subject, entry.names, entry.role, entry.until, entry.state]);
 
 /** Takes the union. A row is disputed unless two hosts agree on it, or only one has responded. */
 function mergeEntries(listings: readonly Listing[]): readonly CertificateEntry[] {

@@ -16,6 +16,7 @@ import { parseRules } from '../../../mpc/policy/formats/rule-text.ts';
 import { type AuthorityView } from '../../../node/schemas/ca-schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
+import { quorumRead } from '../../terminal/quorum-read.ts';
 import { type CaKey, findCaKey } from './ca-key.ts';
 
 export interface ManagedCa extends Pick<CaKey, 'client' | 'view'> {
@@ -62,6 +63,26 @@ export const findManagedCa = async (
   name: string,
   meta?: string,
 ): Promise<ManagedCa | undefined> => asManagedCa(await findCaKey(context, name, meta));
+
+/**
+ * Narrows down the IDs of the CAs that match a signature. A member can announce a fake key
+ * with any public key, but its holders cannot prove their shares. If none is proven, all remain.
+ */
+export async function withoutFakes(
+  client: ControlClient,
+  all: readonly string[],
+): Promise<readonly string[]> {
+  if (all.length < 2) return all;
+  const proven: string[] = [];
+  for (const keyId of all) {
+    const isProven = async (host: ControlClient): Promise<boolean> => {
+      const { duplicate } = await host.invoke('GET /v1/keys/:name', { params: { name: keyId } });
+      return duplicate?.proven !== false;
+    };
+    if (await quorumRead(client, isProven, String)) proven.push(keyId);
+  }
+  return proven.length > 0 ? proven : all;
+}
 
 /** @throws BAD_REQUEST for an SSH CA. */
 export function x509KeyOf({ key }: ManagedCa): IssuingKey {

@@ -26,7 +26,7 @@ import { updateOutput } from '../../terminal/output-file.ts';
 import { quorumRead } from '../../terminal/quorum-read.ts';
 import { visible } from '../../terminal/text.ts';
 import { randomSerial } from './ca-key.ts';
-import { findManagedCa, type ManagedCa, storedPath, x509KeyOf } from './managed.ts';
+import { findManagedCa, type ManagedCa, storedPath, withoutFakes, x509KeyOf } from './managed.ts';
 import { readBytes } from './x509-files.ts';
 
 export interface RenewOptions {
@@ -62,7 +62,10 @@ async function findIssuer(
   const client = await context.client({ waitForStart: true });
   const [name, other] =
     options.ca === undefined
-      ? await quorumRead(client, (host) => signersOf(host, leaf), String)
+      ? await withoutFakes(
+          client,
+          await quorumRead(client, (host) => signersOf(host, leaf), String),
+        )
       : [options.ca];
   if (other !== undefined) {
     throw new BzzzError('CONFLICT', `several CAs have the key that signed ${file}`, {

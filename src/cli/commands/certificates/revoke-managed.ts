@@ -15,7 +15,7 @@ import { updateOutput } from '../../terminal/output-file.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { findCaKey } from './ca-key.ts';
 import { findCertificates, type Listing } from './inventory.ts';
-import { asManagedCa, findManagedCa, type ManagedCa } from './managed.ts';
+import { asManagedCa, findManagedCa, type ManagedCa, withoutFakes } from './managed.ts';
 import { type CertificateFile, namedTargets, readCertificateFile } from './managed-serials.ts';
 import { checkListFile, type RevokeOptions, readListFile, revokeUnmanaged } from './revoke.ts';
 import { reportedCas, revokeTargets, searchProblems, targetOf } from './revoker.ts';
@@ -32,14 +32,19 @@ const usage = (message: string, hint: string): BzzzError =>
 
 /** Any member can give a CA any subject, so only the signature identifies the issuer. */
 async function issuerOf(context: Context, { path, encoded }: CertificateFile): Promise<ManagedCa> {
-  const { keyIds } = await reportedCas(await context.client({ waitForStart: true }));
+  const client = await context.client({ waitForStart: true });
+  const { keyIds } = await reportedCas(client);
   const issuers: ManagedCa[] = [];
   const errors: unknown[] = [];
   for (const keyId of keyIds) {
     const ca = await findManagedCa(context, keyId).catch((error) => void errors.push(error));
     if (ca && encoded.some((one) => ca.format.verifyCertificate(one))) issuers.push(ca);
   }
-  const [issuer, other] = issuers;
+  const real = await withoutFakes(
+    client,
+    issuers.map(({ key }) => key.keyId),
+  );
+  const [issuer, other] = issuers.filter(({ key }) => real.includes(key.keyId));
   if (other) throw usage(`${path} has certificates of several CAs`, 'select one with --ca');
   if (issuer) return issuer;
   const hint = 'specify the key with --ca, and add --crl if it is not a managed CA';
