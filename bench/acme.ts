@@ -7,6 +7,7 @@
  * Options: --certificates 0,1000,10000 (ascending)  --runs 31
  */
 import { writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import type { KeyId, PeerId } from '../src/base/brands.ts';
 import { formatOf } from '../src/ca/key/format.ts';
@@ -23,10 +24,13 @@ import { withApprovals } from '../test/support/approvals.ts';
 import bundle from '../test/support/bundle.ts';
 import { until } from '../test/support/cluster.ts';
 import { memoryKeyValue, quietLogger } from '../test/support/world.ts';
+import { cpuMs } from './cpu.ts';
 import { interleave } from './interleave.ts';
 import { medianOf, quantiles, report, round } from './stats.ts';
 
 const TARGET = 2;
+/** Keeps the work that follows one server's order, such as replication, out of the other's time. */
+const PAUSE_MS = 200;
 
 const { values } = parseArgs({
   options: {
@@ -105,6 +109,7 @@ async function order(server: Server): Promise<readonly number[]> {
     LEGO_CA_CERTIFICATES=${root} lego --server ${directory} --accept-tos --email root@ca.lab \
       --http -d host${orders++}.lab run >&2
     echo $((\${EPOCHREALTIME/.} - \${start/.}))`);
+  await sleep(PAUSE_MS);
   return [Number(microseconds) / 1_000];
 }
 
@@ -115,9 +120,12 @@ async function measure(): Promise<void> {
     await until(() => `${directory}\n${reference.log}`, responds, 60_000, 250);
   }
   const { usage } = await lan.cluster.founder.get<AuthorityView>('/v1/ca/tls');
-  const times = await interleave<Server>(['bzzz', 'caddy'], 1 + Number(values.runs), order);
-  const [firstBzzz = 0, ...bzzz] = times.get('bzzz') ?? [];
-  const [firstCaddy = 0, ...caddy] = times.get('caddy') ?? [];
+  const servers = ['bzzz', 'caddy'] as const;
+  const first = await interleave(servers, 1, order);
+  const [firstBzzz = 0, firstCaddy = 0] = servers.flatMap((server) => first.get(server) ?? []);
+  const before = lan.cluster.nodes.map((node) => ({ node, ms: cpuMs(node) }));
+  const times = await interleave(servers, Number(values.runs), order);
+  const [bzzz = [], caddy = []] = servers.map((server) => times.get(server));
   const median = medianOf(bzzz.map((ms, i) => ms / (caddy[i] ?? Number.NaN)));
   report('acme', {
     certificates: usage.rows,
@@ -125,6 +133,7 @@ async function measure(): Promise<void> {
     first_ratio: round(firstBzzz / firstCaddy),
     bzzz_ms: quantiles(bzzz),
     caddy_ms: quantiles(caddy),
+    daemon_cpu_ms_per_order: before.map(({ node, ms }) => round((cpuMs(node) - ms) / bzzz.length)),
     ...median,
     meets_target: median.ratio <= TARGET,
   });
@@ -134,6 +143,8 @@ try {
   await lan.start();
   await createCa();
   writeFileSync(lan.path('Caddyfile'), CADDYFILE);
+  // Otherwise the server that goes first would pay for reading lego from the disk.
+  await lan.must('lego --version');
   for (const total of values.certificates.split(',').map(Number)) {
     await restartWith(total);
     await measure();

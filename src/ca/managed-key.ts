@@ -2,6 +2,7 @@
  * What follows for a managed CA from its key's configuration and history.
  * @module
  */
+import { memoizeWeak } from '../base/memoize.ts';
 import { decodeChange } from '../mpc/certificate/consents.ts';
 import { initialHistory } from '../mpc/certificate/history.ts';
 import { parseMessage } from '../mpc/formats/parse-message.ts';
@@ -58,6 +59,9 @@ export const acmeRulesOf = ({
     const challenges = ACME_CHALLENGES.filter((one) => types.includes(one) || types.includes(ANY));
     const hasWildcards =
       challenges.includes('dns-01') && !valuesOf(rule, 'wildcard').includes('no');
+    const parse = memoizeWeak((message: Uint8Array) =>
+      isStandardSuite(suite) ? parseMessage({ message, suite, groupKey }) : undefined,
+    );
     return {
       challenges,
       maxMs: lifetimeOf(rule),
@@ -65,8 +69,9 @@ export const acmeRulesOf = ({
       allowsName: (name) =>
         (hasWildcards || !name.includes('*')) &&
         valuesOf(rule, 'dns').some((value) => allowsName(value, `dns:${name}`)),
-      matches: (message, wallMs) =>
-        isStandardSuite(suite) &&
-        whyNotAllowed([rule], parseMessage({ message, suite, groupKey }), wallMs) === undefined,
+      matches(message, wallMs) {
+        const parsed = parse(message);
+        return parsed !== undefined && whyNotAllowed([rule], parsed, wallMs) === undefined;
+      },
     };
   });

@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { memoizeWeak } from '../../base/memoize.ts';
+import { memoizeLast, memoizeWeak } from '../../base/memoize.ts';
 import { x509KeyProblem } from '../../mpc/formats/subject-key.ts';
 import { readCertificate } from '../../mpc/formats/x509-cert.ts';
 import { altNameText } from '../../mpc/formats/x509-names.ts';
@@ -94,16 +94,17 @@ function pathProblem(chain: Chain, message: Uint8Array, wallMs: number): string 
   return checkPath([issuer, ...above], leaf, wallMs).errors[0];
 }
 
-/** @param publicKey the CA's own key stands in until the client's is known. */
-function build(state: CaState, order: Order, wallMs: number, publicKey?: Uint8Array): Uint8Array {
+interface Draft {
+  readonly message: Uint8Array;
+  /** Why the certificate does not fit the CA's profile. */
+  readonly problem: string | undefined;
+}
+
+/** The part of {@link build} that does not depend on the time. */
+function draftOf(state: CaState, order: Order, publicKey: Uint8Array | undefined): Draft {
   const { key, format } = state;
   if (!isX509Key(key)) throw noAcme(key);
   const rule = ruleFor(key, order);
-  const chain = chainOf(state);
-  if (chain.until <= wallMs) {
-    const detail = `the certificate of CA ${key.name} expired at ${timeText(chain.until)}`;
-    throw new Problem('serverInternal', detail);
-  }
   const { from, until } = validityFrom(order.createdAt, rule.maxMs);
   const [first = ''] = order.names;
   // Control of a DNS name justifies no other purpose.
@@ -111,14 +112,34 @@ function build(state: CaState, order: Order, wallMs: number, publicKey?: Uint8Ar
   const message = leafMessage(key, {
     serial: Buffer.from(order.serial, 'hex'),
     from,
-    until: Math.min(until, chain.until),
+    until: Math.min(until, chainOf(state).until),
     subject: first.length <= MAX_COMMON_NAME ? commonName(first) : EMPTY_NAME,
     publicKey: publicKey ?? caPublicKey(key),
     names: order.names.map(hostAltName),
     purposes: purposes.length > 0 ? purposes : ['server'],
   });
+  return { message, problem: format.leafProblem(message, undefined) };
+}
+
+/** A host checks one request several times in a row: as server, as holder and as signer. */
+const lastDraft = memoizeLast<Draft>();
+const lastRequestedKey = memoizeLast<Uint8Array>();
+
+/** @param publicKey the CA's own key stands in until the client's is known. */
+function build(state: CaState, order: Order, wallMs: number, publicKey?: Uint8Array): Uint8Array {
+  const { key } = state;
+  const rule = ruleFor(key, order);
+  const chain = chainOf(state);
+  if (chain.until <= wallMs) {
+    const detail = `the certificate of CA ${key.name} expired at ${timeText(chain.until)}`;
+    throw new Problem('serverInternal', detail);
+  }
+  const draft = lastDraft([key, chain, order.encoded, publicKey], () =>
+    draftOf(state, order, publicKey),
+  );
+  const { message } = draft;
   const problem =
-    format.leafProblem(message, undefined) ??
+    draft.problem ??
     pathProblem(chain, message, wallMs) ??
     (rule.matches(message, wallMs) ? undefined : 'its rule does not allow the purpose or dates');
   if (problem === undefined) return message;
@@ -162,8 +183,12 @@ const finalizeSchema = z.object({ csr: z.string() });
  * host chose the order, so only the CSR proves which names the client wants.
  * @throws Problem.
  */
-export function requestedKey({ names }: Order, payload: Uint8Array): Uint8Array {
+export function requestedKey({ encoded, names }: Order, payload: Uint8Array): Uint8Array {
   const { csr } = readJson(payload, finalizeSchema, 'the finalize request');
+  return lastRequestedKey([encoded, csr], () => verifyCsr(csr, names));
+}
+
+function verifyCsr(csr: string, names: readonly string[]): Uint8Array {
   const signed = readSigned(fromBase64Url(csr, 'the CSR'));
   const request = signed && readRequest(signed.body);
   const subject = request && readName(request.subject);

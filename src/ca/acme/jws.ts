@@ -5,6 +5,7 @@
  */
 import { createPublicKey, type KeyObject, verify } from 'node:crypto';
 import { z } from 'zod';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import { sha256, utf8Bytes } from '../../base/bytes.ts';
 import { check } from '../../base/codec.ts';
 import { toBzzzError } from '../../base/errors.ts';
@@ -98,10 +99,16 @@ function accountOfKey(jwk: unknown, base: string): Account {
   return { key, publicKey, keyType: crv ?? kty, url, thumbprint: toBase64Url(sha256(canonical)) };
 }
 
+/** Keyed by URL. Importing and checking a key takes twice as long as verifying a signature. */
+const recentAccounts = new BoundedMap<string, Account>(256);
+
 function accountOfUrl(url: string, base: string): Account {
   try {
-    const encoded = fromBase64Url(url.slice(url.lastIndexOf('/') + 1), 'kid');
-    const account = accountOfKey(readJson(encoded, jwkSchema, 'kid'), base);
+    const id = url.slice(url.lastIndexOf('/') + 1);
+    const account =
+      recentAccounts.get(`${base}/account/${id}`) ??
+      accountOfKey(readJson(fromBase64Url(id, 'kid'), jwkSchema, 'kid'), base);
+    recentAccounts.set(account.url, account);
     if (account.url === url) return account;
   } catch (error) {
     // Clients register again only after accountDoesNotExist.

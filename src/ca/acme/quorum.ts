@@ -9,10 +9,8 @@ import { deadline } from '../../base/deadline.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import { isHolder } from '../../mpc/keys/key-entry.ts';
-import { caSync } from '../service/messages.ts';
 import type { CaDeps } from '../service/ports.ts';
 import type { CaState } from '../state/ca-state.ts';
-import type { Issued } from '../state/inventory.ts';
 import type { Serial } from '../types.ts';
 import { type Holder, isSameChallenge, REMEMBERED_ORDERS, SIGN_TIMEOUT_MS } from './holder.ts';
 import type { SignedRequest } from './jws.ts';
@@ -116,7 +114,9 @@ export class Quorum {
       await this.#ask(peer, order, request, survey);
       const { certificate } = survey;
       if (certificate === undefined) continue;
-      await this.#keep({ certificate, source: 'acme', via: peer, by: account.thumbprint });
+      const copy = { certificate, source: 'acme', via: peer, by: account.thumbprint } as const;
+      // The other holder may fail, or withhold the certificate, before the download.
+      if (peer !== this.#deps.self) await this.#state.inventory.add([copy]);
       return certificate;
     }
     const errors = [...survey.errors.values()];
@@ -124,22 +124,6 @@ export class Quorum {
     if (errors.some(isRateLimit)) throw new Problem('rateLimited', detail);
     const isFinal = errors.length > 0 && errors.every(({ code }) => code === 'REFUSED_BY_POLICY');
     throw new Problem(isFinal ? 'unauthorized' : 'serverInternal', detail);
-  }
-
-  /** Puts a new certificate on a second host, because its signer may fail before the download. */
-  async #keep(issued: Issued): Promise<void> {
-    const { self, clock, direct } = this.#deps;
-    const { key, inventory } = this.#state;
-    if (issued.via !== self) {
-      await inventory.add([issued]);
-      return;
-    }
-    const request = { op: 'add-certificates', keyId: key.keyId, certificates: [issued] } as const;
-    const others = this.#holders().filter((peer) => peer !== self);
-    const { signal, end } = deadline(clock, TIMEOUTS_MS.status);
-    const copies = others.map((peer) => caSync.call(direct, peer, request, TIMEOUTS_MS.status));
-    // Without a copy, the certificate is still valid, and anti-entropy replicates it later.
-    await unlessAborted(signal, Promise.any(copies)).then(end, end);
   }
 
   #known({ serial }: Order, index: number): Verdict | undefined {

@@ -23,6 +23,7 @@ import type { CaDeps } from './ports.ts';
 const REQUEST_MS = 10_000;
 /** How long to wait for peers whose response is useful but not required. */
 const PATIENCE_MS = 1_000;
+const SECOND_COPY_MS = 3_000;
 
 type WithoutKey<T> = T extends unknown ? Omit<T, 'keyId'> : never;
 type Summary = NonNullable<SyncResponse['summary']>;
@@ -81,6 +82,23 @@ export class Replication {
   /** Best effort. It never rejects. */
   async push(request: WithoutKey<SyncRequest>): Promise<void> {
     await this.askAll((peer) => this.call(peer, request));
+  }
+
+  /** Like {@link push}, but resolves as soon as one other holder has stored the certificates. */
+  async pushCertificates(certificates: readonly Issued[]): Promise<void> {
+    const { peers, clock, log } = this.#deps;
+    const copied = Promise.withResolvers<void>();
+    const cancel = clock.after(SECOND_COPY_MS, copied.resolve);
+    const all = peers().map(async (peer) => {
+      try {
+        await this.call(peer, { op: 'add-certificates', certificates });
+        if (isHolder(this.#state.key, peer)) copied.resolve();
+      } catch (error) {
+        log.debug({ peer, error: errorText(error) }, 'failed to push a certificate');
+      }
+    });
+    await Promise.race([copied.promise, Promise.all(all)]);
+    cancel();
   }
 
   /** Fetches the peers' revocation lists. @param required a peer that is worth a longer wait. */

@@ -132,8 +132,10 @@ export class Reviewer {
         const certificate = format.encodeCertificate(message, signature);
         const certificates = [{ ...attribution, certificate }];
         const isNew = (await inventory.add(certificates)) > 0;
-        if (isNew && attribution.via === this.#deps.self)
-          void this.#replication.push({ op: 'add-certificates', certificates });
+        if (!isNew || attribution.via !== this.#deps.self) return;
+        const copied = this.#replication.pushCertificates(certificates);
+        // An ACME client downloads its certificate later, and this host may fail before then.
+        if (attribution.source === 'acme') await copied;
       },
     };
   }

@@ -8,6 +8,7 @@
 import { X509Certificate } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
+import { memoizeWeak } from '../../base/memoize.ts';
 import { DerReader, oidText, TAG } from '../../mpc/formats/der.ts';
 import { EXTENSION } from '../../mpc/formats/x509-ids.ts';
 import { readPurposes, readUsages } from '../../mpc/formats/x509-rights.ts';
@@ -55,8 +56,9 @@ export function isIssuedBy(child: SignedCertificate, parent: SignedCertificate):
   }
 }
 
-export const isRoot = (certificate: SignedCertificate): boolean =>
-  isIssuedBy(certificate, certificate);
+export const isRoot = memoizeWeak((certificate: SignedCertificate): boolean =>
+  isIssuedBy(certificate, certificate),
+);
 
 /** Returns every path that ends at a root, or at a certificate whose issuer is not in `all`. */
 export function pathsFrom(

@@ -69,7 +69,9 @@ export const altNameText = (tag: number, content: Uint8Array): string =>
 
 const IP_ADDRESS = z.union([z.ipv4(), z.ipv6()]);
 
-export const isIpAddress = (text: string): boolean => IP_ADDRESS.safeParse(text).success;
+/** A failed parse is slow, so host names are ruled out first. */
+export const isIpAddress = (text: string): boolean =>
+  /^[\da-f:.]+$/i.test(text) && IP_ADDRESS.safeParse(text).success;
 
 /**
  * TLS clients may read a common name as a host name, which is case-insensitive. Servers read it as a

@@ -1,6 +1,7 @@
 /** ACME with compromised, frozen and crashing hosts, and under floods. */
 import { describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
+import { caSync } from '../../../src/ca/service/messages.ts';
 import { MINUTE_MS } from '../../../src/ca/types.ts';
 import { testCa } from '../support.ts';
 import { type AcmeClient, base64url, csrPayload, succeeded } from './client.ts';
@@ -55,6 +56,13 @@ describe('a compromised serving host', () => {
     const signed = client.jws(finalize, csrPayload(['wiki.lab']));
     const wanted = messageOf(client.jws(finalize, csr));
     await expect(propose(wanted, signed)).rejects.toThrow("exactly the order's names");
+  });
+
+  it('cannot use a CSR that was just verified for another order', async () => {
+    const { client, validated, messageOf } = await acmeWorld();
+    const [wiki, db] = [await validated('wiki.lab'), await validated('db.lab')];
+    messageOf(client.jws(wiki.finalize, wiki.csr));
+    expect(() => messageOf(client.jws(db.finalize, wiki.csr))).toThrow("exactly the order's names");
   });
 
   it("cannot validate its own order by giving a client that order's token", async () => {
@@ -227,6 +235,22 @@ describe('failover', () => {
     };
     const { json } = succeeded(await (await validated('wiki.lab')).finish());
     expect((await client.post(json.certificate)).outcome).toBe('200');
+  });
+
+  it('waits for one other holder to store a certificate, and sends it once', async () => {
+    const { lab, b, c, validated } = await acmeWorld();
+    const { finish } = await validated('wiki.lab');
+    let copies = 0;
+    caSync.handle(b.deps.direct, async (_, request) => {
+      await new Promise<void>((done) => lab.time.at(1_000, done));
+      if (request.op === 'add-certificates') copies++;
+      return b.ca.respond(request);
+    });
+    c.handlers!.set('ca/sync', never);
+    const start = lab.now;
+    succeeded(await finish());
+    expect(copies).toBe(1);
+    expect(lab.now - start).toBeLessThan(3_000);
   });
 
   it('gives the same certificate on every host, even before it has replicated', async () => {

@@ -58,7 +58,7 @@ describe('an order', () => {
   it('causes no status requests if one holder serves all of it', async () => {
     const world = await acmeWorld();
     await issue(world, 'wiki.lab');
-    expect(world.peerRequests).toEqual(['validate', 'validate', 'copy', 'copy']);
+    expect(world.peerRequests).toEqual(['validate', 'validate']);
   });
 
   it('can have 20 names of the greatest length', async () => {

@@ -56,7 +56,7 @@ export async function acmeWorld({
       direct: {
         ...direct,
         request(peer, topic, body) {
-          peerRequests.push(topic === 'ca/acme' ? caAcme.request.decode(body).op : 'copy');
+          peerRequests.push(caAcme.request.decode(body).op);
           return direct.request(peer, topic, body);
         },
       },

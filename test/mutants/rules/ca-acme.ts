@@ -201,4 +201,28 @@ export default [
     test: 'test/frontends/acme.test.ts',
     title: 'limits the rate',
   },
+  {
+    rule: 'A cached CSR counts only for its own order',
+    file: 'src/ca/acme/certificate.ts',
+    snippet: '[encoded, csr]',
+    replacement: '[csr]',
+    test: 'test/ca/acme/faults.test.ts',
+    title: 'just verified for another order',
+  },
+  {
+    rule: 'A cached certificate counts only for its own public key',
+    file: 'src/ca/acme/certificate.ts',
+    snippet: 'order.encoded, publicKey]',
+    replacement: 'order.encoded]',
+    test: 'test/ca/acme/faults.test.ts',
+    title: 'gets only the certificate that the client requested',
+  },
+  {
+    rule: 'Finalize waits for a second copy of the certificate',
+    file: 'src/ca/service/review.ts',
+    snippet: 'await copied',
+    replacement: 'void copied',
+    test: 'test/ca/acme/faults.test.ts',
+    title: 'waits for one other holder',
+  },
 ];
