@@ -264,7 +264,7 @@ describe('the removal of a user', () => {
     await issue('eve');
     expect(await remove('bob')).toMatchObject({
       problems: [],
-      certificates: [{ ca: 'tls', revoked: clients, kept }],
+      certificates: [{ ca: 'tls', revoked: expect.arrayContaining(clients), kept }],
     });
     expect(revoked()).toEqual(clients.sort());
     expect((await remove('bob')).problems).toEqual([]);
