@@ -10,6 +10,8 @@ import type { CaConfig, KeyInfo } from '../mpc/types.ts';
 export const MINUTE_MS = 60_000;
 export const HOUR_MS = 60 * MINUTE_MS;
 export const DAY_MS = 24 * HOUR_MS;
+/** The largest tolerated difference between two hosts' clocks. */
+export const CLOCK_SKEW_MS = 10 * MINUTE_MS;
 const MIB = 1_048_576;
 
 export const CA_LIMITS = {

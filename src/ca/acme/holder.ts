@@ -3,9 +3,11 @@
  * because the host that serves the client may be compromised.
  * @module
  */
+
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
+import { SingleFlight } from '../../base/single-flight.ts';
 import { isHolder } from '../../mpc/keys/key-entry.ts';
 import type { Authority } from '../service/authority.ts';
 import type { CaDeps } from '../service/ports.ts';
@@ -42,7 +44,7 @@ export class Holder {
   readonly #deps: HolderDeps;
   /** Clients withdraw their responses before they finalize, so the results must be kept. */
   readonly #passed: BoundedMap<Serial, readonly Result[]>;
-  readonly #running = new Map<string, Promise<void>>();
+  readonly #running = new SingleFlight<string>();
 
   constructor(authority: Authority, deps: HolderDeps) {
     this.#authority = authority;
@@ -114,7 +116,7 @@ export class Holder {
     // Each host waits in its own queue, so that a busy one cannot fail another's request.
     await probeLimit.run(from, async () => {
       if (this.results(order.serial).some((known) => isSameChallenge(known, challenge))) return;
-      await this.#singleFlight(path, probe);
+      await this.#running.run(path, probe);
     });
   }
 
@@ -126,13 +128,7 @@ export class Holder {
       if ((await this.certificate(order.serial)) === undefined)
         await this.#authority.issue(message, { claim, timeoutMs: SIGN_TIMEOUT_MS }, NEVER);
     };
-    await this.#deps.signLimit.run(from, () => this.#singleFlight(request.path, sign));
-  }
-
-  #singleFlight(path: string, task: () => Promise<void>): Promise<void> {
-    const running = this.#running.get(path) ?? task().finally(() => this.#running.delete(path));
-    this.#running.set(path, running);
-    return running;
+    await this.#deps.signLimit.run(from, () => this.#running.run(request.path, sign));
   }
 
   #rebuild(request: SignedRequest, order: Order): Uint8Array {

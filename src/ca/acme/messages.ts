@@ -2,14 +2,16 @@
  * The messages from the host that serves an ACME client to the CA's holders.
  * @module
  */
+
 import { z } from 'zod';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS, TOPIC_BUDGETS } from '../../base/budgets.ts';
 import { field, wireObject } from '../../base/codec.ts';
 import { messageCodec, rpc } from '../../base/rpc.ts';
+import { ACME_CHALLENGES } from '../../mpc/policy/formats/x509-limits.ts';
 import { certificateField, serialField } from '../state/rows.ts';
 import { MAX_NAMES } from './order.ts';
-import { CHALLENGE_TYPES, FAILURE_TYPES } from './ports.ts';
+import { FAILURE_TYPES } from './ports.ts';
 
 export const DETAIL_LENGTH = 512;
 
@@ -26,7 +28,7 @@ export type HolderRequest = z.infer<typeof requestSchema>;
 const resultSchema = wireObject({
   /** The position of the name in the order. */
   index: field.uint,
-  type: z.enum(CHALLENGE_TYPES),
+  type: z.enum(ACME_CHALLENGES),
   failure: wireObject({
     type: z.enum(FAILURE_TYPES),
     detail: field.text(DETAIL_LENGTH),
@@ -36,7 +38,7 @@ const resultSchema = wireObject({
 export type Result = z.infer<typeof resultSchema>;
 
 const reportSchema = wireObject({
-  results: z.array(resultSchema).max(MAX_NAMES * CHALLENGE_TYPES.length),
+  results: z.array(resultSchema).max(MAX_NAMES * ACME_CHALLENGES.length),
   certificate: certificateField.optional(),
 });
 /** A holder's state of one order. It is the response to every request. */

@@ -8,13 +8,12 @@ import type { KeyId } from '../../base/brands.ts';
 import { taggedHash, taggedHashHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import type { Env } from '../../base/ports.ts';
-import { HOUR_MS, MINUTE_MS, type Serial } from '../types.ts';
+import { CLOCK_SKEW_MS, HOUR_MS, type Serial } from '../types.ts';
 import { fromBase64Url, readJson, type SignedRequest, toBase64Url } from './jws.ts';
 import { Problem } from './problem.ts';
 
 export const MAX_NAMES = 20;
 export const ORDER_LIFETIME_MS = HOUR_MS;
-const CLOCK_SKEW_MS = 10 * MINUTE_MS;
 
 export interface Order {
   /** The order as it appears in URLs. */

@@ -2,9 +2,9 @@
  * The port through which a holder checks an ACME challenge on the network.
  * @module
  */
+import { ACME_CHALLENGES } from '../../mpc/policy/formats/x509-limits.ts';
 
-export const CHALLENGE_TYPES = ['http-01', 'tls-alpn-01', 'dns-01'] as const;
-export type ChallengeType = (typeof CHALLENGE_TYPES)[number];
+export type ChallengeType = (typeof ACME_CHALLENGES)[number];
 
 /** The time limit of one probe, including name resolution and redirects. */
 export const PROBE_TIMEOUT_MS = 10_000;

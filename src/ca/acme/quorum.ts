@@ -3,12 +3,14 @@
  * lie or never respond, so results need a quorum, and certificates are verified.
  * @module
  */
+
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { deadline } from '../../base/deadline.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { unlessAborted } from '../../base/pause.ts';
 import { isHolder } from '../../mpc/keys/key-entry.ts';
+import { ACME_CHALLENGES } from '../../mpc/policy/formats/x509-limits.ts';
 import type { CaDeps } from '../service/ports.ts';
 import type { CaState } from '../state/ca-state.ts';
 import type { Serial } from '../types.ts';
@@ -16,7 +18,7 @@ import { type Holder, isSameChallenge, REMEMBERED_ORDERS, SIGN_TIMEOUT_MS } from
 import type { SignedRequest } from './jws.ts';
 import { caAcme, DETAIL_LENGTH, type HolderRequest, type Report, type Result } from './messages.ts';
 import type { Order } from './order.ts';
-import { CHALLENGE_TYPES, PROBE_TIMEOUT_MS } from './ports.ts';
+import { PROBE_TIMEOUT_MS } from './ports.ts';
 import { isRateLimit, Problem, publicText } from './problem.ts';
 
 /** Some clients wait only 15 seconds for a response. */
@@ -192,7 +194,7 @@ export class Quorum {
   #tally(survey: Survey, index: number): Verdict | undefined {
     const { threshold, parties } = this.#state.key;
     let invalid: Verdict | undefined;
-    for (const type of CHALLENGE_TYPES) {
+    for (const type of ACME_CHALLENGES) {
       const votes = [...survey.results].flatMap(([peer, results]) => {
         const result = results.find((one) => isSameChallenge(one, { index, type }));
         return result ? [{ peer, failure: result.failure }] : [];

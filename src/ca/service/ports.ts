@@ -6,7 +6,7 @@ import type { KeyId, PeerId } from '../../base/brands.ts';
 import type { Direct, Env } from '../../base/ports.ts';
 import type { AuthorityRequest } from '../../mpc/policy/authority.ts';
 import type { Evidence } from '../../mpc/policy/guard.ts';
-import type { CaState, CaStateDeps } from '../state/ca-state.ts';
+import type { CaStateDeps } from '../state/ca-state.ts';
 import type { ManagedKey } from '../types.ts';
 
 /** The client behind a signature. The CA's own messages have none. */
@@ -38,11 +38,7 @@ export interface CaDeps extends Env, CaStateDeps {
    * @returns the account's thumbprint.
    * @throws REFUSED_BY_POLICY.
    */
-  readonly reviewOrder: (
-    ca: CaState,
-    request: AuthorityRequest,
-    jws: Uint8Array,
-  ) => Promise<string>;
+  readonly reviewOrder: (request: AuthorityRequest, jws: Uint8Array) => Promise<string>;
   /** Raises the data format. */
   readonly beforeFirstRow: () => Promise<void>;
 }

@@ -3,6 +3,7 @@
  * with range digests repairs what was missed. Receivers verify everything, so no peer is trusted.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { taggedHashHex, toHex } from '../../base/bytes.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
@@ -13,6 +14,7 @@ import {
   digestsToWire,
   rootHash,
 } from '../../base/reconciliation.ts';
+import { SingleFlight } from '../../base/single-flight.ts';
 import { isHolder } from '../../mpc/keys/key-entry.ts';
 import type { CaState } from '../state/ca-state.ts';
 import { INVENTORY_TAG, type Issued } from '../state/inventory.ts';
@@ -31,8 +33,8 @@ type Summary = NonNullable<SyncResponse['summary']>;
 export class Replication {
   readonly #state: CaState;
   readonly #deps: CaDeps;
-  readonly #listPulls = new Map<PeerId, Promise<Summary>>();
-  readonly #pulls = new Map<PeerId, Promise<void>>();
+  readonly #listPulls = new SingleFlight<PeerId, Summary>();
+  readonly #pulls = new SingleFlight<PeerId>();
   /** The peers that were not waiting when this host fetched all their lists. */
   readonly #sources = new Set<PeerId>();
 
@@ -111,7 +113,7 @@ export class Replication {
 
   /** Fetches everything that this host lacks. */
   pull(peer: PeerId): Promise<void> {
-    return singleFlight(this.#pulls, peer, async () => {
+    return this.#pulls.run(peer, async () => {
       const theirs = await this.#pullLists(peer);
       const ours = this.#summary();
       if (theirs.chain !== ours.chain) await this.#pullChain(peer);
@@ -160,7 +162,7 @@ export class Replication {
 
   #pullLists(peer: PeerId): Promise<Summary> {
     const { lists } = this.#state;
-    return singleFlight(this.#listPulls, peer, async () => {
+    return this.#listPulls.run(peer, async () => {
       const { summary } = await this.call(peer, { op: 'summary' });
       if (summary === undefined) throw new BzzzError('BAD_MESSAGE', 'the CA summary is missing');
       const [hasLists, peerHasLists] = [lists.state.lists.length > 0, summary.lists.length > 0];
@@ -226,15 +228,4 @@ export class Replication {
     }
     return page;
   }
-}
-
-/** Lets concurrent callers share one run for each peer. */
-function singleFlight<T>(
-  running: Map<PeerId, Promise<T>>,
-  peer: PeerId,
-  run: () => Promise<T>,
-): Promise<T> {
-  const result = running.get(peer) ?? run().finally(() => running.delete(peer));
-  running.set(peer, result);
-  return result;
 }

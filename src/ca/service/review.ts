@@ -72,7 +72,7 @@ export class Reviewer {
       this.#leaf(message, leaf.serial, basis, { source, via, by: caller });
     if (listener) return clear({ kind: 'upkeep' }, 'listener', '');
     if (claim?.kind !== 'acme') return clear({ kind: 'manual' }, 'manual', by);
-    const account = await this.#deps.reviewOrder(this.#state, request, claim.jws);
+    const account = await this.#deps.reviewOrder(request, claim.jws);
     return clear({ kind: 'acme', account }, 'acme', account);
   }
 

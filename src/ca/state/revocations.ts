@@ -7,17 +7,15 @@ import { compareText, equalBytes, taggedHashHex } from '../../base/bytes.ts';
 import {
   CA_LIMITS,
   type CaFormat,
+  CLOCK_SKEW_MS,
   DAY_MS,
   HOUR_MS,
   type ListContent,
   type ManagedKey,
-  MINUTE_MS,
   type Revocations,
   type Serial,
 } from '../types.ts';
 
-/** Lists are backdated by the largest tolerated difference between clocks. */
-const BACKDATE_MS = 10 * MINUTE_MS;
 /** An entry outlasts the longest possible certificate by this much. */
 const MARGIN_MS = 8 * DAY_MS;
 
@@ -119,10 +117,13 @@ export function nextList(
   );
 }
 
-/** The time of the next list, which may be in the future. @param above a number to exceed. */
+/**
+ * The time of the next list. It is backdated, but a burst of lists can push it into the future.
+ * @param above a number to exceed.
+ */
 export const nextListTime = ({ newest }: RevocationState, wallMs: number, above = 0n): number =>
   Math.max(
-    Math.floor((wallMs - BACKDATE_MS) / 1_000) * 1_000,
+    Math.floor((wallMs - CLOCK_SKEW_MS) / 1_000) * 1_000,
     (newest?.from ?? 0) + 1_000,
     listTime(above) + 1_000,
   );

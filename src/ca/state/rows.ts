@@ -10,6 +10,8 @@ import { messageCodec } from '../../base/rpc.ts';
 import { CA_LIMITS, type CaFormat, type ManagedKey } from '../types.ts';
 
 export const CA_TABLE = 'ca';
+/** Maps each host name of the listener to the CA that owns it. */
+export const CA_NAMES_TABLE = 'ca-names';
 
 export const ROWS = {
   /** Present once this host serves the CA. */

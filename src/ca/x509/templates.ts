@@ -12,7 +12,7 @@ import { publicKeyInfo, signatureAlgorithm } from '../../mpc/formats/x509-key.ts
 import { type Certificate, type Extension, encodeTime } from '../../mpc/formats/x509-parts.ts';
 import { encodeRequest } from '../../mpc/formats/x509-request.ts';
 import type { X509CaConfig } from '../../mpc/types.ts';
-import { type Chain, DAY_MS, type ManagedKey, MINUTE_MS } from '../types.ts';
+import { type Chain, CLOCK_SKEW_MS, DAY_MS, type ManagedKey } from '../types.ts';
 import {
   authorityKeyId,
   BACKDATE_MS,
@@ -40,8 +40,6 @@ export const isX509Key = <Key extends Pick<ManagedKey, 'ca'>>(
 
 export const MAX_ROOT_DAYS = 7_305;
 export const LISTENER_LIFETIME_MS = 7 * DAY_MS;
-/** The largest tolerated difference between two hosts' clocks. */
-const CLOCK_SKEW_MS = 10 * MINUTE_MS;
 
 export function signerOf({ name, suite, groupKey }: X509Key): SigningKey {
   if (suite === 'ed25519' || suite === 'ecdsa-p256') return { suite, groupKey };

@@ -22,6 +22,7 @@ import type { KeyId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock, KeyValue } from '../../base/ports.ts';
 import type { CaState } from '../../ca/state/ca-state.ts';
+import { CA_NAMES_TABLE } from '../../ca/state/rows.ts';
 import type { Keystore, StoredShare } from '../../mpc/keys/keystore.ts';
 import { RECOVERY_TABLE } from '../../mpc/protection/protection.ts';
 import { SEALS_TABLE } from '../../mpc/redundancy/seal-rows.ts';
@@ -69,7 +70,7 @@ const ROWS: readonly (readonly [table: string, prefix: string])[] = [
   // Seal sets and host seals, which only recovery keys can open.
   [SEALS_TABLE, ''],
   // The CA to which each name of the listener belongs.
-  ['ca-names', ''],
+  [CA_NAMES_TABLE, ''],
   // Members' addresses.
   ['network', ''],
 ];

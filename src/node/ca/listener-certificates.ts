@@ -20,7 +20,7 @@ import type { Authorities } from '../../ca/service/authorities.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import { HOUR_MS, MINUTE_MS } from '../../ca/types.ts';
 import { serialFrom } from '../../ca/x509/fields.ts';
-import { pemText, readSignedCertificate, type SignedCertificate } from '../../ca/x509/pem.ts';
+import { pemChain, readSignedCertificate, type SignedCertificate } from '../../ca/x509/pem.ts';
 import {
   isX509Key,
   listenerMessage,
@@ -207,7 +207,7 @@ class Site {
       return `${this.name} is one of this host's own names, which keep their certificate`;
     const publicKey = createPublicKey(identity.key).export({ type: 'spki', format: 'der' });
     const serve = (leaf: Uint8Array) => {
-      const cert = [leaf, ...chain.certificates].map((one) => pemText('certificate', one)).join('');
+      const cert = pemChain([leaf, ...chain.certificates]);
       return { context: createSecureContext({ cert, key: identity.key }), pin: identity.pin };
     };
     const wallMs = clock.wallMs();

@@ -75,7 +75,7 @@ export async function acmeWorld({
       },
     });
     servers.set(host, server);
-    host.reviewOrder = (_, request, jws) => server.reviewOrder(request, jws);
+    host.reviewOrder = (request, jws) => server.reviewOrder(request, jws);
   }
   for (const host of lab.hosts) serve(host);
 
