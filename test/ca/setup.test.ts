@@ -27,6 +27,32 @@ describe('a new CA', () => {
     ]);
   });
 
+  it.each([
+    '.lab',
+    '*.',
+    'a.*.lab',
+    'a.lab.',
+    'https://a.lab',
+    'a.lab:443',
+    '10.0.0.0/8',
+    'fd00::/8',
+    'a.lab b.lab',
+  ])('refuses the name %s, which matches no server', (name) => {
+    expect(() => plan({ names: [name] })).toThrow('for --names');
+  });
+
+  it.each([
+    'nas',
+    '10.0.0.5',
+    'fd00::7',
+    'uri:spiffe://lab/1',
+    'email:a@lab',
+    'O=Lab Inc.',
+    'A. B. Smith',
+  ])('accepts the name %s', (name) => {
+    expect(plan({ names: [name] }).allow[0]).toContain(`dns=${name},`);
+  });
+
   it('issues only user certificates for SSH', () => {
     expect(plan({ principals: ['deploy', 'ops'] })).toEqual({
       suite: 'ed25519',

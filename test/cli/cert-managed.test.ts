@@ -148,6 +148,17 @@ it('ca and request use the configured subject, even after the root has expired',
   await fails('ca tls --subject Other --out -', 'cannot change');
 });
 
+it('names the option or command that would work', async () => {
+  const { fails, hosts, file } = await setUp();
+  await fails(`${ISSUE} --days 31`, 'use --days 30');
+  await fails('revoke wiki.lab', '--name NAME');
+  writeFileSync(file, aged(7));
+  serve(hosts, { view: { ...VIEW, allow: ['x509:dns=*.lab,max=5d'] } });
+  await fails('renew FILE', 'use --days 5');
+  serve(hosts, { view: { ...VIEW, allow: VIEW.allow.slice(0, 1) } });
+  await fails('renew FILE', 'use an ACME client');
+});
+
 describe('renew', () => {
   it('replaces only the certificate, once, and then runs the program', async () => {
     const old = decodeLeaf(aged(6.1), '');

@@ -148,6 +148,13 @@ describe.skipIf(lacks('openssl'))('a managed CA', () => {
     expect((await run(adopt)).stderr).toContain("does not end with the CA's root");
     certify('root', 20);
     await json(adopt);
+    expect((await run('cert ca mca-sub --out @sub.crt')).stderr).toContain('cert request mca-sub');
+    // Without --ca-cert, a renewed certificate is read from KEY.crt.
+    certify('root', 25);
+    writeFileSync(join(dir, 'mca-sub.crt'), read('chain.crt'));
+    const cwd = process.cwd();
+    process.chdir(dir);
+    await json('cert adopt mca-sub').finally(() => process.chdir(cwd));
     expect((await run('cert show mca-sub --out -')).stdout).toBe(
       read('sub.crt') + read('root.crt'),
     );

@@ -40,12 +40,24 @@ function limitsOf(form: string, name: string, option: string, values: readonly s
   });
 }
 
+/** Other CAs' notations, and typos. A rule would take them literally, and match no server. */
+const NAME_MISTAKES: readonly (readonly [pattern: RegExp, hint: string])[] = [
+  [/.\*|^\*(?!\..)/, "a * must be the whole first label, as in '*.lab', and matches one label"],
+  [/^\./, "specify the hosts of a domain as '*.lab', which matches one label"],
+  [/^[\w*.-]+\.$/, 'remove the final dot'],
+  [
+    /^\w+:\/\/|^[\w*.-]+:\d+$/,
+    'specify a host name without a scheme or port, or a URI as uri:spiffe://lab/wiki',
+  ],
+  [/^(?:[\d.]+|[\da-f]*:[\da-f:]+)\/\d+$/i, 'subnets are not supported; list each IP address'],
+  [/^[\w*-]+(?:\.[\w-]+)+[\s;]+[\w-]+\./, 'separate the names with commas'],
+];
+
 function x509Rules(names: readonly string[], options: Issuance): readonly string[] {
   const { acme, max = acme === undefined ? '90d' : undefined, challenges = ['any'] } = options;
-  const misplaced = names.find((name) => name.replace(/^\*\.(?=.)/, '').includes('*'));
-  if (misplaced !== undefined) {
-    const hint = "a * must be the whole first label, as in '*.lab', and matches one label";
-    throw invalid(`invalid value ${JSON.stringify(misplaced)} for --names`, hint);
+  for (const name of names) {
+    const [, hint] = NAME_MISTAKES.find(([pattern]) => pattern.test(name)) ?? [];
+    if (hint) throw invalid(`invalid value ${JSON.stringify(name)} for --names`, hint);
   }
   const rule = (option: string, lifetime: string, ...more: readonly string[]): string =>
     `x509:${[

@@ -12,7 +12,7 @@ import { lifetimeOf, valuesOf } from '../../mpc/policy/formats/limit.ts';
 import { covers } from '../../mpc/policy/formats/limits.ts';
 import { whyNotAllowed } from '../../mpc/policy/formats/rules.ts';
 import type { FormatRule, KeyInfo } from '../../mpc/types.ts';
-import { caRefusal, HOUR_MS, MINUTE_MS } from '../types.ts';
+import { HOUR_MS, MINUTE_MS } from '../types.ts';
 
 /** For servers whose clocks are behind. */
 const BACKDATE_MS = 5 * MINUTE_MS;
@@ -126,5 +126,8 @@ export function allowedSshMessage(
     reasons.add(why);
   }
   const why = [...reasons].join('; under another rule, ') || 'it allows none of your principals';
-  throw caRefusal('ca', `CA ${ca.name} cannot issue this certificate: ${why}`);
+  throw new BzzzError('REFUSED_BY_POLICY', `CA ${ca.name} cannot issue this certificate: ${why}`, {
+    hint: `see the CA's rules with \`bzzz cert show ${ca.name}\`, and your own with \`bzzz whoami\``,
+    details: { rule: 'ca' },
+  });
 }

@@ -10,7 +10,8 @@ import { altNameText, readAltNames } from '../../mpc/formats/x509-names.ts';
 import { type Certificate, serialText } from '../../mpc/formats/x509-parts.ts';
 import { lifetimeOf } from '../../mpc/policy/formats/limit.ts';
 import { whyNotAllowed } from '../../mpc/policy/formats/rules.ts';
-import { caRefusal, DAY_MS, type ManagedKey } from '../types.ts';
+import { isAcmeRule } from '../../mpc/policy/formats/x509-limits.ts';
+import { DAY_MS, type ManagedKey } from '../types.ts';
 import { type CheckedPath, checkPath, type Path } from './chain.ts';
 import { extensionOf, subjectText, timeText, type Validity, validityFrom } from './fields.ts';
 import type { Named } from './name-constraints.ts';
@@ -61,15 +62,23 @@ export const pathWarnings = ({ path, warnings }: CheckedPath, leaf: Named): read
     : []),
 ];
 
-const refusal = ({ name }: X509Key, problem: string): BzzzError =>
-  caRefusal('ca', `CA ${name} cannot sign this certificate: ${problem}`);
+const refusal = ({ name }: X509Key, problem: string, hint: string): BzzzError =>
+  new BzzzError('REFUSED_BY_POLICY', `CA ${name} cannot sign this certificate: ${problem}`, {
+    hint,
+    details: { rule: 'ca' },
+  });
+
+const requestHint = ({ name, allow }: IssuingKey): string =>
+  allow?.every(isAcmeRule)
+    ? `use an ACME client, or allow manual issuance with \`bzzz cert adopt ${name} --names LIST --acme DURATION --max DURATION\``
+    : `see \`bzzz cert show ${name}\`, and issue a certificate with another --san, --subject or --purpose`;
 
 /** Returns the largest `max` of the rules that allow the certificate. */
 function longestLifetime(key: IssuingKey, message: Uint8Array, wallMs: number): number {
   const { allow = [] } = key;
   const parsed = parseMessage({ ...signerOf(key), message });
   const problem = whyNotAllowed(allow, parsed, wallMs);
-  if (problem !== undefined) throw refusal(key, problem);
+  if (problem !== undefined) throw refusal(key, problem, requestHint(key));
   return Math.max(
     ...allow.filter((rule) => !whyNotAllowed([rule], parsed, wallMs)).map(lifetimeOf),
   );
@@ -89,15 +98,26 @@ export function draftLeaf(
   const [ca] = path;
   const extensions = withIssuerExtensions(key, request.extensions);
   const lasting = (ms: number) => ({ ...request, ...validityFrom(wallMs, ms), serial, extensions });
-  const wanted =
-    request.lifetimeMs ?? longestLifetime(key, certificateMessage(key, lasting(0)), wallMs);
+  const longest = () => longestLifetime(key, certificateMessage(key, lasting(0)), wallMs);
+  const wanted = request.lifetimeMs ?? longest();
   const isShortened = request.lifetimeMs === undefined && wallMs + wanted > ca.until;
   const certificate = lasting(isShortened ? ca.until - wallMs : wanted);
   checkExpiry(certificate, ca, wallMs);
   const message = certificateMessage(key, certificate);
   const checked = checkPath(path, certificate, wallMs);
   const problem = leafProblem(key, message) ?? checked.errors[0];
-  if (problem !== undefined) throw refusal(key, problem);
+  if (problem !== undefined) throw refusal(key, problem, requestHint(key));
+  const denial = whyNotAllowed(
+    key.allow ?? [],
+    parseMessage({ ...signerOf(key), message }),
+    wallMs,
+  );
+  if (denial !== undefined) {
+    // This throws unless the lifetime is the only obstacle.
+    const days = Math.floor(longest() / DAY_MS);
+    const hint = days > 0 ? `use --days ${days}` : 'use `bzzz cert issue` without --days';
+    throw refusal(key, denial, hint);
+  }
   const warnings = [...pathWarnings(checked, certificate)];
   if (isShortened)
     warnings.push(

@@ -4,6 +4,7 @@
  * @module
  */
 import { toBase64 } from '../../../base/base64.ts';
+import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { adoptChain, checkEarlierLists, readEarlierList } from '../../../ca/key/adoption.ts';
 import { type FormatKey, formatOf } from '../../../ca/key/format.ts';
@@ -17,7 +18,7 @@ import {
 import { PAGE } from '../../../ca/service/messages.ts';
 import type { SignedList } from '../../../ca/state/revocations.ts';
 import { CA_LIMITS, type Chain } from '../../../ca/types.ts';
-import { decodeOne } from '../../../ca/x509/pem.ts';
+import { decodeCertificates, decodeOne } from '../../../ca/x509/pem.ts';
 import { caPublicKey, isX509Key, type X509Key } from '../../../ca/x509/templates.ts';
 import { caFromJson, caToJson } from '../../../mpc/ca-json.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -63,6 +64,15 @@ async function readCrl(context: Context, key: X509Key, path: string): Promise<Si
   });
 }
 
+/** Whether the file has a later certificate for the same key. It may be missing or unrelated. */
+async function hasRenewal(context: Context, file: string, storedPem: string): Promise<boolean> {
+  const [old] = decodeCertificates(Buffer.from(storedPem), "the CA's chain");
+  const all = await readCertificates(context, file).catch(() => []);
+  return all.some(
+    (one) => old && equalBytes(one.publicKey, old.publicKey) && one.until > old.until,
+  );
+}
+
 async function x509Adoption(
   context: Context,
   found: CaKey,
@@ -81,7 +91,10 @@ async function x509Adoption(
     throw new BzzzError('NOT_FOUND', `CA certificate ${file} not found`, { hint });
   };
   const { ca, chain } =
-    current && stored?.chain && options.caCert === undefined
+    current &&
+    stored?.chain &&
+    options.caCert === undefined &&
+    !(await hasRenewal(context, file, stored.chain.pem))
       ? { ca: current, chain: undefined }
       : adoptChain(base, await readCertificates(context, file).catch(explain), file, Date.now());
   const key = { ...base, ca: { ...ca, ...url } };

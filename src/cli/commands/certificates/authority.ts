@@ -58,6 +58,12 @@ async function findSubject(context: Context, name: string, options: RequestOptio
 
 async function managedRoot(ca: ManagedCa, days: number) {
   const key = x509KeyOf(ca);
+  if (key.ca.root !== undefined) {
+    throw new BzzzError('BAD_REQUEST', `CA ${key.name} is an intermediate CA`, {
+      why: 'only its issuer can renew its certificate',
+      hint: `have the output of \`bzzz cert request ${key.name}\` signed, then run \`bzzz cert adopt ${key.name} --ca-cert FILE\``,
+    });
+  }
   const [old] = await storedPath(ca, { mayBeExpired: true }).catch((thrown: unknown) => {
     // An interrupted `cert init` leaves a CA without a root.
     if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return [];
@@ -84,9 +90,9 @@ export async function createRoot(
     if (old === undefined || !equalBytes(old.publicKey, publicKey)) return false;
     return equalBytes(old.subject, subject) && equalBytes(old.issuer, subject);
   };
+  const renewal = managed && (await managedRoot(managed, options.days));
   const out = options.out ?? `${key.name}.crt`;
   const write = await openOutput(context, out, 'certificate', isRenewal, true);
-  const renewal = managed && (await managedRoot(managed, options.days));
   const root = renewal?.root ?? {
     ...validFor(options.days),
     serial: randomSerial(),

@@ -4,7 +4,7 @@
  */
 
 import { counted } from '../../../base/counted.ts';
-import { BzzzError } from '../../../base/errors.ts';
+import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { decodeList } from '../../../ca/key/format.ts';
 import { readList, type SignedList } from '../../../ca/state/revocations.ts';
 import { CA_LIMITS, DAY_MS } from '../../../ca/types.ts';
@@ -26,6 +26,16 @@ export interface RevokeFlags extends Partial<RevokeOptions> {
 }
 
 const DAYS = CA_LIMITS.listValidityMs / DAY_MS;
+
+/** Other CAs' commands take a serial number or a name in place of the file. */
+function explainMissing(thrown: unknown): never {
+  const { code, message } = toBzzzError(thrown);
+  if (code !== 'NOT_FOUND') throw thrown;
+  throw new BzzzError(code, message, {
+    why: 'no such file or directory',
+    hint: 'check the path, or use --ca KEY with --serial NUMBER or --name NAME',
+  });
+}
 
 const usage = (message: string, hint: string): BzzzError =>
   new BzzzError('BAD_USAGE', message, { hint });
@@ -181,7 +191,8 @@ export async function revokeCommand(
     return revokeUnmanaged(context, found, paths, { days: DAYS, ...options, ca: found.name, crl });
   }
   const files: CertificateFile[] = [];
-  for (const path of paths) files.push(await readCertificateFile(context, path));
+  for (const path of paths)
+    files.push(await readCertificateFile(context, path).catch(explainMissing));
   const ca = named ?? (files[0] && (await issuerOf(context, files[0])));
   if (ca === undefined) throw usage('no CA was specified', 'add --ca KEY, or a certificate file');
   return revokeManaged(context, ca, files, options);
