@@ -76,16 +76,8 @@ export function decodeError(status: number, text: string): BzzzError {
       `the daemon returned HTTP status ${status} without an error message`,
     );
   }
-  const code = plainCode(String(error.code));
-  // Callers take this code for their own abort, so one host could silently end their work on all.
-  if (code === 'INTERRUPTED') {
-    return new BzzzError('DAEMON_UNREACHABLE', 'the daemon did not complete the request', {
-      why: String(error.message),
-      details: { sent: true },
-    });
-  }
   return BzzzError.fromShape({
-    code,
+    code: plainCode(String(error.code)),
     message: String(error.message),
     ...(typeof error.why === 'string' ? { why: error.why } : {}),
     ...(typeof error.try === 'string' ? { try: error.try } : {}),

@@ -295,6 +295,20 @@ describe('the removal of a user', () => {
     expect(revoked()).toEqual([]);
   });
 
+  it("revokes nothing on the word of a host that makes the others' searches fail", async () => {
+    const { a, b, c, lies, issue, remove, revoked } = await setUp();
+    const [real] = a.ca.state.inventory.bySerial(await issue('eve', ['server']));
+    const [from, until] = [real!.from, real!.until].map((ms) => new Date(ms).toISOString());
+    const entries = [{ ...real, from, until, role: 'client', state: 'valid', isDisputed: false }];
+    const page = { entries, next: null, silent: [], isComplete: true };
+    lies.set('GET /v1/ca/:key/certificates', page);
+    // This is the effect of feeding them more rows than a client accepts.
+    for (const { ca } of [b, c]) ca.search = () => Promise.reject(new BzzzError('TOO_LARGE', ''));
+    const { problems } = await remove('bob');
+    expect(revoked()).toEqual([]);
+    expect(problems.join()).toContain(`disagree about ${real!.serial}`);
+  });
+
   it('fails if the search is incomplete', async () => {
     const { lab, a, b, c, lies, remove } = await setUp();
     lab.crash(c);

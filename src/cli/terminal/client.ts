@@ -95,6 +95,15 @@ const STREAM_OPEN_MS = 30_000;
 const GROUP_HINT =
   'check the service with `sudo systemctl status bzzz`, or use `sudo bzzz` to bypass the group socket';
 
+/** Commands take INTERRUPTED for their own abort, so one host could silently end their work on all. */
+function withoutInterruption(thrown: unknown): unknown {
+  if (!(thrown instanceof BzzzError) || thrown.code !== 'INTERRUPTED') return thrown;
+  return new BzzzError('DAEMON_UNREACHABLE', 'the daemon did not complete the request', {
+    why: thrown.message,
+    details: { sent: true },
+  });
+}
+
 /** Each call opens its own connection. */
 export class ControlClient {
   readonly #options: ClientOptions;
@@ -222,12 +231,15 @@ export class ControlClient {
       this.#explain(thrown, timeout, `${method} ${path}`, limitMs);
     const attempt = async (): Promise<string> => {
       const response = await this.#open(method, path, { ...call, onProgress }, headers, signal);
-      if (response.headers['content-type'] === PROGRESS_TYPE) {
-        return readAfterProgress(response, (bytes) => onProgress('replicating', bytes));
+      try {
+        if (response.headers['content-type'] === PROGRESS_TYPE)
+          return await readAfterProgress(response, (bytes) => onProgress('replicating', bytes));
+        const text = await readText(response);
+        if ((response.statusCode ?? 0) >= 400) throw decodeError(response.statusCode ?? 0, text);
+        return text;
+      } catch (thrown) {
+        throw this.login && !signal.aborted ? withoutInterruption(thrown) : thrown;
       }
-      const text = await readText(response);
-      if ((response.statusCode ?? 0) >= 400) throw decodeError(response.statusCode ?? 0, text);
-      return text;
     };
     for (let wasLost = false; ; wasLost = true) {
       try {

@@ -71,7 +71,11 @@ export async function readFromWitnesses<T>(
   client: ControlClient,
   read: (host: ControlClient) => Promise<T>,
   isWhole: (response: T) => boolean = () => true,
-): Promise<{ readonly responses: readonly T[]; readonly isComplete: boolean }> {
+): Promise<{
+  readonly responses: readonly T[];
+  readonly isComplete: boolean;
+  readonly asked: number;
+}> {
   const witnesses = await client.witnesses();
   const hosts = witnesses?.length ? witnesses : [client];
   const responses: T[] = [];
@@ -93,7 +97,7 @@ export async function readFromWitnesses<T>(
   clearTimeout(grace);
   const interruption = errors.find(({ code }) => code === 'INTERRUPTED');
   if (interruption || responses.length === 0) throw interruption ?? mostTelling(errors);
-  return { responses, isComplete: isComplete() };
+  return { responses, isComplete: isComplete(), asked: hosts.length };
 }
 
 /**

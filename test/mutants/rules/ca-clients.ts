@@ -33,8 +33,8 @@ export default [
   },
   {
     rule: 'a host cannot pose as an interruption by the user',
-    file: 'src/client/responses.ts',
-    snippet: "code === 'INTERRUPTED'",
+    file: 'src/cli/terminal/client.ts',
+    snippet: 'this.login && !signal.aborted',
     replacement: 'false',
     test: 'test/cli/cert-lying-host.test.ts',
     title: 'claims an interruption',
@@ -54,5 +54,13 @@ export default [
     replacement: 'entry.until]',
     test: 'test/cli/cert-inventory.test.ts',
     title: 'was signed',
+  },
+  {
+    rule: 'the only witness that responds cannot choose the certificates to revoke',
+    file: 'src/cli/commands/certificates/inventory.ts',
+    snippet: 'asked === 1',
+    replacement: 'listings.length === 1',
+    test: 'test/cli/cert-revoke.test.ts',
+    title: 'on the word of a host',
   },
 ];

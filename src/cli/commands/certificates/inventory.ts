@@ -72,13 +72,16 @@ const isEnded = ({ state }: CertificateEntry): boolean =>
 const factsOf = (entry: CertificateEntry): string =>
   JSON.stringify([entry.subject, entry.names, entry.role, entry.until, entry.state]);
 
-/** Takes the union. A row is disputed unless two hosts agree on it, or only one has responded. */
-function mergeEntries(listings: readonly Listing[]): readonly CertificateEntry[] {
+/**
+ * Takes the union. A row is disputed unless two hosts agree on it, or only one was asked. The only
+ * host that responds is not trusted, because it can make the others' searches fail.
+ */
+function mergeEntries(listings: readonly Listing[], asked: number): readonly CertificateEntry[] {
   const rows = new Map<string, readonly CertificateEntry[]>();
   for (const entry of listings.flatMap(({ entries }) => entries))
     rows.set(rowOf(entry), [...(rows.get(rowOf(entry)) ?? []), entry]);
   return [...rows.values()].flatMap((reports) => {
-    if (listings.length === 1) return reports;
+    if (asked === 1) return reports;
     const agreed = reports
       .filter(({ isDisputed }) => !isDisputed)
       .find((one, i, all) => all.slice(0, i).some((other) => factsOf(other) === factsOf(one)));
@@ -97,13 +100,17 @@ export async function findCertificates(
   keyId: string,
   filter: Filter,
 ): Promise<Listing> {
-  const { responses: listings, isComplete } = await readFromWitnesses(
+  const {
+    responses: listings,
+    isComplete,
+    asked,
+  } = await readFromWitnesses(
     client,
     (host) => readPages(host, keyId, filter),
     (listing) => listing.isComplete,
   );
   return {
-    entries: mergeEntries(listings).toSorted((a, b) => compareText(a.until, b.until)),
+    entries: mergeEntries(listings, asked).toSorted((a, b) => compareText(a.until, b.until)),
     silent: [...new Set(listings.flatMap(({ silent }) => silent))],
     isComplete,
   };

@@ -52,7 +52,7 @@ async function revokeOn(
   if (entries.length > 0) report.certificates.push(record);
   if (kept.length > 0)
     report.warnings.push(
-      `these server certificates of CA ${name} were not revoked: ${entriesText(kept)}`,
+      `these server certificates of CA ${name} were not revoked, and may also work as client certificates: ${entriesText(kept)}; replace them, and run \`bzzz cert revoke --ca ${name} --user NAME\``,
     );
 
   if ((await confirmedStatus(ca)).isRetired) {
