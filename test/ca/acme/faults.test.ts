@@ -65,6 +65,13 @@ describe('a compromised serving host', () => {
     expect(() => messageOf(client.jws(db.finalize, wiki.csr))).toThrow("exactly the order's names");
   });
 
+  it('cannot use a certificate that was just built for another key', async () => {
+    const { client, validated, messageOf } = await acmeWorld();
+    const { finalize, csr } = await validated('wiki.lab');
+    const other = messageOf(client.jws(finalize, csrPayload(['wiki.lab'])));
+    expect(messageOf(client.jws(finalize, csr))).not.toEqual(other);
+  });
+
   it("cannot validate its own order by giving a client that order's token", async () => {
     const { client, newClient, published } = await acmeWorld();
     const mallory = await newClient();

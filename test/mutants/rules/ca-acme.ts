@@ -215,7 +215,7 @@ export default [
     snippet: 'order.encoded, publicKey]',
     replacement: 'order.encoded]',
     test: 'test/ca/acme/faults.test.ts',
-    title: 'gets only the certificate that the client requested',
+    title: 'just built for another key',
   },
   {
     rule: 'Finalize waits for a second copy of the certificate',
