@@ -2,7 +2,7 @@
  * The port through which a holder checks an ACME challenge on the network.
  * @module
  */
-import { ACME_CHALLENGES } from '../../mpc/policy/formats/x509-limits.ts';
+import type { ACME_CHALLENGES } from '../../mpc/policy/formats/x509-limits.ts';
 
 export type ChallengeType = (typeof ACME_CHALLENGES)[number];
 

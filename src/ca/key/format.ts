@@ -4,7 +4,7 @@
  */
 
 import { fileText } from '../../base/file-text.ts';
-import { type CaConfig } from '../../mpc/types.ts';
+import type { CaConfig } from '../../mpc/types.ts';
 import { sshFormat } from '../ssh/format.ts';
 import type { CaFormat, ManagedKey } from '../types.ts';
 import { x509Format } from '../x509/format.ts';

@@ -20,7 +20,7 @@ import { checkExpiry, pathWarnings } from '../../../ca/x509/issuance.ts';
 import { isSameName } from '../../../ca/x509/names.ts';
 import type { SignedCertificate } from '../../../ca/x509/pem.ts';
 import type { Context } from '../../terminal/context.ts';
-import { type CaKey } from './ca-key.ts';
+import type { CaKey } from './ca-key.ts';
 import { readCertificates } from './x509-files.ts';
 
 export interface IssuerOptions {

@@ -11,7 +11,7 @@ import { ALLOW, addNewKeyOptions, ruleList, THRESHOLD } from '../../terminal/key
 import type { AdoptOptions } from './adopt.ts';
 import type { InitOptions } from './init.ts';
 import type { ListOptions } from './list.ts';
-import { type SshOptions } from './ssh.ts';
+import type { SshOptions } from './ssh.ts';
 
 const addIssuanceOptions = (command: Command): Command =>
   command

@@ -4,7 +4,7 @@
  */
 
 import { readFile, stat } from 'node:fs/promises';
-import { BzzzError } from '../../../base/errors.ts';
+import type { BzzzError } from '../../../base/errors.ts';
 import { limitText } from '../../../base/size-text.ts';
 import {
   decodeCertificates,
