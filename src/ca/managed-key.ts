@@ -2,12 +2,14 @@
  * What follows for a managed CA from its key's configuration and history.
  * @module
  */
+import { BzzzError } from '../base/errors.ts';
 import { memoizeWeak } from '../base/memoize.ts';
 import { decodeChange } from '../mpc/certificate/consents.ts';
 import { initialHistory } from '../mpc/certificate/history.ts';
 import { parseMessage } from '../mpc/formats/parse-message.ts';
 import { isStandardSuite } from '../mpc/formats/types.ts';
 import type { KeyEntry } from '../mpc/keys/key-entry.ts';
+import { validateCa } from '../mpc/policy/ca-config.ts';
 import { ANY, lifetimeOf, valuesOf } from '../mpc/policy/formats/limit.ts';
 import { whyNotAllowed } from '../mpc/policy/formats/rules.ts';
 import { ACME_CHALLENGES, asValidated, isAcmeRule } from '../mpc/policy/formats/x509-limits.ts';
@@ -17,10 +19,22 @@ import type { ManagedKey } from './types.ts';
 
 const known = new WeakMap<KeyEntry, ManagedKey>();
 
-/** Returns the same object for the same entry, or undefined if the key is not a managed CA. */
+/** Only a key's holders have checked its configuration, and they may all be faulty. */
+function isValid(key: KeyInfo): boolean {
+  try {
+    validateCa(key.suite, key);
+    return true;
+  } catch (error) {
+    if (error instanceof BzzzError) return false;
+    throw error;
+  }
+}
+
+/** Returns the same object for the same entry, or undefined if the key is not a valid managed CA. */
 export function managedKeyOf(entry: KeyEntry): ManagedKey | undefined {
   const { key, state, creator, retirement } = entry;
   if (key.ca === undefined || known.has(entry)) return known.get(entry);
+  if (!isValid(key)) return undefined;
   const changes = state.changes.flatMap(({ body }) => decodeChange(body).terms ?? []);
   const configs = [initialHistory(state).config, ...changes, key];
   const isAdopted = key.imported === true || configs.some(({ ca }) => ca === undefined);

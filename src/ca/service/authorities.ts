@@ -33,7 +33,8 @@ export class Authorities implements AuthorityPort {
     const all = new Authorities(deps);
     // Known CAs come first, so that one that exceeds the limit cannot displace them.
     for (const key of deps.keys())
-      if (await deps.kv.get(ROWS.known(key.keyId))) await all.#add(key);
+      if (await deps.kv.get(ROWS.known(key.keyId)))
+        await all.#add(key).catch((error: unknown) => all.#failed(key, error));
     await all.keysChanged();
     caSync.handle(deps.direct, async (_, request) =>
       (await all.get(request.keyId)).respond(request),
@@ -98,12 +99,14 @@ export class Authorities implements AuthorityPort {
         this.#open.delete(keyId);
         void authority.stop();
       }
-      for (const key of keys) {
-        await this.#apply(key).catch((error: unknown) => {
-          this.#deps.log.error({ key: key.name, error: errorText(error) }, 'failed to open the CA');
-        });
-      }
+      for (const key of keys)
+        await this.#apply(key).catch((error: unknown) => this.#failed(key, error));
     });
+  }
+
+  /** Any member can create a CA, so one that fails to open must not stop the daemon. */
+  #failed({ name }: ManagedKey, error: unknown): void {
+    this.#deps.log.error({ key: name, error: errorText(error) }, 'failed to open the CA');
   }
 
   async #apply(key: ManagedKey): Promise<void> {

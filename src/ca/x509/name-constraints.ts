@@ -2,6 +2,7 @@
  * Checks a certificate's names against the name constraints of a CA above it (RFC 5280 §4.2.1.10).
  * @module
  */
+import { memoizeWeak } from '../../base/memoize.ts';
 import {
   contextConstructed,
   DerReader,
@@ -21,11 +22,22 @@ export type Named = Pick<Certificate, 'subject' | 'extensions'>;
 
 const DIRECTORY_NAME = contextConstructed(4);
 const PERMITTED = contextConstructed(0);
+const MAX_CHAIN_NAMES = 32;
+const MAX_NAME_BYTES = 1_024;
+const MAX_CONSTRAINT_BYTES = 16_384;
 
 const listOf = (encoded: Uint8Array | undefined): readonly DerValue[] =>
   (encoded && readSequence(encoded, Number.POSITIVE_INFINITY)) ?? [];
 
-const textOf = ({ content }: Name): string => Buffer.from(content).toString('latin1').toLowerCase();
+const textOf = memoizeWeak(({ tag, content }: Name): string =>
+  tag === DIRECTORY_NAME
+    ? comparableName(content)
+    : Buffer.from(content).toString('latin1').toLowerCase(),
+);
+
+const hostOf = memoizeWeak((uri: Name): string | undefined =>
+  URL.canParse(textOf(uri)) ? new URL(textOf(uri)).hostname : undefined,
+);
 
 /** A leading dot selects the subdomains, and anything else one host. */
 const isHost = (host: string, base: string): boolean =>
@@ -41,8 +53,10 @@ function isWithin(name: Name, base: Name): boolean {
       return baseText.includes('@')
         ? text === baseText
         : isHost(text.slice(text.lastIndexOf('@') + 1), baseText);
-    case NAME_TAGS.uri:
-      return URL.canParse(text) && isHost(new URL(text).hostname, baseText);
+    case NAME_TAGS.uri: {
+      const host = hostOf(name);
+      return host !== undefined && isHost(host, baseText);
+    }
     case NAME_TAGS.ip: {
       // The subtree is an address followed by its mask.
       const mask = base.content.subarray(name.content.length);
@@ -51,7 +65,7 @@ function isWithin(name: Name, base: Name): boolean {
       return mask.length === name.content.length && name.content.every(matches);
     }
     case DIRECTORY_NAME:
-      return comparableName(name.content).startsWith(comparableName(base.content));
+      return text.startsWith(baseText);
     default:
       return text === baseText;
   }
@@ -77,14 +91,32 @@ function namesOf(certificate: Named, isLeaf: boolean): readonly Name[] {
   ];
 }
 
+/** Bounds the cost of an untrusted chain, in which every name is compared with every constraint. */
+export function complexityProblem(chain: readonly Named[]): string | undefined {
+  const sizes = chain.map((one) => extensionOf(one, EXTENSION.nameConstraints)?.length ?? 0);
+  if (sizes.reduce((a, b) => a + b, 0) > MAX_CONSTRAINT_BYTES)
+    return `the chain has more than ${MAX_CONSTRAINT_BYTES} bytes of name constraints`;
+  let count = 0;
+  for (const intermediate of chain.slice(0, -1)) {
+    const names = namesOf(intermediate, false);
+    count += names.length;
+    if (count > MAX_CHAIN_NAMES)
+      return `the intermediate certificates have more than ${MAX_CHAIN_NAMES} names`;
+    if (names.some(({ content }) => content.length > MAX_NAME_BYTES))
+      return `an intermediate certificate has a name of more than ${MAX_NAME_BYTES} bytes`;
+  }
+  return undefined;
+}
+
 /** Returns the first name in `certificate` that the constraints of `ca` do not allow. */
 export function forbiddenName(ca: Named, certificate: Named, isLeaf: boolean): string | undefined {
-  const lists = listOf(extensionOf(ca, EXTENSION.nameConstraints));
+  const lists = listOf(extensionOf(ca, EXTENSION.nameConstraints)).map(({ tag, content }) => ({
+    tag,
+    all: listOf(der(TAG.sequence, content)).map((subtree) => new DerReader(subtree.content).any()),
+  }));
   const isAllowed = (name: Name): boolean =>
-    lists.every(({ tag, content }) => {
-      const bases = listOf(der(TAG.sequence, content))
-        .map((subtree) => new DerReader(subtree.content).any())
-        .filter((base) => base.tag === name.tag);
+    lists.every(({ tag, all }) => {
+      const bases = all.filter((base) => base.tag === name.tag);
       const isListed = bases.some((base) => isWithin(name, base));
       return tag === PERMITTED ? isListed || bases.length === 0 : !isListed;
     });

@@ -61,8 +61,12 @@ export function parseSubject(text: string): Uint8Array {
  * spaces (RFC 5280 §7.1). Each attribute is one line, so a name starts with the names above it.
  */
 export function comparableName(name: Uint8Array): string {
+  // Normalizing combining marks takes quadratic time. Real attributes are far below this length.
   const prepare = (value: string): string =>
-    value.normalize('NFKC').toLowerCase().replaceAll(/\s+/g, ' ').trim();
+    (value.length > 256 ? value : value.normalize('NFKC'))
+      .toLowerCase()
+      .replaceAll(/\s+/g, ' ')
+      .trim();
   const attributes = readName(name, prepare) ?? [['', Buffer.from(name).toString('hex')]];
   return attributes.map(([type, value]) => `${type}=${value}\n`).join('');
 }

@@ -36,6 +36,7 @@ import {
   subjectText,
   type Validity,
 } from './fields.ts';
+import { complexityProblem } from './name-constraints.ts';
 import { EMPTY_NAME } from './names.ts';
 import { hasCanonicalWrapper, readSignedCertificate } from './pem.ts';
 import {
@@ -217,7 +218,7 @@ export function verifiedPath(
     throw invalid('it is malformed or too large');
   });
   if (own === undefined) throw invalid('the chain is empty');
-  const problem = chainProblem(key, [own, ...above], wallMs);
+  const problem = complexityProblem([own, ...above]) ?? chainProblem(key, [own, ...above], wallMs);
   if (problem !== undefined) throw invalid(problem);
   return [own, ...above];
 }

@@ -114,7 +114,8 @@ function distributionProblem({ extensions }: Certificate): string | undefined {
 /** Removes more differences than any verifier ignores in a name (RFC 5280 §7.1, RFC 4518). */
 const fold = (text: string): string =>
   text
-    .normalize('NFKD')
+    // In pieces, because sorting a long run of combining marks takes quadratic time.
+    .replaceAll(/.{1,64}/gsu, (piece) => piece.normalize('NFKD'))
     .toUpperCase()
     .toLowerCase()
     .replaceAll(/[^\p{L}\p{N}]/gu, '');
