@@ -17,6 +17,9 @@ const MIB = 1_048_576;
 export const CA_LIMITS = {
   /** Every host stores every CA, so this bounds what one member can make the others store. */
   authoritiesPerCreator: 16,
+  /** A voter can admit hosts of its own, so there are also limits for all creators together. */
+  authorities: 64,
+  totalMemoryBytes: 512 * MIB,
   certificateBytes: 64 * 1_024,
   chainLength: 8,
   inventoryBytes: 64 * MIB,

@@ -1,6 +1,6 @@
 /** A managed CA's inventory and its replication, on hosts in virtual time. */
 import { describe, expect, it } from 'vitest';
-import type { KeyId } from '../../src/base/brands.ts';
+import type { KeyId, PeerId } from '../../src/base/brands.ts';
 import { Authorities } from '../../src/ca/service/authorities.ts';
 import type { Filter } from '../../src/ca/service/messages.ts';
 import { type Attribution, DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/ca/types.ts';
@@ -144,6 +144,17 @@ it('keeps and replicates the CA certificate that expires last', async () => {
   for (const host of [a, c]) await lab.start(host);
   await lab.advance(MINUTE_MS);
   expect(lab.hosts.map(({ ca }) => ca.state.chain?.until)).toEqual([3, 3, 3]);
+});
+
+it('serves 64 CAs, however many creators they have', async () => {
+  const lab = await Lab.open();
+  const keys = Array.from({ length: 70 }, (_, i) => ({
+    ...lab.key,
+    keyId: `${i}` as KeyId,
+    creator: `${i}` as PeerId,
+  }));
+  const all = await Authorities.open({ ...lab.hosts[0].deps, keys: () => keys });
+  expect(all.list()).toHaveLength(64);
 });
 
 it('serves 16 CAs of one creator, and keeps those that it had', async () => {

@@ -224,7 +224,8 @@ describe('a host that fakes a revocation', () => {
 
   it('cannot count on a restored holder', async () => {
     const { lab, b, c, list, claimSuccess, revoke } = await setUp();
-    claimSuccess(list(['0a']));
+    // This list outranks all that the holder may have signed before the restore.
+    claimSuccess(list(['0a'], Math.ceil(lab.now / 1_000 + 1) * 1_000));
     lab.crash(c);
     await lab.restore(b, b.disk);
     await expect(revoke({ serial: ['0a'] })).rejects.toThrow('only 1 of 2 required holders');

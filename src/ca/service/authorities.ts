@@ -16,6 +16,9 @@ import { Authority } from './authority.ts';
 import { caSync } from './messages.ts';
 import type { CaDeps } from './ports.ts';
 
+const memoryOf = (all: readonly Authority[]): number =>
+  all.reduce((sum, { state }) => sum + state.inventory.memoryBytes, 0);
+
 export class Authorities implements AuthorityPort {
   readonly #deps: CaDeps;
   readonly #open = new Map<KeyId, Authority>();
@@ -66,6 +69,7 @@ export class Authorities implements AuthorityPort {
   }
 
   hasCapacity(creator: PeerId): boolean {
+    if (this.#open.size >= CA_LIMITS.authorities) return false;
     return this.#createdBy(creator).length < CA_LIMITS.authoritiesPerCreator;
   }
 
@@ -123,9 +127,10 @@ export class Authorities implements AuthorityPort {
   async #add(key: ManagedKey): Promise<void> {
     await this.#deps.beforeFirstRow();
     await this.#deps.kv.put(ROWS.known(key.keyId), encode(true));
-    const creatorMemory = (): number =>
-      this.#createdBy(key.creator).reduce((sum, one) => sum + one.state.inventory.memoryBytes, 0);
-    const state = await CaState.open(key, { ...this.#deps, creatorMemory });
+    const isMemoryFull = (): boolean =>
+      memoryOf(this.#createdBy(key.creator)) > CA_LIMITS.creatorMemoryBytes ||
+      memoryOf(this.list()) > CA_LIMITS.totalMemoryBytes;
+    const state = await CaState.open(key, { ...this.#deps, isMemoryFull });
     const authority = new Authority(state, this.#deps);
     authority.state.onChange((change) => this.#listeners.emit(authority, change));
     this.#open.set(key.keyId, authority);

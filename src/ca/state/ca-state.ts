@@ -14,7 +14,7 @@ import { Inventory } from './inventory.ts';
 import { ListStore } from './list-store.ts';
 import { type Change, chainRow, ROWS, type StateDeps, timeField } from './rows.ts';
 
-export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log' | 'creatorMemory'> {
+export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log' | 'isMemoryFull'> {
   readonly formatOf: (key: ManagedKey) => CaFormat;
 }
 

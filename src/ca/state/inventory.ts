@@ -90,10 +90,8 @@ export class Inventory {
 
   /** A member that imports a CA's private key can sign any number of certificates by itself. */
   get #lacksMemory(): boolean {
-    const total = this.#deps.creatorMemory?.() ?? this.memoryBytes;
-    return (
-      total > CA_LIMITS.creatorMemoryBytes && this.memoryBytes > CA_LIMITS.guaranteedMemoryBytes
-    );
+    const isFull = this.#deps.isMemoryFull?.() ?? this.memoryBytes > CA_LIMITS.creatorMemoryBytes;
+    return isFull && this.memoryBytes > CA_LIMITS.guaranteedMemoryBytes;
   }
 
   entries(): readonly Entry[] {
@@ -198,7 +196,7 @@ export class Inventory {
     if (this.#bytes + encoded.length > limit)
       throw caRefusal('ca-quota', `${inventory} has reached its limit of ${limitText(limit)}`);
     if (this.#lacksMemory)
-      throw caRefusal('ca-quota', `${inventory} and its creator's other CAs use too much memory`);
+      throw caRefusal('ca-quota', `${inventory} and those of other CAs use too much memory`);
     for (const account of accountsOf(entry)) {
       if ((this.#accounts.get(account) ?? 0) + encoded.length > limit / 2)
         throw caRefusal('ca-quota', `${account} has used its half of ${inventory}`);

@@ -30,8 +30,8 @@ export interface StateDeps extends Pick<Env, 'clock' | 'log'> {
   readonly kv: KeyValue;
   readonly key: () => ManagedKey;
   readonly format: () => CaFormat;
-  /** The total `memoryBytes` of the inventories whose keys have the same creator as this one. */
-  readonly creatorMemory?: () => number;
+  /** Whether the inventories of this key's creator, or all inventories, use too much memory. */
+  readonly isMemoryFull?: () => boolean;
   readonly onChange: (change: Change) => void;
 }
 

@@ -62,7 +62,7 @@ export function validateCa(suite: SuiteName, config: Config, before?: Config): v
 /** A CA whose state the hosts do not keep could never sign again. @throws TOO_LARGE. */
 export function checkCaCapacity(creator: PeerId, authority: AuthorityPort | undefined): void {
   if (authority?.hasCapacity(creator) !== false) return;
-  throw new BzzzError('TOO_LARGE', `${creator} has created too many managed CAs`, {
+  throw new BzzzError('TOO_LARGE', `${creator} or the cluster has too many managed CAs`, {
     hint: 'create the CA on another host',
   });
 }

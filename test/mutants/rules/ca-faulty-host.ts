@@ -59,7 +59,7 @@ export default [
   {
     rule: "One creator's CAs share a memory limit",
     file: 'src/ca/state/inventory.ts',
-    snippet: 'this.#deps.creatorMemory?.() ?? ',
+    snippet: 'this.#deps.isMemoryFull?.() ?? ',
     replacement: '',
     test: 'test/ca/faulty-host.test.ts',
     title: 'bounds the memory',
