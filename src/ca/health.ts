@@ -48,12 +48,14 @@ export interface CaFacts {
 const EXPIRY_NOTICE_MS = 90 * DAY_MS;
 const MAX_LIST_AGE_MS = 2 * DAY_MS;
 const NEARLY_FULL = 0.8;
+/** For each role. A member's own CA can have millions of names, and the scan blocks the daemon. */
+const MAX_OVERDUE_NAMES = 20_000;
 
 /** Renewal is due after two thirds of the lifetime. A timer gets half of the rest to act. */
 const overdueAt = ({ from, until }: Entry): number => until - (until - from) / 6;
 
-const usesOf = ({ role, names, subject }: Entry): readonly string[] =>
-  (names.length > 0 ? names : [subject]).map((name) => `${role} ${name}`);
+const namesOf = ({ names, subject }: Entry): readonly string[] =>
+  names.length > 0 ? names : [subject];
 
 /**
  * Returns the manual certificates that should have been renewed, in the order in which they became
@@ -72,13 +74,20 @@ export function overdueCertificates(
       overdueAt(one) <= wallMs,
   );
   if (late.length === 0) return [];
-  const lastExpiry = new Map<string, number>();
-  for (const one of issued) {
-    for (const use of usesOf(one))
-      lastExpiry.set(use, Math.max(one.until, lastExpiry.get(use) ?? 0));
+  const lastExpiry = { client: new Map<string, number>(), server: new Map<string, number>() };
+  const checked: Entry[] = [];
+  for (const one of late) {
+    if (lastExpiry[one.role].size >= MAX_OVERDUE_NAMES) continue;
+    for (const name of namesOf(one)) lastExpiry[one.role].set(name, 0);
+    checked.push(one);
   }
-  return late
-    .filter((one) => usesOf(one).some((use) => lastExpiry.get(use) === one.until))
+  for (const one of issued) {
+    const byName = lastExpiry[one.role];
+    for (const name of namesOf(one))
+      if (one.until > (byName.get(name) ?? Infinity)) byName.set(name, one.until);
+  }
+  return checked
+    .filter((one) => namesOf(one).some((name) => lastExpiry[one.role].get(name) === one.until))
     .sort((a, b) => overdueAt(a) - overdueAt(b));
 }
 

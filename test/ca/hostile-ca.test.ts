@@ -1,9 +1,10 @@
 /** Every host stores every CA, including one whose configuration and signatures a faulty member chose. */
 import { expect, it } from 'vitest';
 import { sha256 } from '../../src/base/bytes.ts';
+import { overdueCertificates } from '../../src/ca/health.ts';
 import { formatOf } from '../../src/ca/key/format.ts';
 import { managedKeyOf } from '../../src/ca/managed-key.ts';
-import { DAY_MS } from '../../src/ca/types.ts';
+import { CA_LIMITS, DAY_MS, type Entry } from '../../src/ca/types.ts';
 import { validityFrom } from '../../src/ca/x509/fields.ts';
 import { commonName, hostAltName, isSameName } from '../../src/ca/x509/names.ts';
 import { certificateMessage, rootFields } from '../../src/ca/x509/templates.ts';
@@ -73,4 +74,35 @@ it('compares a subject of 1 MB with its issuer before the test times out', () =>
   const subject = commonName(`Lab CA${'\u0301'.repeat(250_000)}${'\u0316'.repeat(250_000)}`);
   const certificate = { ...readCertificate(root.leaf())!, subject, extensions: [] };
   expect(certificateProblem(certificate, root.publicKey)).toContain('could sign CRLs');
+});
+
+it('checks a bounded number of names for overdue certificates', () => {
+  const entries = Array.from(
+    { length: 300 },
+    (_, i): Entry => ({
+      id: '',
+      serial: String(i),
+      subject: '',
+      role: 'server',
+      from: 0,
+      until: 7 * DAY_MS,
+      names: Array.from({ length: 100 }, (_, j) => `${i}.${j}.lab`),
+      isSigned: true,
+      source: 'manual',
+      via: root.key.creator,
+      by: '',
+    }),
+  );
+  expect(overdueCertificates(entries, new Map(), 7 * DAY_MS)).toHaveLength(200);
+});
+
+it('indexes only the start of a long name', async () => {
+  const lab = await Lab.open();
+  const [{ id, ca }] = lab.hosts;
+  const reserve = (i: number) => {
+    const { message } = lab.leaf({ names: ['a'.repeat(256) + String(i)] });
+    return ca.state.inventory.reserve(message, { source: 'acme', via: id, by: '' });
+  };
+  for (let i = 0; i < CA_LIMITS.acmeCertificatesPerName; i++) await reserve(i);
+  await expect(reserve(-1)).rejects.toThrow('unexpired certificates');
 });

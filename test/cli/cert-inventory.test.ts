@@ -71,6 +71,16 @@ it("does not take one host's word that a result is complete", async () => {
   expect((await find(serving([]), broken)).isComplete).toBe(false);
 });
 
+it('rejects overlong identifiers', async () => {
+  const long = 'ab'.repeat(10_000);
+  for (const page of [
+    { entries: [row(1, { id: long })] },
+    { entries: [row(1, { serial: long })] },
+    { entries: [], silent: [long] },
+  ])
+    await expect(find(() => ({ ...page, next: null }))).rejects.toThrow('invalid list');
+});
+
 it('stops reading endless pages', async () => {
   let pages = 0;
   await expect(find(() => ({ entries: [], next: id(++pages) }))).rejects.toThrow('too many');

@@ -30,6 +30,9 @@ function accountsOf({ source, via, by }: Attribution): readonly string[] {
   return [`host ${via}`, ...(user === undefined ? [] : [`user ${user}`])];
 }
 
+/** DNS names are shorter than this. V8 hashes very long strings by length alone, so they collide. */
+const acmeKeyOf = (name: string): string => `acme ${name.slice(0, 256)}`;
+
 const indexKeysOf = ({
   id,
   serial,
@@ -42,7 +45,7 @@ const indexKeysOf = ({
   `serial ${serial}`,
   ...(role === 'client' && loginNameOf(by) !== undefined ? [by] : []),
   ...(isSigned ? [`range ${id.slice(0, 2)}`] : []),
-  ...(source === 'acme' ? names.map((name) => `acme ${name}`) : []),
+  ...(source === 'acme' ? names.map(acmeKeyOf) : []),
 ];
 
 /** Estimates the memory of a row's objects and index entries, which can far exceed its size. */
@@ -211,7 +214,7 @@ export class Inventory {
     if (held.length >= perUser && held.filter(isValid).length >= perUser)
       throw caRefusal('ca-quota', `user ${user} already has ${perUser} unexpired certificates`);
     for (const name of entry.source === 'acme' ? entry.names : []) {
-      if (this.#find(`acme ${name}`).filter(isValid).length >= perName)
+      if (this.#find(acmeKeyOf(name)).filter(isValid).length >= perName)
         throw caRefusal('ca-quota', `${name} already has ${perName} unexpired certificates`);
     }
   }

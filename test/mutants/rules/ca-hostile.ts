@@ -32,4 +32,20 @@ export default [
     test: 'test/ca/hostile-ca.test.ts',
     title: 'normalizes only',
   },
+  {
+    rule: 'The search for overdue certificates tracks a bounded number of names',
+    file: 'src/ca/health.ts',
+    snippet: '>= MAX_OVERDUE_NAMES',
+    replacement: '>= Infinity',
+    test: 'test/ca/hostile-ca.test.ts',
+    title: 'bounded number of names',
+  },
+  {
+    rule: 'The keys of the inventory index are short',
+    file: 'src/ca/state/inventory.ts',
+    snippet: 'name.slice(0, 256)',
+    replacement: 'name',
+    test: 'test/ca/hostile-ca.test.ts',
+    title: 'start of a long name',
+  },
 ];

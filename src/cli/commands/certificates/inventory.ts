@@ -21,11 +21,20 @@ const MAX = { rows: 100_000, pages: 200, characters: 128 * 1_048_576 } as const;
 /** A host waits up to 30 s for the holders. */
 const PAGE_TIMEOUT_MS = 40_000;
 
+/** For the keys of maps. V8 hashes very long strings by length alone, so they collide. */
+const shortText = z.string().max(128);
+
 /** Ignores the fields that a later release may add. */
 const pageSchema = z.object({
   ...certificatePage.shape,
-  entries: z.array(z.object(certificateEntry.shape)),
-  silent: certificatePage.shape.silent.max(256),
+  entries: z.array(
+    z.object({
+      ...certificateEntry.shape,
+      id: shortText.pipe(certificateEntry.shape.id),
+      serial: shortText,
+    }),
+  ),
+  silent: z.array(shortText).max(256),
 });
 
 export interface Listing {
