@@ -15,6 +15,7 @@ import { claimCodec } from '../../src/ca/service/messages.ts';
 import { nextList, nextListTime, readList } from '../../src/ca/state/revocations.ts';
 import { DAY_MS } from '../../src/ca/types.ts';
 import { pemText } from '../../src/ca/x509/pem.ts';
+import { findCertificates } from '../../src/cli/commands/certificates/inventory.ts';
 import {
   type RevokeFlags,
   revokeCommand,
@@ -29,8 +30,8 @@ import { testCa } from '../ca/support.ts';
 const ROUTES: RouteTable = { ...authorityRoutes, ...revocationRoutes };
 
 /** A logged-in client. Host `a` serves it, and gives the responses in `lies`. */
-async function setUp(kind: 'x509' | 'ssh' = 'x509') {
-  const ca = testCa({}, { isAdopted: true, longestLifetimeMs: undefined });
+async function setUp(kind: 'x509' | 'ssh' = 'x509', longestLifetimeMs?: number) {
+  const ca = testCa({}, { isAdopted: longestLifetimeMs === undefined, longestLifetimeMs });
   const key = kind === 'ssh' ? { ...ca.key, ca: { kind } } : ca.key;
   const lab = await Lab.open({ key, sign: ca.sign, formatOf, startMs: Date.now() - 30_000 });
   const [a, b, c] = lab.hosts;
@@ -69,7 +70,7 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509') {
   });
   const serialOf = (message: Uint8Array) => ca.format.readLeaf(message)!.serial;
   return {
-    ...{ lab, ca, a, b, c, lies },
+    ...{ lab, ca, a, b, c, lies, client: hosts[0] },
     revoked: () => [...b.lists.newest!.entries.keys()],
     remove: (user: string) => revokeCertificatesOf(context, [user]),
     async revoke(flags: RevokeFlags, ...paths: string[]) {
@@ -98,10 +99,10 @@ async function setUp(kind: 'x509' | 'ssh' = 'x509') {
       });
       lies.set('POST /v1/ca/:key/lists', { floor: '0' });
     },
-    /** Makes `a` tell its peers that a serial is that of a client certificate of bob. */
-    frame(serial: string) {
+    /** Makes `a` tell its peers that a serial is that of a client certificate of the user. */
+    frame(serial: string, user = 'bob') {
       const [real] = a.ca.state.inventory.bySerial(serial);
-      const fake = { ...real!, id: 'f'.repeat(64), by: 'login bob', role: 'client' as const };
+      const fake = { ...real!, id: 'f'.repeat(64), by: `login ${user}`, role: 'client' as const };
       const respond = a.ca.respond.bind(a.ca);
       a.ca.respond = async (request) =>
         request.op === 'search' ? { entries: request.after ? [] : [fake] } : respond(request);
@@ -254,6 +255,43 @@ describe('a host that fakes a revocation', () => {
     const ticker = setInterval(() => void lab.advance(10), 10);
     onTestFinished(() => clearInterval(ticker));
     expect(BigInt((await revoke({ serial: ['0a'] })).number)).toBeGreaterThan(reserve.number);
+  });
+});
+
+describe('a withheld revocation from before the certificate was issued', () => {
+  /** The entry expires in an hour. */
+  async function released() {
+    const all = await setUp('x509', 90 * DAY_MS);
+    const { lab, a, issue, list } = all;
+    const serial = await issue('bob');
+    const date = nextListTime(a.lists, lab.now) - 98 * DAY_MS + 3_600_000;
+    await a.ca.importList(list([serial], date));
+    await a.ca.renewList(NEVER);
+    expect(a.lists.newest?.entries.get(serial)).toBe(date);
+    return { ...all, serial };
+  }
+
+  it('is not a confirmation', async () => {
+    const { lab, a, b, serial, claimSuccess, revoke } = await released();
+    claimSuccess(a.lists.newest!.encoded);
+    await revoke({ serial: [serial] });
+    expect(b.lists.newest?.entries.get(serial)).toBeGreaterThan(lab.now - DAY_MS);
+  });
+
+  it('does not settle a disputed row', async () => {
+    const { serial, frame, revoke, remove } = await released();
+    frame(serial, 'eve');
+    await expect(revoke({ user: ['eve'] })).rejects.toThrow('others may match');
+    expect((await remove('eve')).problems).toEqual([expect.stringContaining(serial)]);
+  });
+
+  it('is not shown as revoked until it is repeated', async () => {
+    const { lab, client, serial, revoke } = await released();
+    const state = async () =>
+      (await findCertificates(client, lab.key.keyId, { serial })).entries[0]?.state;
+    expect(await state()).toBe('valid');
+    await revoke({ serial: [serial] });
+    expect(await state()).toBe('revoked');
   });
 });
 

@@ -13,6 +13,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { Authority } from '../../ca/service/authority.ts';
 import type { CaState } from '../../ca/state/ca-state.ts';
+import { isLasting } from '../../ca/state/revocations.ts';
 import type { Entry } from '../../ca/types.ts';
 import { pemChain } from '../../ca/x509/pem.ts';
 import { caToJson } from '../../mpc/ca-json.ts';
@@ -86,8 +87,14 @@ export function authorityView({ state }: Authority): s.AuthorityView {
   };
 }
 
-function stateOf({ lists }: CaState, entry: Entry, wallMs: number): s.CertificateEntry['state'] {
-  if (lists.state.entries.has(entry.serial)) return 'revoked';
+function stateOf(
+  { lists, key }: CaState,
+  entry: Entry,
+  wallMs: number,
+): s.CertificateEntry['state'] {
+  // A revocation from long before the certificate was issued would expire first, and must be repeated.
+  const earliestIssue = entry.until - (key.longestLifetimeMs ?? 0);
+  if (isLasting(lists.state.entries.get(entry.serial), key, earliestIssue)) return 'revoked';
   if (entry.until <= wallMs) return 'expired';
   return entry.isSigned ? 'valid' : 'possibly-issued';
 }

@@ -34,7 +34,7 @@ export default [
   {
     rule: 'The returned list must contain the serials',
     file: 'src/cli/commands/certificates/confirmed-list.ts',
-    snippet: '!request.serials.every((serial) => list.entries.has(serial))',
+    snippet: '!request.serials.every((serial) => staysRevoked(list, serial, request.isAdopted))',
     replacement: 'false',
     test: 'test/cli/cert-revoke.test.ts',
     title: 'list that is incomplete',
@@ -126,5 +126,21 @@ export default [
     replacement: 'searchProblems(ca, true, disputed)',
     test: 'test/cli/cert-revoke.test.ts',
     title: 'search is incomplete',
+  },
+  {
+    rule: 'The client accepts no entry that could expire before its certificate',
+    file: 'src/cli/commands/certificates/confirmed-list.ts',
+    snippet: 'Date.now() - DAY_MS / 2',
+    replacement: '0',
+    test: 'test/cli/cert-revoke.test.ts',
+    title: 'is not a confirmation',
+  },
+  {
+    rule: 'A certificate that outlasts its entry is not listed as revoked',
+    file: 'src/api/operations/authorities.ts',
+    snippet: 'key, earliestIssue)',
+    replacement: 'key, 0)',
+    test: 'test/cli/cert-revoke.test.ts',
+    title: 'is not shown',
   },
 ];

@@ -14,7 +14,7 @@ import {
   readList,
   type SignedList,
 } from '../../../ca/state/revocations.ts';
-import { CA_LIMITS, type Serial } from '../../../ca/types.ts';
+import { CA_LIMITS, DAY_MS, type Serial } from '../../../ca/types.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { GRACE_MS } from '../signing/request-signature.ts';
 import type { ManagedCa } from './managed.ts';
@@ -55,13 +55,23 @@ export interface ConfirmedList {
   readonly objecting?: readonly string[];
 }
 
+/** The client does not know the key's history, so it assumes the shortest retention. */
+const retentionOf = (isAdopted: boolean) => ({ longestLifetimeMs: isAdopted ? undefined : 0 });
+
+/**
+ * Whether the serial's entry will outlast its certificate. A faulty host can revoke a serial long
+ * before it is issued. Honest hosts renew such an entry half a day before it fails this check.
+ */
+export const staysRevoked = (list: SignedList, serial: Serial, isAdopted: boolean): boolean =>
+  isLasting(list.entries.get(serial), retentionOf(isAdopted), Date.now() - DAY_MS / 2);
+
 /** Returns undefined unless the CA signed the list, and it is current and complete. */
 function verifiedList(ca: ManagedCa, request: ListRequest, base64: string): SignedList | undefined {
   const list = readList(ca.format, Buffer.from(base64, 'base64'));
   if (!list?.isManaged || list.until <= Date.now()) return undefined;
-  if (!request.serials.every((serial) => list.entries.has(serial))) return undefined;
-  // The client does not know the key's history, so it assumes the shortest retention.
-  const retention = { longestLifetimeMs: request.isAdopted ? undefined : 0 };
+  if (!request.serials.every((serial) => staysRevoked(list, serial, request.isAdopted)))
+    return undefined;
+  const retention = retentionOf(request.isAdopted);
   for (const { isManaged, number, entries } of request.earlier) {
     if (isManaged && number > list.number && !isFromFuture(number, Date.now())) return undefined;
     for (const [serial, date] of entries)

@@ -133,7 +133,7 @@ async function revokeManaged(
     ...result.warnings,
   ];
   context.warn(warnings);
-  const disputed = found.filter(({ serial }) => !list.entries.has(serial));
+  const disputed = found.filter(({ serial }) => !result.isRevoked(serial));
   const isComplete = listings.every((listing) => listing.isComplete);
   const problems = searchProblems(ca, isComplete, disputed);
   if (problems.length > 0) {

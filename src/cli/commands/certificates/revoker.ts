@@ -20,7 +20,7 @@ import { fetchNames } from '../../terminal/host-names.ts';
 import { updateOutput } from '../../terminal/output-file.ts';
 import { quorumRead, readFromWitnesses } from '../../terminal/quorum-read.ts';
 import { signTimeouts, TERMINAL_APPROVAL_MS } from '../signing/request-signature.ts';
-import { confirmedList } from './confirmed-list.ts';
+import { confirmedList, staysRevoked } from './confirmed-list.ts';
 import type { ManagedCa } from './managed.ts';
 
 const TIMEOUT_MS = 60_000;
@@ -152,7 +152,8 @@ export async function revokeTargets(
       `${names} did not confirm the list of CA ${key.name}, and may serve an older one`,
     );
   }
-  return { list, added, unknown, lacking, copy: notSaved ? null : path, warnings };
+  const isRevoked = (serial: Serial): boolean => staysRevoked(list, serial, isAdopted);
+  return { list, isRevoked, added, unknown, lacking, copy: notSaved ? null : path, warnings };
 }
 
 /** Describes certificates in a message. */

@@ -68,8 +68,8 @@ async function revokeOn(
   let disputed = others;
   if (others.length > 0) {
     // This includes revoked ones, because an earlier run may have ended before their confirmation.
-    const { list, copy, warnings } = await revokeTargets(context, ca, clients.map(targetOf));
-    disputed = others.filter(({ serial }) => !list.entries.has(serial));
+    const { isRevoked, copy, warnings } = await revokeTargets(context, ca, clients.map(targetOf));
+    disputed = others.filter(({ serial }) => !isRevoked(serial));
     record.revoked = [...new Set(clients.map(({ serial }) => serial))];
     report.lines.push(
       `revoked ${counted(record.revoked.length, 'certificate')} of CA ${name}${copy ? `; a copy of the list is in ${copy}` : ''}`,
