@@ -98,7 +98,7 @@ function authorityItem({ key, lists, inventory, savedAtMs }: CaState): Suspended
 const managedCas = ({ authorities }: Node): Resumable => ({
   kind: 'ca',
   warnings: [
-    'resuming a CA undoes any revocations that its newest list lacks; get the latest list from a server or from whoever last ran `bzzz cert revoke`, and run `bzzz resume FILE...`',
+    'resuming a CA undoes any revocations that its newest list lacks; get the latest list from a server or from the machine that last ran `bzzz cert revoke`, and run `bzzz resume FILE...`',
   ],
   suspended: () =>
     authorities
