@@ -48,6 +48,8 @@ export interface CaFacts {
 const EXPIRY_NOTICE_MS = 90 * DAY_MS;
 const MAX_LIST_AGE_MS = 2 * DAY_MS;
 const NEARLY_FULL = 0.8;
+/** An adopted CA's list never shrinks, so its operators need more time. */
+const ADOPTED_NEARLY_FULL = 0.5;
 /** For each role. A member's own CA can have millions of names, and the scan blocks the daemon. */
 const MAX_OVERDUE_NAMES = 20_000;
 
@@ -134,9 +136,14 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     const age = `is ${durationText(wallMs - list.from)} old and ${verb} at ${isoTime(list.until)}`;
     add('list', `the revocation list of CA ${name} ${age}${cause}`, checkHolders, verb);
   }
-  const checkQuota = (what: string, fraction: number, remedy: string): void => {
+  const checkQuota = (
+    what: string,
+    fraction: number,
+    remedy: string,
+    warnAt = NEARLY_FULL,
+  ): void => {
     const text = `the ${what} of CA ${name} has reached ${Math.floor(100 * fraction)}% of its limit`;
-    if (fraction >= NEARLY_FULL) add('full', text, remedy, what);
+    if (fraction >= warnAt) add('full', text, remedy, what);
   };
   checkQuota(
     'inventory',
@@ -147,6 +154,7 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     'revocation list',
     (list?.entries.size ?? 0) / CA_LIMITS.listEntries,
     'move to a new CA with shorter lifetimes, because a full list accepts no revocations',
+    key.isAdopted ? ADOPTED_NEARLY_FULL : NEARLY_FULL,
   );
   if (listenerProblem !== undefined) {
     add(

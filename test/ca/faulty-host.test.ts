@@ -43,9 +43,37 @@ it('cannot quickly fill the list of an adopted CA, whose entries never expire', 
   const serials = leaves.map(({ serial }) => serial);
   lab.crash(b);
   for (const { message } of leaves) await lab.sign(c, { message }, 'signer');
-  await withhold(lab, c, serials.slice(1));
+  const withheld = await withhold(lab, c, serials.slice(1));
   await expect(withhold(lab, c, serials.slice(0, 1))).rejects.toThrow('only 1000 serial numbers');
   await lab.run(lab.revoke(a, serials.slice(0, 1)));
+  await lab.advance(DAY_MS + HOUR_MS);
+  await expect(lab.run(lab.revoke(c, ['aa']))).rejects.toThrow('only 1000 serial numbers');
+  await a.ca.importList(withheld.encoded);
+  await lab.run(lab.revoke(c, ['aa']));
+});
+
+it('cannot hide a certificate by disrupting the search of its honest signer', async () => {
+  const lab = await Lab.open();
+  const [a, b, c] = lab.hosts;
+  await corrupt(c, (one) => one.op === 'search' && { entries: [] });
+  lab.partition(a);
+  const { message, serial } = lab.leaf({ role: 'client' });
+  await lab.sign(c, { message, requestedBy: 'login bob' }, 'signer');
+  const lists: Uint8Array[] = [];
+  for (let ago = 9; ago > 0; ago--)
+    lists.push((await withhold(lab, c, ['aa'], lab.now - ago * 1_000)).encoded);
+  lab.partition();
+  await lab.advance(MINUTE_MS);
+  // One of the withheld lists arrives before each request, and replaces the one that `a` asks for.
+  caSync.handle(b.deps.direct, async (_, request) => {
+    const list = lists.shift();
+    if (list) await b.ca.state.lists.add(list);
+    return b.ca.respond(request);
+  });
+  const search = () => lab.run(a.ca.search({ filter: { user: 'bob' }, after: '', limit: 10 }));
+  expect(await search()).toMatchObject({ entries: [], silent: [b.id], isComplete: false });
+  lists.length = 0;
+  expect(await search()).toMatchObject({ entries: [{ serial }], isComplete: true });
 });
 
 describe('withheld lists', () => {

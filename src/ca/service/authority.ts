@@ -70,7 +70,7 @@ export class Authority {
   }
 
   search(search: Search): Promise<SearchResult> {
-    return searchCluster(this.state, this.#replication, this.#deps.self, search);
+    return searchCluster(this.state, this.#replication, this.#deps, search);
   }
 
   /** Has a certificate signed, and returns it. @throws the errors of signing. */

@@ -36,7 +36,7 @@ export class Reviewer {
   readonly #state: CaState;
   readonly #replication: Replication;
   readonly #deps: CaDeps;
-  /** The new serials that were requested in the last day. */
+  /** The new serials that were requested in the last day, or that an adopted CA has yet to list. */
   readonly #charges = new Map<Serial, Charge>();
   readonly #upkeep = new TokenBuckets(LIMITS.ratedRequesters);
 
@@ -87,8 +87,11 @@ export class Reviewer {
   ): void {
     const { key, inventory, lists, format, chain } = this.#state;
     const at = this.#deps.clock.now();
+    // A requester could otherwise withhold each day's list, and release them all at once.
+    const isPending = (serial: Serial): boolean =>
+      key.isAdopted && !lists.state.entries.has(serial);
     for (const [serial, old] of this.#charges)
-      if (old.at + DAY_MS <= at) this.#charges.delete(serial);
+      if (old.at + DAY_MS <= at && !isPending(serial)) this.#charges.delete(serial);
     // Without a guard, a host could report a different user each time.
     const requester = key.guard ? `user ${loginNameOf(by)}` : `host ${via}`;
     const added = serials

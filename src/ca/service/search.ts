@@ -12,6 +12,7 @@ import type { CaState } from '../state/ca-state.ts';
 import { blockingQuorum } from '../state/revocations.ts';
 import type { Entry } from '../types.ts';
 import { type Filter, PAGE } from './messages.ts';
+import type { CaDeps } from './ports.ts';
 import type { Replication } from './replication.ts';
 
 /** Bounds the memory that one peer's responses take. */
@@ -97,14 +98,15 @@ async function searchPeer(
     if (bytes > PEER_BYTES) throw new BzzzError('TOO_LARGE', 'the search result is too large');
   }
   // This comes last, so that it includes certificates that were signed during the search.
-  await replication.pull(peer);
+  // A concurrent revocation can fail one attempt.
+  await replication.pull(peer).catch(() => replication.pull(peer));
   return found;
 }
 
 export async function searchCluster(
   { key, inventory, format, chain }: CaState,
   replication: Replication,
-  self: PeerId,
+  { self, peers }: Pick<CaDeps, 'self' | 'peers'>,
   search: Search,
 ): Promise<SearchResult> {
   const { filter, after, limit } = search;
@@ -133,10 +135,12 @@ export async function searchCluster(
   const all = select([...found.values()], filter, after);
   const next = all.length > limit ? all[limit - 1]?.id : undefined;
   const silent = silentIn(responses);
+  // A faulty signer can omit its own rows and make its cosigner's search fail, so discount one holder.
+  const isDisrupted = peers().some((peer) => silent.includes(peer));
   return {
     entries: all.filter(({ id }) => next === undefined || id <= next),
     next,
     silent,
-    isComplete: key.parties.length - silent.length >= blockingQuorum(key),
+    isComplete: key.parties.length - silent.length >= blockingQuorum(key) + Number(isDisrupted),
   };
 }

@@ -112,4 +112,20 @@ export default [
     test: 'test/ca/faulty-host.test.ts',
     title: 'cannot quickly fill',
   },
+  {
+    rule: "withheld revocations keep counting against an adopted CA's daily limit",
+    file: 'src/ca/service/review.ts',
+    snippet: '!isPending(serial)',
+    replacement: 'true',
+    test: 'test/ca/faulty-host.test.ts',
+    title: 'cannot quickly fill',
+  },
+  {
+    rule: 'a connected holder that fails a search does not count as offline',
+    file: 'src/ca/service/search.ts',
+    snippet: 'Number(isDisrupted)',
+    replacement: '0',
+    test: 'test/ca/faulty-host.test.ts',
+    title: 'disrupting the search',
+  },
 ];

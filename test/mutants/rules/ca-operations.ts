@@ -71,7 +71,7 @@ export default [
   {
     rule: 'Hosts warn at 80% of a quota',
     file: health,
-    snippet: 'fraction >= NEARLY_FULL',
+    snippet: 'fraction >= warnAt',
     replacement: 'false',
     test: risks,
     title: 'of ca-full',
