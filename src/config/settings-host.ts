@@ -99,7 +99,7 @@ export const HOST = {
     'BZZZ_HTTP_LISTEN',
     is.httpListen,
     'off',
-    'Listen address for the HTTP API (requires a token, and uses TLS except on loopback). If unset, a host with users or a managed CA serves it on the peer port',
+    'Listen address for the HTTP API (requires a token, and uses TLS except on loopback). If unset, a host with users, an SSH CA or a CA with a URL serves it on the peer port',
     { flag: '--http' },
   ),
   httpNames: defineSetting(

@@ -454,8 +454,10 @@ describe('routes', () => {
     expect(undeclared.map(({ path }) => path)).toEqual(['/v1/login', '/v1/logout', '/v1/access']);
     const actions = ROUTES.flatMap(({ operation }) => operation.audit?.action ?? []);
     expect(actions.filter((action) => !/^[a-z]+\.[a-z-]+$/.test(action))).toEqual([]);
-    // Hosts and users decide on requests through different routes.
+    // Hosts and users decide on requests through different routes. Issuing and renewing sign too.
     expect(actions.filter((action, i) => actions.indexOf(action) < i)).toEqual([
+      'key.sign',
+      'key.sign',
       'session.approve',
       'session.deny',
     ]);

@@ -63,7 +63,7 @@ export function validateCa(suite: SuiteName, config: Config, before?: Config): v
 export function checkCaCapacity(creator: PeerId, authority: AuthorityPort | undefined): void {
   if (authority?.hasCapacity(creator) !== false) return;
   throw new BzzzError('TOO_LARGE', `${creator} or the cluster has too many managed CAs`, {
-    hint: 'create the CA on another host',
+    hint: 'use an existing CA, or try another host',
   });
 }
 

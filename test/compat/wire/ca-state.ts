@@ -15,7 +15,7 @@ export const topics: Record<string, Samples> = {
     validate: coded(caAcme.request, { op: 'validate', keyId, jws: bytes(9) }),
     finalize: coded(caAcme.request, { op: 'finalize', keyId, jws: bytes(9) }),
     status: coded(caAcme.request, { op: 'status', keyId, serial: '4f01' }),
-    report: coded(caAcme.response, {
+    response: coded(caAcme.response, {
       results: [
         { index: 0, type: 'http-01' },
         { index: 1, type: 'dns-01', failure: { type: 'dns', detail: 'no record' } },
@@ -33,7 +33,7 @@ export const topics: Record<string, Samples> = {
     'add-chain': coded(request, { op: 'add-chain', keyId, chain: [bytes(9)] }),
     'add-certificates': coded(request, { op: 'add-certificates', keyId, certificates }),
     'add-list': coded(request, { op: 'add-list', keyId, list: bytes(9), serials: ['4f01'] }),
-    'response with all fields': coded(response, {
+    response: coded(response, {
       summary: { chain: id, lists: [id], inventory: id, isWaiting: false },
       chain: [bytes(9)],
       list: bytes(9),
