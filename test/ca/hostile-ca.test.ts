@@ -1,12 +1,15 @@
 /** Every host stores every CA, including one whose configuration and signatures a faulty member chose. */
-import { expect, it } from 'vitest';
+import { createPublicKey } from 'node:crypto';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { sha256 } from '../../src/base/bytes.ts';
 import { overdueCertificates } from '../../src/ca/health.ts';
 import { formatOf } from '../../src/ca/key/format.ts';
 import { managedKeyOf } from '../../src/ca/managed-key.ts';
 import { CA_LIMITS, DAY_MS, type Entry } from '../../src/ca/types.ts';
+import { checkPath } from '../../src/ca/x509/chain.ts';
 import { validityFrom } from '../../src/ca/x509/fields.ts';
 import { commonName, hostAltName, isSameName } from '../../src/ca/x509/names.ts';
+import { readSignedCertificate } from '../../src/ca/x509/pem.ts';
 import { certificateMessage, rootFields } from '../../src/ca/x509/templates.ts';
 import { contextConstructed, der, TAG } from '../../src/mpc/formats/der.ts';
 import { readCertificate } from '../../src/mpc/formats/x509-cert.ts';
@@ -62,6 +65,15 @@ it('rejects an expensive chain', () => {
   expect(() => verify(1, 2_000)).toThrow('bytes of name constraints');
   expect(() => verify(1, 1, der(0x82, Buffer.alloc(1_025, 'a')))).toThrow('more than 1024 bytes');
   expect(() => verify(1, 1, hostAltName('b.lab'))).toThrow('do not allow b.lab');
+});
+
+it("does not read the details of a chain's EC keys, which can abort Node 24.14", () => {
+  const prototype = Object.getPrototypeOf(createPublicKey(root.privateKey));
+  const details = vi.spyOn(Object.getPrototypeOf(prototype), 'asymmetricKeyDetails', 'get');
+  onTestFinished(() => details.mockRestore());
+  const certificate = readSignedCertificate(root.root())!;
+  checkPath([certificate, certificate], certificate, Date.now());
+  expect(details).not.toHaveBeenCalled();
 });
 
 it('normalizes only short attributes', () => {

@@ -158,7 +158,11 @@ function problemsOf(
       const problem = `it does not match the authority key identifier of "${subjectText(child.subject)}"`;
       errors.push(problem);
     }
-    const bits = inOpenssl(ca).publicKey.asymmetricKeyDetails?.modulusLength ?? MIN_RSA_BITS;
+    const { publicKey } = inOpenssl(ca);
+    // Node 24.14 aborts the process when it reads the details of the point at infinity.
+    const details =
+      publicKey.asymmetricKeyType === 'ec' ? undefined : publicKey.asymmetricKeyDetails;
+    const bits = details?.modulusLength ?? MIN_RSA_BITS;
     if (bits < MIN_RSA_BITS) warnings.push(`its key has only ${bits} bits`);
   }
 

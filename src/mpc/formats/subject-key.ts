@@ -125,6 +125,8 @@ const x509Ec: X509KeyCheck = (key, parameters, info) => {
   const id = oidText(new DerReader(parameters).content(TAG.oid));
   const curve = CURVES.get(id);
   if (curve !== undefined) return pointProblem(curve, key);
+  // Node 24.14 aborts the process when it reads the details of the point at infinity.
+  if (key[0] === 0) return MALFORMED;
   // Any other curve, such as SM2, is judged by the size of its points.
   const coordinates = key[0] === 2 || key[0] === 3 ? 1 : 2;
   if (key.length > coordinates * MIN_COORDINATE_BYTES) return undefined;

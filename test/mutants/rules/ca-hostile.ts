@@ -48,4 +48,20 @@ export default [
     test: 'test/ca/hostile-ca.test.ts',
     title: 'start of a long name',
   },
+  {
+    rule: 'The point at infinity is refused on every curve, before Node loads it',
+    file: 'src/mpc/formats/subject-key.ts',
+    snippet: 'key[0] === 0',
+    replacement: 'false',
+    test: 'test/mpc/policy/formats/certificate-profile.test.ts',
+    title: 'infinity on P-224',
+  },
+  {
+    rule: "The details of a chain's EC keys are not read",
+    file: 'src/ca/x509/chain.ts',
+    snippet: "publicKey.asymmetricKeyType === 'ec'",
+    replacement: 'false',
+    test: 'test/ca/hostile-ca.test.ts',
+    title: 'does not read the details',
+  },
 ];

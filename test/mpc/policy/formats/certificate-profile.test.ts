@@ -90,6 +90,11 @@ describe('the subject key of an X.509 certificate', () => {
     ['explicit curve parameters', spki(explicit), 'explicit curve parameters'],
     ['a point off the curve', withLastBitFlipped(ec('P-256')), 'not a point'],
     ['the point at infinity', keyInfo('1.2.840.10045.2.1', hex('00'), p256), 'malformed'],
+    [
+      'infinity on P-224',
+      keyInfo('1.2.840.10045.2.1', hex('00'), derOid('1.3.132.0.33')),
+      'malformed',
+    ],
     ['a truncated Ed25519 key', ed25519PublicKey(groupKey.subarray(1)), 'malformed'],
     ['empty', sequence(), 'malformed'],
   ])('may not be %s', (_, publicKey, reason) => {
