@@ -220,7 +220,8 @@ export class Peering {
 
   #closed(connection: Connection): void {
     const peer = idOf(connection.remotePeer);
-    if (this.#open(peer).some((c) => c.id !== connection.id)) return;
+    const others = this.#open(peer).filter((c) => c.id !== connection.id);
+    if (others.some((c) => c.direct || !connection.direct)) return;
     for (const key of this.#keysOf(peer)) {
       this.#step(connection.direct ? { type: 'lost', key } : { type: 'hint', key, fresh: false });
     }
@@ -228,10 +229,9 @@ export class Peering {
   }
 
   /**
-   * Closes all but one connection to a peer, for example after a simultaneous dial. It prefers a
-   * direct connection to a relayed one. Next it prefers the newest, because a peer that redials has
-   * lost its old connection. Among connections of about the same age, it keeps the one that this
-   * side dialled.
+   * Closes all but one connection to a peer, for example after a simultaneous dial. It prefers the
+   * newest, because a peer that redials, even through a relay, has lost its old connection. Among
+   * connections of about the same age, it prefers a direct one, and then one that this side dialled.
    *
    * Only the side with the smaller peer id closes duplicates, and only after both sides have had
    * time to see them. Otherwise each side might close a different connection.
@@ -240,9 +240,9 @@ export class Peering {
     if (this.#stopped) return;
     const open = [...this.#open(peer)].sort((a, b) => a.timeline.open - b.timeline.open);
     if (open.length < 2 || this.#options.self > peer) return;
-    const direct = open.some((c) => c.direct) ? open.filter((c) => c.direct) : open;
-    const last = direct.at(-1)?.timeline.open ?? 0;
-    const best = direct.filter((c) => last - c.timeline.open < SIMULTANEOUS_MS);
+    const last = open.at(-1)?.timeline.open ?? 0;
+    const recent = open.filter((c) => last - c.timeline.open < SIMULTANEOUS_MS);
+    const best = recent.some((c) => c.direct) ? recent.filter((c) => c.direct) : recent;
     const keep = best.find((c) => c.direction === 'outbound') ?? best[0];
     for (const connection of open) {
       if (connection === keep) continue;
