@@ -135,7 +135,10 @@ console.log(JSON.stringify([
     const refused: string[] = [];
     const call = async (route: string, query = '', body?: object, id = ''): Promise<unknown> => {
       const [method = '', template = ''] = route.split(' ');
-      const path = template.replace('{name}', 'release').replace('{id}', id);
+      const path = template
+        .replace('{name}', 'release')
+        .replace('{key}', 'tls')
+        .replace('{id}', id);
       const response = await fetch(daemon + path + query, {
         method,
         headers: { ...headers, 'content-type': 'application/json' },
@@ -146,6 +149,7 @@ console.log(JSON.stringify([
       if (!response.ok) refused.push(route);
       return json;
     };
+    await cluster.founder.post('/v1/ca', { name: 'tls', names: ['*.lab'], suite: 'ed25519' });
     const at = `?address=${PAGE}`;
     await call('POST /v1/invitations', '', {});
     await call('POST /v1/records/put', '', { address: PAGE, bytes: 'abcd' });

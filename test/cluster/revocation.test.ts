@@ -144,7 +144,8 @@ it('keeps every confirmed revocation in every later list, while daemons are kill
   // Only requests with the same note share a list, so the hosts compete for about 30 lists.
   const requests = serials.map(async (serial, i) => {
     const json = { serials: [serial], meta: `group ${i % 10}`, timeoutMs: 100_000 };
-    for (let attempt = 0; attempt < 3 && !confirmed.has(serial); attempt++) {
+    // Each of the three kills can interrupt a request.
+    for (let attempt = 0; attempt < 6 && !confirmed.has(serial); attempt++) {
       await api(cluster.node((i + attempt) % 3))
         .invoke('POST /v1/ca/:key/revoke', { params, json })
         .then(
