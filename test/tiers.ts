@@ -112,16 +112,20 @@ export const EXTENDED: readonly string[] = [
   'cluster/churn',
   'cluster/clocks',
   'cluster/consent',
+  'cluster/dev',
   'cluster/disk-rollback',
+  'cluster/ecdsa-wallet',
   'cluster/election',
   'cluster/enrollment',
   'cluster/faulty-member',
   'cluster/health',
+  'cluster/host-keys',
   'cluster/key-lifecycle',
   'cluster/key-rotation',
   'cluster/large-files',
   'cluster/load',
   'cluster/login',
+  'cluster/manage-people',
   'cluster/npm',
   'cluster/path-users',
   'cluster/private-import',
@@ -130,7 +134,10 @@ export const EXTENDED: readonly string[] = [
   'cluster/records',
   'cluster/release-build',
   'cluster/release-record',
+  'cluster/rest',
+  'cluster/restore-faults',
   'cluster/scenarios',
+  'cluster/secret-tools',
   'cluster/session-reports',
   'cluster/transit-agent',
   'cluster/user-downgrade',
@@ -157,7 +164,7 @@ export const EXTENDED: readonly string[] = [
   'ucxl/versions/contents.long',
 ];
 
-const EXTENDED_PARTS = 15;
+const EXTENDED_PARTS = 20;
 /** The duration of a file that is not yet in `times.json`. */
 const ASSUMED_SECONDS = 60;
 
