@@ -125,7 +125,7 @@ function draftOf(state: CaState, order: Order, publicKey: Uint8Array | undefined
 const lastDraft = memoizeLast<Draft>();
 const lastRequestedKey = memoizeLast<Uint8Array>();
 
-/** @param publicKey the CA's own key stands in until the client's is known. */
+/** @param publicKey defaults to the CA's own key, as a placeholder for the client's. */
 function build(state: CaState, order: Order, wallMs: number, publicKey?: Uint8Array): Uint8Array {
   const { key } = state;
   const rule = ruleFor(key, order);

@@ -14,7 +14,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import { isHolder } from '../../mpc/keys/key-entry.ts';
 import type { CaState } from '../state/ca-state.ts';
 import {
-  blockingQuorum,
+  confirmationQuorum,
   highestNumberAt,
   isDue,
   isLasting,
@@ -193,7 +193,7 @@ export class Publisher {
   ): Promise<{ readonly floor: bigint; readonly storedOn: readonly PeerId[] }> {
     const { key, lists, isWaiting } = this.#state;
     const { self, clock } = this.#deps;
-    const needed = Math.max(key.threshold, blockingQuorum(key));
+    const needed = confirmationQuorum(key);
     const own = isWaiting ? undefined : lists.floorOf(serials);
     const floorsIn = (responses: ReadonlyMap<PeerId, SyncResponse>): bigint[] =>
       [...responses, [self, { floor: own }] as const]

@@ -138,6 +138,15 @@ export function listTimeProblem(from: number, wallMs: number): string | undefine
 export const isDue = ({ lists, newest }: RevocationState, wallMs: number): boolean =>
   newest === undefined || lists.length > 1 || wallMs >= newest.from + CA_LIMITS.listRenewalMs;
 
+interface Holders {
+  readonly parties: readonly unknown[];
+  readonly threshold: number;
+}
+
 /** The fewest holders that include one from every possible set of signers. */
-export const blockingQuorum = ({ parties, threshold }: ManagedKey): number =>
+export const blockingQuorum = ({ parties, threshold }: Holders): number =>
   parties.length - threshold + 1;
+
+/** The number of holders that must confirm a revocation. */
+export const confirmationQuorum = (key: Holders): number =>
+  Math.max(key.threshold, blockingQuorum(key));

@@ -3,6 +3,7 @@
  * certify the listener's existing key, so clients that pin that key are not affected.
  * @module
  */
+
 import { createPublicKey } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
@@ -29,6 +30,7 @@ import {
   type X509Key,
 } from '../../ca/x509/templates.ts';
 import { readCertificate } from '../../mpc/formats/x509-cert.ts';
+import { isHolder } from '../../mpc/keys/key-entry.ts';
 
 interface Deps extends Env {
   readonly self: PeerId;
@@ -195,8 +197,7 @@ class Site {
     const { self, clock } = this.#deps;
     const { key, chain } = this.authority.state;
     const access = this.#deps.access();
-    const mayRequest =
-      key.requesters.includes(self) || key.parties.some(({ peerId }) => peerId === self);
+    const mayRequest = key.requesters.includes(self) || isHolder(key, self);
     if (!mayRequest || !isX509Key(key) || chain === undefined) return undefined;
     if (nameOf(this.authority) !== this.name) return undefined;
     if (access === undefined) return 'the HTTP listener is off (BZZZ_HTTP_LISTEN)';

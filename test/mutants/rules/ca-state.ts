@@ -154,7 +154,7 @@ export default [
   },
   {
     rule: 'a confirmation covers every set of signers',
-    file: 'src/ca/service/publisher.ts',
+    file: 'src/ca/state/revocations.ts',
     snippet: 'Math.max(key.threshold, blockingQuorum(key))',
     replacement: 'key.threshold',
     test: 'test/ca/revocation.test.ts',

@@ -9,6 +9,7 @@ import { toBase64 } from '../../../base/base64.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import {
+  confirmationQuorum,
   isFromFuture,
   isLasting,
   readList,
@@ -126,12 +127,12 @@ async function confirm(
     }
   };
   await Promise.all(hosts.map(handTo));
-  const { threshold, parties } = ca.view;
+  const { parties } = ca.view;
   const confirmed = parties.filter(({ peerId }) => {
     const floor = floors.get(peerId);
     return typeof floor === 'string' && BigInt(floor) <= list.number;
   }).length;
-  const needed = Math.max(threshold, parties.length - threshold + 1);
+  const needed = confirmationQuorum(ca.view);
   if (confirmed < needed) {
     const message = `only ${confirmed} of ${needed} required holders confirmed the revocation to this client`;
     return new BzzzError('NO_QUORUM', message, {

@@ -9,7 +9,7 @@ import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { servesAcme } from '../../../ca/key/setup.ts';
 import { subjectText, timeText } from '../../../ca/x509/fields.ts';
-import { decodeCertificates, pemText } from '../../../ca/x509/pem.ts';
+import { decodeCertificates, pemChain } from '../../../ca/x509/pem.ts';
 import { verifiedPath } from '../../../ca/x509/profile.ts';
 import { caPublicKey, crlUrlOf, isX509Key } from '../../../ca/x509/templates.ts';
 import { sshFingerprint, sshKeyBlob } from '../../../mpc/formats/ssh-key.ts';
@@ -64,7 +64,7 @@ export function describeCa(view: AuthorityView): { text: string; summary: Summar
   );
   const crlUrl = crlUrlOf(key);
   return {
-    text: path.map(({ encoded }) => pemText('certificate', encoded)).join(''),
+    text: pemChain(path.map(({ encoded }) => encoded)),
     summary: {
       name,
       keyId,
