@@ -29,7 +29,7 @@ export const CA_LIMITS = {
   /** Removing a user must be able to revoke them all. */
   clientCertificatesPerUser: 5_000,
   /** For each host and each kind of certificate or request that needs no rule or user. */
-  upkeepRate: { burst: 32, everyMs: 15 * MINUTE_MS },
+  maintenanceRate: { burst: 32, everyMs: 15 * MINUTE_MS },
   /** How long the inventory keeps an expired certificate. */
   keepExpiredMs: 7 * DAY_MS,
   acmeCertificatesPerName: 50,

@@ -38,7 +38,7 @@ export class Reviewer {
   readonly #deps: CaDeps;
   /** The new serials that were requested in the last day, or that an adopted CA has yet to list. */
   readonly #charges = new Map<Serial, Charge>();
-  readonly #upkeep = new TokenBuckets(LIMITS.ratedRequesters);
+  readonly #maintenance = new TokenBuckets(LIMITS.ratedRequesters);
 
   constructor(state: CaState, replication: Replication, deps: CaDeps) {
     this.#state = state;
@@ -70,7 +70,7 @@ export class Reviewer {
       throw caRefusal('ca', `CA ${key.name} cannot sign this certificate: ${problem}`);
     const clear = (basis: Basis, source: Attribution['source'], caller: string): Clearance =>
       this.#leaf(message, leaf.serial, basis, { source, via, by: caller });
-    if (listener) return clear({ kind: 'upkeep' }, 'listener', '');
+    if (listener) return clear({ kind: 'maintenance' }, 'listener', '');
     if (claim?.kind !== 'acme') return clear({ kind: 'manual' }, 'manual', by);
     const account = await this.#deps.reviewOrder(request, claim.jws);
     return clear({ kind: 'acme', account }, 'acme', account);
@@ -111,8 +111,11 @@ export class Reviewer {
   }
 
   /** No rule, user or rate limit of the key restricts these messages. @throws REFUSED_BY_POLICY. */
-  #chargeUpkeep(via: string, what: string): void {
-    if (this.#upkeep.take(`${via} ${what}`, CA_LIMITS.upkeepRate, this.#deps.clock.now()) > 0)
+  #chargeMaintenance(via: string, what: string): void {
+    if (
+      this.#maintenance.take(`${via} ${what}`, CA_LIMITS.maintenanceRate, this.#deps.clock.now()) >
+      0
+    )
       throw caRefusal('ca-quota', `host ${via} has recently asked for too many ${what}`);
   }
 
@@ -127,8 +130,8 @@ export class Reviewer {
       basis,
       record: async () => {
         checkNotRevoked();
-        if (basis.kind === 'upkeep' && inventory.bySerial(serial).length === 0)
-          this.#chargeUpkeep(attribution.via, 'listener certificates');
+        if (basis.kind === 'maintenance' && inventory.bySerial(serial).length === 0)
+          this.#chargeMaintenance(attribution.via, 'listener certificates');
         await inventory.reserve(message, attribution);
       },
       signed: async (signature) => {
@@ -146,9 +149,10 @@ export class Reviewer {
   #own({ message, via }: AuthorityRequest, kind: 'root' | 'request'): Clearance {
     let isCharged = false;
     return {
-      basis: { kind: 'upkeep' },
+      basis: { kind: 'maintenance' },
       record: async () => {
-        if (!isCharged) this.#chargeUpkeep(via, kind === 'root' ? 'roots' : 'signing requests');
+        if (!isCharged)
+          this.#chargeMaintenance(via, kind === 'root' ? 'roots' : 'signing requests');
         isCharged = true;
       },
       signed: async (signature) => {
@@ -171,7 +175,7 @@ export class Reviewer {
     if (request.via !== this.#deps.self) await this.#replication.pullLists(request.via);
     const content = this.#rebuild(request, claim, lists.state);
     return {
-      basis: serials.length > 0 ? { kind: 'revocation', serials } : { kind: 'upkeep' },
+      basis: serials.length > 0 ? { kind: 'revocation', serials } : { kind: 'maintenance' },
       record: () =>
         lists.contribute((state) => {
           this.admitSerials(request, serials);

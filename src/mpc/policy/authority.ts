@@ -36,10 +36,10 @@ export interface AuthorityRequest {
  * | `manual` | those without `acme` | may sign | yes | yes | requester |
  * | `revocation` | none | may revoke the serials | yes | no | requester |
  * | `acme` | those with `acme` | none | not possible | yes | requester or holder |
- * | `upkeep` | none | none | no | no | requester or holder |
+ * | `maintenance` | none | none | no | no | requester or holder |
  */
 export type Basis =
-  | { readonly kind: 'manual' | 'upkeep' }
+  | { readonly kind: 'manual' | 'maintenance' }
   | { readonly kind: 'acme'; readonly account: string }
   | { readonly kind: 'revocation'; readonly serials: readonly string[] };
 
@@ -67,7 +67,7 @@ export interface AuthorityPort {
 
 /** Whether a request needs no caller and no user. */
 export const isUnattended = (clearance: Clearance | undefined): boolean =>
-  clearance?.basis.kind === 'acme' || clearance?.basis.kind === 'upkeep';
+  clearance?.basis.kind === 'acme' || clearance?.basis.kind === 'maintenance';
 
 /** Applies the table of {@link Basis}: returns the key with only the restrictions that remain. */
 export function effectiveKey(key: KeyInfo, clearance: Clearance | undefined): KeyInfo {
@@ -84,7 +84,7 @@ export function effectiveKey(key: KeyInfo, clearance: Clearance | undefined): Ke
       };
     case 'acme':
       return { ...bare, requesters, limits, allow: allow.filter(isAcmeRule).map(asValidated) };
-    case 'upkeep':
+    case 'maintenance':
       return { ...bare, requesters, policy: 'auto' };
   }
 }

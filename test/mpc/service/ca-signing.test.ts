@@ -18,8 +18,11 @@ import { propose, running, signedFor } from './users-fixture.ts';
 const leaf = (name: string) => leafCertificate({ subject: encodeName([['CN', name]]) });
 const MANUAL = { key, message: leaf('wiki.lab'), fresh: false, timeoutMs: 10_000 };
 const ACME = { message: leaf('db.lab'), claim: claimOf({ kind: 'acme', account: 'thumbprint' }) };
-const UPKEEP = { message: Buffer.from('a list'), claim: claimOf({ kind: 'upkeep' }) };
-const REVOCATION = { ...UPKEEP, claim: claimOf({ kind: 'revocation', serials: ['0a', '0b'] }) };
+const MAINTENANCE = { message: Buffer.from('a list'), claim: claimOf({ kind: 'maintenance' }) };
+const REVOCATION = {
+  ...MAINTENANCE,
+  claim: claimOf({ kind: 'revocation', serials: ['0a', '0b'] }),
+};
 
 const sign = ({ party }: TestNode, call: Partial<SignCall> = {}) =>
   party.sign({ ...MANUAL, ...call }, forever());
@@ -59,7 +62,7 @@ describe('a request to a managed CA', () => {
     expect((await sign(a)).address).toBeNull();
     expect(authorityOf(a).steps).toEqual(['review', 'record', 'signed']);
     await expect.poll(() => authorityOf(b).steps).toEqual(['review', 'record', 'signed']);
-    const [one, two] = await Promise.all([sign(a), sign(a, { claim: UPKEEP.claim })]);
+    const [one, two] = await Promise.all([sign(a), sign(a, { claim: MAINTENANCE.claim })]);
     expect(one.sessionId).not.toBe(two.sessionId);
     expect(
       [...a.disk.keys(), ...b.disk.keys()].filter((row) => /^(results|answers)/.test(row)),
@@ -98,7 +101,7 @@ describe('a request to a managed CA', () => {
 
   it('cannot be altered by a relay, and is stored after a takeover', async () => {
     const { a, b, c } = await start();
-    const body = plan(a, { claim: UPKEEP.claim });
+    const body = plan(a, { claim: MAINTENANCE.claim });
     const [{ claim: _claim, ...noClaim }, { origin: _origin, ...noOrigin }] = [body, body];
     for (const altered of [
       noClaim,
@@ -118,10 +121,10 @@ describe('a request to a managed CA', () => {
 
   it('has no choice of ECDSA hash', async () => {
     const { a, b } = await start({ suite: 'ecdsa-p256' });
-    const digest = { ...UPKEEP, message: new Uint8Array(32).fill(1), hash: 'none' } as const;
+    const digest = { ...MAINTENANCE, message: new Uint8Array(32).fill(1), hash: 'none' } as const;
     await expect(sign(a, digest)).rejects.toEqual(refusedBy('ca'));
     expect(await propose(a, b, plan(a, digest))).toBe('ca');
-    await sign(a, UPKEEP);
+    await sign(a, MAINTENANCE);
   });
 
   it.each([
@@ -171,11 +174,11 @@ describe('the basis', () => {
   it.each([
     ["users' approvals", 'auto', 2],
     ["operators' approval", 'approve', 0],
-  ])('exempts upkeep from limits and %s', async (_, policy, approvals) => {
+  ])('exempts maintenance from limits and %s', async (_, policy, approvals) => {
     const limits = { namedTokens: true, perMinute: 1, messageBytes: 1 };
     const { a } = await start({ policy, limits }, { approvals });
-    await sign(a, UPKEEP);
-    await sign(a, { ...UPKEEP, requestedBy: 'login root' });
+    await sign(a, MAINTENANCE);
+    await sign(a, { ...MAINTENANCE, requestedBy: 'login root' });
   });
 
   it('leaves the policy program and `key stop` in force', async () => {
@@ -183,19 +186,19 @@ describe('the basis', () => {
       name === 'node1' ? { ok: false as const, reason: 'no' } : { ok: true as const };
     const { a, b, c } = await start({}, undefined, { judge });
     await c.party.stopKey(key);
-    expect(await propose(a, b, plan(a, UPKEEP))).toBe('program');
-    expect(await propose(a, c, plan(a, UPKEEP))).toBe('stopped');
+    expect(await propose(a, b, plan(a, MAINTENANCE))).toBe('program');
+    expect(await propose(a, c, plan(a, MAINTENANCE))).toBe('stopped');
   });
 
   it('decides who may propose', async () => {
     const { a, b, d, cluster } = await start();
-    expect(await propose(d, b, plan(d, UPKEEP))).toBe('requester');
+    expect(await propose(d, b, plan(d, MAINTENANCE))).toBe('requester');
     expect(authorityOf(b).steps).toEqual([]);
     await a.party.changeRules({ key, requesters: [d.peerId] }, forever());
     await converged(cluster.nodes);
     for (const call of [{}, REVOCATION])
       expect(await propose(a, b, plan(a, call))).toBe('requester');
-    await sign(a, UPKEEP);
+    await sign(a, MAINTENANCE);
     await sign(d);
     expect(authorityOf(d).steps).toEqual(['review', 'signed']);
   });
@@ -224,11 +227,11 @@ describe('an outdated list', () => {
     const { a, b, c, cluster } = await start();
     authorityOf(b).before.review = refuse('ca-outdated');
     authorityOf(c).before.review = () => sleep(50);
-    await sign(a, UPKEEP);
+    await sign(a, MAINTENANCE);
     authorityOf(c).before.review = refuse('ca-restored');
-    await expect(sign(a, UPKEEP)).rejects.toEqual(refusedBy('ca-outdated'));
+    await expect(sign(a, MAINTENANCE)).rejects.toEqual(refusedBy('ca-outdated'));
     await cluster.kill(c);
-    await expect(sign(a, UPKEEP)).rejects.toEqual(refusedBy('ca-outdated'));
+    await expect(sign(a, MAINTENANCE)).rejects.toEqual(refusedBy('ca-outdated'));
     expect(eventsOf(b, 'session.refused')).toContainEqual(
       expect.objectContaining({ message: CA_CONFLICTS.get('ca-outdated') }),
     );
@@ -252,7 +255,7 @@ describe('an outdated list', () => {
     const topics: readonly string[] = [TOPICS.propose, TOPICS.message];
     cluster.net.tamper = ({ to, topic }) =>
       to === c.peerId && topics.includes(topic) ? 'drop' : 'pass';
-    await expect(sign(a, { ...UPKEEP, timeoutMs: 20_000 })).rejects.toEqual(
+    await expect(sign(a, { ...MAINTENANCE, timeoutMs: 20_000 })).rejects.toEqual(
       refusedBy('ca-outdated'),
     );
   });

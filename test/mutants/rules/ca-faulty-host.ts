@@ -67,7 +67,7 @@ export default [
   {
     rule: 'Listener certificates are rate limited',
     file: 'src/ca/service/review.ts',
-    snippet: "basis.kind === 'upkeep'",
+    snippet: "basis.kind === 'maintenance'",
     replacement: 'false',
     test: 'test/ca/faulty-host.test.ts',
     title: 'limits the rate',

@@ -145,11 +145,11 @@ export default [
     title: 'over the serials',
   },
   {
-    rule: 'Upkeep needs no user',
+    rule: 'Maintenance needs no user',
     file: 'src/mpc/policy/guard.ts',
     snippet: 'if (isUnattended(clearance)) return undefined;',
     replacement: '',
     test: 'test/mpc/service/ca-signing.test.ts',
-    title: 'exempts upkeep',
+    title: 'exempts maintenance',
   },
 ];

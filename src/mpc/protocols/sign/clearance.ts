@@ -101,5 +101,5 @@ export function withClearance(
 /** Names the caller of a request that no client made, which would otherwise count as the owner's. */
 export function defaultCaller(clearance: Clearance | undefined): string | undefined {
   const kind = clearance?.basis.kind;
-  return kind === 'upkeep' ? 'ca' : kind === 'acme' ? kind : undefined;
+  return kind === 'maintenance' ? 'ca' : kind === 'acme' ? kind : undefined;
 }
