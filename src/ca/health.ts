@@ -48,8 +48,8 @@ export interface CaFacts {
 const EXPIRY_NOTICE_MS = 90 * DAY_MS;
 const MAX_LIST_AGE_MS = 2 * DAY_MS;
 const NEARLY_FULL = 0.8;
-/** An adopted CA's list never shrinks, so its operators need more time. */
-const ADOPTED_NEARLY_FULL = 0.5;
+/** An adopted CA's list never shrinks, and one requester's quota typically ends here. */
+const ADOPTED_NEARLY_FULL = 0.2;
 /** For each role. A member's own CA can have millions of names, and the scan blocks the daemon. */
 const MAX_OVERDUE_NAMES = 20_000;
 

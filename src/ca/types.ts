@@ -28,6 +28,7 @@ export const CA_LIMITS = {
   guaranteedMemoryBytes: 8 * MIB,
   /** Removing a user must be able to revoke them all. */
   clientCertificatesPerUser: 5_000,
+  adoptedClientCertificatesPerUser: 1_000,
   /** For each host and each kind of certificate or request that needs no rule or user. */
   maintenanceRate: { burst: 32, everyMs: 15 * MINUTE_MS },
   /** How long the inventory keeps an expired certificate. */
@@ -44,8 +45,6 @@ export const CA_LIMITS = {
   storedListBytes: 4 * MIB,
   serialsPerRequest: 1_000,
   unknownSerialsPerDay: 100,
-  /** An adopted CA's entries never expire, so operators need time to react before it is full. */
-  adoptedSerialsPerDay: 1_000,
 } as const;
 
 /** A key that has `ca` in its configuration, with the facts that follow from its history. */
@@ -149,7 +148,13 @@ interface X509Format {
 }
 
 /** `ca-outdated` means that the proposer should fetch the holders' lists and try again. */
-export type CaRule = 'ca' | 'ca-outdated' | 'ca-quota' | 'ca-restored' | 'ca-unvalidated';
+export type CaRule =
+  | 'ca'
+  | 'ca-outdated'
+  | 'ca-quota'
+  | 'ca-restored'
+  | 'ca-total-quota'
+  | 'ca-unvalidated';
 
 export const caRefusal = (rule: CaRule, message: string): BzzzError =>
   new BzzzError('REFUSED_BY_POLICY', message, { ...refusalHint(rule), details: { rule } });

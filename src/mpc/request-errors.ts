@@ -92,6 +92,10 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ],
   ['ca-outdated', () => "repeat the request; if it fails again, compare the holders' clocks"],
   ['ca-quota', () => 'try again later; quotas free up as certificates and revocations expire'],
+  [
+    'ca-total-quota',
+    () => 'revoke through another host or as another user, and plan to replace the CA',
+  ],
   ['ca-restored', () => 'start the other holders, or run `bzzz resume` on the restored host'],
   ['ca-unvalidated', () => 'check that every holder can reach the names, and start a new order'],
   ['role', () => 'try again when `bzzz roster` shows the same members on every host'],

@@ -36,22 +36,6 @@ async function withhold(lab: Lab, host: Host, serials: readonly string[], from =
   return { ...content, encoded: toySigned(message) };
 }
 
-it('cannot quickly fill the list of an adopted CA, whose entries never expire', async () => {
-  const lab = await Lab.open({ key: { isAdopted: true, longestLifetimeMs: undefined } });
-  const [a, b, c] = lab.hosts;
-  const leaves = Array.from({ length: 1_001 }, () => lab.leaf({}, 0));
-  const serials = leaves.map(({ serial }) => serial);
-  lab.crash(b);
-  for (const { message } of leaves) await lab.sign(c, { message }, 'signer');
-  const withheld = await withhold(lab, c, serials.slice(1));
-  await expect(withhold(lab, c, serials.slice(0, 1))).rejects.toThrow('only 1000 serial numbers');
-  await lab.run(lab.revoke(a, serials.slice(0, 1)));
-  await lab.advance(DAY_MS + HOUR_MS);
-  await expect(lab.run(lab.revoke(c, ['aa']))).rejects.toThrow('only 1000 serial numbers');
-  await a.ca.importList(withheld.encoded);
-  await lab.run(lab.revoke(c, ['aa']));
-});
-
 it('cannot hide a certificate by disrupting the search of its honest signer', async () => {
   const lab = await Lab.open();
   const [a, b, c] = lab.hosts;

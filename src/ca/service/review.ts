@@ -10,34 +10,19 @@ import { limitText } from '../../base/size-text.ts';
 import { TokenBuckets } from '../../base/token-buckets.ts';
 import type { AuthorityRequest, Basis, Clearance } from '../../mpc/policy/authority.ts';
 import type { CaState } from '../state/ca-state.ts';
+import type { Requester } from '../state/revocation-quota.ts';
 import { isDue, listTimeProblem, nextList, type RevocationState } from '../state/revocations.ts';
-import {
-  type Attribution,
-  CA_LIMITS,
-  caRefusal,
-  DAY_MS,
-  type ListContent,
-  type Serial,
-} from '../types.ts';
+import { type Attribution, CA_LIMITS, caRefusal, type ListContent, type Serial } from '../types.ts';
 import { type Claim, claimCodec } from './messages.ts';
 import type { CaDeps } from './ports.ts';
 import type { Replication } from './replication.ts';
 
 type ListClaim = Extract<Claim, { kind: 'list' }>;
 
-interface Charge {
-  readonly requester: string;
-  /** On the monotonic clock. */
-  readonly at: number;
-  readonly isUnknown: boolean;
-}
-
 export class Reviewer {
   readonly #state: CaState;
   readonly #replication: Replication;
   readonly #deps: CaDeps;
-  /** The new serials that were requested in the last day, or that an adopted CA has yet to list. */
-  readonly #charges = new Map<Serial, Charge>();
   readonly #maintenance = new TokenBuckets(LIMITS.ratedRequesters);
 
   constructor(state: CaState, replication: Replication, deps: CaDeps) {
@@ -76,46 +61,22 @@ export class Reviewer {
     return clear({ kind: 'acme', account }, 'acme', account);
   }
 
-  /**
-   * Checks serials to revoke, and counts them, so that one requester cannot quickly fill the list.
-   * Idempotent.
-   * @throws REFUSED_BY_POLICY.
-   */
-  admitSerials(
-    { via, by }: Pick<AuthorityRequest, 'via' | 'by'>,
-    serials: readonly Serial[],
-  ): void {
-    const { key, inventory, lists, format, chain } = this.#state;
-    const at = this.#deps.clock.now();
-    // A requester could otherwise withhold each day's list, and release them all at once.
-    const isPending = (serial: Serial): boolean =>
-      key.isAdopted && !lists.state.entries.has(serial);
-    for (const [serial, old] of this.#charges)
-      if (old.at + DAY_MS <= at && !isPending(serial)) this.#charges.delete(serial);
-    // Without a guard, a host could report a different user each time.
-    const requester = key.guard ? `user ${loginNameOf(by)}` : `host ${via}`;
-    const added = serials
-      .filter((serial) => !lists.state.entries.has(serial) && !this.#charges.has(serial))
-      .map((serial) => ({ serial, requester, at, isUnknown: !inventory.bySerial(serial).length }));
+  /** Checks serials to revoke, and charges for the new ones. Idempotent. @throws REFUSED_BY_POLICY. */
+  admitSerials(requester: Requester, serials: readonly Serial[]): void {
+    const { inventory, lists, quota, format, chain } = this.#state;
+    const { entries } = lists.state;
+    const added = [...new Set(serials)]
+      .filter((serial) => !entries.has(serial))
+      .map((serial) => ({ serial, isUnknown: inventory.bySerial(serial).length === 0 }));
     const root = added.find(({ serial }) => format.x509?.isRootSerial(serial, chain));
     if (root) throw caRefusal('ca', `serial number ${root.serial} belongs to the CA's own root`);
-    const all = [...this.#charges.values(), ...added].filter((one) => one.requester === requester);
-    const check = (count: number, limit: number, which: string): void => {
-      const message = `${requester} may revoke only ${limit} serial numbers a day ${which}`;
-      if (count > limit) throw caRefusal('ca-quota', message);
-    };
-    const unknown = all.filter(({ isUnknown }) => isUnknown);
-    check(unknown.length, CA_LIMITS.unknownSerialsPerDay, 'that are not in the inventory');
-    if (key.isAdopted) check(all.length, CA_LIMITS.adoptedSerialsPerDay, 'on an adopted CA');
-    for (const charge of added) this.#charges.set(charge.serial, charge);
+    quota.charge(requester, added, entries.size);
   }
 
   /** No rule, user or rate limit of the key restricts these messages. @throws REFUSED_BY_POLICY. */
   #chargeMaintenance(via: string, what: string): void {
-    if (
-      this.#maintenance.take(`${via} ${what}`, CA_LIMITS.maintenanceRate, this.#deps.clock.now()) >
-      0
-    )
+    const now = this.#deps.clock.now();
+    if (this.#maintenance.take(`${via} ${what}`, CA_LIMITS.maintenanceRate, now) > 0)
       throw caRefusal('ca-quota', `host ${via} has recently asked for too many ${what}`);
   }
 
@@ -165,7 +126,7 @@ export class Reviewer {
   }
 
   async #list(request: AuthorityRequest, claim: ListClaim): Promise<Clearance> {
-    const { format, lists } = this.#state;
+    const { format, lists, quota } = this.#state;
     const { serials } = claim;
     const problem = listTimeProblem(claim.from, this.#deps.clock.wallMs());
     if (problem !== undefined) throw caRefusal('ca-outdated', `the revocation list ${problem}`);
@@ -176,11 +137,13 @@ export class Reviewer {
     const content = this.#rebuild(request, claim, lists.state);
     return {
       basis: serials.length > 0 ? { kind: 'revocation', serials } : { kind: 'maintenance' },
-      record: () =>
-        lists.contribute((state) => {
+      record: async () => {
+        await lists.contribute((state) => {
           this.admitSerials(request, serials);
           return this.#rebuild(request, claim, state);
-        }),
+        });
+        await quota.save();
+      },
       signed: async (signature) => {
         await lists.add(format.encodeList(content, signature));
       },

@@ -208,7 +208,7 @@ export class Inventory {
     const isValid = ({ until, serial }: Entry): boolean => until > now && !this.#isRevoked(serial);
     const user = loginNameOf(entry.by);
     const perUser = this.#deps.key().isAdopted
-      ? CA_LIMITS.adoptedSerialsPerDay
+      ? CA_LIMITS.adoptedClientCertificatesPerUser
       : CA_LIMITS.clientCertificatesPerUser;
     const held = user !== undefined && entry.role === 'client' ? this.#find(entry.by) : [];
     if (held.length >= perUser && held.filter(isValid).length >= perUser)
