@@ -15,6 +15,7 @@ import {
   type ManagedKey,
   type Revocations,
 } from './types.ts';
+import { WARN_AT } from './warning-thresholds.ts';
 
 export const CA_PROBLEMS = [
   'certificate',
@@ -45,11 +46,6 @@ export interface CaFacts {
   readonly listenerProblem: string | undefined;
 }
 
-const EXPIRY_NOTICE_MS = 90 * DAY_MS;
-const MAX_LIST_AGE_MS = 2 * DAY_MS;
-const NEARLY_FULL = 0.8;
-/** An adopted CA's list never shrinks, and one requester's quota typically ends here. */
-const ADOPTED_NEARLY_FULL = 0.2;
 /** For each role. A member's own CA can have millions of names, and the scan blocks the daemon. */
 const MAX_OVERDUE_NAMES = 20_000;
 
@@ -109,7 +105,7 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
         : `have the parent CA sign the output of \`bzzz cert request ${name}\`, then ${install}`;
     if (chainUntil === undefined)
       add('certificate', `CA ${name} has no certificate`, key.isAdopted ? install : renew);
-    else if (chainUntil <= wallMs + EXPIRY_NOTICE_MS) {
+    else if (chainUntil <= wallMs + WARN_AT.daysUntilExpiry * DAY_MS) {
       const verb = chainUntil <= wallMs ? 'expired' : 'expires';
       add(
         'certificate',
@@ -131,31 +127,29 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
   if (list === undefined) {
     // A new CA has no list for a few seconds.
     if (cause !== '') add('list', `CA ${name} has no revocation list${cause}`, checkHolders);
-  } else if (wallMs - list.from > MAX_LIST_AGE_MS) {
+  } else if (wallMs - list.from > WARN_AT.listAgeDays * DAY_MS) {
     const verb = list.until <= wallMs ? 'expired' : 'expires';
     const age = `is ${durationText(wallMs - list.from)} old and ${verb} at ${isoTime(list.until)}`;
     add('list', `the revocation list of CA ${name} ${age}${cause}`, checkHolders, verb);
   }
-  const checkQuota = (
-    what: string,
-    fraction: number,
-    remedy: string,
-    warnAt = NEARLY_FULL,
-  ): void => {
+  const addFull = (what: string, fraction: number, remedy: string): void => {
     const text = `the ${what} of CA ${name} has reached ${Math.floor(100 * fraction)}% of its limit`;
-    if (fraction >= warnAt) add('full', text, remedy, what);
+    add('full', text, remedy, what);
   };
-  checkQuota(
-    'inventory',
-    facts.inventoryFraction,
-    `find the busiest requester with \`bzzz cert ls --ca ${name}\`; space is freed a week after each expiry`,
-  );
-  checkQuota(
-    'revocation list',
-    (list?.entries.size ?? 0) / CA_LIMITS.listEntries,
-    'move to a new CA with shorter lifetimes, because a full list accepts no revocations',
-    key.isAdopted ? ADOPTED_NEARLY_FULL : NEARLY_FULL,
-  );
+  if (facts.inventoryFraction >= WARN_AT.quotaFraction) {
+    addFull(
+      'inventory',
+      facts.inventoryFraction,
+      `find the busiest requester with \`bzzz cert ls --ca ${name}\`; space is freed a week after each expiry`,
+    );
+  }
+  if (list !== undefined && list.entries.size >= WARN_AT.listEntries(key.isAdopted)) {
+    addFull(
+      'revocation list',
+      list.entries.size / CA_LIMITS.listEntries,
+      'move to a new CA with shorter lifetimes, because a full list accepts no revocations',
+    );
+  }
   if (listenerProblem !== undefined) {
     add(
       'listener',

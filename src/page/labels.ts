@@ -4,6 +4,7 @@
  */
 import { counted, joinNames } from '../base/counted.ts';
 import { durationText } from '../base/duration-text.ts';
+import { WARN_AT } from '../ca/warning-thresholds.ts';
 import type { Routes } from '../client/types.ts';
 import {
   availabilityText,
@@ -71,7 +72,7 @@ export type Authority = Routes['GET /v1/ca']['result'][number];
 
 /** Names the most urgent problem of a certificate authority. */
 export function authorityLabel(authority: Authority, now: string): Label {
-  const { ca, chain, list, usage, isRetired, isWaiting } = authority;
+  const { ca, chain, list, usage, isAdopted, isRetired, isWaiting } = authority;
   const daysUntil = (time: string): number => (Date.parse(time) - Date.parse(now)) / 86_400_000;
   const problems: readonly (readonly [applies: boolean | null, tone: Tone, text: string])[] = [
     [isRetired, 'warn', 'Retired'],
@@ -80,9 +81,14 @@ export function authorityLabel(authority: Authority, now: string): Label {
     [list && daysUntil(list.until) <= 0, 'bad', 'Revocation list expired'],
     [isWaiting, 'warn', 'Restored, may lack revocations'],
     [!list, 'warn', 'No revocation list'],
-    [list && daysUntil(list.from) < -2, 'warn', 'Revocation list overdue'],
-    [usage.fraction >= 0.8, 'warn', 'Inventory almost full'],
-    [chain && daysUntil(chain.until) < 90, 'warn', 'CA certificate expires soon'],
+    [list && daysUntil(list.from) < -WARN_AT.listAgeDays, 'warn', 'Revocation list overdue'],
+    [usage.fraction >= WARN_AT.quotaFraction, 'warn', 'Inventory almost full'],
+    [list && list.entries >= WARN_AT.listEntries(isAdopted), 'warn', 'Revocation list filling up'],
+    [
+      chain && daysUntil(chain.until) < WARN_AT.daysUntilExpiry,
+      'warn',
+      'CA certificate expires soon',
+    ],
   ];
   const [, tone = 'good', text = 'Up to date'] = problems.find(([applies]) => applies) ?? [];
   return { tone, text };

@@ -21,6 +21,8 @@ it('unchecked text in the version selector of a link is dropped', () => {
   expect(withoutSelector('ucxl://a:b@c:d/*\x03id\n/x')).toBe('ucxl://a:b@c:d/x');
 });
 
+const currentList = { from: '2030-01-09', until: '2030-01-16' };
+
 it.each([
   [{}, 'Up to date'],
   [{ chain: null }, 'No CA certificate'],
@@ -30,11 +32,14 @@ it.each([
   [{ list: { from: '2030-01-07', until: '2030-01-14' } }, 'Revocation list overdue'],
   [{ list: { from: '2030-01-02', until: '2030-01-09' } }, 'Revocation list expired'],
   [{ usage: { fraction: 0.8 } }, 'Inventory almost full'],
+  [{ list: { ...currentList, entries: 10_000 } }, 'Up to date'],
+  [{ list: { ...currentList, entries: 10_000 }, isAdopted: true }, 'Revocation list filling up'],
+  [{ list: { ...currentList, entries: 16_000 } }, 'Revocation list filling up'],
 ])('labels a CA with %j as %s', (fields, text) => {
   const healthy = {
     ca: { kind: 'x509' },
     chain: { until: '2040-01-01' },
-    list: { from: '2030-01-09', until: '2030-01-16' },
+    list: currentList,
     usage: { fraction: 0 },
   };
   expect(authorityLabel({ ...healthy, ...fields } as Authority, '2030-01-10').text).toBe(text);

@@ -73,7 +73,7 @@ it.each<[string, string, Partial<CaFacts>]>([
   ['list', 'has no revocation list', { list: undefined, renewalError: 'offline' }],
   ['full', 'inventory', { inventoryFraction: 0.8 }],
   ['full', 'revocation list', { list: listOf(0, 16_000) }],
-  ['full', '20%', { key: { ...key, isAdopted: true }, list: listOf(0, 4_000) }],
+  ['full', '50%', { key: { ...key, isAdopted: true }, list: listOf(0, 10_000) }],
   ['listener', 'is off', { listenerProblem: 'it is off' }],
   ['overdue', '1 certificate overdue', { overdue: [late] }],
 ])('warns and notifies of ca-%s: %s', (kind, text, changes) => {

@@ -55,7 +55,7 @@ export default [
   {
     rule: "Hosts warn 90 days before the CA's certificate expires",
     file: health,
-    snippet: 'wallMs + EXPIRY_NOTICE_MS',
+    snippet: 'wallMs + WARN_AT.daysUntilExpiry * DAY_MS',
     replacement: 'wallMs',
     test: risks,
     title: 'of ca-certificate',
@@ -71,7 +71,7 @@ export default [
   {
     rule: 'Hosts warn at 80% of a quota',
     file: health,
-    snippet: 'fraction >= warnAt',
+    snippet: 'facts.inventoryFraction >= WARN_AT.quotaFraction',
     replacement: 'false',
     test: risks,
     title: 'of ca-full',
@@ -79,7 +79,7 @@ export default [
   {
     rule: 'Hosts warn about a list that is two days old',
     file: health,
-    snippet: 'wallMs - list.from > MAX_LIST_AGE_MS',
+    snippet: 'wallMs - list.from > WARN_AT.listAgeDays * DAY_MS',
     replacement: 'false',
     test: risks,
     title: 'of ca-list',
