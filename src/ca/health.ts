@@ -39,6 +39,7 @@ export interface CaFacts {
   readonly chainUntil: number | undefined;
   readonly list: ListContent | undefined;
   readonly inventoryFraction: number;
+  readonly revocationQuotaFraction: number;
   /** The result of {@link overdueCertificates}. */
   readonly overdue: readonly Entry[];
   readonly isWaitingHolder: boolean;
@@ -148,6 +149,13 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
       'revocation list',
       list.entries.size / CA_LIMITS.listEntries,
       'move to a new CA with shorter lifetimes, because a full list accepts no revocations',
+    );
+  }
+  if (facts.revocationQuotaFraction >= WARN_AT.quotaFraction) {
+    addFull(
+      'fullest revocation quota',
+      facts.revocationQuotaFraction,
+      `find the requester with \`bzzz audit --key ${name}\`, and plan to move to a new CA, whose revocations expire`,
     );
   }
   if (listenerProblem !== undefined) {

@@ -94,7 +94,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ['ca-quota', () => 'try again later; quotas free up as certificates and revocations expire'],
   [
     'ca-total-quota',
-    () => 'revoke through another host or as another user, and plan to replace the CA',
+    () => 'revoke as another user or through another host; on a guarded key, hosts have no quota',
   ],
   ['ca-restored', () => 'start the other holders, or run `bzzz resume` on the restored host'],
   ['ca-unvalidated', () => 'check that every holder can reach the names, and start a new order'],

@@ -28,6 +28,7 @@ export function caProblemsOf(node: Node): readonly CaProblem[] {
       chainUntil: state.chain?.until,
       list: state.lists.state.newest,
       inventoryFraction: state.inventory.usage.fraction,
+      revocationQuotaFraction: state.revocationTotals.fraction,
       overdue: overdueIn(state, wallMs),
       isWaitingHolder: state.isWaiting && isHolder(state.key, node.roster.self),
       renewalError,

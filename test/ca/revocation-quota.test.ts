@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { claimCodec } from '../../src/ca/service/messages.ts';
 import { nextList } from '../../src/ca/state/revocations.ts';
-import { CA_LIMITS, DAY_MS, HOUR_MS, type ManagedKey } from '../../src/ca/types.ts';
+import { DAY_MS, HOUR_MS, type ManagedKey } from '../../src/ca/types.ts';
 import { type Host, Lab, type LabOptions } from './lab.ts';
 
 const ADOPTED = { isAdopted: true, longestLifetimeMs: undefined };
@@ -37,54 +37,73 @@ it('leaves half of the list to the others, despite withheld lists, restarts and 
   expect([...list.entries.keys()]).toEqual(['bb']);
 });
 
+it.each(['login bob', 'token bob'])('does not let %s exhaust any host', async (bob) => {
+  const lab = await Lab.open({ key: ADOPTED });
+  const results = [];
+  for (let i = 0; i < 9; i++) {
+    const serials = await issue(lab, 500);
+    const requests = lab.hosts.map((host) => lab.revoke(host, serials, bob));
+    results.push(...(await lab.run(Promise.allSettled(requests))));
+  }
+  expect(results[0]).toMatchObject({ status: 'fulfilled' });
+  expect(results.at(-1)).toMatchObject({ reason: EXHAUSTED });
+  for (const host of lab.hosts)
+    await lab.run(lab.revoke(host, await issue(lab, 500), 'login alice'));
+});
+
+it('charges a failed request once, however often it is retried', async () => {
+  const lab = await Lab.open({ key: ADOPTED });
+  const [a] = lab.hosts;
+  const serials = await issue(lab, 50);
+  lab.partition(a);
+  for (let i = 0; i < 3; i++) {
+    await expect(lab.run(lab.revoke(a, serials))).rejects.toThrow('too few holders');
+    await lab.start(a);
+  }
+  expect(a.ca.state.revocationTotals.fraction).toBe(50 / 5_000);
+});
+
 describe('one holder', () => {
   async function holder(key: Partial<ManagedKey> = ADOPTED, options: LabOptions = {}) {
     const lab = await Lab.open({ ...options, key });
     const [a, b, c] = lab.hosts;
-    const fresh = (length: number) =>
-      Array.from({ length }, () => ({ serial: lab.leaf({}, 0).serial, isUnknown: false }));
-    const charge = (via: Host, by: string, serials = fresh(1), free = 40) =>
-      a.ca.state.quota.charge({ via: via.id, by }, serials, CA_LIMITS.listEntries - free);
-    return { b, c, fresh, charge };
+    const fresh = (length: number) => Array.from({ length }, () => lab.leaf({}, 0).serial);
+    const charge = (via: Host, by: string, serials = fresh(1)) =>
+      a.ca.state.revocationTotals.charge({ via: via.id, by }, serials);
+    return { lab, a, b, c, fresh, charge };
   }
 
   it.each([
-    [2, 3, 10],
-    [3, 3, 20],
-    [2, 5, 5],
-    [3, 5, 10],
-  ])('of a %i-of-%i key allows %i of 40 free entries', async (threshold, hosts, limit) => {
+    [2, 3, 5_000],
+    [3, 3, 10_000],
+    [2, 5, 2_500],
+    [3, 5, 5_000],
+  ])('of a %i-of-%i key allows each host %i', async (threshold, hosts, limit) => {
     const { b, c, fresh, charge } = await holder(ADOPTED, { threshold, hosts });
-    charge(b, 'owner', fresh(limit));
-    expect(() => charge(b, 'owner')).toThrow(`only ${limit} certificates`);
-    charge(c, 'owner', fresh(limit));
-  });
-
-  it.each(['login bob', 'token bob'])('limits %s across hosts', async (by) => {
-    const { b, c, fresh, charge } = await holder();
-    charge(b, by, fresh(10));
-    expect(() => charge(c, by)).toThrow('bob may revoke only');
-    // The refused request cost the host nothing.
-    charge(c, 'login alice', fresh(10));
+    await charge(b, 'owner', fresh(limit));
+    await expect(charge(b, 'owner')).rejects.toMatchObject(EXHAUSTED);
+    await charge(c, 'owner');
   });
 
   it('charges only the user under a guard', async () => {
     const { b, fresh, charge } = await holder({ ...ADOPTED, guard: {} as never });
-    charge(b, 'login bob', fresh(10));
-    charge(b, 'login alice', fresh(10));
-    expect(() => charge(b, 'login bob')).toThrow('user bob');
+    await charge(b, 'login bob', fresh(5_000));
+    await charge(b, 'login alice');
+    await expect(charge(b, 'login bob')).rejects.toThrow('user bob has a remaining quota of 0');
   });
 
   it('allows retries and renewals above the limit', async () => {
-    const { b, fresh, charge } = await holder();
-    const serials = fresh(10);
-    charge(b, 'owner', serials);
-    expect(() => charge(b, 'owner', serials, 4)).not.toThrow();
-    expect(() => charge(b, 'owner', [], 4)).not.toThrow();
+    const { lab, a, b, fresh, charge } = await holder();
+    const serials = fresh(5_000);
+    await charge(b, 'owner', serials);
+    await lab.run(lab.revoke(a, fresh(10)));
+    await expect(charge(b, 'owner', serials)).resolves.toBeUndefined();
+    await expect(charge(b, 'owner', [])).resolves.toBeUndefined();
   });
 
   it('keeps no totals if entries expire', async () => {
-    const { b, fresh, charge } = await holder({});
-    expect(() => charge(b, 'owner', fresh(40))).not.toThrow();
+    const { a, b, fresh, charge } = await holder({});
+    await charge(b, 'owner', fresh(5_001));
+    expect(a.ca.state.revocationTotals.fraction).toBe(0);
   });
 });

@@ -61,16 +61,16 @@ export class Reviewer {
     return clear({ kind: 'acme', account }, 'acme', account);
   }
 
-  /** Checks serials to revoke, and charges for the new ones. Idempotent. @throws REFUSED_BY_POLICY. */
-  admitSerials(requester: Requester, serials: readonly Serial[]): void {
-    const { inventory, lists, quota, format, chain } = this.#state;
-    const { entries } = lists.state;
-    const added = [...new Set(serials)]
-      .filter((serial) => !entries.has(serial))
-      .map((serial) => ({ serial, isUnknown: inventory.bySerial(serial).length === 0 }));
-    const root = added.find(({ serial }) => format.x509?.isRootSerial(serial, chain));
-    if (root) throw caRefusal('ca', `serial number ${root.serial} belongs to the CA's own root`);
-    quota.charge(requester, added, entries.size);
+  /** Checks serials to revoke, and returns the new ones. @throws REFUSED_BY_POLICY. */
+  admitSerials(requester: Requester, serials: readonly Serial[]): readonly Serial[] {
+    const { inventory, lists, revocationTotals, unknownSerials, format, chain } = this.#state;
+    const added = [...new Set(serials)].filter((serial) => !lists.state.entries.has(serial));
+    const root = added.find((serial) => format.x509?.isRootSerial(serial, chain));
+    if (root) throw caRefusal('ca', `serial number ${root} belongs to the CA's own root`);
+    revocationTotals.check(requester, added);
+    const unknown = added.filter((serial) => inventory.bySerial(serial).length === 0);
+    unknownSerials.charge(requester, unknown);
+    return added;
   }
 
   /** No rule, user or rate limit of the key restricts these messages. @throws REFUSED_BY_POLICY. */
@@ -126,7 +126,7 @@ export class Reviewer {
   }
 
   async #list(request: AuthorityRequest, claim: ListClaim): Promise<Clearance> {
-    const { format, lists, quota } = this.#state;
+    const { format, lists, revocationTotals } = this.#state;
     const { serials } = claim;
     const problem = listTimeProblem(claim.from, this.#deps.clock.wallMs());
     if (problem !== undefined) throw caRefusal('ca-outdated', `the revocation list ${problem}`);
@@ -138,11 +138,9 @@ export class Reviewer {
     return {
       basis: serials.length > 0 ? { kind: 'revocation', serials } : { kind: 'maintenance' },
       record: async () => {
-        await lists.contribute((state) => {
-          this.admitSerials(request, serials);
-          return this.#rebuild(request, claim, state);
-        });
-        await quota.save();
+        const added = this.admitSerials(request, serials);
+        await revocationTotals.charge(request, added);
+        await lists.contribute((state) => this.#rebuild(request, claim, state));
       },
       signed: async (signature) => {
         await lists.add(format.encodeList(content, signature));

@@ -12,7 +12,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import type { CaFormat, Chain, ManagedKey } from '../types.ts';
 import { Inventory } from './inventory.ts';
 import { ListStore } from './list-store.ts';
-import { RevocationQuota } from './revocation-quota.ts';
+import { RevocationTotals, UnknownSerials } from './revocation-quota.ts';
 import { type Change, chainRow, ROWS, type StateDeps, timeField } from './rows.ts';
 
 export interface CaStateDeps extends Pick<StateDeps, 'kv' | 'clock' | 'log' | 'isMemoryFull'> {
@@ -29,7 +29,8 @@ const savedAtSchema = timeField.optional().catch(undefined);
 export class CaState {
   readonly inventory: Inventory;
   readonly lists: ListStore;
-  readonly quota: RevocationQuota;
+  readonly revocationTotals: RevocationTotals;
+  readonly unknownSerials: UnknownSerials;
   readonly #deps: CaStateDeps;
   readonly #listeners: Listeners<Change>;
   readonly #queue = new SerialQueue();
@@ -52,7 +53,8 @@ export class CaState {
     };
     this.inventory = new Inventory(shared, (serial) => this.lists.state.entries.has(serial));
     this.lists = new ListStore(shared);
-    this.quota = new RevocationQuota(shared);
+    this.revocationTotals = new RevocationTotals(shared, () => this.lists.state.entries.size);
+    this.unknownSerials = new UnknownSerials(shared);
   }
 
   static async open(key: ManagedKey, deps: CaStateDeps): Promise<CaState> {
@@ -60,7 +62,7 @@ export class CaState {
     const state = new CaState(key, deps);
     await state.lists.load();
     await state.inventory.load();
-    await state.quota.load();
+    await state.revocationTotals.load();
     const waiting = await deps.kv.get(ROWS.waiting(keyId));
     state.#isWaiting = waiting !== undefined;
     const chain = await deps.kv.get(ROWS.chain(keyId));

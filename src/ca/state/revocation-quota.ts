@@ -3,10 +3,11 @@
  * when it agrees to revoke it, because a faulty requester can withhold lists and release them later.
  * @module
  */
+import { z } from 'zod';
 import { loginNameOf } from '../../access/types.ts';
-import { taggedHashHex } from '../../base/bytes.ts';
-import { decode, encode, field } from '../../base/codec.ts';
+import { field, wireObject } from '../../base/codec.ts';
 import { errorText } from '../../base/errors.ts';
+import { messageCodec } from '../../base/rpc.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { AuthorityRequest } from '../../mpc/policy/authority.ts';
 import { CA_LIMITS, caRefusal, DAY_MS, type ManagedKey, type Serial } from '../types.ts';
@@ -14,113 +15,124 @@ import { ROWS, type StateDeps } from './rows.ts';
 
 export type Requester = Pick<AuthorityRequest, 'via' | 'by'>;
 
-export interface NewSerial {
-  readonly serial: Serial;
-  /** Whether the inventory lacks it. */
-  readonly isUnknown: boolean;
-}
-
-interface Charge extends NewSerial {
-  readonly account: string;
-  /** On the monotonic clock. */
-  readonly at: number;
-}
+const chargeRow = messageCodec(
+  'revocation quota row',
+  wireObject({ accounts: z.array(field.text(256)).max(2).readonly() }),
+  4_096,
+);
 
 /** The accounts that pay for a request. The requesting host cannot forge the first one. */
 function accountsOf(key: ManagedKey, { via, by = '' }: Requester): readonly [string, ...string[]] {
-  const user = loginNameOf(by);
-  if (key.guard) return [`user ${user}`];
-  // A user or token could otherwise exhaust the quota of every host.
-  if (user !== undefined) return [`host ${via}`, `user ${user}`];
-  return by.startsWith('token ') ? [`host ${via}`, by] : [`host ${via}`];
+  const [host, user] = [`host ${via}`, loginNameOf(by)];
+  if (user !== undefined) return key.guard ? [`user ${user}`] : [host, `user ${user}`];
+  return by.startsWith('token ') ? [host, by] : [host];
 }
 
-/**
- * The total that one holder allows an account on an adopted CA, whose entries never expire.
- *
- * Each list needs t − 1 of the n − 1 honest holders. However a faulty requester spreads its requests
- * among them, it therefore gets at most half of the free entries.
- */
-function totalLimit({ threshold, parties }: ManagedKey, listSize: number): number {
-  const free = Math.max(0, CA_LIMITS.listEntries - listSize);
-  return Math.floor((free * (threshold - 1)) / (2 * (parties.length - 1)));
-}
-
-export class RevocationQuota {
+/** The daily limit on serials that the inventory lacks. A restart resets it. */
+export class UnknownSerials {
   readonly #deps: StateDeps;
-  readonly #queue = new SerialQueue();
-  /** The serials that were charged in the last day. Requesting one again is free. */
-  readonly #recent = new Map<Serial, Charge>();
-  /** Each account's total, by its row. Empty unless the CA is adopted. */
-  readonly #totals = new Map<string, number>();
-  readonly #saved = new Map<string, number>();
+  /** `at` is on the monotonic clock. */
+  readonly #recent = new Map<Serial, { readonly account: string; readonly at: number }>();
 
   constructor(deps: StateDeps) {
     this.#deps = deps;
   }
 
+  /** Charges for all serials or for none. Retries are free for a day. @throws REFUSED_BY_POLICY. */
+  charge(requester: Requester, serials: readonly Serial[]): void {
+    const at = this.#deps.clock.now();
+    for (const [serial, old] of this.#recent)
+      if (old.at + DAY_MS <= at) this.#recent.delete(serial);
+    const [account] = accountsOf(this.#deps.key(), requester);
+    const added = serials.filter((serial) => !this.#recent.has(serial));
+    const used = [...this.#recent.values()].filter((one) => one.account === account).length;
+    const limit = CA_LIMITS.unknownSerialsPerDay;
+    if (used + added.length > limit) {
+      const message = `${account} may revoke only ${limit} serial numbers a day that are not in the inventory`;
+      throw caRefusal('ca-quota', message);
+    }
+    for (const serial of added) this.#recent.set(serial, { account, at });
+  }
+}
+
+/** The durable totals of an adopted CA, whose entries never expire. Each serial is charged once. */
+export class RevocationTotals {
+  readonly #deps: StateDeps;
+  readonly #listSize: () => number;
+  readonly #queue = new SerialQueue();
+  readonly #charged = new Set<Serial>();
+  readonly #totals = new Map<string, number>();
+
+  constructor(deps: StateDeps, listSize: () => number) {
+    this.#deps = deps;
+    this.#listSize = listSize;
+  }
+
   async load(): Promise<void> {
     const { kv, key, log } = this.#deps;
-    for await (const [row, bytes] of kv.entries(ROWS.quota(key().keyId, ''))) {
+    const prefix = ROWS.charge(key().keyId, '');
+    for await (const [row, bytes] of kv.entries(prefix)) {
       try {
-        const total = decode('revocation quota', field.uint, bytes, 16);
-        this.#totals.set(row, total);
-        this.#saved.set(row, total);
+        this.#count(row.slice(prefix.length), chargeRow.decode(bytes).accounts);
       } catch (error) {
-        log.warn({ keyId: key().keyId, error: errorText(error) }, 'ignored a corrupt CA row');
+        log.warn({ row, error: errorText(error) }, 'ignored a corrupt CA row');
       }
     }
   }
 
-  /**
-   * Charges for all of the serials or for none, in memory.
-   * @param listSize the number of entries that the list has now.
-   * @throws REFUSED_BY_POLICY.
-   */
-  charge(requester: Requester, serials: readonly NewSerial[], listSize: number): void {
-    const [key, at] = [this.#deps.key(), this.#deps.clock.now()];
-    for (const [serial, old] of this.#recent)
-      if (old.at + DAY_MS <= at) this.#recent.delete(serial);
-    const added = serials.filter(({ serial }) => !this.#recent.has(serial));
-    // The limit falls as the list grows, and an account above it must still renew the list.
-    if (added.length === 0) return;
-    const accounts = accountsOf(key, requester);
-    const [account] = accounts;
-    this.#checkUnknown(account, added);
-    if (key.isAdopted) this.#addToTotals(accounts, added.length, totalLimit(key, listSize));
-    for (const one of added) this.#recent.set(one.serial, { ...one, account, at });
+  /** The used fraction of the fullest account. */
+  get fraction(): number {
+    let fullest = 0;
+    for (const [account, used] of this.#totals)
+      fullest = Math.max(fullest, used / this.#limitOf(account));
+    return Math.min(1, fullest);
   }
 
-  /** Makes the totals durable. Call it before this holder uses its share. @throws DISK_FAILED. */
-  save(): Promise<void> {
+  /** Returns the serials that a request would be charged for. @throws REFUSED_BY_POLICY. */
+  check(requester: Requester, serials: readonly Serial[]): readonly Serial[] {
+    const key = this.#deps.key();
+    if (!key.isAdopted) return [];
+    const added = serials.filter((serial) => !this.#charged.has(serial));
+    for (const account of accountsOf(key, requester)) {
+      // The limit falls as the list grows, and an account above it must still renew the list.
+      const left = Math.max(0, this.#limitOf(account) - (this.#totals.get(account) ?? 0));
+      if (added.length <= left) continue;
+      const message = `${account} has a remaining quota of ${left} for revocations on adopted CA ${key.name}, but needs ${added.length}`;
+      throw caRefusal('ca-total-quota', message);
+    }
+    return added;
+  }
+
+  /** Call it before this holder uses its share. @throws REFUSED_BY_POLICY, DISK_FAILED. */
+  charge(requester: Requester, serials: readonly Serial[]): Promise<void> {
+    const { kv, key } = this.#deps;
     return this.#queue.run(async () => {
-      const changed = [...this.#totals].filter(([row, total]) => this.#saved.get(row) !== total);
-      if (changed.length === 0) return;
-      await this.#deps.kv.batch(
-        changed.map(([key, total]) => ({ type: 'put', key, value: encode(total) })),
+      const added = this.check(requester, serials);
+      if (added.length === 0) return;
+      const accounts = accountsOf(key(), requester);
+      const value = chargeRow.encode({ accounts });
+      await kv.batch(
+        added.map((serial) => ({ type: 'put', key: ROWS.charge(key().keyId, serial), value })),
         { sync: true },
       );
-      for (const [row, total] of changed) this.#saved.set(row, total);
+      for (const serial of added) this.#count(serial, accounts);
     });
   }
 
-  #checkUnknown(account: string, added: readonly NewSerial[]): void {
-    const earlier = [...this.#recent.values()].filter((one) => one.account === account);
-    const limit = CA_LIMITS.unknownSerialsPerDay;
-    if ([...earlier, ...added].filter(({ isUnknown }) => isUnknown).length <= limit) return;
-    const message = `${account} may revoke only ${limit} serial numbers a day that are not in the inventory`;
-    throw caRefusal('ca-quota', message);
+  /**
+   * Each list needs t − 1 of the n − 1 honest holders. However a faulty requester spreads its
+   * requests among them, it therefore gets at most half of the free entries.
+   */
+  #limitOf(account: string): number {
+    const { threshold, parties, guard } = this.#deps.key();
+    const free = Math.max(0, CA_LIMITS.listEntries - this.#listSize());
+    const limit = (free * (threshold - 1)) / (2 * (parties.length - 1));
+    // A user or token must not be able to exhaust the quotas of the hosts that it uses.
+    return Math.floor(guard || account.startsWith('host ') ? limit : limit / 2);
   }
 
-  #addToTotals(accounts: readonly string[], count: number, limit: number): void {
-    const { keyId, name } = this.#deps.key();
-    const updates = accounts.map((account) => {
-      const row = ROWS.quota(keyId, taggedHashHex('bzzz/ca/quota', account));
-      const used = this.#totals.get(row) ?? 0;
-      if (used + count <= limit) return { row, total: used + count };
-      const message = `${account} may revoke only ${limit} certificates of adopted CA ${name} in total, and has already requested ${used}`;
-      throw caRefusal('ca-total-quota', message);
-    });
-    for (const { row, total } of updates) this.#totals.set(row, total);
+  #count(serial: Serial, accounts: readonly string[]): void {
+    this.#charged.add(serial);
+    for (const account of accounts) this.#totals.set(account, (this.#totals.get(account) ?? 0) + 1);
   }
 }

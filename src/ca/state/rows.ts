@@ -19,8 +19,8 @@ export const ROWS = {
   /** Present while this host may lack revocations that it once confirmed. A restore writes it. */
   waiting: (keyId: KeyId) => `${keyId}/waiting`,
   contributed: (keyId: KeyId) => `${keyId}/contributed`,
-  /** The number of revocations that one account has requested on an adopted CA. */
-  quota: (keyId: KeyId, accountHash: string) => `${keyId}/quota/${accountHash}`,
+  /** The accounts that paid for a revocation on an adopted CA. */
+  charge: (keyId: KeyId, serial: string) => `${keyId}/charge/${serial}`,
   chain: (keyId: KeyId) => `${keyId}/chain`,
   list: (keyId: KeyId, id: string) => `${keyId}/list/${id}`,
   certificate: (keyId: KeyId, id: string) => `${keyId}/certificate/${id}`,
