@@ -60,12 +60,41 @@ describe('issuing', () => {
         await inventory.reserve(lab.leaf({}, 60_000).message, attribution);
     };
     const manual = (host: Host, by: string) => fill({ source: 'manual', via: host.id, by });
-    await expect(manual(a, 'login bob')).rejects.toThrow(`host ${a.id} has used its half`);
-    await expect(manual(b, 'login bob')).rejects.toThrow('user bob has used its half');
+    await expect(manual(a, 'login bob')).rejects.toThrow('user bob has used its 16 MiB');
+    await expect(manual(b, 'login bob')).rejects.toThrow('user bob has used its 16 MiB');
+    await expect(manual(a, 'owner')).rejects.toThrow(`host ${a.id} has used its 32 MiB`);
     expect(inventory.usage.fraction).toBeGreaterThan(0.99);
     await expect(fill({ source: 'acme', via: a.id, by: 'x' })).rejects.toThrow(/ACME|64 MiB/);
     await expect(manual(c, 'owner')).rejects.toThrow('limit of 64 MiB');
     expect(inventory.bySerial('1000')).toHaveLength(1);
+    await inventory.reserve(lab.leaf({}, 60_000).message, {
+      source: 'listener',
+      via: a.id,
+      by: '',
+    });
+  });
+
+  it('keeps issuing after a host has used its quota with each holder, and blamed another', async () => {
+    const lab = await Lab.open();
+    const [a, b, c] = lab.hosts;
+    const large = () => lab.leaf({}, 60_000);
+    const withheld: Uint8Array[] = [];
+    lab.onSigned = (message) => withheld.push(toySigned(message));
+    const exhaust = async () => {
+      for (let i = 0; i < 1_200; i++) await lab.sign(c, large(), 'signer');
+    };
+    await expect(exhaust()).rejects.toThrow(`host ${c.id} has used its`);
+    lab.crash(c);
+    const forged = { source: 'manual', via: a.id, by: 'login bob' } as const;
+    for (const host of [a, b])
+      await host.ca.state.inventory.add(
+        withheld.map((certificate) => ({ ...forged, certificate })),
+      );
+    await lab.start(a);
+    for (let i = 0; i < 5; i++) await lab.issue(a, large(), 'login bob');
+    // Receiving the signatures has not freed the quota.
+    const next = a.ca.state.inventory.reserve(large().message, { ...forged, via: c.id });
+    await expect(next).rejects.toThrow(`host ${c.id} has used its`);
   });
 
   it('allows 50 unexpired ACME certificates for a name', async () => {

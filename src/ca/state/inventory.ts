@@ -21,7 +21,25 @@ export interface Issued extends Attribution {
 interface Row {
   readonly entry: Entry;
   readonly encoded: Uint8Array;
+  readonly isReplica: boolean;
 }
+
+interface IndexedRow {
+  readonly entry: Entry;
+  readonly size: number;
+  /**
+   * Whether the certificate was already signed when this host first saw it. Replicas count against
+   * no quota, because a faulty host could forge their attribution, or collect them from other holders.
+   */
+  readonly isReplica: boolean;
+}
+
+/** Holders enforce the quotas separately, so together they can issue more than one of them allows. */
+const BYTES_WITH_REPLICAS = 2 * CA_LIMITS.inventoryBytes;
+
+/** A user gets less than a host, and so cannot exhaust the host's quota. */
+const quotaOf = (account: string): number =>
+  CA_LIMITS.inventoryBytes / (account.startsWith('user ') ? 4 : 2);
 
 /** The parties whose quota a row counts against, as they are named in messages. */
 function accountsOf({ source, via, by }: Attribution): readonly string[] {
@@ -56,12 +74,13 @@ export class Inventory {
   readonly #deps: StateDeps;
   readonly #isRevoked: (serial: Serial) => boolean;
   readonly #queue = new SerialQueue();
-  readonly #rows = new Map<string, { readonly entry: Entry; readonly size: number }>();
+  readonly #rows = new Map<string, IndexedRow>();
   readonly #index = new Map<string, Set<Entry>>();
   readonly #accounts = new Map<string, number>();
   readonly #digests = new Map<string, RangeDigest>();
   readonly #staleRanges = new Set<string>();
   #bytes = 0;
+  #reservedBytes = 0;
   #overhead = 0;
 
   constructor(deps: StateDeps, isRevoked: (serial: Serial) => boolean) {
@@ -72,7 +91,8 @@ export class Inventory {
   async load(): Promise<void> {
     for await (const [row, bytes] of this.#deps.kv.entries(this.#rowOf(''))) {
       try {
-        this.#insert(certificateRow.decode(bytes).entry, bytes.length);
+        const { entry, isReplica = false } = certificateRow.decode(bytes);
+        this.#insert({ entry, size: bytes.length, isReplica });
       } catch (error) {
         // Anti-entropy fetches the certificate again.
         this.#deps.log.warn({ row, error: errorText(error) }, 'ignored a corrupt inventory row');
@@ -80,10 +100,14 @@ export class Inventory {
     }
   }
 
-  /** `fraction` is that of the fullest quota: the CA's, or the half that one requester may use. */
+  /** `fraction` is that of the fullest quota: the CA's, or one requester's. */
   get usage(): { readonly rows: number; readonly bytes: number; readonly fraction: number } {
-    const fullest = [...this.#accounts.values()].reduce((a, b) => Math.max(a, 2 * b), this.#bytes);
-    const fraction = fullest / CA_LIMITS.inventoryBytes;
+    let fraction = Math.max(
+      this.#reservedBytes / CA_LIMITS.inventoryBytes,
+      this.#bytes / BYTES_WITH_REPLICAS,
+    );
+    for (const [account, bytes] of this.#accounts)
+      fraction = Math.max(fraction, bytes / quotaOf(account));
     return { rows: this.#rows.size, bytes: this.#bytes, fraction };
   }
 
@@ -174,8 +198,7 @@ export class Inventory {
           rows.set(id, row);
       }
       if (rows.size === 0) return 0;
-      // Holders enforce the quota separately, so together they can issue more than it allows.
-      const isFull = this.#bytes > 2 * CA_LIMITS.inventoryBytes || this.#lacksMemory;
+      const isFull = this.#bytes > BYTES_WITH_REPLICAS || this.#lacksMemory;
       if (isFull && [...rows.keys()].some((id) => !this.#rows.has(id)))
         throw new BzzzError('TOO_LARGE', `the inventory of CA ${key().name} is full`);
       await this.#write([...rows.values()], sync);
@@ -196,13 +219,16 @@ export class Inventory {
   #checkQuota({ entry, encoded }: Row): void {
     const { inventoryBytes: limit, acmeCertificatesPerName: perName } = CA_LIMITS;
     const inventory = `the inventory of CA ${this.#deps.key().name}`;
-    if (this.#bytes + encoded.length > limit)
-      throw caRefusal('ca-quota', `${inventory} has reached its limit of ${limitText(limit)}`);
     if (this.#lacksMemory)
       throw caRefusal('ca-quota', `${inventory} and those of other CAs use too much memory`);
+    // These are small and rate-limited, and the CA's URL must stay available.
+    if (entry.source === 'listener') return;
+    if (this.#reservedBytes + encoded.length > limit)
+      throw caRefusal('ca-quota', `${inventory} has reached its limit of ${limitText(limit)}`);
     for (const account of accountsOf(entry)) {
-      if ((this.#accounts.get(account) ?? 0) + encoded.length > limit / 2)
-        throw caRefusal('ca-quota', `${account} has used its half of ${inventory}`);
+      const quota = quotaOf(account);
+      if ((this.#accounts.get(account) ?? 0) + encoded.length > quota)
+        throw caRefusal('ca-quota', `${account} has used its ${limitText(quota)} of ${inventory}`);
     }
     const now = this.#deps.clock.wallMs();
     const isValid = ({ until, serial }: Entry): boolean => until > now && !this.#isRevoked(serial);
@@ -225,9 +251,10 @@ export class Inventory {
     const id = taggedHashHex(INVENTORY_TAG, message);
     const { source, via, by } = this.byId(id) ?? reported;
     const entry = { ...leaf, id, source, via, by, isSigned: signed !== undefined };
-    const encoded = certificateRow.encode({ entry, bytes: signed ?? message });
+    const isReplica = this.#rows.get(id)?.isReplica ?? entry.isSigned;
+    const encoded = certificateRow.encode({ entry, bytes: signed ?? message, isReplica });
     // Decoding proves that the next start can read the row.
-    return { entry: certificateRow.decode(encoded).entry, encoded };
+    return { entry: certificateRow.decode(encoded).entry, encoded, isReplica };
   }
 
   async #write(rows: readonly Row[], sync: boolean): Promise<void> {
@@ -239,16 +266,17 @@ export class Inventory {
       })),
       { sync, immediate: true },
     );
-    for (const { entry, encoded } of rows) this.#insert(entry, encoded.length);
+    for (const { encoded, ...row } of rows) this.#insert({ ...row, size: encoded.length });
     this.#deps.onChange('inventory');
   }
 
-  #insert(entry: Entry, size: number): void {
+  #insert(row: IndexedRow): void {
+    const { entry } = row;
     this.#remove(entry.id);
-    this.#rows.set(entry.id, { entry, size });
+    this.#rows.set(entry.id, row);
     for (const key of indexKeysOf(entry))
       this.#index.set(key, (this.#index.get(key) ?? new Set<Entry>()).add(entry));
-    this.#count(entry, size);
+    this.#count(row, row.size);
   }
 
   #remove(id: string): void {
@@ -259,13 +287,15 @@ export class Inventory {
       const entries = this.#index.get(key);
       if (entries?.delete(row.entry) && entries.size === 0) this.#index.delete(key);
     }
-    this.#count(row.entry, -row.size);
+    this.#count(row, -row.size);
   }
 
-  #count(entry: Entry, bytes: number): void {
+  #count({ entry, isReplica }: IndexedRow, bytes: number): void {
     this.#bytes += bytes;
     this.#overhead += Math.sign(bytes) * overheadOf(entry);
     this.#staleRanges.add(entry.id.slice(0, 2));
+    if (isReplica) return;
+    this.#reservedBytes += bytes;
     for (const account of accountsOf(entry)) {
       const total = (this.#accounts.get(account) ?? 0) + bytes;
       if (total === 0) this.#accounts.delete(account);

@@ -66,7 +66,7 @@ export const entrySchema = wireObject({
 /** The row repeats the certificate's fields, so that a start need not parse certificates. */
 export const certificateRow = messageCodec(
   'inventory row',
-  wireObject({ entry: entrySchema, bytes: certificateField }),
+  wireObject({ entry: entrySchema, bytes: certificateField, isReplica: z.boolean().optional() }),
   4 * certificateBytes,
 );
 
