@@ -155,7 +155,7 @@ export function caProblems(facts: CaFacts, wallMs: number): readonly CaProblem[]
     addFull(
       'fullest revocation quota',
       facts.revocationQuotaFraction,
-      `find the requester with \`bzzz audit --key ${name}\`, and plan to move to a new CA, whose revocations expire`,
+      `find the requester with \`bzzz audit --key ${name}\`, and prepare another user and host for revocations`,
     );
   }
   if (listenerProblem !== undefined) {

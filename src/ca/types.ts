@@ -26,9 +26,9 @@ export const CA_LIMITS = {
   /** The estimated memory of one creator's inventories, and what each of them can use in any case. */
   creatorMemoryBytes: 256 * MIB,
   guaranteedMemoryBytes: 8 * MIB,
-  /** Removing a user must be able to revoke them all. */
-  clientCertificatesPerUser: 5_000,
-  adoptedClientCertificatesPerUser: 1_000,
+  /** Removing a user revokes them all, which must fit in a typical revocation quota. */
+  clientCertificatesPerUser: 2_000,
+  adoptedClientCertificatesPerUser: 500,
   /** For each host and each kind of certificate or request that needs no rule or user. */
   maintenanceRate: { burst: 32, everyMs: 15 * MINUTE_MS },
   /** How long the inventory keeps an expired certificate. */

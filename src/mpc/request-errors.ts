@@ -92,10 +92,7 @@ const REFUSAL_HINTS = new Map<unknown, (key: string) => string>([
   ],
   ['ca-outdated', () => "repeat the request; if it fails again, compare the holders' clocks"],
   ['ca-quota', () => 'try again later; quotas free up as certificates and revocations expire'],
-  [
-    'ca-total-quota',
-    () => 'revoke as another user or through another host; on a guarded key, hosts have no quota',
-  ],
+  ['ca-total-quota', () => 'revoke as another user or token, and through another host'],
   ['ca-restored', () => 'start the other holders, or run `bzzz resume` on the restored host'],
   ['ca-unvalidated', () => 'check that every holder can reach the names, and start a new order'],
   ['role', () => 'try again when `bzzz roster` shows the same members on every host'],

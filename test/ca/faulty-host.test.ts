@@ -154,8 +154,8 @@ it('gives a user no more client certificates than a list can revoke', async () =
   const from = { source: 'manual', via: a.id, by: 'login bob' } as const;
   const reserve = (role: 'client' | 'server') =>
     a.ca.state.inventory.reserve(lab.leaf({ role, until: lab.now + HOUR_MS }, 0).message, from);
-  for (let i = 0; i < 5_000; i++) await reserve('client');
-  await expect(reserve('client')).rejects.toThrow('bob already has 5000');
+  for (let i = 0; i < 2_000; i++) await reserve('client');
+  await expect(reserve('client')).rejects.toThrow('bob already has 2000');
   await reserve('server');
   await lab.run(lab.revoke(a, ['1000']));
   await reserve('client');

@@ -1,4 +1,4 @@
-/** An adopted CA's entries never expire, so no single requester may fill its revocation list. */
+/** No single requester may fill a managed CA's revocation list. */
 import { describe, expect, it } from 'vitest';
 import { claimCodec } from '../../src/ca/service/messages.ts';
 import { nextList } from '../../src/ca/state/revocations.ts';
@@ -26,7 +26,7 @@ function withhold(lab: Lab, host: Host, serials: readonly string[], requestedBy 
 }
 
 it('leaves half of the list to the others, despite withheld lists, restarts and time', async () => {
-  const lab = await Lab.open({ key: ADOPTED });
+  const lab = await Lab.open();
   const [a, b, c] = lab.hosts;
   for (let i = 0; i < 10; i++) await withhold(lab, c, await issue(lab, 1_000), `login u${i}`);
   await lab.start(a);
@@ -101,9 +101,18 @@ describe('one holder', () => {
     await expect(charge(b, 'owner', [])).resolves.toBeUndefined();
   });
 
-  it('keeps no totals if entries expire', async () => {
-    const { a, b, fresh, charge } = await holder({});
-    await charge(b, 'owner', fresh(5_001));
-    expect(a.ca.state.revocationTotals.fraction).toBe(0);
+  it.each([
+    ['a new', {}, 0],
+    ['an adopted', ADOPTED, 1 / 5_000],
+  ])('of %s CA refunds a charge only after its latest entry expires', async (_, key, last) => {
+    const { lab, a, b, charge } = await holder(key);
+    for (let i = 0; i < 2; i++) {
+      await charge(b, 'owner', ['aa']);
+      await lab.advance(14 * DAY_MS);
+      expect(a.ca.state.revocationTotals.fraction).toBe(1 / 5_000);
+    }
+    await lab.advance(3 * DAY_MS);
+    expect(a.ca.state.revocationTotals.fraction).toBe(last);
+    expect([...a.disk.keys()].some((row) => row.includes('/charge/'))).toBe(last > 0);
   });
 });

@@ -19,6 +19,13 @@ import type { Replication } from './replication.ts';
 
 type ListClaim = Extract<Claim, { kind: 'list' }>;
 
+/** A list that a merge has taken past the limit can still be renewed. @throws REFUSED_BY_POLICY. */
+function checkListSize(before: number, after: number): void {
+  const limit = CA_LIMITS.listEntries;
+  if (after > Math.max(before, limit))
+    throw caRefusal('ca-quota', `the revocation list can have at most ${limit} entries`);
+}
+
 export class Reviewer {
   readonly #state: CaState;
   readonly #replication: Replication;
@@ -61,16 +68,17 @@ export class Reviewer {
     return clear({ kind: 'acme', account }, 'acme', account);
   }
 
-  /** Checks serials to revoke, and returns the new ones. @throws REFUSED_BY_POLICY. */
-  admitSerials(requester: Requester, serials: readonly Serial[]): readonly Serial[] {
+  /** Checks serials to revoke, and counts the unknown ones. @throws REFUSED_BY_POLICY. */
+  admitSerials(requester: Requester, serials: readonly Serial[]): void {
     const { inventory, lists, revocationTotals, unknownSerials, format, chain } = this.#state;
-    const added = [...new Set(serials)].filter((serial) => !lists.state.entries.has(serial));
+    const { entries } = lists.state;
+    const added = [...new Set(serials)].filter((serial) => !entries.has(serial));
     const root = added.find((serial) => format.x509?.isRootSerial(serial, chain));
     if (root) throw caRefusal('ca', `serial number ${root} belongs to the CA's own root`);
-    revocationTotals.check(requester, added);
+    checkListSize(entries.size, entries.size + added.length);
+    revocationTotals.check(requester, serials);
     const unknown = added.filter((serial) => inventory.bySerial(serial).length === 0);
     unknownSerials.charge(requester, unknown);
-    return added;
   }
 
   /** No rule, user or rate limit of the key restricts these messages. @throws REFUSED_BY_POLICY. */
@@ -138,8 +146,8 @@ export class Reviewer {
     return {
       basis: serials.length > 0 ? { kind: 'revocation', serials } : { kind: 'maintenance' },
       record: async () => {
-        const added = this.admitSerials(request, serials);
-        await revocationTotals.charge(request, added);
+        this.admitSerials(request, serials);
+        await revocationTotals.charge(request, serials);
         await lists.contribute((state) => this.#rebuild(request, claim, state));
       },
       signed: async (signature) => {
@@ -168,9 +176,7 @@ export class Reviewer {
       throw caRefusal('ca-outdated', "the revocation list differs from this host's revocations");
     if (serials.length === 0 && !isDue(state, this.#deps.clock.wallMs()))
       throw caRefusal('ca-outdated', 'the revocation list is not due for renewal');
-    const limit = CA_LIMITS.listEntries;
-    if (content.entries.size > Math.max(entries.size, limit))
-      throw caRefusal('ca-quota', `the revocation list can have at most ${limit} entries`);
+    checkListSize(entries.size, content.entries.size);
     return content;
   }
 }

@@ -53,7 +53,7 @@ export class CaState {
     };
     this.inventory = new Inventory(shared, (serial) => this.lists.state.entries.has(serial));
     this.lists = new ListStore(shared);
-    this.revocationTotals = new RevocationTotals(shared, () => this.lists.state.entries.size);
+    this.revocationTotals = new RevocationTotals(shared, () => this.lists.state);
     this.unknownSerials = new UnknownSerials(shared);
   }
 
@@ -141,6 +141,7 @@ export class CaState {
   /** Deletes what has expired. The newest list limits the damage if this host's clock jumps ahead. */
   async prune(): Promise<void> {
     await this.lists.refresh();
+    await this.revocationTotals.prune();
     const { until = Infinity } = this.#key.isRetired ? {} : (this.lists.state.newest ?? {});
     await this.inventory.prune(Math.min(this.#deps.clock.wallMs(), until));
   }

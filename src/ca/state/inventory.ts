@@ -29,7 +29,8 @@ interface IndexedRow {
   readonly size: number;
   /**
    * Whether the certificate was already signed when this host first saw it. Replicas count against
-   * no quota, because a faulty host could forge their attribution, or collect them from other holders.
+   * no storage quota, because a faulty host could forge their attribution, or collect them from
+   * other holders.
    */
   readonly isReplica: boolean;
 }

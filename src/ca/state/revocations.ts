@@ -62,6 +62,12 @@ export function readList(format: CaFormat, encoded: Uint8Array): SignedList | un
   return { ...content, id: taggedHashHex('bzzz/ca/list', list.message), encoded, isManaged };
 }
 
+/** Entries with this date or an earlier one have expired. */
+export const expiryCutoff = (
+  newest: ListContent | undefined,
+  { longestLifetimeMs }: Retention,
+): number => (newest?.from ?? 0) - (longestLifetimeMs ?? Infinity) - MARGIN_MS;
+
 /**
  * Merges lists, in any order. Entries expire by the newest list's time, not by this host's clock.
  *
@@ -75,7 +81,7 @@ export function mergeLists(
 ): RevocationState & { readonly overflow: readonly SignedList[] } {
   const ranked = all.toSorted((a, b) => Number(b.number - a.number) || compareText(a.id, b.id));
   const newest = ranked.find(({ isManaged, number }) => isManaged && !isFromFuture(number, wallMs));
-  const oldest = (newest?.from ?? 0) - (longestLifetimeMs ?? Infinity) - MARGIN_MS;
+  const oldest = expiryCutoff(newest, { longestLifetimeMs });
   // If entries expire, an old list that a faulty host withheld must not make one expire early.
   const choose = longestLifetimeMs === undefined ? Math.min : Math.max;
   const entries = new Map<Serial, number>();

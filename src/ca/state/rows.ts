@@ -19,7 +19,7 @@ export const ROWS = {
   /** Present while this host may lack revocations that it once confirmed. A restore writes it. */
   waiting: (keyId: KeyId) => `${keyId}/waiting`,
   contributed: (keyId: KeyId) => `${keyId}/contributed`,
-  /** The accounts that paid for a revocation on an adopted CA. */
+  /** The accounts that paid for a revocation. */
   charge: (keyId: KeyId, serial: string) => `${keyId}/charge/${serial}`,
   chain: (keyId: KeyId) => `${keyId}/chain`,
   list: (keyId: KeyId, id: string) => `${keyId}/list/${id}`,

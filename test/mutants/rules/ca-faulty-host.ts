@@ -105,12 +105,20 @@ export default [
     title: 'gives no other certificate',
   },
   {
-    rule: "no requester can fill an adopted CA's list",
+    rule: "no requester can fill a CA's list",
     file: 'src/ca/state/revocation-quota.ts',
-    snippet: 'if (!key.isAdopted)',
+    snippet: 'if (needed <= left)',
     replacement: 'if (true)',
     test: 'test/ca/revocation-quota.test.ts',
     title: 'leaves half',
+  },
+  {
+    rule: 'a charge lasts as long as its entry',
+    file: 'src/ca/state/revocation-quota.ts',
+    snippet: 'date <= cutoff',
+    replacement: 'true',
+    test: 'test/ca/revocation-quota.test.ts',
+    title: 'refunds a charge',
   },
   {
     rule: 'the revocation quota survives a restart',

@@ -196,7 +196,7 @@ export default [
     rule: 'holders limit unknown serials',
     file: 'src/ca/service/review.ts',
     snippet: 'this.admitSerials(request, serials);',
-    replacement: 'serials;',
+    replacement: '',
     test: 'test/ca/revocation.test.ts',
     title: '100 unknown',
   },
