@@ -174,8 +174,8 @@ it("bounds the memory of one creator's CAs, and leaves each a minimum", async ()
     for (let i = 0; i < count; i++)
       await all[ca]!.state.inventory.add([{ ...from, certificate: toySigned(message()) }]);
   };
-  await add(0, 900);
-  await expect(add(1, 900)).rejects.toThrow('is full');
+  await add(0, 7_000);
+  await expect(add(1, 7_000)).rejects.toThrow('is full');
   await expect(all[1]!.state.inventory.reserve(message(), from)).rejects.toThrow('memory');
   await add(2, 10);
 });

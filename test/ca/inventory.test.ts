@@ -97,6 +97,17 @@ describe('issuing', () => {
     await expect(next).rejects.toThrow(`host ${c.id} has used its`);
   });
 
+  it('uses at most twice as much memory as quota, whatever source a replica claims', async () => {
+    const lab = await Lab.open();
+    const [a, b, c] = lab.hosts;
+    const { message } = lab.leaf({ names: Array.from({ length: 256 }, (_, i) => `${i}`) }, 0);
+    await a.ca.state.inventory.reserve(message, { source: 'manual', via: c.id, by: '' });
+    const certificate = toySigned(message);
+    await b.ca.state.inventory.add([{ certificate, source: 'acme', via: c.id, by: '' }]);
+    const charged = a.ca.state.inventory.usage.fraction * 32 * 2 ** 20;
+    expect(b.ca.state.inventory.memoryBytes).toBeLessThan(2 * charged);
+  });
+
   it('allows 50 unexpired ACME certificates for a name', async () => {
     const lab = await Lab.open();
     const [a] = lab.hosts;

@@ -18,12 +18,6 @@ export interface Issued extends Attribution {
   readonly certificate: Uint8Array;
 }
 
-interface Row {
-  readonly entry: Entry;
-  readonly encoded: Uint8Array;
-  readonly isReplica: boolean;
-}
-
 interface IndexedRow {
   readonly entry: Entry;
   readonly size: number;
@@ -33,6 +27,10 @@ interface IndexedRow {
    * other holders.
    */
   readonly isReplica: boolean;
+}
+
+interface Row extends IndexedRow {
+  readonly encoded: Uint8Array;
 }
 
 /** Holders enforce the quotas separately, so together they can issue more than one of them allows. */
@@ -52,24 +50,26 @@ function accountsOf({ source, via, by }: Attribution): readonly string[] {
 /** DNS names are shorter than this. V8 hashes very long strings by length alone, so they collide. */
 const acmeKeyOf = (name: string): string => `acme ${name.slice(0, 256)}`;
 
-const indexKeysOf = ({
-  id,
-  serial,
-  isSigned,
-  source,
-  names,
-  role,
-  by,
-}: Entry): readonly string[] => [
-  `serial ${serial}`,
-  ...(role === 'client' && loginNameOf(by) !== undefined ? [by] : []),
-  ...(isSigned ? [`range ${id.slice(0, 2)}`] : []),
-  ...(source === 'acme' ? names.map(acmeKeyOf) : []),
-];
+/** The names that count against ACME's limit for each name. */
+const acmeNamesOf = ({ entry, isReplica }: IndexedRow): readonly string[] =>
+  entry.source === 'acme' && !isReplica ? entry.names : [];
+
+function indexKeysOf(row: IndexedRow): readonly string[] {
+  const { id, serial, isSigned, role, by } = row.entry;
+  return [
+    `serial ${serial}`,
+    ...(role === 'client' && loginNameOf(by) !== undefined ? [by] : []),
+    ...(isSigned ? [`range ${id.slice(0, 2)}`] : []),
+    ...acmeNamesOf(row).map(acmeKeyOf),
+  ];
+}
 
 /** Estimates the memory of a row's objects and index entries, which can far exceed its size. */
-const overheadOf = ({ source, names }: Entry): number =>
-  1_024 + names.length * (source === 'acme' ? 320 : 32);
+const overheadOf = (row: IndexedRow): number =>
+  1_024 + 32 * row.entry.names.length + 288 * acmeNamesOf(row).length;
+
+/** What a row counts against the quotas. Its memory is at most twice this. */
+const costOf = (row: IndexedRow): number => Math.max(row.size, overheadOf(row));
 
 export class Inventory {
   readonly #deps: StateDeps;
@@ -217,18 +217,19 @@ export class Inventory {
     });
   }
 
-  #checkQuota({ entry, encoded }: Row): void {
+  #checkQuota(row: IndexedRow): void {
+    const { entry } = row;
     const { inventoryBytes: limit, acmeCertificatesPerName: perName } = CA_LIMITS;
     const inventory = `the inventory of CA ${this.#deps.key().name}`;
     if (this.#lacksMemory)
       throw caRefusal('ca-quota', `${inventory} and those of other CAs use too much memory`);
     // These are small and rate-limited, and the CA's URL must stay available.
     if (entry.source === 'listener') return;
-    if (this.#reservedBytes + encoded.length > limit)
+    if (this.#reservedBytes + costOf(row) > limit)
       throw caRefusal('ca-quota', `${inventory} has reached its limit of ${limitText(limit)}`);
     for (const account of accountsOf(entry)) {
       const quota = quotaOf(account);
-      if ((this.#accounts.get(account) ?? 0) + encoded.length > quota)
+      if ((this.#accounts.get(account) ?? 0) + costOf(row) > quota)
         throw caRefusal('ca-quota', `${account} has used its ${limitText(quota)} of ${inventory}`);
     }
     const now = this.#deps.clock.wallMs();
@@ -240,7 +241,7 @@ export class Inventory {
     const held = user !== undefined && entry.role === 'client' ? this.#find(entry.by) : [];
     if (held.length >= perUser && held.filter(isValid).length >= perUser)
       throw caRefusal('ca-quota', `user ${user} already has ${perUser} unexpired certificates`);
-    for (const name of entry.source === 'acme' ? entry.names : []) {
+    for (const name of acmeNamesOf(row)) {
       if (this.#find(acmeKeyOf(name)).filter(isValid).length >= perName)
         throw caRefusal('ca-quota', `${name} already has ${perName} unexpired certificates`);
     }
@@ -255,7 +256,12 @@ export class Inventory {
     const isReplica = this.#rows.get(id)?.isReplica ?? entry.isSigned;
     const encoded = certificateRow.encode({ entry, bytes: signed ?? message, isReplica });
     // Decoding proves that the next start can read the row.
-    return { entry: certificateRow.decode(encoded).entry, encoded, isReplica };
+    return {
+      entry: certificateRow.decode(encoded).entry,
+      size: encoded.length,
+      isReplica,
+      encoded,
+    };
   }
 
   async #write(rows: readonly Row[], sync: boolean): Promise<void> {
@@ -267,7 +273,7 @@ export class Inventory {
       })),
       { sync, immediate: true },
     );
-    for (const { encoded, ...row } of rows) this.#insert({ ...row, size: encoded.length });
+    for (const { entry, size, isReplica } of rows) this.#insert({ entry, size, isReplica });
     this.#deps.onChange('inventory');
   }
 
@@ -275,27 +281,29 @@ export class Inventory {
     const { entry } = row;
     this.#remove(entry.id);
     this.#rows.set(entry.id, row);
-    for (const key of indexKeysOf(entry))
+    for (const key of indexKeysOf(row))
       this.#index.set(key, (this.#index.get(key) ?? new Set<Entry>()).add(entry));
-    this.#count(row, row.size);
+    this.#count(row, 1);
   }
 
   #remove(id: string): void {
     const row = this.#rows.get(id);
     if (row === undefined) return;
     this.#rows.delete(id);
-    for (const key of indexKeysOf(row.entry)) {
+    for (const key of indexKeysOf(row)) {
       const entries = this.#index.get(key);
       if (entries?.delete(row.entry) && entries.size === 0) this.#index.delete(key);
     }
-    this.#count(row, -row.size);
+    this.#count(row, -1);
   }
 
-  #count({ entry, isReplica }: IndexedRow, bytes: number): void {
-    this.#bytes += bytes;
-    this.#overhead += Math.sign(bytes) * overheadOf(entry);
+  #count(row: IndexedRow, sign: 1 | -1): void {
+    const { entry, size, isReplica } = row;
+    this.#bytes += sign * size;
+    this.#overhead += sign * overheadOf(row);
     this.#staleRanges.add(entry.id.slice(0, 2));
     if (isReplica) return;
+    const bytes = sign * costOf(row);
     this.#reservedBytes += bytes;
     for (const account of accountsOf(entry)) {
       const total = (this.#accounts.get(account) ?? 0) + bytes;
