@@ -5,7 +5,7 @@ import { sha256 } from '../../src/base/bytes.ts';
 import { overdueCertificates } from '../../src/ca/health.ts';
 import { formatOf } from '../../src/ca/key/format.ts';
 import { managedKeyOf } from '../../src/ca/managed-key.ts';
-import { CA_LIMITS, DAY_MS, type Entry } from '../../src/ca/types.ts';
+import { DAY_MS, type Entry } from '../../src/ca/types.ts';
 import { checkPath } from '../../src/ca/x509/chain.ts';
 import { validityFrom } from '../../src/ca/x509/fields.ts';
 import { commonName, hostAltName, isSameName } from '../../src/ca/x509/names.ts';
@@ -106,15 +106,4 @@ it('checks a bounded number of names for overdue certificates', () => {
     }),
   );
   expect(overdueCertificates(entries, new Map(), 7 * DAY_MS)).toHaveLength(200);
-});
-
-it('indexes only the start of a long name', async () => {
-  const lab = await Lab.open();
-  const [{ id, ca }] = lab.hosts;
-  const reserve = (i: number) => {
-    const { message } = lab.leaf({ names: ['a'.repeat(256) + String(i)] });
-    return ca.state.inventory.reserve(message, { source: 'acme', via: id, by: '' });
-  };
-  for (let i = 0; i < CA_LIMITS.acmeCertificatesPerName; i++) await reserve(i);
-  await expect(reserve(-1)).rejects.toThrow('unexpired certificates');
 });

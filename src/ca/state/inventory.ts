@@ -47,26 +47,14 @@ function accountsOf({ source, via, by }: Attribution): readonly string[] {
   return [`host ${via}`, ...(user === undefined ? [] : [`user ${user}`])];
 }
 
-/** DNS names are shorter than this. V8 hashes very long strings by length alone, so they collide. */
-const acmeKeyOf = (name: string): string => `acme ${name.slice(0, 256)}`;
-
-/** The names that count against ACME's limit for each name. */
-const acmeNamesOf = ({ entry, isReplica }: IndexedRow): readonly string[] =>
-  entry.source === 'acme' && !isReplica ? entry.names : [];
-
-function indexKeysOf(row: IndexedRow): readonly string[] {
-  const { id, serial, isSigned, role, by } = row.entry;
-  return [
-    `serial ${serial}`,
-    ...(role === 'client' && loginNameOf(by) !== undefined ? [by] : []),
-    ...(isSigned ? [`range ${id.slice(0, 2)}`] : []),
-    ...acmeNamesOf(row).map(acmeKeyOf),
-  ];
-}
+const indexKeysOf = ({ id, serial, isSigned, role, by }: Entry): readonly string[] => [
+  `serial ${serial}`,
+  ...(role === 'client' && loginNameOf(by) !== undefined ? [by] : []),
+  ...(isSigned ? [`range ${id.slice(0, 2)}`] : []),
+];
 
 /** Estimates the memory of a row's objects and index entries, which can far exceed its size. */
-const overheadOf = (row: IndexedRow): number =>
-  1_024 + 32 * row.entry.names.length + 288 * acmeNamesOf(row).length;
+const overheadOf = ({ entry }: IndexedRow): number => 1_024 + 32 * entry.names.length;
 
 /** What a row counts against the quotas. Its memory is at most twice this. */
 const costOf = (row: IndexedRow): number => Math.max(row.size, overheadOf(row));
@@ -219,7 +207,7 @@ export class Inventory {
 
   #checkQuota(row: IndexedRow): void {
     const { entry } = row;
-    const { inventoryBytes: limit, acmeCertificatesPerName: perName } = CA_LIMITS;
+    const limit = CA_LIMITS.inventoryBytes;
     const inventory = `the inventory of CA ${this.#deps.key().name}`;
     if (this.#lacksMemory)
       throw caRefusal('ca-quota', `${inventory} and those of other CAs use too much memory`);
@@ -241,8 +229,19 @@ export class Inventory {
     const held = user !== undefined && entry.role === 'client' ? this.#find(entry.by) : [];
     if (held.length >= perUser && held.filter(isValid).length >= perUser)
       throw caRefusal('ca-quota', `user ${user} already has ${perUser} unexpired certificates`);
-    for (const name of acmeNamesOf(row)) {
-      if (this.#find(acmeKeyOf(name)).filter(isValid).length >= perName)
+    if (entry.source === 'acme') this.#checkAcmeNames(entry.names, isValid);
+  }
+
+  /** Scans all rows, because an index of names would let forged replicas take too much memory. */
+  #checkAcmeNames(names: readonly string[], isValid: (entry: Entry) => boolean): void {
+    const perName = CA_LIMITS.acmeCertificatesPerName;
+    const holding = new Map(names.map((name) => [name, new Set<Entry>()]));
+    for (const { entry } of this.#rows.values()) {
+      if (entry.source !== 'acme') continue;
+      for (const name of entry.names) holding.get(name)?.add(entry);
+    }
+    for (const [name, entries] of holding) {
+      if ([...entries].filter(isValid).length >= perName)
         throw caRefusal('ca-quota', `${name} already has ${perName} unexpired certificates`);
     }
   }
@@ -281,7 +280,7 @@ export class Inventory {
     const { entry } = row;
     this.#remove(entry.id);
     this.#rows.set(entry.id, row);
-    for (const key of indexKeysOf(row))
+    for (const key of indexKeysOf(entry))
       this.#index.set(key, (this.#index.get(key) ?? new Set<Entry>()).add(entry));
     this.#count(row, 1);
   }
@@ -290,7 +289,7 @@ export class Inventory {
     const row = this.#rows.get(id);
     if (row === undefined) return;
     this.#rows.delete(id);
-    for (const key of indexKeysOf(row)) {
+    for (const key of indexKeysOf(row.entry)) {
       const entries = this.#index.get(key);
       if (entries?.delete(row.entry) && entries.size === 0) this.#index.delete(key);
     }

@@ -41,14 +41,6 @@ export default [
     title: 'bounded number of names',
   },
   {
-    rule: 'The keys of the inventory index are short',
-    file: 'src/ca/state/inventory.ts',
-    snippet: 'name.slice(0, 256)',
-    replacement: 'name',
-    test: 'test/ca/hostile-ca.test.ts',
-    title: 'start of a long name',
-  },
-  {
     rule: 'The point at infinity is refused on every curve, before Node loads it',
     file: 'src/mpc/formats/subject-key.ts',
     snippet: 'key[0] === 0',

@@ -81,14 +81,6 @@ export default [
     title: 'half of the space',
   },
   {
-    rule: 'a forged source takes no extra memory',
-    file: 'src/ca/state/inventory.ts',
-    snippet: ' && !isReplica',
-    replacement: '',
-    test: 'test/ca/inventory.test.ts',
-    title: 'twice as much',
-  },
-  {
     rule: 'the quotas also bound memory',
     file: 'src/ca/state/inventory.ts',
     snippet: 'Math.max(row.size, overheadOf(row))',
