@@ -1,8 +1,10 @@
 /** A managed CA's inventory and its replication, on hosts in virtual time. */
 import { describe, expect, it } from 'vitest';
 import type { KeyId, PeerId } from '../../src/base/brands.ts';
+import { taggedHashHex } from '../../src/base/bytes.ts';
 import { Authorities } from '../../src/ca/service/authorities.ts';
-import type { Filter } from '../../src/ca/service/messages.ts';
+import { type Filter, MAX_KNOWN_IDS, PAGE } from '../../src/ca/service/messages.ts';
+import { INVENTORY_TAG } from '../../src/ca/state/inventory.ts';
 import { type Attribution, DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/ca/types.ts';
 import { type Host, Lab } from './lab.ts';
 import { TOY_FORMAT, toySigned } from './toy-format.ts';
@@ -135,6 +137,23 @@ describe('the inventory', () => {
     const rest = await search(lab, c, { user: 'bob' }, first.next, 280);
     expect([first.entries.length, rest.entries.length, rest.next]).toEqual([280, 20, undefined]);
     expect((await search(lab, c, { name: 'H1001.lab' })).entries).toHaveLength(1);
+  });
+
+  it('catches up although a requester put all its certificates in one range', async () => {
+    const lab = await Lab.open();
+    const [a, , c] = lab.hosts;
+    lab.crash(c);
+    const certificates = [];
+    while (certificates.length < MAX_KNOWN_IDS + PAGE.items + 20) {
+      const { message } = lab.leaf({}, 0);
+      if (taggedHashHex(INVENTORY_TAG, message).startsWith('00'))
+        certificates.push(toySigned(message));
+    }
+    const from = { source: 'manual', via: a.id, by: '' } as const;
+    await a.ca.state.inventory.add(certificates.map((certificate) => ({ ...from, certificate })));
+    await lab.start(c);
+    await lab.advance(MINUTE_MS);
+    expect(c.ca.state.inventory.usage.rows).toBe(certificates.length);
   });
 
   it('rejects a certificate that the CA did not sign', async () => {

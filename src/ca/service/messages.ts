@@ -22,6 +22,9 @@ import { CA_LIMITS } from '../types.ts';
 /** A page ends after this many items, or with the item that exceeds this many bytes. */
 export const PAGE = { items: 256, bytes: 256 * 1_024 } as const;
 
+/** A larger range is fetched in parts. */
+export const MAX_KNOWN_IDS = 1_024;
+
 const keyId = field.hash<KeyId>();
 const id = field.hash<string>();
 const jws: z.ZodType<Uint8Array> = field.bytesUpTo(CLAIM_BYTES);
@@ -50,8 +53,8 @@ const requestSchema = z.discriminatedUnion('op', [
   wireObject({
     op: z.literal('range'),
     keyId,
-    range: field.text(2),
-    known: z.array(id).max(8_192),
+    range: field.text(64),
+    known: z.array(id).max(MAX_KNOWN_IDS),
   }),
   wireObject({ op: z.literal('search'), keyId, filter: filterSchema, after: field.text(64) }),
   wireObject({ op: z.literal('add-chain'), keyId, chain: chainField }),

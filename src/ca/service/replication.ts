@@ -19,7 +19,7 @@ import { isHolder } from '../../mpc/keys/key-entry.ts';
 import type { CaState } from '../state/ca-state.ts';
 import { INVENTORY_TAG, type Issued } from '../state/inventory.ts';
 import { readList } from '../state/revocations.ts';
-import { caSync, PAGE, type SyncRequest, type SyncResponse } from './messages.ts';
+import { caSync, MAX_KNOWN_IDS, PAGE, type SyncRequest, type SyncResponse } from './messages.ts';
 import type { CaDeps } from './ports.ts';
 
 const REQUEST_MS = 10_000;
@@ -205,12 +205,23 @@ export class Replication {
     const { inventory } = this.#state;
     const theirs = digestsFromWire((await this.call(peer, { op: 'digests' })).digests ?? []);
     for (const range of theirs.keys()) {
-      // Each page must add something, so a faulty peer cannot keep this loop running.
-      while (differingRanges(inventory.digests(), theirs).includes(range)) {
-        const known = inventory.inRange(range).map(({ id }) => id);
-        const { certificates = [] } = await this.call(peer, { op: 'range', range, known });
-        if ((await inventory.add(certificates)) === 0) break;
+      const differs = (): boolean => differingRanges(inventory.digests(), theirs).includes(range);
+      await this.#pullRange(peer, range, differs);
+    }
+  }
+
+  /** Each page must add something, so a faulty peer cannot keep this loop running. */
+  async #pullRange(peer: PeerId, range: string, differs: () => boolean): Promise<void> {
+    const { inventory } = this.#state;
+    while (differs()) {
+      const known = inventory.inRange(range).map(({ id }) => id);
+      // A requester can choose serials that put all its certificates in one range.
+      if (known.length > MAX_KNOWN_IDS) {
+        for (const digit of '0123456789abcdef') await this.#pullRange(peer, range + digit, differs);
+        return;
       }
+      const { certificates = [] } = await this.call(peer, { op: 'range', range, known });
+      if ((await inventory.add(certificates)) === 0) return;
     }
   }
 

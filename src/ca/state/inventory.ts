@@ -122,9 +122,9 @@ export class Inventory {
     return this.#find(`serial ${serial}`);
   }
 
-  /** The signed certificates in one range of `digests`. */
+  /** The signed certificates whose IDs start with `range`: a range of `digests`, or part of one. */
   inRange(range: string): readonly Entry[] {
-    return this.#find(`range ${range}`);
+    return this.#find(`range ${range.slice(0, 2)}`).filter(({ id }) => id.startsWith(range));
   }
 
   digests(): RangeDigests {

@@ -89,6 +89,14 @@ export default [
     title: 'twice as much',
   },
   {
+    rule: 'a crowded range is fetched in parts',
+    file: 'src/ca/service/replication.ts',
+    snippet: 'known.length > MAX_KNOWN_IDS',
+    replacement: 'false',
+    test: 'test/ca/inventory.test.ts',
+    title: 'in one range',
+  },
+  {
     rule: 'the inventory has a size limit',
     file: 'src/ca/state/inventory.ts',
     snippet: 'this.#reservedBytes + costOf(row) > limit',
