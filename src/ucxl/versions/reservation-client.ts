@@ -36,8 +36,11 @@ export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
   readonly ingest: (from: PeerId, versions: readonly Uint8Array[]) => Promise<unknown>;
 }
 
-/** Maximum attempts for the writer that won the tie-break. They take about 3 s in total. */
-const MAX_ATTEMPTS = 16;
+/**
+ * The writer that won the tie-break retries for one request timeout plus this margin. The other
+ * writers may wait that long for an unreachable voter before they release their votes.
+ */
+const RETRY_MARGIN_MS = 1_000;
 /** Linear back-off step between attempts, which gives the other writers time to give up. */
 const RETRY_STEP_MS = 25;
 
@@ -58,11 +61,13 @@ export class ReservationClient {
    * @throws NO_QUORUM; CONFLICT if another host holds the reservation.
    */
   async reserve(version: Version, isReplicated: boolean): Promise<readonly PeerId[] | undefined> {
+    const { clock, timeoutMs } = this.#deps;
     const voters = this.#deps.voters();
     const request = requestFor(version, voters);
     let responses = await this.#askAll(voters, request, isReplicated);
-    for (let attempt = 1; attempt < MAX_ATTEMPTS && wonTieBreak(voters, responses); attempt++) {
-      await pause(this.#deps.clock, attempt * RETRY_STEP_MS);
+    const deadline = clock.now() + Math.max(...voters.map(timeoutMs)) + RETRY_MARGIN_MS;
+    for (let attempt = 1; clock.now() < deadline && wonTieBreak(voters, responses); attempt++) {
+      await pause(clock, attempt * RETRY_STEP_MS);
       responses = await this.#askAll(voters, request, isReplicated);
     }
     if (countYes(responses) >= majority(voters.length)) return voters;
@@ -104,7 +109,7 @@ export class ReservationClient {
 
   /**
    * Asks all reachable voters, and returns as soon as a majority agrees. If a majority has become
-   * impossible, it still waits for the first voter's response, which breaks the tie.
+   * impossible, it still waits for the first voter that has not failed, which breaks the tie.
    */
   async #askAll(
     voters: readonly PeerId[],
@@ -119,7 +124,8 @@ export class ReservationClient {
     const check = (): void => {
       const yes = countYes(responses);
       const [next] = pending;
-      const isFirstKnown = next !== queried[0] || [...responses.values()].some(isOther);
+      const first = queried.find((voter) => pending.has(voter) || responses.has(voter));
+      const isFirstKnown = next !== first || [...responses.values()].some(isOther);
       const isRefused = responses.size > yes && yes + pending.size < need && isFirstKnown;
       if (yes >= need || isRefused || pending.size === 0) resolve();
     };
