@@ -87,7 +87,7 @@ describe.skipIf(lacksSsh() || lacks('age') || lacks('openssl'))('an imported pri
     const args = ['key', 'import', file('age.key'), '--name', 'again', ...HOLDERS.split(' ')];
     expect((await bzzz(a, ...args)).stderr).toContain('this key already exists as files');
     const { stdout } = await bzzz(a, 'audit', '--action', 'key.import-private', '--json');
-    expect(stdout.match(/"key\.import"/g)).toHaveLength(4);
+    expect(stdout.match(/"key\.import-private"/g)).toHaveLength(4);
     const created = await bzzz(cluster.node(1), 'audit', '--action', 'key.created', '--json');
     expect(created.stdout).toContain('"imported":true');
   });
