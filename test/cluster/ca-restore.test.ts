@@ -43,7 +43,9 @@ beforeAll(async () => {
   writeFileSync(at('db.csr'), testCsr(['db.lab']));
   await a.json(args('cert issue --ca tls --csr @db.csr --out @db.crt'));
   serial = (await inventoryOn(a))[0]!.serial;
-  saved = await caOn(a);
+  const view = await caOn(a);
+  // Each host has its own quotas, and the certificates from a snapshot count as replicas.
+  saved = { ...view, usage: { ...view.usage, fraction: expect.any(Number) } };
   await until(
     'the snapshot has every seal',
     async () => {
