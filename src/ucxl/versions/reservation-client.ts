@@ -15,6 +15,7 @@ import { pause } from '../../base/pause.ts';
 import type { Direct, Env } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
 import { hashOfVoters, type ReservationVoter } from './reservation-voter.ts';
+import { RESERVATION_TTL_MS } from './reservations.ts';
 import type { Version } from './version.ts';
 import {
   decodeReserveResponse,
@@ -65,7 +66,8 @@ export class ReservationClient {
     const voters = this.#deps.voters();
     const request = requestFor(version, voters);
     let responses = await this.#askAll(voters, request, isReplicated);
-    const deadline = clock.now() + Math.max(...voters.map(timeoutMs)) + RETRY_MARGIN_MS;
+    const heldMs = Math.min(Math.max(...voters.map(timeoutMs)), RESERVATION_TTL_MS);
+    const deadline = clock.now() + heldMs + RETRY_MARGIN_MS;
     for (let attempt = 1; clock.now() < deadline && wonTieBreak(voters, responses); attempt++) {
       await pause(clock, attempt * RETRY_STEP_MS);
       responses = await this.#askAll(voters, request, isReplicated);
