@@ -3,14 +3,29 @@ import { describe, expect, it } from 'vitest';
 import type { KeyId, PeerId } from '../../src/base/brands.ts';
 import { taggedHashHex } from '../../src/base/bytes.ts';
 import { Authorities } from '../../src/ca/service/authorities.ts';
-import { type Filter, MAX_KNOWN_IDS, PAGE } from '../../src/ca/service/messages.ts';
-import { INVENTORY_TAG } from '../../src/ca/state/inventory.ts';
+import { caSync, type Filter, MAX_KNOWN_IDS, PAGE } from '../../src/ca/service/messages.ts';
+import { INVENTORY_TAG, type Issued } from '../../src/ca/state/inventory.ts';
 import { type Attribution, DAY_MS, HOUR_MS, MINUTE_MS } from '../../src/ca/types.ts';
 import { type Host, Lab } from './lab.ts';
 import { TOY_FORMAT, toySigned } from './toy-format.ts';
 
 const search = (lab: Lab, host: Host, filter: Filter = {}, after = '', limit = 1_000) =>
   lab.run(host.ca.search({ filter, after, limit }));
+
+function inOneRange(lab: Lab, count: number, padding: number): Issued[] {
+  const found: Issued[] = [];
+  while (found.length < count) {
+    const { message } = lab.leaf({}, padding);
+    if (taggedHashHex(INVENTORY_TAG, message).startsWith('00'))
+      found.push({
+        certificate: toySigned(message),
+        source: 'manual',
+        via: lab.hosts[0].id,
+        by: '',
+      });
+  }
+  return found;
+}
 
 describe('issuing', () => {
   it('lists a certificate whose requester withheld the signature', async () => {
@@ -143,17 +158,23 @@ describe('the inventory', () => {
     const lab = await Lab.open();
     const [a, , c] = lab.hosts;
     lab.crash(c);
-    const certificates = [];
-    while (certificates.length < MAX_KNOWN_IDS + PAGE.items + 20) {
-      const { message } = lab.leaf({}, 0);
-      if (taggedHashHex(INVENTORY_TAG, message).startsWith('00'))
-        certificates.push(toySigned(message));
-    }
-    const from = { source: 'manual', via: a.id, by: '' } as const;
-    await a.ca.state.inventory.add(certificates.map((certificate) => ({ ...from, certificate })));
+    const certificates = inOneRange(lab, MAX_KNOWN_IDS + PAGE.items + 20, 0);
+    await a.ca.state.inventory.add(certificates);
     await lab.start(c);
     await lab.advance(MINUTE_MS);
     expect(c.ca.state.inventory.usage.rows).toBe(certificates.length);
+  });
+
+  it('fetches a whole range although another peer delivers each page first', async () => {
+    const lab = await Lab.open();
+    const [a, , c] = lab.hosts;
+    await a.ca.state.inventory.add(inOneRange(lab, 7, 60_000));
+    caSync.handle(a.deps.direct, async (_, request) => {
+      const response = await a.ca.respond(request);
+      await c.ca.state.inventory.add(response.certificates ?? []);
+      return response;
+    });
+    expect((await search(lab, c)).entries).toHaveLength(7);
   });
 
   it('rejects a certificate that the CA did not sign', async () => {

@@ -210,7 +210,7 @@ export class Replication {
     }
   }
 
-  /** Each page must add something, so a faulty peer cannot keep this loop running. */
+  /** The range must grow with each page, so a faulty peer cannot keep this loop running. */
   async #pullRange(peer: PeerId, range: string, differs: () => boolean): Promise<void> {
     const { inventory } = this.#state;
     while (differs()) {
@@ -221,7 +221,9 @@ export class Replication {
         return;
       }
       const { certificates = [] } = await this.call(peer, { op: 'range', range, known });
-      if ((await inventory.add(certificates)) === 0) return;
+      await inventory.add(certificates);
+      // Another peer may have delivered the same page first, which is progress too.
+      if (inventory.inRange(range).length <= known.length) return;
     }
   }
 

@@ -238,11 +238,11 @@ export class Inventory {
     const holding = new Map(names.map((name) => [name, new Set<Entry>()]));
     for (const { entry } of this.#rows.values()) {
       if (entry.source !== 'acme') continue;
-      for (const name of entry.names) holding.get(name)?.add(entry);
-    }
-    for (const [name, entries] of holding) {
-      if ([...entries].filter(isValid).length >= perName)
-        throw caRefusal('ca-quota', `${name} already has ${perName} unexpired certificates`);
+      for (const name of entry.names) {
+        const entries = holding.get(name);
+        if (entries && isValid(entry) && entries.add(entry).size >= perName)
+          throw caRefusal('ca-quota', `${name} already has ${perName} unexpired certificates`);
+      }
     }
   }
 

@@ -97,6 +97,14 @@ export default [
     title: 'in one range',
   },
   {
+    rule: 'a duplicate page does not end a pull',
+    file: 'src/ca/service/replication.ts',
+    snippet: 'await inventory.add(certificates);',
+    replacement: 'if ((await inventory.add(certificates)) === 0) return;',
+    test: 'test/ca/inventory.test.ts',
+    title: 'each page first',
+  },
+  {
     rule: 'the inventory has a size limit',
     file: 'src/ca/state/inventory.ts',
     snippet: 'this.#reservedBytes + costOf(row) > limit',
