@@ -146,6 +146,8 @@ describe('the expiry of entries', () => {
     await lab.issue(a, lab.leaf({ serial: 'aa' }));
     if (order === 'before') await a.ca.importList(encoded);
     await lab.run(lab.revoke(a, ['aa']));
+    // The restart forgets the pinned list, which would otherwise bring the entry back.
+    await lab.start(a);
     await a.ca.importList(encoded);
     await lab.advance(7 * DAY_MS);
     expect(served(a)).toEqual(['aa']);
