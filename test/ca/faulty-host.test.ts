@@ -17,7 +17,7 @@ import {
   listenerValidity,
   rootFields,
 } from '../../src/ca/x509/templates.ts';
-import { type Host, Lab } from './lab.ts';
+import { type Host, Lab, withhold } from './lab.ts';
 import { testCa, testKey } from './support.ts';
 import { TOY_FORMAT, toySigned } from './toy-format.ts';
 
@@ -25,15 +25,6 @@ import { TOY_FORMAT, toySigned } from './toy-format.ts';
 async function corrupt(host: Host, change: (request: SyncRequest) => SyncResponse | false) {
   await host.authorities.stop();
   caSync.handle(host.deps.direct, async (_, one) => change(one) || host.ca.respond(one));
-}
-
-/** Has the honest holders sign a list that none of them receives. */
-async function withhold(lab: Lab, host: Host, serials: readonly string[], from = lab.now) {
-  const content = nextList(host.lists, lab.key, from, serials);
-  const message = host.ca.state.format.listMessage(content);
-  const claim = claimCodec.encode({ kind: 'list', from, serials });
-  await lab.run(lab.sign(host, { message, claim }, 'signer'));
-  return { ...content, encoded: toySigned(message) };
 }
 
 it('cannot hide a certificate by disrupting the search of its honest signer', async () => {

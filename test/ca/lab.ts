@@ -8,14 +8,16 @@ import { BzzzError } from '../../src/base/errors.ts';
 import { unlessAborted } from '../../src/base/pause.ts';
 import type { Clock, DirectHandler } from '../../src/base/ports.ts';
 import { Authorities } from '../../src/ca/service/authorities.ts';
+import { claimCodec } from '../../src/ca/service/messages.ts';
 import type { CaDeps, CaSignRequest } from '../../src/ca/service/ports.ts';
+import { nextList } from '../../src/ca/state/revocations.ts';
 import { ROWS } from '../../src/ca/state/rows.ts';
 import { caRefusal, DAY_MS, type Leaf, type ManagedKey } from '../../src/ca/types.ts';
 import type { Clearance } from '../../src/mpc/policy/authority.ts';
 import { createRng, type Rng } from '../sim/random.ts';
 import { VirtualTime } from '../sim/time.ts';
 import { memoryKeyValue, quietLogger, testRandom } from '../support/world.ts';
-import { TOY_FORMAT, toyLeaf, toySign } from './toy-format.ts';
+import { TOY_FORMAT, toyLeaf, toySign, toySigned } from './toy-format.ts';
 
 export const NEVER = new AbortController().signal;
 
@@ -250,4 +252,19 @@ export class Lab {
     await travel();
     return work(to).finally(travel);
   }
+}
+
+/** Has the honest holders sign a list that none of them receives. */
+export async function withhold(
+  lab: Lab,
+  host: Host,
+  serials: readonly string[],
+  from = lab.now,
+  requestedBy = 'owner',
+) {
+  const content = nextList(host.lists, lab.key, from, serials);
+  const message = host.ca.state.format.listMessage(content);
+  const claim = claimCodec.encode({ kind: 'list', from, serials });
+  await lab.run(lab.sign(host, { message, claim, requestedBy }, 'signer'));
+  return { ...content, encoded: toySigned(message) };
 }

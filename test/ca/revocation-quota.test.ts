@@ -1,9 +1,7 @@
 /** No single requester may fill a managed CA's revocation list. */
 import { describe, expect, it } from 'vitest';
-import { claimCodec } from '../../src/ca/service/messages.ts';
-import { nextList } from '../../src/ca/state/revocations.ts';
 import { DAY_MS, HOUR_MS, type ManagedKey } from '../../src/ca/types.ts';
-import { type Host, Lab, type LabOptions } from './lab.ts';
+import { type Host, Lab, type LabOptions, withhold } from './lab.ts';
 
 const ADOPTED = { isAdopted: true, longestLifetimeMs: undefined };
 const EXHAUSTED = { details: { rule: 'ca-total-quota' } };
@@ -17,18 +15,11 @@ async function issue(lab: Lab, count: number) {
   return leaves.map(({ serial }) => serial);
 }
 
-/** Has the honest holders sign a list that none of them receives. */
-function withhold(lab: Lab, host: Host, serials: readonly string[], requestedBy = 'owner') {
-  const from = lab.now - (lab.now % 1_000);
-  const message = host.ca.state.format.listMessage(nextList(host.lists, lab.key, from, serials));
-  const claim = claimCodec.encode({ kind: 'list', from, serials });
-  return lab.run(lab.sign(host, { message, claim, requestedBy }, 'signer'));
-}
-
 it('leaves half of the list to the others, despite withheld lists, restarts and time', async () => {
   const lab = await Lab.open();
   const [a, b, c] = lab.hosts;
-  for (let i = 0; i < 10; i++) await withhold(lab, c, await issue(lab, 1_000), `login u${i}`);
+  for (let i = 0; i < 10; i++)
+    await withhold(lab, c, await issue(lab, 1_000), lab.now, `login u${i}`);
   await lab.start(a);
   await lab.start(b);
   await lab.advance(DAY_MS + HOUR_MS);
