@@ -11,3 +11,7 @@ describe.each(recordedReleases())('data of release $version', ({ commit }) => {
 describe('changed keys of release 0.1.0, and a passphrase file with a byte order mark', () => {
   testArchive(join(COMPAT_DIR, 'data-d395cbd-changed-keys.tar.gz'), { hasBackup: false });
 });
+
+describe('users, managed CAs and a snapshot of release 0.4.0', () => {
+  testArchive(join(COMPAT_DIR, 'data-deb4b5b4-users.tar.gz'));
+});
