@@ -82,15 +82,15 @@ const program = await buildProgram(() => async () => undefined, {
 });
 
 /** A command takes the options of those above it too. */
-const optionsOf = ({ options, parent }: Command): readonly (string | undefined)[] => [
-  ...options.map(({ long }) => long),
+const optionsOf = ({ options, parent }: Command): readonly string[] => [
+  ...options.flatMap(({ long, short }) => long ?? short ?? []),
   ...(parent === null ? [] : optionsOf(parent)),
 ];
 
 /** Commands and their options, also those that `--help` leaves out. */
 function commandNames(command: Command = program): string[] {
   const name = `command ${pathOf(command)}`;
-  const options = optionsOf(command).map((long) => `${name} ${long}`);
+  const options = optionsOf(command).map((option) => `${name} ${option}`);
   const below = command.createHelp().visibleCommands(command);
   return [
     ...[name.trim(), `${name} --help`, ...options],
