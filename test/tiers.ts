@@ -1,107 +1,31 @@
 /**
- * Assigns every test file to exactly one tier.
+ * Assigns every test file to exactly one tier, and splits the release check into shards.
  *
- *   quick     `npm test`, which is also the first test step of `.ci/run`
- *   ci        `npm run test:ci`, the second step of `.ci/run`
- *   extended  `npm run test:extended`, of which `npm run test:ci` runs a part for each commit
+ *   quick    `npm test`: the main job, and the files without daemons that are recorded as fast
+ *   ci       `.ci/run` adds every other file, except those of the next two tiers
+ *   release  `npm run release:check` adds the files in `RELEASE_ONLY`
+ *   soak     `npm run test:soak` runs the files named `*.soak.test.ts`
  *
- * An unlisted file is `ci` if it starts daemons or is named `*.long.test.ts`, and `quick` otherwise.
- *
- * Files are named by their path below `test/`, without `.test.ts`.
+ * The result depends only on this file and `times.json`. Files are named by their path below `test/`,
+ * without `.test.ts`.
  */
-import { globSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { partOf } from './support/sample.ts';
-import type { Times } from './support/times/slower.ts';
+import { globSync } from 'node:fs';
+import { RECORDED_TIMES, type Times } from './support/times/times.ts';
 
-export const TIERS = ['quick', 'ci', 'extended'] as const;
+const TIERS = ['quick', 'ci', 'release', 'soak'] as const;
 export type Tier = (typeof TIERS)[number];
 
-/** Files that start daemons and still belong to `npm test`. */
-export const QUICK: readonly string[] = ['daemons/main-job'];
+/** The most CPU seconds that the files of a tier may have in `times.json`, in total. */
+export const BUDGETS = { quick: 300, ci: 3_000, release: 4_000 } as const;
 
-/** Files without daemons that are too slow for `npm test`: about eight seconds or more. */
-export const CI: readonly string[] = [
-  'api/authorities',
-  'ca/ssh/server-script',
-  'client/browser',
-  'client/login',
-  'client/service-account',
-  'dht/attack',
-  'dht/blocks',
-  'dht/blocks-hostile',
-  'dht/blocks-rm',
-  'dht/blocks-survey',
-  'dht/dht-store',
-  'dht/heads',
-  'dht/hybrid',
-  'dht/hybrid-real',
-  'dht/local-kill',
-  'dht/providers',
-  'dht/repair',
-  'election/jobs/failover',
-  'mpc/byzantine/table',
-  'mpc/formats/files/differential',
-  'mpc/formats/files/files',
-  'mpc/formats/mutations',
-  'mpc/service/signature-store',
-  'mpc/service/change',
-  'mpc/service/consent',
-  'mpc/service/decryption-approval',
-  'mpc/service/high-latency',
-  'mpc/service/enrollment',
-  'mpc/service/key-history',
-  'mpc/service/key-recovery',
-  'mpc/service/key-recovery-faults',
-  'mpc/service/restoration',
-  'mpc/service/large-messages',
-  'mpc/service/long-request',
-  'mpc/service/nonce-reuse',
-  'mpc/service/protected-changes',
-  'mpc/service/protection-gaps',
-  'mpc/service/roles',
-  'mpc/service/stolen-identity',
-  'mpc/service/simultaneous-commands',
-  'mpc/service/suites',
-  'mpc/service/users',
-  'mpc/service/guard-changes',
-  'mpc/service/approval-decisions',
-  'mpc/protocols/dkg/reshare/crash',
-  'mpc/protocols/sign/rivals',
-  'mpc/protocols/sign/ecdsa/sessions',
-  'mpc/protocols/sign/ecdsa/setups',
-  'auth/authorization',
-  'auth/user-permissions',
-  'node/backup/format-v2',
-  'cli/cert',
-  'cli/daemonless',
-  'cli/installed',
-  'cli/leader-run',
-  'cli/mistakes',
-  'cli/offline/commands',
-  'cli/offline/releases',
-  'cli/waiting',
-  'net/admission',
-  'net/direct-note',
-  'net/large-cluster',
-  'net/mdns',
-  'net/slow-link',
-  'storage/store-full',
-  'storage/passphrase',
-  'sim/access',
-  'sim/ca',
-  'sim/key-cluster',
-  'sim/keys',
-  'sim/lifecycle',
-  'sim/roster',
-  'sim/sessions',
-  'sim/version-mutants',
-  'sim/versions',
-  'ucxl/versions/voters',
-];
+/** A file that takes longer than either limit, in seconds, is left to the ci tier. */
+const QUICK_FILE = { cpu: 2, wall: 8 };
 
-/** Files that are too slow to run on every commit. CI runs one part of them (`extendedParts`). */
-export const EXTENDED: readonly string[] = [
+/** Quick whatever their times: the main job on real daemons, and the check of the budgets. */
+const ALWAYS_QUICK = ['daemons/main-job', 'structure/tiers'];
+
+/** The regression tests that do not fit into the budget of `.ci/run`. */
+export const RELEASE_ONLY: readonly string[] = [
   'budget/budget.long',
   'cluster/abuse',
   'cluster/acme-abuse',
@@ -117,13 +41,14 @@ export const EXTENDED: readonly string[] = [
   'cluster/ecdsa-wallet',
   'cluster/election',
   'cluster/enrollment',
+  'cluster/faults-new-holders',
+  'cluster/faults-same-holders',
   'cluster/faulty-member',
   'cluster/health',
   'cluster/host-keys',
   'cluster/key-lifecycle',
   'cluster/key-rotation',
   'cluster/large-files',
-  'cluster/load',
   'cluster/login',
   'cluster/manage-people',
   'cluster/npm',
@@ -159,68 +84,99 @@ export const EXTENDED: readonly string[] = [
   'lan/records',
   'lan/versions',
   'node/snapshot/files.long',
-  'sim/ca-year.long',
-  'sim/seeds.long',
   'ucxl/versions/contents.long',
 ];
 
-const EXTENDED_PARTS = 20;
-/** The duration of a file that is not yet in `times.json`. */
-const ASSUMED_SECONDS = 60;
-
-/** Files of which CI runs a sample (`TEST_SAMPLE`). The extended tier runs them in full. */
-export const SAMPLED: readonly string[] = [
-  'cluster/faults-new-holders',
-  'cluster/faults-same-holders',
-  'sim/session-mutants',
-  'sim/mutants',
-  'sim/lifecycle-mutants',
-  'sim/key-mutants',
+/** Files that load the machine on purpose, or that compare latencies. Nothing runs beside them. */
+export const ALONE: readonly string[] = [
+  'cluster/acme-abuse',
+  'cluster/churn',
+  'cluster/election',
+  'cluster/failover',
+  'cluster/faulty-member',
+  'cluster/load.soak',
+  'cluster/week',
+  'lan/partition',
 ];
 
-export function tierOf(name: string): Tier {
-  if (QUICK.includes(name)) return 'quick';
-  if (CI.includes(name) || SAMPLED.includes(name)) return 'ci';
-  if (EXTENDED.includes(name)) return 'extended';
-  return startsDaemons(name) || name.endsWith('.long') ? 'ci' : 'quick';
-}
+export const pathOf = (name: string): string => `test/${name}.test.ts`;
 
-const startsDaemons = (name: string): boolean => /^(?:daemons|cluster|lan)\//.test(name);
+export const testFiles = (): readonly string[] =>
+  globSync('**/*.test.ts', { cwd: import.meta.dirname })
+    .map((file) => file.replace(/\.test\.ts$/, ''))
+    .sort();
 
-/** Splits the extended tier into parts of similar duration, placing the longest files first. */
-export function extendedParts(): readonly (readonly string[])[] {
-  const times: Times = JSON.parse(readFileSync(join(import.meta.dirname, 'times.json'), 'utf8'));
-  const secondsOf = (names: readonly string[]): number =>
-    names.reduce((sum, name) => sum + (times[`${name}.test.ts`]?.wall ?? ASSUMED_SECONDS), 0);
-  const parts = Array.from({ length: EXTENDED_PARTS }, (): string[] => []);
-  for (const name of EXTENDED.toSorted((a, b) => secondsOf([b]) - secondsOf([a]))) {
-    const shortest = parts.reduce((a, b) => (secondsOf(b) < secondsOf(a) ? b : a));
-    shortest.push(name);
-  }
-  return parts;
-}
-
-/** The files of other tiers that a run of one tier includes. */
-function addedTo(tier: string, commit: string | undefined): readonly string[] {
-  if (tier === 'extended') return SAMPLED;
-  if (tier !== 'ci' || commit === undefined) return [];
-  return extendedParts()[partOf(commit, EXTENDED_PARTS)] ?? [];
+/** A new file without daemons is quick until its time is recorded. */
+export function tierOf(name: string, times: Times = RECORDED_TIMES): Tier {
+  if (name.endsWith('.soak')) return 'soak';
+  if (RELEASE_ONLY.includes(name)) return 'release';
+  if (ALWAYS_QUICK.includes(name)) return 'quick';
+  if (/^(?:daemons|cluster|lan)\//.test(name)) return 'ci';
+  const { cpu, wall } = times[name] ?? { cpu: 0, wall: 0 };
+  return cpu <= QUICK_FILE.cpu && wall <= QUICK_FILE.wall ? 'quick' : 'ci';
 }
 
 /**
- * The paths of the test files that a run of one tier excludes.
- * @param tier the value of `TEST_TIER`; without one, nothing is excluded.
- * @param commit selects the part of the extended tier that the ci tier includes.
+ * The test files that a run leaves out.
+ * @param selection the value of `TEST_TIER`: tiers, separated by commas. Without it, all files run.
  * @throws if there is no such tier.
  */
-export function excludedFrom(tier: string | undefined, commit?: string): string[] {
-  if (tier === undefined) return [];
-  if (!TIERS.some((known) => known === tier)) {
-    throw new Error(`TEST_TIER is "${tier}", but must be one of: ${TIERS.join(', ')}`);
+export function excludedFrom(selection: string | undefined): readonly string[] {
+  if (selection === undefined) return [];
+  const tiers = selection.split(',');
+  if (!tiers.every((tier) => TIERS.some((known) => known === tier))) {
+    throw new Error(`TEST_TIER is "${selection}", but the tiers are: ${TIERS.join(', ')}`);
   }
-  const added = addedTo(tier, commit);
-  return globSync('**/*.test.ts', { cwd: import.meta.dirname })
-    .map((file) => file.replace(/\.test\.ts$/, ''))
-    .filter((name) => tierOf(name) !== tier && !added.includes(name))
-    .map((name) => `test/${name}.test.ts`);
+  return testFiles().filter((name) => !tiers.includes(tierOf(name)));
+}
+
+/** Describes each file without a recorded time, and each tier that exceeds its budget. */
+export function budgetProblems(names: readonly string[], times: Times): readonly string[] {
+  const problems = names
+    .filter((name) => times[name] === undefined && tierOf(name, times) !== 'soak')
+    .map((name) => `no time is recorded for ${name}; run: npm run test:record -- ${pathOf(name)}`);
+  for (const [tier, budget] of Object.entries(BUDGETS)) {
+    const files = names.filter((name) => tierOf(name, times) === tier);
+    const seconds = Math.round(files.reduce((sum, name) => sum + (times[name]?.cpu ?? 0), 0));
+    if (seconds <= budget) continue;
+    problems.push(
+      `the ${tier} tier takes ${seconds} CPU seconds, but its budget is ${budget}; ` +
+        'see "Time budgets" in CONTRIBUTING.md',
+    );
+  }
+  return problems;
+}
+
+/** The seconds that the first shard spends on lint, the type check and coverage. */
+const CHECK_SECONDS = 180;
+
+/** Estimates the seconds that a file adds to a run with two cores and three workers. */
+export function costOf(name: string, times: Times = RECORDED_TIMES): number {
+  const { cpu, wall } = times[name] ?? { cpu: 0, wall: 0 };
+  const isSerial = ALONE.includes(name) || name.startsWith('daemons/');
+  return Math.max(cpu / 2, isSerial ? wall : wall / 3);
+}
+
+/**
+ * Splits the regression tests into shards of similar duration, by adding the longest remaining file
+ * to the shortest shard. The first shard has the whole quick tier, because it measures coverage.
+ */
+export function shardsOf(
+  count: number,
+  names: readonly string[] = testFiles(),
+  times: Times = RECORDED_TIMES,
+): readonly (readonly string[])[] {
+  const inTier = (tier: Tier) => names.filter((name) => tierOf(name, times) === tier);
+  const quick = inTier('quick');
+  const quickSeconds = quick.reduce((sum, name) => sum + costOf(name, times), 0);
+  const shards = Array.from({ length: count }, (_, i): { files: string[]; seconds: number } =>
+    i === 0 ? { files: quick, seconds: CHECK_SECONDS + quickSeconds } : { files: [], seconds: 0 },
+  );
+  const others = [...inTier('ci'), ...inTier('release')];
+  for (const name of others.sort((a, b) => costOf(b, times) - costOf(a, times))) {
+    const shortest = shards.reduce((a, b) => (b.seconds < a.seconds ? b : a));
+    shortest.files.push(name);
+    shortest.seconds += costOf(name, times);
+  }
+  return shards.map(({ files }) => files);
 }

@@ -13,29 +13,54 @@ permissions:
 
 jobs:
   test:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 75
     # The tests use Debian's packages, and need root to create network and mount namespaces.
-    container:
+    container: &debian
       image: node:20-bookworm
       options: --privileged --init --shm-size=6g
     steps:
-      - uses: actions/checkout@v5
+      - &checkout
+        uses: actions/checkout@v5
         with:
           # The upgrade tests build earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
-      - name: Let root use the checkout
-        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - name: Let tests keep their files in memory
-        run: mount -o remount,exec /dev/shm
-      - uses: mamba-org/setup-micromamba@v2
+      - &prepare
+        name: Let root use the checkout, and let tests keep their files in memory
+        run: |
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+          mount -o remount,exec /dev/shm
+      - &micromamba
+        uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - name: Test
-        if: github.event_name == 'push' || github.event_name == 'pull_request'
-        run: .ci/run
-      - name: Test everything
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: npm ci && npm run release:check
+      - run: .ci/run
+
+  release:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1/4, 2/4, 3/4, 4/4]
+    env:
+      SHARD: ${{ matrix.shard }}
+    container: *debian
+    steps:
+      - *checkout
+      - *prepare
+      - *micromamba
+      - run: npm ci && npm run release:check -- --shard "$SHARD"
+
+  soak:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 75
+    container: *debian
+    steps:
+      - *checkout
+      - run: npm ci && npm run test:soak -- --minutes 60

@@ -1,6 +1,6 @@
 /**
  * Runs each deterministic simulator over a range of seeds, and asserts that it found no violation
- * and exercised enough. The regular tests use the first seeds and the long test the following ones.
+ * and exercised enough. The tests use fixed seeds; `npm run test:soak` searches with fresh ones.
  */
 import { spawn } from 'node:child_process';
 import { resolve } from 'node:path';

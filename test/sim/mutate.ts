@@ -1,6 +1,5 @@
 /** Mutation testing: runs a simulator in a child process with edits applied to the source code. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { COMPILE_CACHE } from '../support/compile-cache.ts';
 import type { Edit } from './mutants.ts';
@@ -31,12 +30,7 @@ export interface Outcome {
   readonly output: string;
 }
 
-/** @throws if a snippet does not occur exactly once in its file. */
 export function runMutant({ name, edits, script, flags, from }: Search): Outcome {
-  for (const { file, snippet } of edits) {
-    const found = readFileSync(join(root, file), 'utf8').split(snippet).length - 1;
-    if (found !== 1) throw new Error(`${file} has the snippet ${found} times: ${snippet}`);
-  }
   const preload = ['--import', join(root, 'test/sim/broken.ts')];
   const args = [...preload, script, '--from', `${from}`, '--seeds', `${SEEDS}`, ...flags];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {

@@ -1,70 +1,46 @@
-/** Checks the tiers of `test/tiers.ts` against the files that Vitest really selects. */
-import { execFile } from 'node:child_process';
-import { globSync, readFileSync } from 'node:fs';
-import { join, relative, resolve } from 'node:path';
-import { promisify } from 'node:util';
+/** Checks the tiers, their time budgets and the shards of `test/tiers.ts`. */
 import { describe, expect, it } from 'vitest';
-import { CI, EXTENDED, excludedFrom, extendedParts, QUICK, SAMPLED, tierOf } from '../tiers.ts';
+import { RECORDED_TIMES } from '../support/times/times.ts';
+import {
+  ALONE,
+  BUDGETS,
+  budgetProblems,
+  costOf,
+  excludedFrom,
+  RELEASE_ONLY,
+  shardsOf,
+  testFiles,
+  tierOf,
+} from '../tiers.ts';
 
-const root = resolve(import.meta.dirname, '../..');
-const read = (file: string): string => readFileSync(join(root, file), 'utf8');
-const pathOf = (name: string): string => `test/${name}.test.ts`;
+const files = testFiles();
+const seconds = (cpu: number, wall = cpu) => ({ cpu, wall });
 
-/** Everything that looks like a test file, even if it is misnamed or in the wrong folder. */
-const onDisk = globSync('{bench,bin,bootstrap,packaging,scripts,src,test}/**/*.{test,spec}.*', {
-  cwd: root,
-}).sort();
-
-/** The part of the extended tier that these tests select. */
-const PART = 3;
-
-/** The files that an npm script runs. A file that belongs to two projects appears twice. */
-async function filesOf(script: string): Promise<string[]> {
-  const command: string = JSON.parse(read('package.json')).scripts[script];
-  expect(command).toContain('vitest run');
-  const list = `${command.replace('vitest run', '"$0" "$1" list')} --filesOnly --json`;
-  const vitest = join(root, 'node_modules/vitest/vitest.mjs');
-  const { stdout } = await promisify(execFile)('sh', ['-c', list, process.execPath, vitest], {
-    cwd: root,
-    env: { ...process.env, TEST_TIER: undefined, TEST_SAMPLE: `000000${PART}` },
-  });
-  return (JSON.parse(stdout) as { file: string }[]).map(({ file }) => relative(root, file));
-}
-
-describe('the npm scripts', () => {
-  it('run every file in CI once, except for the other parts of the extended tier', async () => {
-    const inCi = [...(await filesOf('test')), ...(await filesOf('test:ci'))];
-    const omitted = extendedParts().toSpliced(PART, 1).flat().map(pathOf);
-    expect(onDisk.length).toBeGreaterThan(400);
-    expect([...inCi, ...omitted].sort()).toEqual(onDisk);
+describe('the time budgets', () => {
+  it('hold, and every file has a recorded time', () => {
+    expect(budgetProblems(files, RECORDED_TIMES)).toEqual([]);
   });
 
-  it('run the sampled files again in the extended tier', async () => {
-    const files = await filesOf('test:extended');
-    expect(files.sort()).toEqual([...EXTENDED, ...SAMPLED].map(pathOf).sort());
-  });
-
-  it('run every file once before a release', async () => {
-    const files = [...(await filesOf('test:covered')), ...(await filesOf('test:rest'))];
-    expect(files.sort()).toEqual(onDisk);
-  });
-
-  it('are called by .ci/run', () => {
-    expect(read('.ci/run').match(/(?<=^ *(?:counted_)?step npm (?:run )?)\S+$/gm)).toEqual([
-      ...['test:covered', 'test:rest', 'test', 'test:ci', 'coverage:election'],
+  it('refuse a new file until its time is recorded, unless it is a soak test', () => {
+    expect(budgetProblems(['dht/new', 'sim/new.soak'], {})).toEqual([
+      expect.stringContaining('npm run test:record -- test/dht/new.test.ts'),
     ]);
+  });
+
+  it('refuse a file that takes its tier over the budget', () => {
+    const problems = (cpu: number) =>
+      budgetProblems(['cluster/a', 'cluster/b'], {
+        'cluster/a': seconds(BUDGETS.ci - 10),
+        'cluster/b': seconds(cpu),
+      });
+    expect(problems(10)).toEqual([]);
+    expect(problems(11)).toEqual([expect.stringContaining('the ci tier')]);
   });
 });
 
-describe('the tier lists', () => {
-  it('name only files that exist, each once', () => {
-    const listed = [...QUICK, ...CI, ...EXTENDED, ...SAMPLED].map(pathOf).sort();
-    expect(listed).toEqual(onDisk.filter((file) => listed.includes(file)));
-  });
-
-  it('put every extended file into one part, and leave no part empty', () => {
-    expect(extendedParts().flat().sort()).toEqual(EXTENDED.toSorted());
-    expect(extendedParts()).not.toContainEqual([]);
+describe('the tiers', () => {
+  it('list only files that exist', () => {
+    expect([...RELEASE_ONLY, ...ALONE].filter((name) => !files.includes(name))).toEqual([]);
   });
 
   it.each([
@@ -75,22 +51,46 @@ describe('the tier lists', () => {
     'cluster/upgrade',
     'lan/partition',
   ])('run %s for every commit', (name) => {
-    expect(onDisk).toContain(pathOf(name));
+    expect(files).toContain(name);
     expect(tierOf(name)).toBe('ci');
   });
 
+  it('run the main job and the check of the budgets in npm test', () => {
+    expect(['daemons/main-job', 'structure/tiers'].map((name) => tierOf(name))).toEqual([
+      'quick',
+      'quick',
+    ]);
+  });
+
   it.each([
-    ['new-folder/new', 'quick'],
-    ['sim/new', 'quick'],
-    ['dht/new.long', 'ci'],
-    ['daemons/new', 'ci'],
-    ['cluster/new', 'ci'],
-    ['lan/new', 'ci'],
-  ])('put the unlisted file %s into the %s tier', (name, tier) => {
-    expect(tierOf(name)).toBe(tier);
+    ['dht/new', seconds(1), 'quick'],
+    ['dht/new', seconds(5), 'ci'],
+    ['dht/new', seconds(1, 30), 'ci'],
+    ['daemons/new', seconds(1), 'ci'],
+    ['cluster/new', seconds(1), 'ci'],
+    ['lan/new', seconds(1), 'ci'],
+    ['sim/new.soak', seconds(1), 'soak'],
+  ])('put %s with the times %j into the %s tier', (name, spent, tier) => {
+    expect(tierOf(name, { [name]: spent })).toBe(tier);
   });
 
   it('reject an unknown tier', () => {
-    expect(() => excludedFrom('fast')).toThrow('must be one of: quick, ci, extended');
+    expect(() => excludedFrom('ci,fast')).toThrow('quick, ci, release, soak');
+  });
+});
+
+describe.each([1, 2, 4, 8])('%i shards', (count) => {
+  const shards = shardsOf(count);
+
+  it('have every regression test once, and the quick tier in the first shard', () => {
+    expect(shards.flat().sort()).toEqual(files.filter((name) => tierOf(name) !== 'soak'));
+    const later = shards.slice(1).flat();
+    expect(later.filter((name) => tierOf(name) === 'quick')).toEqual([]);
+  });
+
+  it('take about the same time', () => {
+    const costs = shards.map((shard) => shard.reduce((sum, name) => sum + costOf(name), 0));
+    const mean = costs.reduce((sum, cost) => sum + cost) / count;
+    expect(Math.max(...costs)).toBeLessThan(1.1 * mean);
   });
 });

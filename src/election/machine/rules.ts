@@ -1,6 +1,6 @@
 /**
  * The safety rules of the election, one small function each. Breaking any of them violates an
- * invariant in docs/internals/invariants.md, as the mutation tests in test/sim/mutants.test.ts show.
+ * invariant in docs/internals/invariants.md, as the mutation tests of its simulator show.
  *
  * The election is Raft's. It also decides the entries of the roster, the cluster's membership log.
  * Each entry starts a new epoch and is chosen by single-decree Paxos, with the term as the ballot.

@@ -6,16 +6,12 @@
  * and disconnected at one fixed step. `TEST_FAULTS=all` tries every step and `TEST_FAULTS=4` tries
  * four. `TEST_FAULTS_SEED` selects other steps, and `TEST_FAULTS_SIZES=3,5,7` sets the cluster
  * sizes.
- *
- * `TEST_SAMPLE=COMMIT` injects only a fifth of those faults, chosen by the commit hash.
  */
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import { quantiles } from '../../../bench/stats.ts';
-import { SAMPLE_COMMIT } from '../sample.ts';
 import { type Case, GUARANTEE_MS, injectNear, limitOf, type Outcome } from './loop.ts';
 import { NO_FAULT_TTL_MS, newKey, type Protocol, thresholdOf } from './protocols.ts';
 import { cutMissing, type Fault, FaultRig } from './rig.ts';
-import { faultSample, SAMPLE_PARTS } from './sample.ts';
 
 const FAULTS: readonly Fault[] =
   cutMissing === undefined ? ['kill', 'stop', 'cut'] : ['kill', 'stop'];
@@ -23,7 +19,6 @@ if (cutMissing !== undefined) console.warn(`skipped: cables that go dead: ${cutM
 
 const { TEST_FAULTS: ASKED, TEST_FAULTS_SEED = '1', TEST_FAULTS_SIZES = '3' } = process.env;
 const SEED = Number(TEST_FAULTS_SEED);
-const isSampled = faultSample(SAMPLE_COMMIT);
 /** By cluster size: the default run tries one in N combinations of protocol, role and fault. */
 const THINNED: ReadonlyMap<number, number> = new Map([
   [5, 4],
@@ -70,7 +65,6 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
   const steps: Record<string, number> = {};
   const all: (Outcome & { readonly fault: Fault })[] = [];
   let cells = 0;
-  let planned = 0;
   let tried = 0;
 
   /**
@@ -86,11 +80,6 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
     await record(fresh, protocol);
     return fresh;
   }
-  beforeAll(() => {
-    if (SAMPLE_COMMIT === undefined) return;
-    const command = `TEST_SAMPLE=${SAMPLE_COMMIT} npx vitest run test/cluster/faults-`;
-    console.log(`Injecting one fault in ${SAMPLE_PARTS}. To repeat this selection: ${command}`);
-  });
   afterEach(async () => {
     await rig?.stop();
     rig = undefined;
@@ -135,8 +124,6 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
         const last = steps[`${name} ${cell.role}`] ?? 0;
         expect(last, `${cell.role} has steps`).toBeGreaterThan(2);
         for (const step of sample(stepCount(cell.fault, size), last, cells)) {
-          planned++;
-          if (!isSampled(cells, step)) continue;
           tried++;
           const outcome = await injectNear(daemons, { ...cell, step });
           if (outcome instanceof Error) failures.push(outcome);
@@ -156,11 +143,7 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
   );
 
   it.skipIf(ASKED !== undefined || size !== 3)(`covers at least ${listed} faults`, () => {
-    expect(planned).toBeGreaterThanOrEqual(listed);
-    // The size of a sample varies around a fifth, so require half of that.
-    expect(tried).toBeGreaterThanOrEqual(
-      SAMPLE_COMMIT === undefined ? listed : listed / SAMPLE_PARTS / 2,
-    );
+    expect(tried).toBeGreaterThanOrEqual(listed);
   });
 }
 

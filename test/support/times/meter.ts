@@ -4,7 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { afterAll } from 'vitest';
-import type { Spent } from './slower.ts';
+import type { Spent } from './times.ts';
 
 declare module 'vitest' {
   interface TaskMeta {
@@ -57,10 +57,10 @@ function cpuSeconds(): number {
 }
 
 if (process.platform === 'linux') {
-  const before = { wall: performance.now(), processor: cpuSeconds() };
+  const before = { wall: performance.now(), cpu: cpuSeconds() };
   // biome-ignore lint/correctness/noEmptyPattern: the runner accepts nothing else in this place
   afterAll(({}, file) => {
     const wall = (performance.now() - before.wall) / 1000;
-    file.meta.spent = { wall, processor: cpuSeconds() - before.processor };
+    file.meta.spent = { wall, cpu: cpuSeconds() - before.cpu };
   });
 }

@@ -1,12 +1,11 @@
 /** Mutation tests for the session simulator: it must detect each deliberately broken rule. */
 
 import { describe, expect, it } from 'vitest';
-import { sampleOf } from '../support/sample.ts';
 import { runMutant } from './mutate.ts';
 import { ECDSA_MUTANTS } from './sessions/ecdsa/mutants.ts';
 import { SESSION_MUTANTS } from './sessions/mutants.ts';
 
-describe.each(sampleOf([...SESSION_MUTANTS, ...ECDSA_MUTANTS]))(
+describe.each([...SESSION_MUTANTS, ...ECDSA_MUTANTS])(
   '$name',
   ({ name, edits, expects, seed = 1, flags: own = [] }) => {
     it(`is detected (${expects.join(' or ')})`, () => {

@@ -3,11 +3,10 @@
  * also with its white-box checks turned off.
  */
 import { describe, expect, it } from 'vitest';
-import { sampleOf } from '../support/sample.ts';
 import { MUTANTS } from './mutants.ts';
 import { runMutant } from './mutate.ts';
 
-describe.each(sampleOf(MUTANTS))('$name', ({ name, edits, expects, outcomes, seeds = [1, 1] }) => {
+describe.each(MUTANTS)('$name', ({ name, edits, expects, outcomes, seeds = [1, 1] }) => {
   const ways = [
     ['', expects, [], seeds[0]],
     [' without white-box checks', outcomes, ['--outcomes'], seeds[1]],

@@ -3,7 +3,6 @@
  * validation of key histories.
  */
 import { describe, expect, it } from 'vitest';
-import { sampleOf } from '../support/sample.ts';
 import { KEY_MUTANTS } from './keys/mutants.ts';
 import { runMutant, type Search } from './mutate.ts';
 import type { Invariant } from './violation.ts';
@@ -14,7 +13,7 @@ function expectFound(expected: Invariant, search: Omit<Search, 'flags'>): void {
 }
 
 describe('the simulator detects a mutant in which', () => {
-  it.each(sampleOf(KEY_MUTANTS))('$name', ({ name, expects, seed, script = 'run.ts', ...edit }) => {
+  it.each(KEY_MUTANTS)('$name', ({ name, expects, seed, script = 'run.ts', ...edit }) => {
     expectFound(expects, { name, edits: [edit], from: seed, script: `test/sim/keys/${script}` });
   });
 });

@@ -1,12 +1,11 @@
 /** Mutation tests for the lifecycle simulator: a random seed must find each planted flaw. */
 import { expect, it } from 'vitest';
-import { sampleOf } from '../support/sample.ts';
 import { simulate } from './campaigns.ts';
 import { LIFECYCLE_MUTANTS } from './lifecycle/mutants.ts';
 import { profilesOf } from './lifecycle/plan.ts';
 import { runMutant } from './mutate.ts';
 
-it.each(sampleOf(LIFECYCLE_MUTANTS))(
+it.each(LIFECYCLE_MUTANTS)(
   '$expects fails if $name',
   async ({ name, edits, expects, seed: from }) => {
     const flags = ['--only', expects, '--stride', `${profilesOf(from).length}`, '--no-shrink'];
