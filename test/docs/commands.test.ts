@@ -28,7 +28,7 @@ function hasWords(name: string, words: RegExp): boolean {
  */
 const NOT_TYPED: Readonly<Record<string, { why: string; instead: () => boolean }>> = {
   'checkout:demo': {
-    why: 'the dependencies are already installed; test/cluster/demo.test.ts and dev.test.ts run the rest',
+    why: 'the dependencies are already installed; test/cluster/demo.test.ts runs the rest',
     instead: () => scripts.demo === 'bin/bzzz demo',
   },
   'checkout:test': {
