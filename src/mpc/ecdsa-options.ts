@@ -3,8 +3,9 @@
  * @module
  */
 import { z } from 'zod';
+import { ECDSA_HASHES } from './formats/types.ts';
 import { MAX_PATH_INDEX, MAX_PATH_STEPS } from './suite-sizes.ts';
-import { ECDSA_HASHES, type EcdsaOptions, isEcdsaSuite, type SuiteName } from './types.ts';
+import { type EcdsaOptions, isEcdsaSuite, type SuiteName } from './types.ts';
 
 export const ecdsaOptionsSchema = z.strictObject({
   hash: z.enum(ECDSA_HASHES),

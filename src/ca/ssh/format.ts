@@ -9,6 +9,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { encodeSshSig } from '../../base/ssh-signature.ts';
 import { SshWriter } from '../../base/ssh-wire.ts';
 import { quote } from '../../mpc/formats/display-text.ts';
+import { ecdsaSpki } from '../../mpc/formats/ecdsa-public-key.ts';
 import { readSshSignature, sshSignatureText } from '../../mpc/formats/files/ssh.ts';
 import { fullName } from '../../mpc/formats/full-name.ts';
 import { decode, KINDS, splitSshCertificate } from '../../mpc/formats/ssh-cert.ts';
@@ -19,7 +20,6 @@ import {
   sshKeyType,
   sshSignatureBlob,
 } from '../../mpc/formats/ssh-key.ts';
-import { ecdsaSpki } from '../../mpc/suites/ecdsa-public-key.ts';
 import type { CaFormat, Leaf, ListContent, ManagedKey } from '../types.ts';
 import { isSshSerial, listText, readListText } from './list.ts';
 

@@ -8,10 +8,11 @@
 import { z } from 'zod';
 import { encoding, reference, text, timeoutMs, type ViewOf } from '../../base/api-schemas.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { ECDSA_HASHES } from '../formats/types.ts';
 import type { SuppliedShare } from '../keys/supplied-share.ts';
 import type { Content } from '../policy/request.ts';
 import { reasonSchema } from '../sessions/approver.ts';
-import { ECDSA_HASHES, POLICIES } from '../types.ts';
+import { POLICIES } from '../types.ts';
 import { ca, guard, limits } from './responses.ts';
 
 /** A request plus the name or id of the key, which comes from the URL path. */

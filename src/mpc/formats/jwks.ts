@@ -5,7 +5,7 @@
  * @module
  */
 import { sha256, utf8Bytes } from '../../base/bytes.ts';
-import { uncompressedPoint } from '../suites/ecdsa-public-key.ts';
+import { uncompressedPoint } from './ecdsa-public-key.ts';
 import { JWS_ALGORITHMS } from './jws.ts';
 import type { SigningKey, StandardSuite } from './types.ts';
 

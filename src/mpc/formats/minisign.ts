@@ -9,8 +9,8 @@ import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
-import { ed25519Suite } from '../suites/ed25519.ts';
 import { quote, sanitizeText } from './display-text.ts';
+import { verifyWithOpenssl } from './ed25519-verifier.ts';
 import { firstLine } from './first-line.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 
@@ -47,7 +47,7 @@ function parseFileHash({ message, preimage }: MessageInput): ParsedMessage {
 function isSigned(signature: Uint8Array, preimage: Uint8Array, groupKey: Uint8Array): boolean {
   const files =
     preimage.length === HASH_BYTES ? [preimage, minisignHash(preimage)] : [minisignHash(preimage)];
-  return files.some((file) => ed25519Suite.verify(groupKey, file, signature));
+  return files.some((file) => verifyWithOpenssl(groupKey, file, signature));
 }
 
 function parseComment({ message, preimage, groupKey }: MessageInput): ParsedMessage | undefined {

@@ -10,8 +10,8 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { keyFingerprint } from '../../base/ssh-signature.ts';
 import { SshReader, SshWriter } from '../../base/ssh-wire.ts';
-import { compressedPoint, uncompressedPoint } from '../suites/ecdsa-public-key.ts';
 import { DerReader, derInteger } from './der.ts';
+import { compressedPoint, uncompressedPoint } from './ecdsa-public-key.ts';
 
 /**
  * Each key type, with the number of strings that follow its name in a public key. The third element

@@ -25,6 +25,7 @@ export type MessageFormat = (typeof MESSAGE_FORMATS)[number];
 /** The suites whose signatures SSH, X.509 or JWS software can verify. */
 export const STANDARD_SUITES = ['ed25519', 'ecdsa-p256', 'ecdsa-secp256k1'] as const;
 export type StandardSuite = (typeof STANDARD_SUITES)[number];
+export type StandardEcdsaSuite = Exclude<StandardSuite, 'ed25519'>;
 
 export const isStandardSuite = (name: string): name is StandardSuite =>
   STANDARD_SUITES.some((suite) => suite === name);
@@ -32,6 +33,10 @@ export const isStandardSuite = (name: string): name is StandardSuite =>
 /** SSH has no key type for secp256k1. */
 export const isSshSuite = (name: string): name is 'ed25519' | 'ecdsa-p256' =>
   name === 'ed25519' || name === 'ecdsa-p256';
+
+/** How an ECDSA message becomes the digest that is signed. With `none`, it is the digest. */
+export const ECDSA_HASHES = ['sha256', 'keccak256', 'none'] as const;
+export type EcdsaHash = (typeof ECDSA_HASHES)[number];
 
 /** The public key that would sign a message. An ECDSA key signs the message's SHA-256 hash. */
 export interface SigningKey {

@@ -3,8 +3,9 @@
  * algorithm, and the structure that carries a signature.
  * @module
  */
-import { ecdsaSpki } from '../suites/ecdsa-public-key.ts';
+
 import { der, derInteger, derOid, TAG } from './der.ts';
+import { ecdsaSpki } from './ecdsa-public-key.ts';
 import type { SigningKey } from './types.ts';
 import { ED25519 } from './x509-parts.ts';
 

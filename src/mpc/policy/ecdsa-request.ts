@@ -6,7 +6,7 @@
 import { assert, BzzzError } from '../../base/errors.ts';
 import { OPTIONS_MISMATCH, optionsFitSuite } from '../ecdsa-options.ts';
 import { findNearMiss } from '../formats/ethereum/near-miss.ts';
-import type { ParsedMessage } from '../formats/types.ts';
+import type { EcdsaHash, ParsedMessage } from '../formats/types.ts';
 import { ethereumAddress } from '../keys/public-formats.ts';
 import { deriveKey } from '../suites/bip32.ts';
 import { verifyDigest, verifyEcdsa } from '../suites/ecdsa.ts';
@@ -17,7 +17,7 @@ import {
   signatureFromDer,
 } from '../suites/ecdsa-encoding.ts';
 import type { Message } from '../suites/types.ts';
-import type { EcdsaHash, EcdsaOptions, EcdsaSuiteName, KeyInfo } from '../types.ts';
+import type { EcdsaOptions, EcdsaSuiteName, KeyInfo } from '../types.ts';
 import { isEcdsaSuite } from '../types.ts';
 
 /** The options as clients send them. */

@@ -3,11 +3,11 @@
  * signatures (RFC 8032) that OpenSSL, OpenSSH and `node:crypto` can verify.
  * @module
  */
-import { createHash, createPublicKey, type KeyObject, verify } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { createFROST } from '@noble/curves/abstract/frost.js';
 import { ed25519 } from '@noble/curves/ed25519.js';
-import { BoundedMap } from '../../base/bounded-map.ts';
-import { sha512, toHex } from '../../base/bytes.ts';
+import { sha512 } from '../../base/bytes.ts';
+import { verifyDigest, verifyWithOpenssl } from '../formats/ed25519-verifier.ts';
 import { createSuite } from './create-suite.ts';
 import { encodedEd25519 } from './encoded-sodium.ts';
 import { decodePoint, type Group, taggedSha512 } from './group.ts';
@@ -15,7 +15,6 @@ import { memoiseDecoding } from './memo.ts';
 import { H4_TAG, rfcChallenge } from './package-values.ts';
 import { sodiumField } from './sodium-field.ts';
 import type { FrostSuite } from './types.ts';
-import { verifyDigest } from './verifier-digest.ts';
 
 const CONTEXT = 'FROST-ED25519-SHA512-v1';
 
@@ -54,24 +53,6 @@ const group: Group<EdwardsPoint> = {
   isNormal: () => true,
 };
 
-/** The DER of an Ed25519 SubjectPublicKeyInfo that precedes the 32 key bytes (RFC 8410 §4). */
-const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
-
-const spki = (groupKey: Uint8Array): Buffer => Buffer.concat([SPKI_PREFIX, groupKey]);
-
-/** Cache of imported public keys by hex. Importing a key costs half as much as a verification. */
-const imported = new BoundedMap<string, KeyObject>(64);
-
-function keyObject(groupKey: Uint8Array): KeyObject | undefined {
-  if (groupKey.length !== 32) return undefined;
-  const name = toHex(groupKey);
-  const known = imported.get(name);
-  if (known !== undefined) return known;
-  const key = createPublicKey({ key: spki(groupKey), format: 'der', type: 'spki' });
-  imported.set(name, key);
-  return key;
-}
-
 export const ed25519Suite: FrostSuite = createSuite<EdwardsPoint>({
   name: 'ed25519',
   group,
@@ -89,9 +70,6 @@ export const ed25519Suite: FrostSuite = createSuite<EdwardsPoint>({
   encodeSignature: (nonce, response) => new Uint8Array(Buffer.concat([nonce, response])),
   // libsodium would be faster, but the signers use it, and SECURITY.md promises a second
   // implementation.
-  verify(groupKey, message, signature) {
-    const key = keyObject(groupKey);
-    return key !== undefined && verify(null, message, key, signature);
-  },
+  verify: verifyWithOpenssl,
   publicKeyBytes: (groupKey) => new Uint8Array(groupKey),
 });

@@ -15,10 +15,11 @@ import {
 import type { ClusterId, KeyId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { checkRules } from '../../../src/mpc/changes/rule-checks.ts';
+import type { EcdsaHash } from '../../../src/mpc/formats/types.ts';
 import { whyNotAllowed } from '../../../src/mpc/policy/formats/rules.ts';
 import { hashRequest } from '../../../src/mpc/policy/request.ts';
 import { requestDetails } from '../../../src/mpc/review/message.ts';
-import type { EcdsaHash, KeyInfo } from '../../../src/mpc/types.ts';
+import type { KeyInfo } from '../../../src/mpc/types.ts';
 
 export const suite = 'ecdsa-secp256k1';
 const GENERATOR = '0x0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798';

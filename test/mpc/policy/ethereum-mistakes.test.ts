@@ -4,9 +4,9 @@ import { expect, it } from 'vitest';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { checkRules } from '../../../src/mpc/changes/rule-checks.ts';
 import { findNearMiss } from '../../../src/mpc/formats/ethereum/near-miss.ts';
+import type { EcdsaHash } from '../../../src/mpc/formats/types.ts';
 import { explainRefusal } from '../../../src/mpc/policy/ethereum-mistakes.ts';
 import { checkMessage } from '../../../src/mpc/policy/policy.ts';
-import type { EcdsaHash } from '../../../src/mpc/types.ts';
 import {
   key,
   members,

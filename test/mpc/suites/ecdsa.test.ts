@@ -6,6 +6,7 @@ import { HDKey } from '@scure/bip32';
 import { describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { scalarBytes, toHex } from '../../../src/base/bytes.ts';
+import { ECDSA_HASHES } from '../../../src/mpc/formats/types.ts';
 import { publicPem } from '../../../src/mpc/keys/public-formats.ts';
 import { deriveKey } from '../../../src/mpc/suites/bip32.ts';
 import { verifyEcdsa } from '../../../src/mpc/suites/ecdsa.ts';
@@ -18,7 +19,7 @@ import {
   signatureToDer,
 } from '../../../src/mpc/suites/ecdsa-encoding.ts';
 import { frostSuiteOf, signingSuiteOf, suiteOf } from '../../../src/mpc/suites/index.ts';
-import { DECRYPTION_SUITES, ECDSA_HASHES, ECDSA_SUITES } from '../../../src/mpc/types.ts';
+import { DECRYPTION_SUITES, ECDSA_SUITES } from '../../../src/mpc/types.ts';
 
 const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
 

@@ -3,7 +3,7 @@
  * bytes, so nothing else would reveal that a transaction was signed as text or with the wrong hash.
  * @module
  */
-import type { EcdsaHash } from '../../../mpc/types.ts';
+import type { EcdsaHash } from '../../../mpc/formats/types.ts';
 import type { Context } from '../../terminal/context.ts';
 import { warningLines } from '../../terminal/text.ts';
 

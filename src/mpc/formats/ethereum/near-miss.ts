@@ -6,8 +6,7 @@
 import { toHex } from '../../../base/bytes.ts';
 import { fileText } from '../../../base/file-text.ts';
 import { parsePastedHex } from '../../../base/pasted-hex.ts';
-import type { EcdsaHash } from '../../types.ts';
-import type { MessageInput } from '../types.ts';
+import type { EcdsaHash, MessageInput } from '../types.ts';
 import { claimedFormat, decodeEthereum } from './parse.ts';
 import { encodeTypedData } from './typed-data.ts';
 import { Malformed, tryDecode, Undecodable } from './undecodable.ts';

@@ -8,7 +8,6 @@
  * @module
  */
 import { counted } from '../../../base/counted.ts';
-import type { SuiteName } from '../../types.ts';
 import { quote, sanitizeText, truncate } from '../display-text.ts';
 import { describeRaw, rawMessage } from '../raw.ts';
 import type { MessageInput, ParsedMessage } from '../types.ts';
@@ -95,7 +94,7 @@ export const decodeEthereum = (input: Input): ParsedMessage | Undecodable =>
   tryDecode(() => PARSERS[claimedFormat(input.message) ?? 'eth-tx'](input));
 
 /** Parses a message. Its format is `raw`, with a `problem`, unless it is an Ethereum message. */
-export function parseKeccakMessage(suite: SuiteName, input: MessageInput): ParsedMessage {
+export function parseKeccakMessage(suite: string, input: MessageInput): ParsedMessage {
   const parsed =
     suite === 'ecdsa-secp256k1' ? decodeEthereum(input) : new Undecodable('not a secp256k1 key');
   if (!(parsed instanceof Undecodable)) return parsed;

@@ -8,7 +8,7 @@ import { equalBytes } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { fileText } from '../../../base/file-text.ts';
 import { encodeSshSig } from '../../../base/ssh-signature.ts';
-import { ecdsaSpki } from '../../suites/ecdsa-public-key.ts';
+import { ecdsaSpki } from '../ecdsa-public-key.ts';
 import { SSH_ED25519, sshKeyType } from '../ssh-key.ts';
 import { signerStatus } from './allowed-signers.ts';
 import { encodeMinisignComment } from './minisign.ts';

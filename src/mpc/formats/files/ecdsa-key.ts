@@ -3,18 +3,18 @@
  * @module
  */
 import { createPublicKey, type JsonWebKey } from 'node:crypto';
-import { compressedPoint } from '../../suites/ecdsa-public-key.ts';
-import type { EcdsaSuiteName } from '../../types.ts';
+import { compressedPoint } from '../ecdsa-public-key.ts';
+import type { StandardEcdsaSuite } from '../types.ts';
 import { readArmour } from './armour.ts';
 import { pastedText } from './pasted-text.ts';
 
-const SUITES: ReadonlyMap<unknown, EcdsaSuiteName> = new Map([
+const SUITES: ReadonlyMap<unknown, StandardEcdsaSuite> = new Map([
   ['P-256', 'ecdsa-p256'],
   ['secp256k1', 'ecdsa-secp256k1'],
 ]);
 
 interface EcdsaKey {
-  readonly suite: EcdsaSuiteName;
+  readonly suite: StandardEcdsaSuite;
   /** A compressed point. */
   readonly publicKey: Uint8Array;
 }

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { ed25519 } from '@noble/curves/ed25519.js';
-import { verifyDigest } from '../../suites/verifier-digest.ts';
+import { verifyDigest } from '../ed25519-verifier.ts';
 
 /** Consumes the message in chunks. `isValid` returns false for a malformed key or signature. */
 export interface PlainCheck {

@@ -6,13 +6,13 @@ import type { PeerId } from '../../../../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../../../../src/base/bytes.ts';
 import { encode } from '../../../../../src/base/codec.ts';
 import type { SignResponse } from '../../../../../src/mpc/api/responses.ts';
+import { ecdsaSpki } from '../../../../../src/mpc/formats/ecdsa-public-key.ts';
 import {
   type MessageOf,
   type SigningMessage,
   signingDomain,
 } from '../../../../../src/mpc/protocols/sign/machine/messages.ts';
 import type { PartyServiceDeps } from '../../../../../src/mpc/service/kinds.ts';
-import { ecdsaSpki } from '../../../../../src/mpc/suites/ecdsa-public-key.ts';
 import type { EcdsaSuiteName } from '../../../../../src/mpc/types.ts';
 import {
   type ClusterOptions,

@@ -5,7 +5,7 @@
  * @module
  */
 import { ECDH } from 'node:crypto';
-import type { EcdsaSuiteName } from '../types.ts';
+import type { StandardEcdsaSuite } from './types.ts';
 
 /**
  * `name` is OpenSSL's name of the curve. `prefix` is the DER of a SubjectPublicKeyInfo that precedes
@@ -23,7 +23,7 @@ const CURVES = {
 } as const;
 
 /** @throws if the point is not on the curve. */
-export const uncompressedPoint = (suite: EcdsaSuiteName, publicKey: Uint8Array): Uint8Array =>
+export const uncompressedPoint = (suite: StandardEcdsaSuite, publicKey: Uint8Array): Uint8Array =>
   ECDH.convertKey(publicKey, CURVES[suite].name) as Buffer;
 
 /** Does not check that the coordinates are on a curve. */
@@ -31,7 +31,7 @@ export const compressedPoint = (x: Uint8Array, y: Uint8Array): Uint8Array =>
   Uint8Array.of(2 + ((y.at(-1) ?? 0) & 1), ...x);
 
 /** Encodes a SubjectPublicKeyInfo. The point is uncompressed, as browsers require. */
-export const ecdsaSpki = (suite: EcdsaSuiteName, publicKey: Uint8Array): Uint8Array =>
+export const ecdsaSpki = (suite: StandardEcdsaSuite, publicKey: Uint8Array): Uint8Array =>
   Uint8Array.of(
     ...Buffer.from(CURVES[suite].prefix, 'hex'),
     ...uncompressedPoint(suite, publicKey),
