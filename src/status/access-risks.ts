@@ -3,13 +3,14 @@
  * because the status needs only the scope `read` and goes into support bundles. Pure.
  * @module
  */
+
+import { FINISH_REPLACEMENT, INSTALL_LIST } from '../access/advice.ts';
 import { isExpired } from '../access/permissions.ts';
 import type { AccessList, User } from '../access/types.ts';
 import { counted } from '../base/counted.ts';
 import { D } from '../base/setting.ts';
 import { MAX_NOTICE_MS } from '../base/token-text.ts';
 import type { Note, Risk } from '../net/diagnostics/types.ts';
-import { FINISH_REPLACEMENT, INSTALL_LIST } from '../node/users/advice.ts';
 import type { AccessProblem } from './access-facts.ts';
 import type { RiskFacts } from './risk-facts.ts';
 import { listNames } from './risk-text.ts';

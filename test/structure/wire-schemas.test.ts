@@ -39,7 +39,13 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
   ],
   'is content, named by its hash: one content has one list': ['src/dht/blocks/list.ts'],
   'is a backup: a host that skipped a part of it would lose that part': [
-    'src/node/backup',
+    'src/node/backup/abstention.ts',
+    'src/node/backup/contents.ts',
+    'src/node/backup/format-v1.ts',
+    'src/node/backup/format-v2.ts',
+    'src/node/backup/host-state.ts',
+    'src/node/backup/key.ts',
+    'src/node/backup/last-backup.ts',
     'src/node/snapshot/files.ts itemSchema',
   ],
   'comes from an ACME client': [

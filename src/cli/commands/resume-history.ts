@@ -3,6 +3,8 @@
  * daemon verifies every list again; the checks here explain a wrong file before anything changes.
  * @module
  */
+
+import { INSTALL_LIST } from '../../access/advice.ts';
 import { parseHistory } from '../../access/history-file.ts';
 import { decodeSignedList, encodeSignedList, type SignedList } from '../../access/list.ts';
 import { PAGE_LISTS } from '../../access/replication/wire.ts';
@@ -11,7 +13,6 @@ import { toBase64 } from '../../base/base64.ts';
 import type { ClusterId } from '../../base/brands.ts';
 import { joinNames } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { INSTALL_LIST } from '../../node/users/advice.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { ListGraph } from './users/list-graph.ts';
 

@@ -4,19 +4,24 @@
  * continue during the export. Content that this host lacks is fetched from the other hosts.
  * @module
  */
-import type { PeerId } from '../../base/brands.ts';
+import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { contentPin, encode } from '../../base/codec.ts';
 import { isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import type { SwitchedStore } from '../../dht/backends/switched-store.ts';
+import type { Blocks } from '../../dht/blocks/blocks.ts';
 import { openStatement } from '../../dht/blocks/keep-statement.ts';
 import { asBlockList } from '../../dht/blocks/list.ts';
 import { nextTurn } from '../../system/system.ts';
 import { isShared } from '../../ucxl/agents.ts';
 import { NAMESPACES } from '../../ucxl/namespaces.ts';
 import { parseSeries } from '../../ucxl/parse.ts';
-import { readBatch } from '../../ucxl/versions/store.ts';
+import type { ContentStore } from '../../ucxl/versions/content-store.ts';
+import type { Exchange } from '../../ucxl/versions/exchange.ts';
+import type { Purges } from '../../ucxl/versions/purges.ts';
+import { readBatch, type VersionStore } from '../../ucxl/versions/store.ts';
 import { openVersion, type Version } from '../../ucxl/versions/version.ts';
-import type { Records } from '../records/records.ts';
+import type { Versions } from '../../ucxl/versions/versions.ts';
 import {
   DigestSet,
   entryName,
@@ -33,6 +38,27 @@ const PACK_BYTES = 262_144;
 const OVERHEAD_BYTES = 512;
 /** The versions whose small contents are fetched together. */
 const BATCH_SIZE = 64;
+
+/** Direct access to the stored files. */
+export interface FileSources {
+  readonly store: VersionStore;
+  readonly contents: ContentStore;
+  readonly purges: Purges;
+  readonly self: PeerId;
+  readonly clusterId: ClusterId;
+  readonly isMember: (peer: PeerId) => boolean;
+  readonly fetcher: Exchange['fetcher'];
+  /** Yields the intact content records and block lists on this host's disk. */
+  readonly contentRecords: () => AsyncIterable<Uint8Array>;
+}
+
+/** The parts of a node's record and content stores that an export reads. */
+export interface ExportedRecords {
+  readonly files: FileSources;
+  readonly versions: Pick<Versions, 'isStale' | 'unreachable'>;
+  readonly content: { readonly blocks: Blocks };
+  readonly backends: { readonly store: Pick<SwitchedStore, 'get' | 'usesNetwork'> };
+}
 
 /** The fields of a version that decide whether its content is still needed. */
 type Reference = Pick<Version, 'at' | 'seq' | 'pin' | 'author' | 'timeMs'>;
@@ -51,12 +77,12 @@ interface Usage {
  * @throws DISK_FAILED, DRAINING or the reason of `signal`, during iteration.
  */
 export const exportFiles = (
-  records: Records,
+  records: ExportedRecords,
   signal: AbortSignal = new AbortController().signal,
 ): AsyncGenerator<FileEntry, FilesSummary> => new FileExport(records, signal).entries();
 
 class FileExport {
-  readonly #records: Records;
+  readonly #records: ExportedRecords;
   readonly #signal: AbortSignal;
   readonly #end: number;
   readonly #summary: Pick<FilesSummary, 'addresses' | 'isStale' | 'missingExamples'>;
@@ -68,7 +94,7 @@ class FileExport {
   /** The result of `#scanUnpinned`, which runs when it is first needed. */
   #unpinned: ReadonlyMap<string, readonly Reference[]> | undefined;
 
-  constructor(records: Records, signal: AbortSignal) {
+  constructor(records: ExportedRecords, signal: AbortSignal) {
     const { end, total } = records.files.store;
     const { isStale } = records.versions;
     this.#records = records;

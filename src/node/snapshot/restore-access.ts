@@ -4,10 +4,11 @@
  * count only if the anchor names them by hash, or if they validly follow it. Pure.
  * @module
  */
+
+import { INSTALL_LIST } from '../../access/advice.ts';
 import { decodeSignedList, type SignedList, whyNotSuccessor } from '../../access/list.ts';
 import type { ClusterId } from '../../base/brands.ts';
 import type { HostState } from '../backup/host-state.ts';
-import { INSTALL_LIST } from '../users/advice.ts';
 
 interface Saved {
   readonly manifest: { readonly clusterId: ClusterId };

@@ -15,7 +15,6 @@ import type { RosterService } from '../../roster/service.ts';
 import { loadRoster } from '../../roster/store.ts';
 import { type ListSource, recentLists } from '../backup/access-lists.ts';
 import { scratchStore } from '../backup/scratch-store.ts';
-import type { Records } from '../records/records.ts';
 import { caEntries } from './authorities.ts';
 import {
   accessEntries,
@@ -25,7 +24,7 @@ import {
   keyEntries,
   rowEntries,
 } from './contents.ts';
-import { exportFiles } from './files-export.ts';
+import { type ExportedRecords, exportFiles } from './files-export.ts';
 import { ArchiveWriter, type Entry } from './format.ts';
 import { type SavedSnapshot, storeSnapshot } from './save.ts';
 
@@ -36,7 +35,7 @@ export interface SnapshotDeps {
   readonly party: Pick<Party, 'protection' | 'sealSets' | 'redundancy'>;
   readonly accessLists: ListSource;
   readonly authorities: Pick<Authorities, 'list'>;
-  readonly records: Records;
+  readonly records: ExportedRecords;
   readonly signer: Signer;
   readonly clock: Clock;
   readonly log: Logger;

@@ -4,10 +4,11 @@
  * The client never goes back behind its own latest list.
  * @module
  */
+
+import { FINISH_REPLACEMENT } from '../../../access/advice.ts';
 import type { SignedList } from '../../../access/list.ts';
 import { ACCESS_LIMITS, type ListHash } from '../../../access/types.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import { FINISH_REPLACEMENT } from '../../../node/users/advice.ts';
 import { type AdminDeps, askAll, type ListHost, type Member, mainFailure } from './hosts.ts';
 import { ListGraph } from './list-graph.ts';
 
